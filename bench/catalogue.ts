@@ -27,5 +27,5 @@ export const benches: readonly Bench[] = [
   microBench,
 ];
 
-/** Those of the page: what has no share of a budget prints its figures only. */
+/** The benches of bench/README.md. A bench without a share of the time budget only prints its figures. */
 export const pageBenches: readonly Bench[] = benches.filter(({ weight }) => weight > 0);

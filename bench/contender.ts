@@ -21,7 +21,7 @@ export interface Setup {
 
 /** Something that was started. */
 export interface Started {
-  /** Address for the processes that start later; may be empty where a broker knows. */
+  /** Address for the processes that start later. It may be empty if there is a broker. */
   readonly address: string;
   readonly stop: () => Promise<void> | void;
 }
@@ -63,7 +63,10 @@ export interface Wanted {
 export interface BusSide {
   /** Subscribers start before publishers. */
   subscribe(setup: Setup, wanted: Wanted): Promise<Started>;
-  /** `setup.peers` are the subscribers. Connected as far as it knows; the driver probes until events arrive. */
+  /**
+   * `setup.peers` are the subscribers. The connection may not be ready yet: the bench publishes probes until events
+   * arrive.
+   */
   publisher(setup: Setup): Promise<Publisher>;
 }
 
@@ -71,7 +74,7 @@ export interface BusSide {
 export interface StreamClient {
   /** Takes items until the returned function is called. */
   consume(onItem: (value: unknown) => void, failed: (cause: unknown) => void): () => void;
-  /** Opens a stream with the credit of any other, takes one item and no more; resolves with it. */
+  /** Opens a stream with the usual credit, reads only one item, and resolves with it. */
   stall(): Promise<unknown>;
   stop(): Promise<void> | void;
 }
@@ -93,19 +96,19 @@ export interface ClusterNode {
   publish(topic: string, value: unknown): number | undefined;
   /** Serves `name` with an echo. */
   serve(name: string): Promise<void>;
-  /** Calls `name` at whoever serves it, with a deadline. */
+  /** Calls `name` on any node that serves it, with a deadline. */
   call(name: string, value: unknown, timeoutMs: number): Promise<unknown>;
-  /** Told what the system itself says about lost events; a system that says nothing never calls it. */
+  /** The listener gets the system's own reports of lost events. Some systems never report any. */
   onLoss(listener: (report: LossReport) => void): void;
   stop(): Promise<void> | void;
 }
 
-/** What a system said about events that were lost, or may have been. */
+/** A system's report of events that were lost, or may be lost. */
 export interface LossReport {
   readonly side: 'publisher' | 'subscriber';
-  /** Who the events were for when the publisher tells, who published them when the subscriber does. */
+  /** The other node: the receiver in a publisher's report, the publisher in a subscriber's report. */
   readonly about: string;
-  /** Events covered; `undefined` when it says that it cannot know. */
+  /** The number of events; `undefined` if the system does not know it. */
   readonly count: number | undefined;
 }
 
@@ -119,7 +122,7 @@ export interface LocalBus {
   /** Returns how to unsubscribe. */
   subscribe(pattern: string, handler: (value: unknown) => void): () => void;
   publish(topic: string, value: unknown): void;
-  /** Resolves when every subscription made so far gets events; at once where absent. */
+  /** Resolves when all subscriptions receive events. Without this method they do so at once. */
   ready?(): Promise<void>;
   stop?(): Promise<void> | void;
 }
@@ -169,7 +172,7 @@ export interface Contender {
   readonly broker?: (port: number) => Promise<Started>;
 }
 
-/** A broker of another make, started as a program. */
+/** A broker that is started as an external program. */
 export interface ServerProgram {
   readonly program: string;
   /** How a person gets it. */
@@ -186,11 +189,11 @@ export interface Entry {
   /** Source path of the adapter. */
   readonly module: string;
   readonly variant: string;
-  /** Benches that it takes part in; with a payload where it carries only that. */
+  /** The benches that it takes part in. A name includes a payload if the contender supports only that one. */
   readonly does: readonly Kind[];
   /** Settings that make it fast, as its own documents advise. */
   readonly settings: string;
-  /** The packages in bench/peers that it is; their versions are its own. */
+  /** Its packages in bench/peers. The report shows their versions. */
   readonly packages: readonly string[];
   /** Needs a broker: a program, or its own adapter's `broker`. */
   readonly broker?: ServerProgram | 'own';
@@ -200,9 +203,9 @@ export interface Entry {
   readonly confirms?: boolean;
   /** What its `of limit` divides by. @defaultValue `limit` */
   readonly ofLimit?: string;
-  /** Taken only where a case or somebody names it, never with `all`. */
+  /** Runs only if a case or the user names it, never with `all`. */
   readonly byName?: boolean;
-  /** Cases that name it, each behind its bench: `rpc 100 B x64`. */
+  /** The cases that include it, each with the name of its bench: `rpc 100 B x64`. */
   readonly joins?: readonly string[];
   /** Flags of Node that its processes are started with. */
   readonly nodeFlags?: readonly string[];

@@ -315,7 +315,7 @@ export interface Choice {
   readonly payload?: Payload | undefined;
 }
 
-/** The contenders of a run, in order. Throws RangeError for a name that nobody has. */
+/** The contenders of a run, in order. Throws RangeError for an unknown name. */
 export function chooseEntries({ kind, ours: withOurs, peers, payload }: Choice): Entry[] {
   for (const peer of peers) {
     const known = peer === 'all' || entries.some(({ name, family }) => name === peer || family === peer);

@@ -57,7 +57,7 @@ async function main(options: BenchOptions): Promise<number> {
   return failed > 0 ? 1 : 0;
 }
 
-/** A setting that would be passed over in silence. */
+/** Finds an option that the bench would ignore. */
 function refusedSetting(options: BenchOptions): string | undefined {
   const takes = benches.find(({ name }) => name === options.bench)?.takes ?? [];
   const refused = (['payload', 'concurrency'] as const).find(
@@ -110,7 +110,7 @@ async function runBench(bench: Bench, options: BenchOptions): Promise<Outcome> {
 function turnPage(bench: string, { lines, isBroken }: Outcome, options: BenchOptions): void {
   const { ours, peers, only, rounds } = options;
   if (!isKept(options)) return;
-  // With everybody in all its cases a bench is measured anew; anything less is judged like a single run.
+  // A run with all contenders and cases replaces the bench on the page. Other runs are checked case by case.
   const isAnew = ours && peers.includes('all') && only === undefined && rounds >= roundsMin && !isBroken;
   const page = isAnew ? renewPage(readPage(), bench, lines) : nextPage(readPage(), readLines()).lines;
   if (page.length > 0) writeReport({ lines: page, benches: pageBenches, entries });

@@ -14,7 +14,7 @@ export interface BenchOptions {
   readonly rounds: number;
   readonly seconds: number;
   readonly warmSeconds: number;
-  /** What the run should take; contenders that no goal names then have one round. `undefined` takes what it takes. */
+  /** The time budget of the run. Contenders that no goal names then run one round. `undefined` means no limit. */
   readonly budgetSeconds: number | undefined;
   /** Runs only cases whose name contains it. */
   readonly only: string | undefined;
@@ -28,8 +28,8 @@ export interface BenchOptions {
 }
 
 /**
- * Says whether the lines of a run may get onto the page: those of a smoke run and of a profiled one mean nothing, and those with flags of
- * Node of their own nothing beside others.
+ * Returns true if the results may go on the page. Smoke runs, profiled runs and runs with Node flags are not
+ * comparable.
  */
 export function isKept({ smoke, profileDir, nodeFlags }: BenchOptions): boolean {
   return !smoke && profileDir === undefined && nodeFlags === undefined;

@@ -57,7 +57,7 @@ function exportsOf(path: string, read: ReadText): Exports {
   return exported;
 }
 
-/** What the module exports, or the kind of everything in it where it is not ours. */
+/** The exports of a module. For an external module, one kind for all its names. */
 function targetOf(path: string, from: ts.Expression, read: ReadText): Exports | string {
   const name = ts.isStringLiteral(from) ? from.text : from.getText();
   if (!name.startsWith('.')) return `from ${name}`;

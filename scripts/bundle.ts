@@ -17,8 +17,9 @@ const rxjsFile = join(outdir, 'shared', 'rxjs.cjs');
 const rxjsName = 'scalebus:rxjs';
 
 /**
- * RxJS is CommonJS for Node. As ES modules import it, each part is read and scanned for its names once more; a file of CommonJS that
- * requires them all is scanned alone, which saves a third of the time to load the package. The copy stays the one that the user's program has.
+ * In Node, RxJS is CommonJS. Each part that an ES module imports is scanned for its export names. One CommonJS file
+ * that requires all parts is scanned only once, which saves a third of the load time. It still loads the user's copy of
+ * RxJS.
  */
 const throughOneFile: Plugin = {
   name: 'rxjs',

@@ -1,7 +1,4 @@
-/**
- * Mocha's dot reporter that also leaves its counts in the file named by TEST_COUNTS, so that
- * whoever runs the tests need not read them off the screen.
- */
+/** Mocha's dot reporter. It also writes its counts to the file that TEST_COUNTS names, for scripts. */
 import { writeFileSync } from 'node:fs';
 import Mocha from 'mocha';
 

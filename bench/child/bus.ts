@@ -55,7 +55,7 @@ export interface ConfirmArgs {
 export interface FloodResult {
   readonly sent: number;
   readonly arrived: number;
-  /** Arrived when the time was over; what was in flight then counts for loss and not for the rate. */
+  /** Events that had arrived when the time was over. Later ones count for the loss check, but not for the rate. */
   readonly inTime: number;
   readonly seconds: number;
 }
@@ -69,7 +69,7 @@ export interface Seen {
 
 const sampleEvery = 16;
 const checkEvery = 64;
-/** Without any arrival for so long, what is missing counts as lost. */
+/** If no event arrives for this time, the missing events count as lost. */
 const stallMs = 3_000;
 const turnMax = 256;
 
@@ -126,7 +126,7 @@ export class Receiver {
   readonly credit: CreditSource;
   readonly #pool: readonly unknown[];
   readonly #next: number[];
-  /** For a member of a group, which gets some of the events: which ones cannot be foreseen, only recognised. */
+  /** A member of a group gets only some events. It cannot predict them, so it looks each one up. */
   readonly #byDevice: ReadonlyMap<unknown, unknown> | undefined;
   readonly #payload: Payload;
   readonly #samples = new Samples(1);
@@ -175,7 +175,7 @@ export class Receiver {
   }
 }
 
-/** Sends the pool in turn, no more ahead of the arrivals than the window. */
+/** Sends the events of the pool in order. At most one window of events is in flight. */
 class Flood {
   readonly #publisher: Publisher;
   readonly #credit: CreditSink;
@@ -218,7 +218,7 @@ class Flood {
     this.#credit.reset();
   }
 
-  /** Sends exactly so many and waits for them. */
+  /** Sends a fixed number of events and waits for them. */
   async count(events: number): Promise<FloodResult> {
     const startedAt = performance.now();
     while (this.#sent < events) {
@@ -228,7 +228,7 @@ class Flood {
     return this.#result(startedAt);
   }
 
-  /** Floods for a time; ends when all arrived, or nothing more does. */
+  /** Publishes at full speed for a time. Ends when all events have arrived, or when arrivals stop. */
   run({ window, seconds }: FloodArgs): Promise<FloodResult> {
     const startedAt = performance.now();
     let running = true;
@@ -278,7 +278,7 @@ class Flood {
     const startedAt = performance.now();
     const total = Math.floor(ratePerSec * (settleSeconds + seconds));
     const endsAt = startedAt + (settleSeconds + seconds) * 1000 + drainMs;
-    // A negative time says that no delay is to be taken of it; in JSON it is one byte longer.
+    // A negative time means that the delay of this event is not measured. In JSON it is one byte longer.
     const unmeasured = Math.floor(ratePerSec * settleSeconds);
     const periodUs = 1_000_000 / ratePerSec;
     await new Promise<void>((resolve) => {
@@ -310,7 +310,7 @@ class Flood {
     return this.#result(startedAt);
   }
 
-  /** Keeps so many confirmed publishes in flight. */
+  /** Keeps a fixed number of confirmed publishes in flight. */
   async confirmed({ concurrency, seconds, level }: ConfirmArgs): Promise<LoopResult> {
     const confirm = this.#publisher.confirmed;
     if (confirm === undefined) throw new Error('this system confirms nothing');

@@ -63,7 +63,7 @@ export interface LoadResult {
 /** Anything slower than this counts as a disturbance. */
 const stallMs = 250;
 const ackEvery = 32;
-/** One event in so many has its delay kept. */
+/** The delay of every n-th event is recorded. */
 const delayEvery = 4;
 
 /** One role: a node. */
@@ -210,7 +210,7 @@ async function callable(node: ClusterNode, service: string): Promise<void> {
       await node.call(service, { probe: true }, 1000);
       return true;
     } catch {
-      // Nobody yet; the deadline of the wait reports it when nobody ever does.
+      // No node serves it yet. If that does not change, the wait fails at its deadline.
       return false;
     }
   });

@@ -1,13 +1,13 @@
 /**
- * A node as a user's program starts one, without the harness around it: what it loads would count as the time that a contender takes
- * to join. It answers once it has joined. Arguments: the adapter's module, its setup as JSON, the node's name, the members to wait for.
+ * Starts a node like a user's program, and answers when it has joined. It does not load the harness, because that would
+ * count as start time. Arguments: the adapter's module, its setup as JSON, the node's name, the members to wait for.
  */
 import type { Answer, Question } from '../harness/agent.js';
 import { until } from '../harness/clock.js';
 import { loadContender } from '../harness/load.js';
 import type { Setup } from '../contender.js';
 
-// First of all: a parent may go while this still joins, and the node's open sockets would keep the process for ever.
+// This comes first. The parent may exit during the join, and the node's sockets would then keep this process alive.
 process.on('disconnect', () => process.exit(0));
 
 const [module = '', setup = '', name = '', members = ''] = process.argv.slice(2);

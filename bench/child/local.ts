@@ -1,4 +1,4 @@
-/** The process of the local benches: a bus with many subscriptions and nobody else. */
+/** The process of the local benches: one bus with many subscriptions. */
 import type { Actor, Roles } from '../harness/agent.js';
 import { loadContender } from '../harness/load.js';
 import type { LocalBus } from '../contender.js';
@@ -21,7 +21,10 @@ export interface LocalResult {
   readonly bytesPerSubscription: number;
 }
 
-/** Published in turn: enough that no single inline cache serves, few enough to be hot. */
+/**
+ * The number of topics that are published in turn. It is too high for one inline cache, and low enough for the
+ * processor's cache.
+ */
 const hotTopics = 8;
 const burst = 1024;
 
@@ -44,7 +47,8 @@ async function measure(bus: LocalBus, options: LocalOptions, synchronous: boolea
   const handler = (value: unknown): void => {
     if (value !== undefined) delivered += 1;
   };
-  // Texts and handler are the program's own, and hashed as a program's would be: what the bus holds beside them is measured.
+  // Topics and the handler belong to the program, so they are created and hashed first. Only the memory of the bus is
+  // measured.
   const patterns = patternsOf(options);
   if (new Set(patterns).size === 0) throw new Error('nothing to subscribe to');
   const before = heapBytes();
@@ -55,7 +59,7 @@ async function measure(bus: LocalBus, options: LocalOptions, synchronous: boolea
   const each = options.shape === 'fan-out' ? patterns.length : 1;
   const payload = { temperature: 21.5 };
 
-  // Every topic is published once and must reach exactly whom the shape says.
+  // Every topic is published once and must reach exactly the expected subscriptions.
   const checked = Math.min(topics.length, 1000);
   for (let index = 0; index < checked; index += 1) bus.publish(topics[index] ?? '', payload);
   if (!synchronous) await turn();
@@ -110,7 +114,7 @@ function topicsOf({ shape, subscriptions }: LocalOptions): string[] {
   const topics: Readonly<Record<LocalOptions['shape'], () => string[]>> = {
     exact: () => make(hot, (index) => `device/pump/dev-${spread(index)}/telemetry`),
     wildcard: () => make(hot, (index) => `device/pump-${spread(index)}/dev-${index.toString()}/telemetry`),
-    // So many different topics that each is as good as new when it comes round again.
+    // With this many topics, no cache still has a topic when it is used again.
     unique: () =>
       make(500_000, (index) => {
         const product = (index * 7919) % subscriptions;
@@ -122,14 +126,14 @@ function topicsOf({ shape, subscriptions }: LocalOptions): string[] {
 }
 
 /**
- * A text as one gets it from a packet. One that was put together is kept in its parts until somebody reads it, and putting them together
- * then would count as a part of publishing.
+ * Returns a flat string, like one that was read from a packet. V8 flattens a joined string at its first use, which
+ * would count as publishing time.
  */
 function asReceived(text: string): string {
   return Buffer.from(text, 'latin1').toString('latin1');
 }
 
-/** With arrays of bytes, which lie outside the heap and are memory all the same. */
+/** Includes byte arrays, which are outside the heap. */
 function heapBytes(): number {
   const collect = globalThis.gc;
   if (collect === undefined) throw new Error('start with --expose-gc');

@@ -50,7 +50,7 @@ export const roles: Roles = {
     const client = await rpc.connect(setup);
     const pool = makePool(setup.payload, bytesAs ?? 'bytes');
     const small: Source = { pool, samples: new Samples() };
-    // Made by the warm-up: what a run allocates for itself would be collected in it.
+    // Created during the warm-up, so that its allocation causes no garbage collection in a run.
     let large: Source | undefined;
     return {
       verbs: {
@@ -78,7 +78,7 @@ export const roles: Roles = {
   },
 };
 
-/** What calls are made of, and where their delays go; both serve all runs. */
+/** The payloads and the store for delays. All runs use the same ones. */
 interface Source {
   readonly pool: readonly unknown[];
   readonly samples: Samples;

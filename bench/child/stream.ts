@@ -83,7 +83,7 @@ class Consumer {
     await until('the first item', () => this.#items > 0 || this.#failure !== undefined);
   }
 
-  /** Counts for so long, then ends the stream. */
+  /** Counts for the given time, then ends the stream. */
   async finish(seconds: number): Promise<StreamResult> {
     const startedAt = performance.now();
     const before = this.#items;

@@ -8,7 +8,7 @@ import { Profiler } from './profile.js';
 
 /** What a work module makes in a process of its own. */
 export interface Actor {
-  /** Told to the parent at once: ports, addresses. */
+  /** Sent to the parent after the start: ports, addresses. */
   readonly info?: unknown;
   /** What the parent may ask for, by name. Arguments and answers cross as JSON. */
   readonly verbs?: Readonly<Record<string, (args: never) => unknown>>;
@@ -55,7 +55,7 @@ process.on('message', (message) => {
     },
   );
 });
-// Without a parent nobody wants the answer; an actor's open sockets must not keep the process.
+// The process ends with its parent, even if the actor has open sockets.
 process.on('disconnect', () => {
   const given = setTimeout(() => process.exit(0), 500);
   void Promise.resolve(actor?.stop()).finally(() => {

@@ -34,7 +34,7 @@ interface Waiting {
   readonly timer: NodeJS.Timeout;
 }
 
-/** All processes of this run; the last line of defence against orphans. */
+/** All processes of this run. They are killed at exit, so that none is left behind. */
 const running = new Set<ChildProcess>();
 process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
@@ -43,7 +43,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.once(signal, () => process.exit(130));
 }
 
-/** Environment of the bench itself: flags of Node that every measured process gets, whoever's it is. */
+/** Environment variable with the Node flags for every measured process. */
 export const nodeFlagsVariable = 'SCALEBUS_BENCH_NODE_FLAGS';
 
 function flagsForAll(): readonly string[] {
@@ -61,7 +61,10 @@ export class Agent {
   #failure: Error | undefined;
   #endedByUs = false;
 
-  /** Starts the process; with the usual program nothing is loaded in it before `create`. Another one MUST answer what it is asked. */
+  /**
+   * Starts the process. The default program loads nothing before `create`. Any other program MUST answer the parent's
+   * requests.
+   */
   constructor(name: string, nodeFlags: readonly string[] = [], { file, args }: Program = agentProgram) {
     this.name = name;
     this.#child = fork(compiledPath(file), [...args], {
@@ -152,7 +155,10 @@ export class Agent {
   }
 }
 
-/** A process that was started, and what its actor told. It crossed a process border: the caller names its type. */
+/**
+ * A started process and the first message of its actor. The message comes from another process, so the caller gives its
+ * type.
+ */
 export interface Added<T> {
   readonly agent: Agent;
   readonly info: T;
@@ -162,7 +168,7 @@ export interface Added<T> {
 export class Crew {
   readonly #agents: Agent[] = [];
 
-  /** Starts a process and makes its actor. Returns it with what the actor told. */
+  /** Starts a process and creates its actor. Returns the process and the actor's first message. */
   async add<T = unknown>(spec: AgentSpec): Promise<Added<T>> {
     const agent = this.prepare(spec.name, spec.nodeFlags);
     return { agent, info: await this.create<T>(agent, spec) };

@@ -1,4 +1,4 @@
-/** The process that runs a broker, so that the broker ends with the run whatever becomes of the parent. */
+/** The process that runs a broker. It stops the broker at the end of the run, even if the parent crashes. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import type { Actor, Roles } from './agent.js';
@@ -29,7 +29,7 @@ export function hasProgram(program: string): boolean {
 /** What a server says of its own version, in one line; empty when it is not installed. */
 export function programVersion(program: string): string {
   const { stdout, stderr } = spawnSync(program, ['--version'], { env: serverEnv(), encoding: 'utf8' });
-  // mosquitto does not know the question, and names its version in the usage that it answers with.
+  // mosquitto has no version flag. It prints its usage text, which contains the version.
   const said = `${stdout}${stderr}`.split('\n');
   return said.find((line) => /\d+\.\d+/.test(line))?.trim() ?? '';
 }
@@ -72,8 +72,8 @@ export const roles: Roles = {
 };
 
 /**
- * Ends a server when this process is gone, whatever ended it: a parent that exits kills its processes, which leaves them no time to end
- * anything. The shell reads from a pipe that only this process holds, and that closes with it.
+ * Stops a server when this process ends, even after SIGKILL. A shell reads from a pipe that only this process holds.
+ * The pipe closes with the process.
  */
 function guard(server: ChildProcess): void {
   const { pid } = server;

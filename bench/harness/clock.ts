@@ -10,7 +10,10 @@ export function sharedNowUs(): number {
 
 const offsetUs = findOffset();
 
-/** Between its two readings the process may be put aside, which makes the offset too small: the largest is the best. */
+/**
+ * The process may be paused between the two readings, which makes the offset too small. So the largest offset is the
+ * best.
+ */
 function findOffset(): number {
   let best = -Infinity;
   for (let attempt = 0; attempt < 100; attempt += 1) {
@@ -20,7 +23,7 @@ function findOffset(): number {
   return best;
 }
 
-/** Waits; for pauses between polls of a condition, never in place of one. */
+/** Waits between two checks of a condition. Do not use it instead of a condition. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => {
     setTimeout(resolve, ms);

@@ -1,7 +1,7 @@
 /** Keeps a fixed number of calls in flight and measures each n-th delay. */
 import type { Percentiles, Samples } from './samples.js';
 
-/** Starts one call; exactly one of the two listeners is called, later, never from inside. */
+/** Starts one call. Exactly one of the two listeners is called, and never synchronously. */
 export type Call = (value: unknown, done: (answer: unknown) => void, failed: (cause: unknown) => void) => void;
 
 /** How to run. */
@@ -19,7 +19,7 @@ export interface LoopOptions {
 /** What a run gave. */
 export interface LoopResult {
   readonly ops: number;
-  /** With those that were in flight at the end: what the run's cost is shared by. */
+  /** Includes the calls that were in flight at the end. The cost of the run is divided by this number. */
   readonly opsWithDrain: number;
   readonly seconds: number;
   readonly failed: number;

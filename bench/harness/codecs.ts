@@ -32,7 +32,7 @@ export function codecFor(payload: Payload, objects: () => BenchCodec): BenchCode
   return payload === 'iot' ? objects() : bytesCodec;
 }
 
-/** Gathers events, and hands them over 64 at a time or when told to. */
+/** Collects events and passes them on in batches of 64, or earlier on request. */
 export class Batcher {
   readonly #send: (batch: readonly unknown[]) => void;
   #batch: unknown[] = [];

@@ -1,7 +1,6 @@
 /**
- * Turns src and bench into plain JavaScript under bench/.build before anything is timed. The loader that runs tests keeps
- * the names of functions by a call for each closure that is made, which would be timed too; users run plain JavaScript.
- * Types are stripped file by file, of those that changed, by what bundles the package: all of them take a second.
+ * Compiles src and bench to plain JavaScript in bench/.build, which is what users run. The test loader is not used,
+ * because it adds a call to each closure. Only changed files are compiled.
  */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, rmSync, statSync } from 'node:fs';

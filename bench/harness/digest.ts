@@ -1,6 +1,6 @@
 /**
- * The short table at the head of bench/README.md, and the same one in the README of the package between two marks: so that no figure
- * stands there which a bench did not print. A test holds both files against each other.
+ * The short table at the top of bench/README.md and in the README of the package. Both are generated from bench
+ * results, and a test compares them.
  */
 import { budgetSpent, type FigureLine, type Line } from './lines.js';
 import { amount, bold, isOther } from './table.js';
@@ -39,14 +39,14 @@ const headlines: readonly Headline[] = [
   {
     bench: 'failure',
     case: 'kill -9',
-    text: 'events lost and told by nobody',
+    text: 'events lost without a report',
     figure: 'untold',
     unit: '',
     isCost: true,
   },
 ];
 
-/** The cases of a bench that the table shows: there nobody may be left out, or the best of the others is the best of a few. */
+/** The cases of a bench that the table shows. All contenders must run in them, because the table names the best one. */
 export function headlinesOf(bench: string): string[] {
   return headlines.filter((headline) => headline.bench === bench).map((headline) => headline.case);
 }
@@ -75,7 +75,7 @@ export function withDigest(readme: string, digest: string): string {
   return `${readme.slice(0, begin + digestMarks.begin.length)}\n\n${digest}\n\n${readme.slice(end)}`;
 }
 
-/** What stands between the marks, without blank edges; `undefined` when there are none. */
+/** Returns the trimmed text between the marks; `undefined` if there are no marks. */
 export function findDigest(readme: string): string | undefined {
   const begin = readme.indexOf(digestMarks.begin);
   const end = readme.indexOf(digestMarks.end);
@@ -97,7 +97,7 @@ function rowOf(headline: Headline, lines: readonly Line[]): string[] {
       return value === undefined ? [] : [{ peer: line.peer, value }];
     })
     .toSorted((left, right) => (headline.isCost === true ? left.value - right.value : right.value - left.value));
-  // A best is named only when everybody who can run here had a chance to be it.
+  // The best system is named only if all installed systems were measured.
   const isWhole = !all.some((line) => line.kind === 'skipped' && line.why === budgetSpent);
   const best = isWhole ? others[0] : undefined;
   // Equal ones both win.

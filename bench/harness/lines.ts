@@ -160,7 +160,7 @@ export function readLines(): Line[] {
   return files.toSorted().flatMap((file) => parseLines(readFileSync(join(resultsDir, file), 'utf8')));
 }
 
-/** Reads JSON lines; what is not one of ours is left out. */
+/** Reads JSON lines and skips those that are not results. */
 export function parseLines(text: string): Line[] {
   return text.split('\n').flatMap((row) => {
     if (row.trim() === '') return [];
@@ -182,7 +182,7 @@ export function isLine(value: unknown): value is Line {
   return kinds.includes(kind) && typeof bench === 'string';
 }
 
-/** What the report writes: with it a bench of `all` would make every later one look changed. */
+/** The files that the report writes. Changes in them do not mark the checkout as changed. */
 const written = ['README.md', 'bench/README.md', 'bench/page.jsonl', 'bench/plots'];
 
 /** The commit of a checkout, with `+` when files under version control differ from it. */

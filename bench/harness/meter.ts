@@ -25,7 +25,7 @@ interface Counters {
   readonly bytesRead?: number;
 }
 
-/** One connection. An accepted socket may give its handle to another one: the handle is what counts on. */
+/** One connection. An accepted socket may pass its handle to another socket, and the handle keeps counting. */
 interface Watched {
   readonly socket: Socket;
   readonly handle: Counters | undefined;
@@ -42,8 +42,8 @@ export class Meter {
   #read = 0;
 
   /**
-   * Watches every TCP and Unix socket of the process where it begins. Node's own channels would miss sockets that are made
-   * before they dial, and speak of accepted ones only after the server's listeners, which may have moved the handle.
+   * Tracks every TCP and Unix socket from its creation. Node's diagnostics channels miss sockets that are created
+   * before they connect. They also report accepted sockets too late, when a listener may have moved the handle.
    */
   start(): void {
     const watch = (socket: Socket): void => this.#watch(socket);
@@ -109,7 +109,7 @@ export class Meter {
   }
 }
 
-/** Takes the larger of what socket and handle say: each forgets in its own way when it is closed or moved. */
+/** Takes the larger count of socket and handle. Either one can lose its count when it is closed or moved. */
 function refresh(watched: Watched): void {
   const { socket, handle } = watched;
   watched.written = Math.max(watched.written, socket.bytesWritten, handle?.bytesWritten ?? 0);

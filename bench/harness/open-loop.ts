@@ -1,6 +1,6 @@
 /**
- * Starts operations at a fixed rate whatever the answers do, and measures each delay from the moment at which the
- * operation was due, not from when it was sent: a stall then counts against every operation that it held up.
+ * Starts operations at a fixed rate, without waiting for answers. Each delay counts from the time when the operation
+ * was due. So a pause counts for every operation that it delayed.
  */
 import type { Percentiles, Samples } from './samples.js';
 
@@ -9,7 +9,9 @@ export interface OpenLoopOptions {
   readonly ratePerSec: number;
   /** Measured seconds. */
   readonly seconds: number;
-  /** Seconds at the rate before them: what is due then must be answered, and its delay is not taken. */
+  /**
+   * Seconds at the same rate before the measurement. These operations must succeed, but their delays are not recorded.
+   */
   readonly settleSeconds: number;
   readonly pool: readonly unknown[];
   /** Takes the delays; one for all runs of a process, see `Samples`. */
@@ -28,13 +30,13 @@ export interface OpenLoopResult {
 /** Starts one operation that was due at `dueMs` of `performance.now()`; `settled` is called once when it ended. */
 export type PacedCall = (value: unknown, dueMs: number, settled: (ok: boolean, dueMs: number) => void) => void;
 
-/** How long after the last was due answers are waited for. */
+/** Time to wait for answers after the last operation was due. */
 export const drainMs = 10_000;
 /** Never more than this in one turn: a late loop catches up over several turns instead of blocking the answers. */
 const burstMax = 2048;
 /**
- * Systems refuse what is beyond some number in flight, which a stall of the machine would reach: what is due then starts later, and
- * late.
+ * Systems limit the operations in flight, and a pause of the machine could reach that limit. Operations above this
+ * number wait, and the wait counts as delay.
  */
 export const inFlightMax = 8192;
 

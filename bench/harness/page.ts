@@ -1,6 +1,6 @@
 /**
- * The lines that bench/README.md is made of. They are under version control, unlike bench/results, so that the page can be made on a
- * fresh clone, and a newer run replaces a case only when it says as much as the page does.
+ * The results that bench/README.md is generated from. They are under version control, so the page can be generated on a
+ * fresh clone. A newer run replaces a case only if it is as complete as the old one.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -45,13 +45,13 @@ export function parsePage(text: string): Line[] {
 /** The page after newer runs. */
 export interface NextPage {
   readonly lines: readonly Line[];
-  /** The newest runs that did not get there, each with the reason. */
+  /** The newest runs that were not put on the page, each with the reason. */
   readonly refused: readonly string[];
 }
 
 /**
- * Puts newer runs on the page, case by case. A run's lines of a case stay together, so that ratios are of one run. Somebody's quick look
- * replaces nothing: one with few rounds of scalebus, or without a contender that the page has and that could have been measured.
+ * Puts newer runs on the page, case by case. All lines of a case come from one run, so their ratios are valid. A run
+ * replaces nothing if it has too few rounds, or if it skipped an available contender that the page has.
  */
 export function nextPage(page: readonly Line[], kept: readonly Line[]): NextPage {
   const cases = groupLines(page, caseOf);
@@ -72,8 +72,8 @@ export function nextPage(page: readonly Line[], kept: readonly Line[]): NextPage
 }
 
 /**
- * Puts a whole run of one bench on the page, with everybody as far as the budget went: the page is then of one run, and cases that the
- * bench no longer has are gone. Only a case in which scalebus itself broke stays as it was.
+ * Replaces all cases of a bench with one complete run. Cases that no longer exist are removed. A case in which scalebus
+ * failed keeps its old result.
  */
 export function renewPage(page: readonly Line[], bench: string, run: readonly Line[]): Line[] {
   const known = groupLines(page, caseOf);
@@ -86,7 +86,7 @@ function isFull(run: readonly Line[]): boolean {
   return ours.some(({ peer }) => peer === 'scalebus') && ours.every(({ rounds }) => rounds >= roundsMin);
 }
 
-/** Says whom a run left out that the page has; one whose server is missing, or that broke, was not left out. */
+/** Names the contenders of the page that a run skipped. A missing server or a failure does not count as skipped. */
 function absentFrom(run: readonly Line[], known: readonly Line[]): string {
   const tried = new Set(
     run.flatMap((line) =>

@@ -1,6 +1,4 @@
-/**
- * Where the files of a bench are. Apart from what compiles them, which a measured process need not load.
- */
+/** The paths of the bench. They are separate from the compiler, so that a measured process does not load it. */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

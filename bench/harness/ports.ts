@@ -1,4 +1,4 @@
-/** Free ports for contenders that must be told one. */
+/** Free ports for contenders that cannot choose their own. */
 import { createServer } from 'node:net';
 
 /** A TCP port that was free a moment ago. */

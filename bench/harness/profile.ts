@@ -9,7 +9,7 @@ export const profileDirVariable = 'SCALEBUS_BENCH_PROFILE';
 /** Environment of a measured process: what it is called in errors and in the names of profiles. */
 export const processNameVariable = 'SCALEBUS_BENCH_PROCESS';
 
-/** Fine enough to tell functions of a microsecond apart in a run of a second; coarser would save nothing that matters here. */
+/** Short enough to show functions that take a microsecond in a run of one second. */
 const intervalUs = 200;
 
 /** Profiles one span after the other. */
@@ -23,7 +23,7 @@ export class Profiler {
     this.#name = name;
   }
 
-  /** That of this process, if its parent wants one. */
+  /** Returns the profiler of this process, if the parent asked for profiles. */
   static fromEnvironment(): Profiler | undefined {
     const dir = process.env[profileDirVariable];
     return dir === undefined ? undefined : new Profiler(dir, process.env[processNameVariable] ?? 'process');

@@ -98,7 +98,7 @@ function machineTexts(lines: readonly Line[]): string[] {
   return [...new Set(texts)];
 }
 
-/** The versions of those who were measured, as far as they have one of their own. */
+/** The versions of the measured contenders. */
 function versionsText(figures: readonly FigureLine[], entries: readonly Entry[], versions: Versions): string {
   const texts = figures.flatMap(({ peer, server }) => {
     const { packages = [], broker } = entries.find(({ name }) => name === peer) ?? {};
@@ -108,7 +108,7 @@ function versionsText(figures: readonly FigureLine[], entries: readonly Entry[],
   return [...new Set(texts)].join(', ');
 }
 
-/** A package that is installed under another name is called by its own. */
+/** A package that is installed under an alias is shown with its real name. */
 function versionText(name: string, version: string): string {
   const [, own, exact] = /^npm:(.+)@(.+)$/.exec(version) ?? [];
   return `${own ?? name} ${exact ?? version}`;

@@ -1,4 +1,4 @@
-/** What every bench runs on: contenders that are ready, rounds in turn, and lines that are printed and kept. */
+/** Runs a bench: prepares the contenders, runs their rounds in turn, prints and stores the results. */
 import { chooseEntries, familyOf, itself, joinersOf } from '../contenders.js';
 import type { Entry, Kind, Setup } from '../contender.js';
 import { type BenchOptions, isKept } from '../options.js';
@@ -38,7 +38,7 @@ export interface Case {
 export interface Bench {
   readonly name: string;
   readonly summary: string;
-  /** Cases of a full run, by which a budget is dealt out; an estimate does. */
+  /** The number of cases in a full run, used to divide the time budget. An estimate is enough. */
   readonly cases: number;
   /** Share of a budget for all benches. */
   readonly weight: number;
@@ -47,7 +47,7 @@ export interface Bench {
   run(run: Run): Promise<void>;
 }
 
-/** Who takes part in a measurement beyond what the options say. */
+/** Selects contenders for one measurement, in addition to the options. */
 export interface MeasureOptions {
   /** Leaves contenders out that cannot do it. */
   readonly takesPart?: (entry: Entry) => boolean;
@@ -137,7 +137,7 @@ export class Run {
     value: number,
     goal: { readonly atLeast: number } | { readonly atMost: number },
   ): void {
-    // The page takes a run's lines case by case: a goal of no case would belong to no run.
+    // The page stores results by case, so every goal needs a case.
     const isMeasured = this.#lines.some((line) => line.kind === 'figure' && line.case === name);
     if (!isMeasured) throw new Error(`a goal of ${name}, which was not measured`);
     const atLeast = 'atLeast' in goal;
@@ -297,7 +297,7 @@ export class Run {
     const why = known ?? missing(entry);
     this.#absent.set(entry.name, why);
     if (why === '') return true;
-    // Once is enough for a person; the lines name it in each case.
+    // The message is printed once. The result lines have it for each case.
     this.#absentLine({ kind: 'skipped', case: one.name, peer: entry.name, why }, known === undefined);
     return false;
   }
@@ -309,10 +309,10 @@ export class Run {
   }
 }
 
-/** How much of a budget a case has in which nobody is left out; any other has one. */
+/** The share of the budget for a case with all contenders. Other cases have a share of 1. */
 const headlineShare = 4;
 
-/** Ours and what every ratio divides by, and whom a goal of the case names. */
+/** scalebus, the limit, and the contenders that a goal of the case names. */
 function isMain(entry: Entry, { rivals = [] }: Case): boolean {
   return isOurs(entry) || rivals.includes(entry.family);
 }
@@ -346,7 +346,7 @@ export function costOf(
     written += 'writtenBytes' in usage ? usage.writtenBytes : 0;
     read += 'readBytes' in usage ? usage.readBytes : 0;
   }
-  // What a broker writes is seen by those who read it; without one both ends see the same bytes.
+  // The bytes of a broker are counted by its clients. Without a broker, both ends count the same bytes.
   const wire = Math.max(written, sides.some(([side]) => side === 'broker') ? written + read : 0);
   return {
     cpuUsPerOpBySide: bySide,
@@ -355,7 +355,7 @@ export function costOf(
   };
 }
 
-/** The sides without what is counted an operation, for a measurement whose operations are not all alike. */
+/** Removes the costs per operation, for a measurement with different kinds of operations. */
 export function memoryAlone(sides: Parameters<typeof costOf>[1]): Parameters<typeof costOf>[1] {
   return sides.map(([side, { rssPeakBytes }]) => [side, { cpuUs: 0, rssPeakBytes }]);
 }
@@ -366,7 +366,7 @@ export interface Watched {
   readonly agent: Agent;
 }
 
-/** Runs `work` and returns its answer with the cost of everybody meanwhile. */
+/** Runs `work`. Returns its result and the cost of each process during that time. */
 export async function metered<T>(
   crew: Crew,
   watched: readonly Watched[],

@@ -17,9 +17,8 @@ export interface Percentiles {
 const samplesMax = 2 ** 20;
 
 /**
- * Delays of one run. When full, every second one is dropped and from then on only every second one is taken. It is made before the
- * first run and used for all of them: 8 MiB outside the heap make V8 begin a full collection, which would then fall into each run
- * and be its p99, longer by what the contender has in its heap.
+ * The delays of one run. When the store is full, it drops every second value and halves its sampling rate. Create it
+ * once, before the first run: allocating 8 MiB starts a full garbage collection, which would become the p99 of the run.
  */
 export class Samples {
   readonly #values = new Float64Array(samplesMax);

@@ -1,15 +1,15 @@
-/** Who is measured how often in one case, and when the time of the case is used up. */
+/** Decides how often each contender is measured in a case, within the time budget. */
 import type { Entry } from '../contender.js';
 
 /** What a schedule goes by. */
 export interface ScheduleOptions {
-  /** Rounds of those that a goal compares, ours among them. */
+  /** The rounds of scalebus and of the contenders that a goal names. */
   readonly rounds: number;
-  /** Ours, the limit, and who a goal of the case divides by; everybody when there is no budget. */
+  /** scalebus, the limit, and the contenders that a goal names. Without a budget: all contenders. */
   readonly isMain: (entry: Entry) => boolean;
-  /** Nobody is left out for the budget: a best of all is named from this case. */
+  /** The budget excludes no contender, because the report names the best of this case. */
   readonly isWhole: boolean;
-  /** Seconds that the case should take; `undefined` takes what it takes. */
+  /** Seconds that the case should take; `undefined` means no limit. */
   readonly budgetSeconds: number | undefined;
   /** Seconds since the case began. */
   readonly elapsedSeconds: () => number;
@@ -22,13 +22,13 @@ export interface Turn {
   readonly round: number;
 }
 
-/** Below so many rounds a median is not worth its name. */
+/** A median of fewer rounds is not reliable. */
 export const roundsMin = 3;
 
 /**
- * The measurements of a case, one by one, so that the caller's clock decides about the next. Without a budget: rounds in turn, everybody
- * in each. With one: those that matter go in turn for all their rounds, fewer than asked for when the budget is spent, but never below
- * three; the others have a single round behind them, as long as the budget lasts, or before the second one when nobody may be left out.
+ * Yields the measurements of a case one by one, so that the elapsed time can decide about the next one. Without a
+ * budget, all contenders run in every round. With a budget, the contenders of goals run at least three rounds. The
+ * others run one round at the end if time is left. If the case needs all contenders, they run before the second round.
  */
 export function* turnsOf(entries: readonly Entry[], options: ScheduleOptions): Generator<Turn> {
   const { rounds, isMain, isWhole, budgetSeconds = Number.POSITIVE_INFINITY, elapsedSeconds } = options;
@@ -47,7 +47,7 @@ export function* turnsOf(entries: readonly Entry[], options: ScheduleOptions): G
   }
 }
 
-/** The part of what is left that the next of several shares gets, by weight. */
+/** Divides the remaining time by weight, and returns the next share. */
 export function nextShare(leftSeconds: number, weight: number, weightsLeft: number): number {
   return Math.max(0, leftSeconds) * (weightsLeft === 0 ? 1 : weight / weightsLeft);
 }

@@ -19,7 +19,7 @@ export interface Plot {
   readonly title: string;
   readonly groups: readonly BarGroup[];
   readonly scale: 'linear' | 'log';
-  /** What stands below the bars, as a picture is shown without its page: machine and versions. */
+  /** The text below the bars: machine and versions. A picture may be shown without its page. */
   readonly caption?: readonly string[];
 }
 

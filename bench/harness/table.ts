@@ -67,7 +67,7 @@ export function bold(text: string, isBest: boolean): string {
   return isBest ? `**${text}**` : text;
 }
 
-/** Who is missing and why: a line for each case and reason, however many it is about. */
+/** Lists the missing contenders, with one line for each case and reason. */
 export function absentTexts(lines: readonly Line[]): string[] {
   const groups = new Map<string, { readonly name: string; readonly text: string; readonly peers: string[] }>();
   for (const line of lines) {

@@ -1,10 +1,10 @@
-/** When a contender is warm: by what it has done, not by how long, because code is compiled by how often it ran. */
+/** Decides when a warm-up is over. It counts operations, because V8 optimizes code by how often it runs. */
 
 /** Short operations after which nothing more is compiled: after 60,000 calls one costs twice what it costs after 400,000. */
 const warmOps = 400_000;
-/** So many slices of 0.7 s bring a contender of 30,000 operations a second there; a slower one has levelled off long before. */
+/** A contender with 30,000 operations a second needs this many slices of 0.7 s. A slower one is stable much earlier. */
 const slicesMax = 20;
-/** More than this above the best slice so far is still getting faster. */
+/** A slice that beats the best earlier one by more than this shows that the contender still gets faster. */
 const gain = 1.05;
 
 /** Runs slices of equal length, each of which returns its operations, until the contender is warm. */
@@ -14,8 +14,8 @@ export async function untilWarm(runSlice: () => Promise<number>): Promise<void> 
 }
 
 /**
- * Says whether a warm-up may end, from the operations in each of its slices, which are equally long: there were enough of them, or the
- * last two slices were no faster than the best before them. The first slice is cold and compares with nothing.
+ * Returns true if enough operations ran, or if the last two slices were no faster than the best earlier one. All slices
+ * have the same length. The first one is ignored in the comparison.
  */
 export function isWarm(slices: readonly number[]): boolean {
   const sum = slices.reduce((total, ops) => total + ops, 0);

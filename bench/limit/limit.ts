@@ -75,7 +75,7 @@ const rpc: RpcSide = {
     return {
       call(value, take) {
         const id = free.pop() ?? waiting.length;
-        // A caller has one promise a call whatever carries it, so the limit settles one too.
+        // Every RPC library creates one promise for each call, so the limit does too.
         const settled = new Promise<unknown>((resolve) => {
           waiting[id] = resolve;
         });
@@ -201,7 +201,7 @@ const stream: StreamSide = {
           consuming = false;
           const waiting: unknown[] = [];
           onItem = (value) => {
-            // What was asked for waits for its reader, and the receive buffer is about to be used again.
+            // The item waits for its reader, and the receive buffer will be reused before that.
             waiting.push(value instanceof Uint8Array ? Buffer.from(value) : value);
             resolve(waiting[0]);
           };

@@ -85,7 +85,7 @@ export class SlabWriter {
     return this.#at;
   }
 
-  /** The payload MUST stay unchanged until it is written; the callers' pools see to it. */
+  /** The payload MUST stay unchanged until it is written. The pools of the callers ensure this. */
   #beside(id: number, payload: Uint8Array): void {
     this.#header(id, 0);
     this.#slab.bytes.writeUInt32LE(payload.length, this.#at - headerBytes);
@@ -103,15 +103,14 @@ export class SlabWriter {
 }
 
 /**
- * Gets a frame. The bytes from `start` to `end` are lent until the promises that it settles have run; a `start` of 0 says that they
- * are the frame's own: in the shared buffer a header comes first.
+ * Receives a frame. The bytes from `start` to `end` are valid until the promises that it settles have run. If `start`
+ * is 0, the frame has its own buffer.
  */
 export type OnFrame = (id: number, bytes: Buffer, start: number, end: number) => void;
 
 /**
- * Cuts frames out of what a socket receives, in place; a frame longer than the buffer is received into its own. The cut end of a
- * read moves to a second buffer: whoever settled a promise with a frame reads it after this read, when the rest of the next frame
- * would lie over the first ones.
+ * Splits received bytes into frames without copying. A frame that is longer than the buffer gets its own buffer. An
+ * incomplete frame moves to a second buffer, so that it does not overwrite frames that promises still have to read.
  */
 export class FrameReader {
   readonly #onFrame: OnFrame;
@@ -232,8 +231,8 @@ export function dial(address: string, onFrame: OnFrame): Promise<Socket> {
 }
 
 /**
- * Node offers the caller-owned receive buffer to dialling sockets only. The handle of an accepted one can be given to a
- * new socket before it reads; that reaches into Node, which a limit may and a product may not.
+ * Node supports a caller's receive buffer only for outgoing sockets. So the handle of an accepted socket moves to a new
+ * socket before it reads. This uses internals of Node, which is acceptable only in a bench.
  */
 function withOwnBuffer(accepted: Socket, reader: FrameReader): Socket {
   const options = { handle: Reflect.get(accepted, handleName) as unknown, onread: reader.onread };

@@ -19,7 +19,7 @@ export interface AnomalyResult {
   /** Failure events about agents that were never blocked, and those of them at such agents. */
   readonly falsePositives: number;
   readonly falsePositivesAtHealthy: number;
-  /** From the block's start until the first, and until the last agent that was not blocked knew, for each blocked agent. */
+  /** For each blocked agent: the time from the start of the block until the first and the last healthy agent knew. */
   readonly firstMs: readonly number[];
   readonly fullMs: readonly number[];
   readonly datagrams: number;

@@ -1,4 +1,4 @@
-/** The configurations of the papers, by the machine's switches, and ours. */
+/** The configurations of the papers and ours, as options of the state machine. */
 import type { SwimOptions } from '../../src/protocol/swim/swim-options.js';
 
 /** One way to run the machine. */

@@ -1,4 +1,4 @@
-/** T4, T5, T6, T17: one node of n dies, silently or with its system refusing for it. */
+/** One of n nodes dies. Its host is either silent or refuses connections. */
 import { SeededRandom } from '../../src/core/random.js';
 import { lifeguard, ours, type Configuration } from './configurations.js';
 import { Lab, type LabNode } from './lab.js';
@@ -8,7 +8,7 @@ import { quantile, type Teller } from './tell.js';
 type Death = 'silent' | 'refused';
 
 interface Crash {
-  /** From the death until the first node was told, and all; infinity when they were not. */
+  /** The time from the crash until the first node and all nodes knew; infinity if they never did. */
   readonly suspectFirstMs: number;
   readonly failedFirstMs: number;
   readonly failedAllMs: number;
@@ -172,5 +172,5 @@ function tellHuge(tell: Teller, seeds: number): void {
   });
 }
 
-/** T17's size: one run takes a minute of processor time. */
+/** The largest size: one run takes a minute of processor time. */
 const hugeNodes = 10_000;

@@ -1,4 +1,7 @@
-/** One whole node in a process of its own: joins, tells its parent what it sees, and does what it is told, standing still included. */
+/**
+ * One whole node in its own process. It reports member events to its parent and follows its commands, such as blocking
+ * the event loop.
+ */
 import { call, createNode, defineService, lan, local, type NodeOptions, wan } from '../../src/index.js';
 import type { CrewOrder, CrewReport, CrewSpec } from './crew.js';
 

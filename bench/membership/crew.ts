@@ -1,4 +1,4 @@
-/** Whole nodes in processes of their own on one machine, and what they told: for what only real processes show. */
+/** Runs whole nodes in separate processes and collects their reports, for effects that a simulation cannot show. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -15,7 +15,7 @@ export interface CrewSpec {
   readonly joinTimeoutMs: number;
 }
 
-/** What a process is told to do; `subject` is whom it concerns. */
+/** A command for a process. `subject` is the member that it is about. */
 export type CrewOrder = { readonly subject: string } & (
   | { readonly kind: 'stall'; readonly stallMs: number; readonly where: StallPlace }
   | { readonly kind: 'publish' | 'call'; readonly text: string }
@@ -28,7 +28,7 @@ export type StallPlace = 'timer' | 'io' | 'immediate';
 /** Every place of a stall. */
 export const stallPlaces: readonly StallPlace[] = ['timer', 'io', 'immediate'];
 
-/** What a process tells: whom it knew from the start (`known`), a member event, or what came of an order. */
+/** A report of a process: a member that it knew at the start (`known`), a member event, or the result of a command. */
 export interface CrewReport {
   readonly kind: string;
   readonly observer: string;
@@ -54,14 +54,14 @@ export class Crew {
   readonly #members = new Map<string, CrewMember>();
   readonly #ports: readonly number[];
   readonly #label = `crew-${process.pid}-${Math.random().toString(36).slice(2)}`;
-  /** The last word of each observer on each other. */
+  /** The last report of each observer about each other member. */
   readonly #views = new Map<string, Map<string, CrewReport>>();
 
   private constructor(ports: readonly number[]) {
     this.#ports = ports;
   }
 
-  /** Starts so many, named `p1` and on, and waits until everyone knows everyone. */
+  /** Starts the processes `p1`, `p2`, … and waits until all know each other. */
   static async start(count: number): Promise<Crew> {
     const crew = new Crew(await freePorts(count));
     try {
@@ -100,12 +100,12 @@ export class Crew {
     this.get(name).child.send(order);
   }
 
-  /** True when the last word of everybody on everybody is that he is there, in the life that he lives. */
+  /** True if every process sees every other one as alive, with its current epoch. */
   agrees(): boolean {
     return this.members.every((observer) => this.members.every((subject) => this.isThereFor(observer.name, subject)));
   }
 
-  /** True when this observer's last word on a member is that it is alive in its present life. */
+  /** True if this observer sees the member as alive, with its current epoch. */
   isThereFor(observer: string, subject: CrewMember): boolean {
     if (observer === subject.name) return true;
     const last = this.#views.get(observer)?.get(subject.name);
@@ -120,12 +120,12 @@ export class Crew {
     }
   }
 
-  /** Lets the wall reach a time: for what lasts by its nature. */
+  /** Waits until a wall-clock time, for experiments with a fixed duration. */
   async reach(wallMs: number): Promise<void> {
     while (Date.now() < wallMs) await pause(Math.min(50, wallMs - Date.now() + 1));
   }
 
-  /** Starts one; after `kill` another life of the name at the same address. */
+  /** Starts one process. After `kill`, it gets the same name and address and a new epoch. */
   async join(name: string): Promise<CrewMember> {
     const port = this.#ports[Number(name.slice(1)) - 1] ?? 0;
     const seeds = this.#ports.map((one) => `127.0.0.1:${one}`);
@@ -151,7 +151,7 @@ export class Crew {
     });
   }
 
-  /** Waits until everyone knows everyone, and forgets what was told until then. */
+  /** Waits until all processes know each other, and clears the reports. */
   async begin(): Promise<void> {
     await this.until(() => this.agrees(), 'everyone to know everyone', 20_000);
     this.reports.length = 0;

@@ -1,7 +1,7 @@
 /**
- * The production machine's parts under the paper's anomaly. There, an agent has a loop that probes and a loop that gossips, and each
- * blocks "immediately before sending", while suspicions run out as ever. Our machine never waits for a send, so its outer loop is
- * set apart here: while blocked, probing stops at its first send, gossip at its own, and the rest of the machine runs on.
+ * Runs the parts of the production state machine with the anomaly of the paper. There, the probe loop and the gossip
+ * loop each block "immediately before sending", while suspicions still expire. Our state machine never waits for a
+ * send, so this file replaces its outer loop with one that can block.
  */
 import type { MonotonicMs } from '../../src/core/clock.js';
 import { buildEngine, type SwimEngine, type SwimSetup } from '../../src/protocol/swim/swim-engine.js';
@@ -94,7 +94,7 @@ export class GatedMachine implements LabMachine {
     return this.#sends;
   }
 
-  /** As the machine's own, but that a blocked loop stands at its first datagram. */
+  /** Like the method of the state machine, but a blocked loop stops at its first datagram. */
   #gossip(now: MonotonicMs, out: SwimEffects): void {
     const { parts, outbox } = this.#engine;
     const { options, table, self } = parts;

@@ -1,4 +1,7 @@
-/** T12: Rapid's two faults: 1 % of 1000 nodes hear nothing for 20 s and then do, again and again; or lose 80 % of what they send. */
+/**
+ * The two faults of the Rapid paper: 1 % of 1,000 nodes repeatedly receive nothing for 20 s, or lose 80 % of what they
+ * send.
+ */
 import { shuffle, SeededRandom } from '../../src/core/random.js';
 import { Lab, type LabNode } from './lab.js';
 import type { Extent } from './main.js';
@@ -74,7 +77,7 @@ function tellFault(
       least: true,
       ...about,
     });
-    // An objection raises an incarnation, and until it is everywhere tables differ by it though nobody came or went.
+    // A refutation raises an incarnation. Tables differ until it has spread, although the members are the same.
     tell.figure({ metric: 'seconds with one table, %', value: (100 * same) / samples, ...about });
   }
 }

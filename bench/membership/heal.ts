@@ -1,4 +1,4 @@
-/** T13: half of 100 nodes is cut off from the other half, for ten minutes or a day; after the cut, when is there one view? */
+/** Splits 100 nodes into halves for ten minutes or a day, and measures the time until they agree again. */
 import { Lab } from './lab.js';
 import type { Extent } from './main.js';
 import { quantile, type Teller } from './tell.js';

@@ -1,4 +1,4 @@
-/** T8, T10 in part: what a settled cluster costs: datagrams, bytes, processor time of the machine, memory of a known member. */
+/** The cost of an idle cluster: datagrams, bytes, processor time, and memory for each member. */
 import { Lab } from './lab.js';
 import type { Extent } from './main.js';
 import type { Teller } from './tell.js';
@@ -31,7 +31,7 @@ export function idle(tell: Teller, extent: Extent): void {
       reference: 93,
       ...about,
     });
-    // What agrees is compared by six bytes on each acknowledgement; a pull would be a datagram of its own.
+    // Equal tables are compared by six bytes in each acknowledgement. A pull would need its own datagram.
     tell.figure({ metric: 'pulls / node / s in sync', value: perNode(pullsOf(lab) - asked), target: 0, ...about });
     tell.figure({
       metric: 'processor ms / node / s',

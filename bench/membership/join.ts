@@ -1,4 +1,4 @@
-/** T7: n nodes start within a second and know three seeds; when does every table hold all of them? */
+/** Starts n nodes with three seeds within a second, and measures the time until all know each other. */
 import { SeededRandom } from '../../src/core/random.js';
 import { addressOf, Lab, type LabNode } from './lab.js';
 import type { Extent } from './main.js';
@@ -6,7 +6,7 @@ import { messageCostMs } from './message-cost.js';
 import { quantile, type Teller } from './tell.js';
 
 const targets: Readonly<Record<number, number>> = { 64: 2, 128: 3, 1000: 6, 2000: 10 };
-/** The shipped memberlist on loopback, median of what was measured; Rapid's authors for 2000. */
+/** Measured medians of memberlist on loopback. The figure for 2,000 nodes is from the authors of Rapid. */
 const known: Readonly<Record<number, number>> = { 64: 81, 128: 30, 2000: 95 };
 
 /** Sweeps sizes. */
@@ -72,7 +72,7 @@ function storm(n: number, seed: number): { readonly equalMs: number; readonly si
     () => {
       if (lab.now >= asked) {
         asked += 1000;
-        // A node that is not up has no cluster to speak of.
+        // A node that has not started knows no cluster.
         for (const node of lab.nodes) if (lab.phaseOf(node) === 'up') sizes.add(node.machine.view.liveCount);
       }
       return lab.agree(n);
@@ -83,7 +83,7 @@ function storm(n: number, seed: number): { readonly equalMs: number; readonly si
   return { equalMs, sizes: sizes.size, bytes: lab.sentBytes };
 }
 
-/** As the driver: the seeds are asked until one answers, at last the node comes up alone. */
+/** Like the driver: ask the seeds until one answers. If none does, the node starts alone. */
 export function begin(lab: Lab, node: LabNode, startedAt: number = lab.now, waitMs = 200): void {
   const seeds = [0, 1, 2].filter((index) => index !== node.index).map(addressOf);
   if (lab.phaseOf(node) === 'up') {

@@ -1,4 +1,7 @@
-/** T4 with processes: kill -9 on a machine that lives on. The links of the others are refused, and two of them are enough. */
+/**
+ * Kills real processes with SIGKILL. The host then refuses connections, and two refusals are enough to remove the
+ * member.
+ */
 import { Crew } from './crew.js';
 import type { Extent } from './main.js';
 import { quantile, type Teller } from './tell.js';

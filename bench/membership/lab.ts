@@ -1,7 +1,7 @@
 /**
- * Many machines of the production protocol and codec on one virtual timeline, without drivers: a tenth of the cost of whole
- * memberships, which is what the paper's grids and 10,000 nodes need. A message costs its receiver `costMs`, one after the other.
- * An io-block is the paper's: what the node sends is held before it goes, what it gets is held after it came, local timers run on.
+ * Runs many production state machines on one simulated clock, without drivers. This costs a tenth of whole memberships,
+ * so 10,000 nodes are possible. Each message takes `costMs` of its receiver's time. A blocked node neither sends nor
+ * receives, but its timers run, as in the paper.
  */
 import { toMonotonicMs } from '../../src/core/clock.js';
 import { drawUnit, type Random, SeededRandom } from '../../src/core/random.js';
@@ -176,7 +176,7 @@ export class Lab {
     node.wakeAt = Number.POSITIVE_INFINITY;
   }
 
-  /** Another life of the same name at the same address, which remembers nothing; it contacts these addresses. */
+  /** Restarts a node with the same name and address and no memory. It contacts the given addresses. */
   restart(node: LabNode, seeds: readonly string[]): void {
     node.life += 1;
     node.epoch = epochOf(node.life + 1) + Math.floor(this.#now);
@@ -423,7 +423,7 @@ function fullOf({ machine, name }: LabNode): SwimMachine {
 }
 
 const streamAddress = 'stream';
-/** What a system keeps for a process that does not read. */
+/** The size of the kernel's queue for a process that does not read. */
 const inboxMax = 10_000;
 const addresses: string[] = [];
 

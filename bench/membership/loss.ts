@@ -1,4 +1,4 @@
-/** T11: every datagram is lost with the same chance; nobody dies, and nobody must be held for dead. */
+/** Every datagram is lost with the same probability. No node dies, so no node may be removed. */
 import { lifeguard, ours } from './configurations.js';
 import { Lab } from './lab.js';
 import type { Extent } from './main.js';

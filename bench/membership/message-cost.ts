@@ -2,8 +2,8 @@
 import { Lab } from './lab.js';
 
 /**
- * The one cost of receiving a message, for every configuration. Found by search: from 7 to 11 us Lifeguard's false positives are the
- * share of SWIM's that the gate asks for (`interval`); our code needs 5 to 6 us, without a system call.
+ * The cost of receiving a message, in every configuration. With 7 to 11 us, the simulation gives the expected ratio of
+ * false positives between Lifeguard and SWIM (`interval`). Our code needs 5 to 6 us without the system call.
  */
 export const messageCostMs = 0.008;
 

@@ -1,4 +1,4 @@
-/** T15: one node of 1000 changes 64 KiB of metadata; how soon has everybody the new content? */
+/** One of 1,000 nodes changes 64 KiB of metadata. Measures the time until all nodes have it. */
 import { Lab } from './lab.js';
 import type { Extent } from './main.js';
 import { messageCostMs } from './message-cost.js';

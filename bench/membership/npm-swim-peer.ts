@@ -1,4 +1,7 @@
-/** One process of npm `swim` 0.6.0 at its README's settings: tells its parent whom it holds for faulty, and stands still when told. */
+/**
+ * One process of npm `swim` 0.6.0 with the settings of its README. It reports faulty members to its parent, and blocks
+ * its event loop on request.
+ */
 import { createRequire } from 'node:module';
 import type { SwimPeerReport, SwimPeerSpec } from './npm-swim.js';
 
@@ -44,7 +47,7 @@ process.on('message', (stallMs: number) => {
   tell({ kind: 'woke', subject: spec.host, size: 0 });
 });
 
-/** Tries until a seed answers, for processes start at different speeds. */
+/** Tries until a seed answers, because processes start at different speeds. */
 function join(): void {
   if (spec.seeds.length === 0) return;
   swim.join(spec.seeds, (error) => {

@@ -1,4 +1,4 @@
-/** npm `swim` 0.6.0 under stalls of its event loops: eight processes, one of which stands still at a time. What T2 is compared with. */
+/** Runs eight processes of npm `swim` 0.6.0 and blocks one at a time, for comparison with the bench `stalls`. */
 import { type ChildProcess, fork, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -14,7 +14,7 @@ export interface SwimPeerSpec {
   readonly packages: string;
 }
 
-/** What a process tells: that it sees so many, that it holds somebody for faulty, or that it stands still no longer. */
+/** A report of a process: its number of members, a faulty member, or the end of a stall. */
 export interface SwimPeerReport {
   readonly kind: 'size' | 'faulty' | 'woke';
   readonly observer: string;
@@ -42,7 +42,7 @@ async function stallThem(
   { stallMs, stalls }: { readonly stallMs: number; readonly stalls: number },
 ): Promise<void> {
   const count = { byHealthy: 0, byStalled: 0, ofStalled: 0 };
-  // What it says of nobody's stall is the machine's load.
+  // Faults that are reported without a stall come from the load of the machine.
   const quiet = (await peers.watch(2000)).length;
   for (let stall = 0; stall < stalls; stall += 1) {
     const stalled = peers.hosts[(stall * 3 + 1) % peers.hosts.length] ?? '';
@@ -92,7 +92,7 @@ class Peers {
     this.#children.get(host)?.send(stallMs);
   }
 
-  /** What was held for faulty in a time, each pair once. */
+  /** The members that were reported as faulty in a period, once for each observer. */
   async watch(durationMs: number): Promise<readonly SwimPeerReport[]> {
     this.#verdicts = [];
     await pause(durationMs);

@@ -22,7 +22,7 @@ export function interval(tell: Teller, extent: Extent): void {
   const configurations = configurationsOf(extent);
   const totals = new Map(configurations.map(({ name }) => [name, newTotal()]));
   const processorMs: number[] = [];
-  // Point by point, so that what is known after a while is a smaller sample of all configurations.
+  // Runs all configurations for each point, so that a partial run is still a fair sample.
   for (const point of points) {
     for (const configuration of configurations) {
       const total = totals.get(configuration.name);
@@ -41,7 +41,7 @@ export function interval(tell: Teller, extent: Extent): void {
   tellCost(tell);
   const runs = { n: 128, seeds: processorMs.length };
   tell.figure({
-    metric: 'T17 processor s of a run, p50',
+    metric: 'processor s of a run, p50',
     value: quantile(processorMs, 0.5) / 1000,
     target: 0.4,
     ...runs,
@@ -54,17 +54,20 @@ export function interval(tell: Teller, extent: Extent): void {
   tellGate(tell, swim, totals.get('Lifeguard'));
 }
 
-/** T0's part about false positives; that Lifeguard's share is not too large stands beside the paper's in its table. */
+/**
+ * Checks that the simulation gives the false positives of the paper. The upper limit for Lifeguard is checked in its
+ * table.
+ */
 function tellGate(tell: Teller, swim: Total, guarded: Total | undefined): void {
   tell.figure({
-    metric: 'T0 SWIM FP / run off the paper, %',
+    metric: 'SWIM FP / run off the paper, %',
     value: offBy(swim.falsePositives / swim.runs, 78.47),
     target: 30,
     seeds: swim.runs,
   });
   if (guarded === undefined) return;
   tell.figure({
-    metric: 'T0 Lifeguard FP % of SWIM, no less',
+    metric: 'Lifeguard FP % of SWIM, no less',
     value: (100 * guarded.falsePositives) / swim.falsePositives,
     target: 0.5,
     least: true,
@@ -72,7 +75,7 @@ function tellGate(tell: Teller, swim: Total, guarded: Total | undefined): void {
   });
 }
 
-/** What a configuration came to, beside SWIM in the same runs and the paper. */
+/** The result of a configuration, beside SWIM in the same runs and beside the paper. */
 function tellTableFour(tell: Teller, name: string, total: Total, swim: Total): void {
   const about = { configuration: name, n: 128, seeds: total.runs };
   const paper = tableFour[name];
@@ -136,13 +139,13 @@ export function threshold(tell: Teller, extent: Extent): void {
       tell.figure({ metric, value: value / 1000, ...about, ...known(paper) });
       if (!isGate || paper === undefined) continue;
       const off = offBy(value / 1000, paper);
-      tell.figure({ metric: `T0 ${metric} off the paper, %`, value: off, target: tolerance, ...about });
+      tell.figure({ metric: `${metric} off the paper, %`, value: off, target: tolerance, ...about });
     }
     tell.figure({ metric: 'FP per run', value: total.falsePositives / total.runs, ...about });
   }
 }
 
-/** Those that the gate is about, and ours; or every one that the paper has figures for. */
+/** The configurations that check the simulation, and ours; or all that the paper has figures for. */
 function configurationsOf(extent: Extent): readonly Configuration[] {
   const all = [...paperConfigurations, lifeguard(4, 6), lifeguard(2, 6), ours];
   const short = new Set(['SWIM', 'Lifeguard', ours.name]);

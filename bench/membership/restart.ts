@@ -1,4 +1,4 @@
-/** T14: every node of 1000 is killed and started again at its address, one after the other, remembering nothing. */
+/** Kills each of 1,000 nodes in turn, and restarts it at the same address without memory. */
 import { addressOf, Lab, type LabNode } from './lab.js';
 import { begin } from './join.js';
 import type { Extent } from './main.js';
@@ -29,7 +29,7 @@ export function restart(tell: Teller, extent: Extent): void {
   let wrong = 0;
   let right = 0;
   for (const [pair, kinds] of told) {
-    // An observer that was itself restarted in between learns the new life only.
+    // An observer that was restarted meanwhile sees only the new epoch.
     const observer = lab.nodes[Number(pair.split('.')[0])];
     if (observer === undefined || observer.life > 0) continue;
     if (kinds.join() === 'failed,joined') right += 1;

@@ -1,9 +1,12 @@
-/** The least suspicion in small clusters, simulated: with two or three nodes there are no two observers, and five seconds must still be survived. */
+/**
+ * Simulates the shortest suspicion in small clusters. Two or three nodes have too few observers, but must still survive
+ * a stall of five seconds.
+ */
 import { SimMembers } from '../../src/testing/membership/sim-members.js';
 import type { Extent } from './main.js';
 import { quantile, type Teller } from './tell.js';
 
-/** One node stands still for good, and then, in other runs, for just five seconds. */
+/** One node is blocked for ever. In other runs it is blocked for five seconds. */
 export async function small(tell: Teller, extent: Extent): Promise<void> {
   const runs = extent.smoke ? 2 : (extent.seeds ?? 100);
   for (const n of [2, 3, 5]) {
@@ -33,7 +36,7 @@ export async function small(tell: Teller, extent: Extent): Promise<void> {
   }
 }
 
-/** When each other suspected and removed a node, counted from where it stood still. */
+/** The times from the start of the stall until each other node suspected and removed the node. */
 async function stand(n: number, seed: number, stallMs: number): Promise<{ suspect: number[]; failed: number[] }> {
   const sim = new SimMembers({ seed });
   await sim.startMany(n);

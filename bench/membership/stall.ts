@@ -1,4 +1,4 @@
-/** T2, T3 simulated: event loops of whole memberships (production drivers) stand still; nobody healthy may be removed for it. */
+/** Simulates blocked event loops with the production drivers. No healthy node may be removed. */
 import { SeededRandom } from '../../src/core/random.js';
 import { SimMembers } from '../../src/testing/membership/sim-members.js';
 import { quantile, type Teller } from './tell.js';

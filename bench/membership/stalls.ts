@@ -1,4 +1,4 @@
-/** T2 and T3 with processes: event loops of whole nodes stand still, and processes are stopped; nobody healthy may be removed for it. */
+/** Blocks the event loops of real nodes and stops their processes. No healthy node may be removed. */
 import { drawUnit, type Random, SeededRandom } from '../../src/core/random.js';
 import { Crew, type CrewReport, stallPlaces } from './crew.js';
 import type { Extent } from './main.js';
@@ -67,8 +67,8 @@ async function standStill(tell: Teller, crew: Crew, wanted: number): Promise<voi
 }
 
 /**
- * How long after its stall a process was taken back, counted from when the observer was awake as well: who stood still at the time could not
- * see it. Absent for what was said while the subject stood still.
+ * The time from the end of a stall until an observer saw the process as alive. It counts from when the observer ran
+ * too. Absent for reports during the stall.
  */
 function sinceWaking({ observer, subject, atMs }: CrewReport, done: readonly Stall[]): number | undefined {
   const lastOf = (process: string): number | undefined =>
@@ -109,7 +109,7 @@ async function stopProcesses(tell: Teller, crew: Crew, rounds: number): Promise<
         .filter(({ subject, observer }) => subject === stopped.name && observer !== subject)
         .map(({ incarnation = 0 }) => incarnation);
       if (heights.length > 0) bumps = Math.max(bumps, Math.max(...heights) - Math.min(...heights));
-      // Its own objections settle before the next one is stopped.
+      // Its refutations spread before the next process is stopped.
       await crew.reach(Date.now() + 3000);
     }
     const note = `${rounds} times SIGSTOP for ${stopMs / 1000} s`;
@@ -126,5 +126,5 @@ async function stopProcesses(tell: Teller, crew: Crew, rounds: number): Promise<
 const stallMaxMs = 5000;
 const gapMinMs = 2000;
 const gapMaxMs = 6000;
-/** What was due while a process stood still is told within this time after. */
+/** Reports that were due during a stall arrive within this time after it. */
 const graceMs = 500;

@@ -6,7 +6,7 @@ export interface Figure {
   readonly metric: string;
   readonly value: number;
   readonly target?: number;
-  /** How the value must lie to the target; at most by default. */
+  /** How the value is compared with the target. By default the target is a maximum. */
   readonly least?: boolean;
   readonly n?: number;
   readonly seeds?: number;
@@ -42,7 +42,7 @@ export class Teller {
     else this.#row(figure, met);
   }
 
-  /** Says how far a long experiment is; no figure, so nothing is to be met. */
+  /** Prints the progress of a long experiment. */
   progress(about: Readonly<Record<string, string | number>>): void {
     const line = { kind: 'progress', bench: `membership/${this.#bench}`, ...about };
     if (this.#json) console.log(JSON.stringify(line));

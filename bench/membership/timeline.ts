@@ -1,4 +1,7 @@
-/** Events in order of time, then of asking: a binary heap over columns, so that an event costs no object. */
+/**
+ * Events in order of time, then of insertion. The binary heap uses one array for each field, so an event needs no
+ * object.
+ */
 export class Timeline {
   #at = new Float64Array(1024);
   #order = new Float64Array(1024);

@@ -1,4 +1,4 @@
-/** T10 with processes: what an idle node costs its machine, and what a node keeps of each other. */
+/** Measures the processor time of real idle nodes, and the memory for each known member. */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
@@ -26,7 +26,7 @@ export async function upkeep(tell: Teller, extent: Extent): Promise<void> {
 }
 
 async function measureIdle(tell: Teller, crew: Crew, durationMs: number): Promise<void> {
-  // What start-up leaves to be compiled and collected is no upkeep.
+  // Compilation and garbage collection after the start do not count as idle cost.
   await crew.reach(Date.now() + durationMs / 2);
   const before = await usage(crew);
   const wakesBefore = wakings(crew);
@@ -54,7 +54,7 @@ async function measureIdle(tell: Teller, crew: Crew, durationMs: number): Promis
   tell.figure({ metric: 'processor ms / node / s, worst', value: Math.max(...costs), reference: 0.43, ...about });
 }
 
-/** What a process costs in a second that does nothing but wake up so often. */
+/** The cost per second of a process that only wakes up at this rate. */
 async function measureBare(wakesPerSecond: number, durationMs: number): Promise<number> {
   const code = `
     setInterval(() => undefined, ${1000 / wakesPerSecond});
@@ -87,7 +87,7 @@ async function usage(crew: Crew): Promise<ReadonlyMap<string, number>> {
   return new Map(crew.all('usage', from).map(({ observer, text }) => [observer, Number(text)]));
 }
 
-/** One machine that shares nothing with others learns of so many members from datagrams, as it would in a cluster. */
+/** One state machine learns its members from datagrams, as in a cluster. It shares no memory with others. */
 function measureMemory(tell: Teller, members: number): void {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
@@ -96,7 +96,7 @@ function measureMemory(tell: Teller, members: number): void {
     const { heapUsed, external, arrayBuffers } = process.memoryUsage();
     return heapUsed + external + arrayBuffers;
   };
-  // Nobody is there to answer probes, so none are sent meanwhile; and what rides with probes must go by rounds of gossip then.
+  // No node answers probes here, so none are sent. Updates spread by gossip rounds instead.
   const options = resolveSwimOptions({ probePeriodMs: 600_000, freshShare: 1 });
   const machine = new SwimMachine(toMonotonicMs(0), {
     options,
@@ -126,7 +126,7 @@ function measureMemory(tell: Teller, members: number): void {
       machine.receive(toMonotonicMs(0), address, writer.finish(), out);
     }
   };
-  // Code is compiled and tables have their first size before it is weighed; news is told and forgotten after it.
+  // Code is compiled and tables are allocated before the first measurement. Updates are sent and dropped after it.
   learn(0, 100);
   tellAll(machine, out, 0);
   const before = used();
@@ -138,7 +138,7 @@ function measureMemory(tell: Teller, members: number): void {
   if (machine.view.liveCount !== members + 101) throw new Error(`${machine.view.liveCount} members are known`);
 }
 
-/** Lets a minute of gossip rounds pass, until what was learnt has been told and forgotten. */
+/** Runs a minute of gossip rounds, until all updates are sent and dropped. */
 function tellAll(machine: SwimMachine, out: SwimEffects, fromMs: number): void {
   for (let at = fromMs; at < fromMs + 59_000; at += 100) machine.tick(toMonotonicMs(at), out);
 }

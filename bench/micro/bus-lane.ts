@@ -1,6 +1,6 @@
 /**
- * What an event costs between two buses, or from one to ten, when links cost next to nothing: publish, route, lane, frame, and on
- * the other side the same back. With a codec that does nothing it is what the bus itself costs; sockets are not in it.
+ * The cost of an event between buses without sockets: publish, route, lane, frame, and the reverse at the receiver.
+ * With a codec that does nothing, this is the cost of the bus alone.
  */
 import { createClusterBus, type ClusterBus } from '../../src/bus/cluster/create-cluster-bus.js';
 import { SharedTables } from '../../src/cluster/table/shared-tables.js';
@@ -17,7 +17,7 @@ const topic = 'bench/events/0';
 const events = Array.from({ length: 1024 }, (_, index) => iotEvent(index));
 const turnEvents = 64;
 
-/** Carries a hundred bytes whatever the value is, and gives back one and the same. */
+/** Writes 100 bytes for any value, and always decodes the same value. */
 function emptyCodec(): LaneCodec {
   const bytes = new Uint8Array(100);
   const value = iotEvent(0);

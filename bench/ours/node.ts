@@ -124,14 +124,14 @@ async function contract(name: string): Promise<unknown> {
   });
 }
 
-/** Calls until somebody serves it: a node learns of services a moment after it joined. */
+/** Repeats the call until it succeeds. A node learns of services shortly after it joined. */
 async function served(client: Client): Promise<void> {
   await until('scalebus to find the service', async () => {
     try {
       await client.echo(1, { timeoutMs: 1000 });
       return true;
     } catch {
-      // Nobody serves it yet; the deadline of the wait reports it when nobody ever does.
+      // No node serves it yet. If that does not change, the wait fails at its deadline.
       return false;
     }
   });

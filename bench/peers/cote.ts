@@ -32,7 +32,7 @@ const discovery = {
   logUnknownEvents: false,
 };
 
-/** Runs on one machine are kept apart by a key: the port of whoever started first. */
+/** A key separates runs on one machine. It is the port of the first process. */
 function keyOf({ peers, port }: Setup): string {
   return peers[0] ?? port.toString();
 }

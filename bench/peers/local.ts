@@ -45,7 +45,7 @@ const makers: Readonly<Record<string, (hasWildcards: boolean) => LocalBus>> = {
     };
   },
 
-  // Wildcards are off by default, and cost it every publish.
+  // Wildcards are off by default, because they slow down every publish.
   eventemitter2: (wildcard) => {
     type Maker = { readonly EventEmitter2: new (options: object) => EventEmitter2 };
     const { EventEmitter2: Emitter } = requirePeer<Maker>('eventemitter2');

@@ -131,7 +131,8 @@ const stream: StreamSide = {
         objectMode: true,
         read() {
           reads += 1;
-          // What is always ready is sent without end inside one turn of the loop, and the server never reads its sockets.
+          // A source that is always ready would never leave this turn of the event loop, so the server would never read
+          // its sockets.
           if (reads % readsInTurn === 0) setImmediate(fill);
           else fill();
         },

@@ -45,8 +45,8 @@ const chosen: readonly (readonly [Shape, Payload])[] = [
   ['handled', 'iot'],
 ];
 /**
- * The goals speak of one message an event, and of the same object in each peer's documented codec: that is JSON for both, which
- * NATS shows in its guides and Moleculer has by default. Their lines with another serializer stand in the table beside it.
+ * The goals compare one message for each event, in each peer's documented codec. That is JSON for NATS and Moleculer.
+ * The table also shows them with other serializers.
  */
 const otherNats = ['nats-batched', 'nats-msgpackr'];
 const otherMoleculer = ['moleculer-notepack', 'moleculer-cbor'];
@@ -89,7 +89,7 @@ export const busBench: Bench = {
 /** Forms of ours that say something in a case. */
 function variantsOf({ name, confirm, payload }: BusCase): readonly string[] {
   if (payload === 4096) return ['scalebus-heap'];
-  // What is only written has no answer to stay awake for.
+  // The level `written` waits for no answer, so staying awake has no effect.
   if (confirm === 'delivered' || confirm === 'handled') return ['scalebus-awake'];
   return name === compared ? ['scalebus-msgpackr'] : [];
 }
@@ -169,7 +169,7 @@ export async function resetBus({ publishers, subscribers }: BusCrew, exact = fal
   await ask(publishers, 'reset');
 }
 
-/** Publishes until the code is compiled: short events until everybody is warm; the counters begin again after it. */
+/** Publishes until all processes are warm, then resets the counters. */
 export async function warmUpBus(run: Run, entry: Entry, crew: BusCrew, one: BusCase): Promise<void> {
   const { payload, concurrency } = one;
   const { warmSeconds: seconds, smoke: isSmoke } = run.options;
@@ -185,8 +185,8 @@ export async function warmUpBus(run: Run, entry: Entry, crew: BusCrew, one: BusC
 }
 
 /**
- * Events of a flood that did not come while everybody lived. Others may lose some, which is a figure; scalebus and the bare sockets have
- * no reason to, so that one event too few fails them, or one too many, which in a group would make up for another.
+ * Counts events that were lost although no process failed. For other systems this is a figure. For scalebus and the
+ * bare sockets, one missing or extra event fails the bench.
  */
 export function lostOf({ family }: Entry, sent: number, arrived: number): number {
   if (arrived !== sent && /^(?:scalebus|limit)/.test(family)) {
@@ -235,7 +235,7 @@ async function measureConfirmed(run: Run, { crew, broker }: Place, ready: BusCre
   return round;
 }
 
-/** A publisher's word is not enough: the subscriber has what was confirmed, and at once, but for `written`, which says that it left. */
+/** Checks that the subscriber has every confirmed event. With `written`, the events may arrive later. */
 async function assertSeen({ subscribers }: BusCrew, level: string, { opsWithDrain }: LoopResult): Promise<void> {
   const seen = async (): Promise<Total> => totalOf(await ask<Seen>(subscribers, 'seen'));
   if (level === 'written') await until('what was written to arrive', async () => (await seen()).count >= opsWithDrain);

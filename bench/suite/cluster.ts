@@ -6,7 +6,7 @@ import type { Entry, Setup } from '../contender.js';
 /** The module of every node. */
 export const nodeModule = 'bench/child/cluster.ts';
 
-/** Where a node goes: `count` nodes there will be, and those of `peers` are there. */
+/** The place of a node: the cluster will have `count` nodes, and `peers` are running already. */
 export type NodePlace = Place & { readonly count: number; readonly peers: string[] };
 
 /** One more node: joins those whose addresses are given. */
@@ -29,7 +29,7 @@ export interface Cluster {
   readonly joinedMs: number;
 }
 
-/** Starts so many nodes and waits until each sees all. */
+/** Starts the nodes and waits until all see each other. */
 export async function startCluster(run: Run, entry: Entry, { crew, broker }: Place, count: number): Promise<Cluster> {
   const agents = Array.from({ length: count }, (_, index) => crew.prepare(`${entry.name} node ${index.toString()}`));
   const peers: string[] = [];

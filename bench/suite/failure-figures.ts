@@ -1,4 +1,4 @@
-/** What a failure cost, receiver by receiver: a report about one way excuses no loss on another. */
+/** Counts the losses of a failure for each receiver. A report about one receiver does not cover losses of another. */
 import type { LoadResult, Witness } from '../child/cluster.js';
 
 /** What was seen of one failure. `node-0` loads, `node-1` survives, `node-2` is the victim. */
@@ -18,11 +18,9 @@ export interface FailureSeen {
 }
 
 /**
- * A copy that was accepted and did not arrive is lost, and told when the publisher was told about that receiver, or that receiver about
- * that publisher. A report without a number covers its own way only.
- *
- * Both ends tell of the same numbers: what a publisher no longer holds is the gap that its receiver sees. So the side that tells more
- * counts, and the other adds nothing.
+ * An accepted event that did not arrive is lost. The loss is reported if the publisher got a report about this
+ * receiver, or the receiver about this publisher. A report without a number covers only this pair. Both ends report the
+ * same events, so only the larger report counts.
  */
 export function failureFigures(seen: FailureSeen): Record<string, number> {
   const { result, kept, alive, came, at, seconds } = seen;
@@ -44,7 +42,7 @@ export function failureFigures(seen: FailureSeen): Record<string, number> {
   };
 }
 
-/** Throws for what no failure excuses: a loss that nobody was told of, and a call that never ends. */
+/** Throws for a loss without a report, and for a call that never ends. */
 export function assertAccounted({ untold = 0, 'hung calls': hung = 0 }: Readonly<Record<string, number>>): void {
   if (untold > 0) throw new Error(`${untold.toString()} events were lost and nobody was told`);
   if (hung > 0) throw new Error(`${hung.toString()} calls ended neither by an answer nor by an error`);
@@ -64,9 +62,8 @@ function p99Of(delays: Witness['delays']): number | undefined {
 }
 
 /**
- * Events that were accepted and did not come. The survivor is linked all the time, so an event that was accepted for one node was
- * accepted for it. A system that does not say for whom it accepted is asked for what was published before the signal, and for no other:
- * what came later to a victim that was only stopped makes up for nothing.
+ * Counts accepted events that did not arrive. The survivor is always linked, so an event that was accepted for one node
+ * was for the survivor. If a system gives no number of receivers, only events before the signal count.
  */
 function missingOf({ result, came, publishedBefore }: FailureSeen): Missing {
   const { published, acceptedBy } = result;

@@ -1,6 +1,6 @@
 /**
- * One of three nodes is killed, or stopped, under load. What was lost, who was told, which calls hung, and how long the
- * other two were disturbed.
+ * Kills or stops one of three nodes under load. Measures lost events, their reports, hanging calls, and the delay for
+ * the other two nodes.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -65,7 +65,7 @@ async function measure(run: Run, entry: Entry, signal: 'SIGKILL' | 'SIGSTOP'): P
     await settled(loader, files);
     const look = await strike(run, { loader, survivor, victim, files }, signal);
     const isOurs = entry.family === 'scalebus';
-    // A node that was only stopped still has to take what waits for it, and to tell what it missed.
+    // A node that was only stopped needs time to read its waiting events and to report its gaps.
     const figures = await finalFigures(look, { quietMs: signal === 'SIGSTOP' ? 3000 : 300, untilTold: isOurs });
     if (isOurs) assertAccounted(figures);
     return { figures };
@@ -83,7 +83,7 @@ interface Scene {
   readonly files: readonly string[];
 }
 
-/** Sends the signal in the middle of a load. Returns how to look at what became of it, for that may go on for a while. */
+/** Sends the signal under load. Returns a function that reads the result so far, because reports may still arrive. */
 async function strike(
   run: Run,
   { loader, survivor, victim, files }: Scene,
@@ -116,7 +116,10 @@ async function strike(
 
 interface FinalOptions {
   readonly quietMs: number;
-  /** Waits for a system that tells its losses: it does when it has given up the victim, which a short load may not see. */
+  /**
+   * Waits for the reports of losses. They come when the system removes the victim, which may be after the load has
+   * ended.
+   */
   readonly untilTold: boolean;
 }
 

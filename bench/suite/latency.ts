@@ -12,8 +12,8 @@ import { assembleRpc, warmUp } from './rpc.js';
 
 const share = 0.5;
 /**
- * At the rate, before delays are taken: two processes that begin together are put on one core as often as not, and it takes the system
- * up to a tenth of a second to part them. Counted, that alone would be the p99 of a run of a few seconds.
+ * Time at the target rate before delays are recorded. Two new processes often share one core for up to 0.1 s. That
+ * would become the p99 of a short run.
  */
 const settleSeconds = 0.3;
 const calls: Case = { name: 'rpc 100 B', payload: 100, concurrency: 64 };

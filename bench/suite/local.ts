@@ -28,7 +28,7 @@ const smoke: readonly (readonly [LocalOptions['shape'], number])[] = [
 ];
 /** They have no wildcards. */
 const exactOnly = new Set(['rxjs', 'events']);
-/** Subscribing to a service each is all that Moleculer offers: beyond this it does not end in time. */
+/** Moleculer needs one service for each subscription. With more than this it does not finish in time. */
 const moleculerMax = 1000;
 /** With fewer subscriptions the heap's own noise is larger than they are. */
 const weighedMin = 100_000;

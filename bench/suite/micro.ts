@@ -45,7 +45,8 @@ async function runCases(run: Run, file: string): Promise<void> {
         const { seconds, warmSeconds, smoke } = run.options;
         const args = { name, seconds: Math.min(seconds, 1), warmSeconds: Math.min(warmSeconds, 0.5) };
         const measure = async (on: Ask): Promise<MicroResult> => on<MicroResult>('run', args);
-        // One case leaves its types to the next; a smoke run judges no time and spares the processes.
+        // In one process, a case would affect how V8 optimizes the next one. A smoke run measures no time, so it uses
+        // one process.
         const { opsPerSec, nsPerOp } = await (smoke ? measure(ask) : withFile(file, measure));
         return { opsPerSec, figures: { 'ns/op': nsPerOp } };
       });

@@ -26,7 +26,9 @@ const cases: readonly (readonly [Payload, number])[] = [
   [miB, 1],
   [15 * miB, 1],
 ];
-/** Whom goals of a case divide by; and who may be ahead of ours where both mostly wait, which no budget should hide. */
+/**
+ * The contenders that goals compare with, and those that may beat scalebus in this case. A budget never excludes them.
+ */
 const rivals: Readonly<Record<string, readonly string[]>> = {
   '100 B x1': ['rsocket'],
   '100 B x64': ['moleculer', 'rsocket', 'nats'],
@@ -41,12 +43,15 @@ const smokeCases: readonly (readonly [Payload, number])[] = [
   [miB, 4],
 ];
 
-/** With so few small calls in flight each batch finds the other side asleep, and contenders that stay awake are measured beside. */
+/**
+ * With this few calls in flight, the other process sleeps between batches. So contenders that stay awake are measured
+ * too.
+ */
 function isWoken({ payload = 0, concurrency }: Case): boolean {
   return concurrency <= 64 && (payload === 'iot' || payload <= 100);
 }
 
-/** Forms of ours and of the limit that say something in a case. */
+/** The variants of scalebus and of the limit that are relevant for a case. */
 function variantsOf(one: Case): readonly string[] {
   return [
     ...(isWoken(one) ? ['scalebus-awake', 'limit-awake'] : []),
@@ -142,7 +147,7 @@ async function measure(run: Run, entry: Entry, { name, payload = 100, concurrenc
   }
 }
 
-/** Calls until the code is compiled, which a time alone does not promise: with short calls by the dozen, until the client is warm. */
+/** Calls until V8 has optimized the code. For short calls this depends on their number, not on the time. */
 export async function warmUp(run: Run, client: Agent, { payload, concurrency }: Load): Promise<void> {
   const { warmSeconds: seconds, smoke: isSmoke } = run.options;
   const isQuick = !isSmoke && concurrency >= 64 && (payload === 'iot' || payload <= kiB);
@@ -178,13 +183,13 @@ function goals(run: Run): void {
     run.ratioGoal(name, 'rsocket', 3);
     run.ratioGoal(name, 'nats', 8);
     const { name: objects } = caseOf('iot', load);
-    // The limit has msgpackr, so what is around the codec is judged with msgpackr on both sides; compiled shapes are what a user gets.
+    // The limit uses msgpackr, so the goal compares msgpackr on both sides. Users get compiled shapes by default.
     run.ratioGoal(objects, 'limit', 0.8, { mine: 'scalebus-msgpackr' });
     run.ratioGoal(objects, 'limit', 0.8);
     run.ratioGoal(objects, 'moleculer', 3);
   }
-  // Where cores sleep a call at 64 is mostly waking up. So also ours awake: against the bare socket awake, and, as a user may set it,
-  // against the peers as they are.
+  // With 64 calls in flight, most time goes into waking a core. So scalebus-awake is compared too, with limit-awake and
+  // with the unchanged peers.
   const awake = { mine: 'scalebus-awake' };
   const { name: woken } = caseOf(100, 64);
   run.ratioGoal(woken, 'limit-awake', 0.6, awake);

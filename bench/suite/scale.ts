@@ -78,8 +78,8 @@ async function measure(run: Run, entry: Entry, count: number): Promise<Round> {
 }
 
 /**
- * Waits until the last interest of every node is known, and returns the bytes that were written for all of it. Only an event shows that it
- * is known, and is no interest: so one is sent when nobody writes any more, and counts no bytes but those from before it.
+ * Waits until all nodes know all interests, and returns the bytes written for that. A probe event checks it after the
+ * traffic has ended. The bytes of the probe do not count.
  */
 async function spread(crew: Crew, nodes: readonly Agent[], lastOf: TopicsOf): Promise<number> {
   let bytes = 0;
@@ -92,12 +92,12 @@ async function spread(crew: Crew, nodes: readonly Agent[], lastOf: TopicsOf): Pr
   return bytes;
 }
 
-/** Probes until so many topics have been seen everywhere. */
+/** Sends probes until every node has seen the given number of topics. */
 async function reached(nodes: readonly Agent[], topics: number, topicsOf: TopicsOf): Promise<void> {
   await until('all interest to be known', async () => probe(nodes, topics, topicsOf));
 }
 
-/** Each node publishes to the topics of the next one. Says whether so many have been seen everywhere by now. */
+/** Each node publishes to the topics of the next one. Returns true if every node has seen the given number. */
 async function probe(nodes: readonly Agent[], topics: number, topicsOf: TopicsOf): Promise<boolean> {
   await everyone(nodes, 'reach', (index) => ({ topics: topicsOf((index + 1) % nodes.length) }));
   const seen = await everyone<number>(nodes, 'reached');

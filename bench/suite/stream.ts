@@ -69,7 +69,7 @@ async function flow(run: Run, { crew, server, client }: StreamCrew): Promise<Rou
     { side: 'client', agent: client },
     { side: 'server', agent: server },
   ];
-  // The stream that warmed up is measured: a second one on the same link would still share it with the first one's rest.
+  // Measures the stream of the warm-up. A second stream would share the link with the remaining items of the first.
   await client.ask('open');
   await pause(warmSeconds * 1000);
   const broker = { address: undefined, cost: async () => Promise.resolve({ cpuUs: 0, rssPeakBytes: 0 }) };

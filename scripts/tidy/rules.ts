@@ -70,7 +70,7 @@ export const lengthRule: FileRule = (source) => {
   return count > codeLinesMax ? [`${source.path}: ${count} code lines, ${codeLinesMax} at most`] : [];
 };
 
-// Spelt with a class of one letter, so that these lines do not accuse themselves.
+// The patterns use character classes, so that they do not match these lines.
 const bannedWords: ReadonlyArray<readonly [RegExp, string]> = [
   [/\bFIXM[E]\b/, 'a leftover'],
   [/\bTOD[O]\b(?!\(#\d+\))/, 'without an issue number'],
@@ -153,7 +153,7 @@ export const docRule: FileRule = (source) => {
   });
 };
 
-/** What a tracked file may be: text that somebody wrote or a test reads. Tools leave other things beside it. */
+/** The kinds of files that may be committed. This keeps the output of tools out. */
 const keptFile =
   /(?:\.(?:ts|js|py|md|json|jsonl|ya?ml|conf|txt|hex|pem|svg|segment|gitignore|editorconfig|nvmrc)|^\.ci\/run|^LICENSE)$/;
 

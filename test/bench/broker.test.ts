@@ -44,7 +44,7 @@ function startRunner(listener: Server): ChildProcess {
   return spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit'] });
 }
 
-/** The connection of the server: whoever only looks whether somebody listens says nothing. */
+/** The connection of the server. A connection that only checks the port sends nothing. */
 function nextSpeaker(listener: Server): Promise<Socket> {
   return new Promise((resolve) => {
     listener.on('connection', (socket: Socket) => {

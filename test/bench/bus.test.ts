@@ -3,7 +3,7 @@ import { entries } from '../../bench/contenders.js';
 import { lostOf } from '../../bench/suite/bus.js';
 
 describe('an event that is lost while everybody lives', () => {
-  it('fails scalebus and the bare sockets, and so does one that came twice', () => {
+  it('fails scalebus and the bare sockets, like a repeated event', () => {
     const strict = entries.filter(({ name }) => /^(?:scalebus|limit)/.test(name));
     assert.ok(strict.length >= 4);
     for (const entry of strict) {

@@ -10,14 +10,14 @@ describe('bench/suite/failure-figures', () => {
     assert.deepEqual(lossesOf({ counts: [97, 60] }), { lost: 3, told: 0, untold: 3 });
   });
 
-  it('takes a loss as told when its publisher was told about that receiver, or that receiver about that publisher', () => {
+  it('counts a loss as reported if its publisher or its receiver got a report about the other', () => {
     const byLoader: LossReport = { side: 'publisher', about: 'node-2', count: 4 };
     assert.deepEqual(lossesOf({ counts: [100, 55], byLoader }), { lost: 5, told: 4, untold: 1 });
     const bySurvivor: LossReport = { side: 'subscriber', about: 'node-0', count: undefined };
     assert.deepEqual(lossesOf({ counts: [97, 60], bySurvivor }), { lost: 3, told: 3, untold: 0 });
   });
 
-  it('counts a loss once that both ends tell, so that it hides no other', () => {
+  it('counts a loss once if both ends report it', () => {
     const byLoader: LossReport = { side: 'publisher', about: 'node-1', count: 3 };
     const bySurvivor: LossReport = { side: 'subscriber', about: 'node-0', count: 4 };
     assert.deepEqual(lossesOf({ counts: [93, 60], byLoader, bySurvivor }), { lost: 7, told: 4, untold: 3 });
@@ -26,12 +26,12 @@ describe('bench/suite/failure-figures', () => {
   it('lets no report about one way excuse a loss on another', () => {
     const aboutVictim: LossReport = { side: 'publisher', about: 'node-2', count: 1000 };
     assert.deepEqual(lossesOf({ counts: [97, 60], byLoader: aboutVictim }), { lost: 3, told: 0, untold: 3 });
-    // Every survivor gets this one about the life that ended, whether it ever published or not.
+    // Every survivor gets this report about the dead node, even if that node never published.
     const ofVictim: LossReport = { side: 'subscriber', about: 'node-2', count: undefined };
     assert.deepEqual(lossesOf({ counts: [97, 55], bySurvivor: ofVictim }), { lost: 8, told: 0, untold: 8 });
   });
 
-  it('excuses losses that were told and calls that failed, and nothing else', () => {
+  it('accepts only reported losses and failed calls', () => {
     const bySurvivor: LossReport = { side: 'subscriber', about: 'node-0', count: 3 };
     const told = seenOf({ counts: [97, 60], bySurvivor });
     assertAccounted(failureFigures({ ...told, result: { ...told.result, callsFailed: 5 } }));
@@ -46,7 +46,7 @@ describe('bench/suite/failure-figures', () => {
     assert.deepEqual([figures['p99 before ms'], figures['p99 beside ms'], figures['p99 beside / before']], [2, 3, 1.5]);
   });
 
-  it('takes a system that does not say for whom it accepted to have accepted for the victim until the signal', () => {
+  it('assumes that a system without receipts sent to the victim until the signal', () => {
     assert.deepEqual(lossesOf({ counts: [100, 60], acceptedBy: undefined }), { lost: 10, told: 0, untold: 10 });
     assert.deepEqual(lossesOf({ counts: [100, 70], acceptedBy: undefined }), { lost: 0, told: 0, untold: 0 });
   });

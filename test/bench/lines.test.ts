@@ -110,7 +110,7 @@ describe('bench tables', () => {
     ]);
   });
 
-  it('leave out columns that nobody has and tell who is missing', () => {
+  it('leave out empty columns and name missing contenders', () => {
     const text = tableText([
       figureLine(machine, subject, [{ opsPerSec: 1_000_000 }]),
       absent('skipped', '100 B x64', 'nats', 'nats-server is not installed\nbut could be'),
@@ -130,7 +130,7 @@ describe('bench tables', () => {
     assert.match(text, /rate \/ limit +0\.5 +0\.6 +no/);
   });
 
-  it('tell who is missing in a line for each case and reason', () => {
+  it('name missing contenders in one line for each case and reason', () => {
     assert.deepEqual(
       absentTexts([
         absent('skipped', 'one', 'nats', 'no time'),

@@ -50,7 +50,7 @@ describe('bench loops', () => {
 
   it('start operations at the asked rate and measure from when they were due', async () => {
     const started: number[] = [];
-    // The first answer is held back for 50 ms; what was due meanwhile is started all the same.
+    // The first answer is delayed by 50 ms. Operations that are due meanwhile still start.
     const { sent, done, delays } = await openLoop(
       (_value, dueMs, settled) => {
         started.push(dueMs);

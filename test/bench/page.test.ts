@@ -66,7 +66,7 @@ describe('the lines of the page', () => {
     }
   });
 
-  it('are renewed by a whole run of a bench, whoever its budget left out', () => {
+  it('are replaced by a whole run of a bench, even if its budget skipped contenders', () => {
     const other = { ...figure(early, 'scalebus'), bench: 'bus' };
     const gone = { ...figure(early, 'scalebus'), case: 'a case that was dropped' };
     assert.deepEqual(renewPage([...page, gone, other], 'rpc', newer), [other, ...newer]);

@@ -47,7 +47,7 @@ describe('bench/harness/run', () => {
     assert.equal(run.failed, false);
   });
 
-  it('refuses a goal of a case that was not measured, for the page could not tell its run', () => {
+  it('refuses a goal of a case that was not measured', () => {
     assert.throws(() => new Run('rpc', smoke()).goal('100 B', 'rate', 1, { atLeast: 1 }), /not measured/);
   });
 });

@@ -9,7 +9,7 @@ describe('bench schedule', () => {
     assert.equal(turns({ rounds: 2 }), 'scalebus 1, limit 1, nats 1, cote 1, scalebus 2, limit 2, nats 2, cote 2');
   });
 
-  it('gives those whom no goal names one round with a budget', () => {
+  it('runs contenders without a goal for one round if there is a budget', () => {
     const expected = 'scalebus 1, limit 1, nats 1, scalebus 2, limit 2, nats 2, scalebus 3, limit 3, nats 3, cote 1';
     assert.equal(turns({ rounds: 3, budgetSeconds: 100, main: ['scalebus', 'limit', 'nats'] }), expected);
   });
@@ -21,7 +21,7 @@ describe('bench schedule', () => {
     assert.equal(turns({ rounds: 5, budgetSeconds: 7, main }), `${five}, limit 1, nats 1`);
   });
 
-  it('leaves nobody out where a best is named, however small the budget', () => {
+  it('runs all contenders in a case that names the best, with any budget', () => {
     const main = ['scalebus', 'limit'];
     const first = 'scalebus 1, limit 1, nats 1, cote 1, scalebus 2, limit 2, scalebus 3, limit 3';
     assert.equal(turns({ rounds: 5, budgetSeconds: 0, main, isWhole: true }), first);

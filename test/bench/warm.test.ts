@@ -32,7 +32,7 @@ describe('a warm-up', () => {
     );
   });
 
-  it('lets 30,000 operations a second come to the end of compiling, and nobody go on for ever', () => {
+  it('is long enough for 30,000 operations a second, and always ends', () => {
     // Slices of 0.7 s, as with a budget, each a little faster than the one before.
     const count = slicesOf((slice) => 15_000 * 1.06 ** slice);
     assert.ok(count > 10 && count < 20, count.toString());
@@ -43,7 +43,7 @@ describe('a warm-up', () => {
   });
 });
 
-/** How many slices are run when each does so many operations; the first is 1. */
+/** Returns how many slices run, given the operations of each slice. The first slice is number 1. */
 function slicesOf(opsOf: (slice: number) => number): number {
   const slices: number[] = [];
   while (!isWarm(slices)) slices.push(opsOf(slices.length + 1));

@@ -24,7 +24,7 @@ describe('a codec of the user for events', () => {
     await cluster.stop();
   });
 
-  it('carries no request: whoever answers reads it, and who asks reads the answer', async () => {
+  it('is not used for requests, so every node can read requests and answers', async () => {
     const { cluster, decoded } = await arrange();
     const responder = cluster.bus('c').respond('/sum', ({ value }) => (value as number[]).length);
     await cluster.sim.settle(responder.ready({ scope: 'cluster' }), 1000);

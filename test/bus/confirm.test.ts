@@ -59,7 +59,7 @@ describe('bus/confirm', () => {
     await cluster.stop();
   });
 
-  it('tells what handlers made of an event although the link was lost meanwhile', async () => {
+  it('reports the results of handlers although the link was lost meanwhile', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     let began = 0;
@@ -149,7 +149,7 @@ describe('bus/confirm', () => {
     await cluster.stop();
   });
 
-  it('has told its final number when `sayFinal` resolves, so that leaving at once leaves no gap', async () => {
+  it('has sent its final number when `sayFinal` resolves, so that leaving at once causes no gap', async () => {
     const cluster = new TestCluster(1, { links: { delayMs: 50 } });
     await cluster.add('a', 'b');
     const gaps: Gap[] = [];

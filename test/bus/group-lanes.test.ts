@@ -37,7 +37,7 @@ describe('bus/lossless groups', function losslessGroups() {
     });
   }
 
-  it('hold up neither the shared lane nor another member when one stands still, and tell what they refuse', async () => {
+  it('delay neither the shared lane nor other members when one member stalls, and report refused events', async () => {
     const cluster = new TestCluster(1, { ownLaneEventsMax: 20 });
     await cluster.add('a', 'b', 'c');
     const got: string[] = [];
@@ -57,7 +57,7 @@ describe('bus/lossless groups', function losslessGroups() {
     assert.equal(plain.length, 500);
     assert.ok(refused > 50 && got.length > 50, `${refused} refused, ${got.length} at c`);
     assert.equal(stuck.stats.dropped, 0);
-    // What is neither refused nor handled waits: with the member that stands still, or for it here, and then it is told.
+    // All other events wait at the stalled member or at the publisher. They are reported later.
     let told = 0;
     bus.onUndelivered(({ count: lost }) => void (told += lost));
     const taken = stuck.stats.received;
@@ -88,7 +88,7 @@ describe('bus/lossless groups', function losslessGroups() {
     });
   }
 
-  it('have one member for a key, whoever publishes, when a node has several', async () => {
+  it('choose the same member for a key for all publishers, when a node has several members', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b', 'c');
     const owners = new Map<string, Set<number>>();
@@ -108,7 +108,7 @@ describe('bus/lossless groups', function losslessGroups() {
     await cluster.stop();
   });
 
-  it('tell the publisher of what was on its way to a member that stopped', async () => {
+  it('report events that were in flight to a member that stopped', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const stuck = await join(cluster, 'b', { strategy: 'random', handleMs: 1e9 }, () => undefined);

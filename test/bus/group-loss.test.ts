@@ -3,7 +3,7 @@ import type { Undelivered } from '../../src/bus/event-bus.js';
 import { TestCluster } from './three-nodes.js';
 
 describe('an event whose group has no member any more where it comes', () => {
-  it('is told to its publisher, once each, and also when the report was lost with its link', async () => {
+  it('is reported to its publisher once, even if the first report was lost with its link', async () => {
     const { cluster, told } = await arrange();
     const jobs = await member(cluster, 'jobs');
     jobs.stop();
@@ -27,7 +27,7 @@ describe('an event whose group has no member any more where it comes', () => {
     await cluster.stop();
   });
 
-  it('is told although another group and a plain subscription there got it, and they get it once', async () => {
+  it('is reported although another group and a plain subscription got it, and they get it once', async () => {
     const { cluster, told } = await arrange();
     const got: string[] = [];
     const jobs = await member(cluster, 'jobs');
@@ -45,7 +45,7 @@ describe('an event whose group has no member any more where it comes', () => {
     await cluster.stop();
   });
 
-  it('is not told when nobody but plain subscriptions had wanted it', async () => {
+  it('is not reported if only plain subscriptions wanted it', async () => {
     const { cluster, told } = await arrange();
     const plain = cluster.bus('b').subscribe('/job', () => undefined);
     await cluster.sim.settle(plain.ready({ scope: 'cluster' }), 2000);

@@ -7,7 +7,7 @@ import { Simulator } from '../../src/testing/simulator.js';
 import { TestCluster } from './three-nodes.js';
 
 describe('bus/handler-meter', () => {
-  it('tells how long events waited and how long their handler took', async () => {
+  it('measures how long events waited and how long their handler took', async () => {
     const { bus, sim } = createBus();
     const options = { concurrencyMax: 1, measureEvery: 1 };
     const subscription = bus.subscribe('/t', () => pause(sim, 10), options);
@@ -19,7 +19,7 @@ describe('bus/handler-meter', () => {
     assert.deepEqual(bus.subscriptions()[0]?.timing, timing(3, 10, 20, 10, 10));
   });
 
-  it('measures one event in so many, the first among them', async () => {
+  it('measures every n-th event, starting with the first', async () => {
     const { bus, sim } = createBus();
     const subscription = bus.subscribe('/t', () => undefined, { measureEvery: 4 });
     for (let count = 0; count < 10; count += 1) bus.publish('/t', count);

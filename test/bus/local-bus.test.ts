@@ -105,7 +105,7 @@ describe('bus/local', () => {
       assert.equal(subscription.stats.dropped, 2);
     });
 
-    it('isolates a handler that throws, and counts and tells it', async () => {
+    it('isolates, counts and reports a handler that throws', async () => {
       const { bus, sim } = createBus();
       const faults: BusFault[] = [];
       bus.onFault((fault) => void faults.push(fault));
@@ -450,7 +450,7 @@ describe('bus/local', () => {
       assert.deepEqual(third.missing, [{ node: 'one', why: 'deadline' }]);
     });
 
-    it('refuses values that are not data with their path, when told to check', () => {
+    it('refuses values that are not data, with their path, if checks are on', () => {
       const { bus } = createBus({ checkValues: true });
       bus.subscribe('/a', () => undefined);
       const value = { readings: [1, { unit: () => 'C' }] };
@@ -493,7 +493,7 @@ describe('bus/local', () => {
       assert.throws(() => bus.publish('/a', 1), hasCode('stopped'));
     });
 
-    it('updates the patterns of everyone who is subscribed, and of those to come', () => {
+    it('updates the patterns of current and future subscribers', () => {
       const { bus } = createBus();
       const got: string[] = [];
       const events = bus.observe('/a');

@@ -21,7 +21,7 @@ describe('bus/publish-from an Observable', () => {
     config.onUnhandledError = null;
   });
 
-  it('rejects and lets go of the source when the bus has stopped', async () => {
+  it('rejects and closes the source when the bus has stopped', async () => {
     const { bus, sim } = createBus();
     const source = new Subject<number>();
     const report = bus.publishFrom('/t', source);
@@ -33,7 +33,7 @@ describe('bus/publish-from an Observable', () => {
     assert.deepEqual([source.observed, unhandled], [false, []]);
   });
 
-  it('rejects and lets go of the source at a value that is no data', async () => {
+  it('rejects and closes the source at a value that is not data', async () => {
     const { bus, sim } = createBus();
     bus.subscribe('/t', () => undefined);
     const source = new Subject<unknown>();
@@ -72,7 +72,7 @@ describe('bus/publish-from an Observable', () => {
     assert.deepEqual([source.observed, subscription.stats.handled, subscription.stats.failed], [false, 2, 0]);
   });
 
-  it('lets go of a source that gave too much inside subscribe', async () => {
+  it('closes a source that sent too much inside subscribe', async () => {
     const { bus, sim } = createBus();
     const options = { overflow: 'block', queueMax: 1, concurrencyMax: 1 } as const;
     bus.subscribe('/t', () => new Promise(() => undefined), options);
@@ -156,7 +156,7 @@ describe('bus/publish-from a credit source', () => {
     await assert.rejects(sim.settle(bus.publishFrom('/t', throwing), 10), /no cursor/);
   });
 
-  it('lets go of a source that sends what nobody asked for', async () => {
+  it('closes a source that sends more than its credit', async () => {
     const { bus, sim } = createBus();
     let signal: AbortSignal | undefined;
     const flood = fromCredit<number>((request) => {
@@ -216,7 +216,7 @@ function createBus(): { bus: EventBus & { stop(): void }; sim: Simulator } {
   return { bus: createLocalBus({ ...deps, checkValues: true }), sim };
 }
 
-/** RxJS tells errors that nobody took from a timer. */
+/** RxJS throws unhandled errors from a timer. */
 function timersRun(): Promise<void> {
   return new Promise((resolve) => {
     setTimeout(resolve, 0);

@@ -13,7 +13,7 @@ describe('bus/stalled-peer', function stalledPeer() {
     const stalled = await publishBeside('stall');
     assert.deepEqual([calm.healthy.length, stalled.healthy.length], [events, events]);
     assert.ok(stalled.slowest > 1000, `the stalled peer was not stalled: ${stalled.slowest} ms`);
-    // Its window was full for most of the time, and what did not fit was told.
+    // Its window was full most of the time, and the dropped events were reported.
     assert.equal(calm.dropped, 0);
     assert.ok(stalled.dropped > events * 0.4, `${stalled.dropped} events dropped`);
     assert.equal(stalled.got, events - stalled.dropped);

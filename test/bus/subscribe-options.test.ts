@@ -64,7 +64,7 @@ describe('bus/subscribe-options', () => {
     );
   });
 
-  it('are told apart from a set of values when a subscription is updated', () => {
+  it('are not confused with a set of values when a subscription is updated', () => {
     const simulator = new Simulator({ seed: 1 });
     const bus = createLocalBus({ clock: simulator, random: simulator.random, name: 'n1' });
     const only = { capture: 'id', values: new Set(['1']) };

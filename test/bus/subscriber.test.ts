@@ -8,7 +8,7 @@ import type { EventHandler, SubscribeOptions } from '../../src/spi/bus.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 describe('bus/subscriber', () => {
-  it('tells room, idleness and progress when a gate opens and its handler returns at once', () => {
+  it('reports capacity, idleness and progress when a gate opens and its handler returns at once', () => {
     const subscriber = createSubscriber(() => undefined, { overflow: 'block', queueMax: 1, concurrencyMax: 1 });
     const log: string[] = [];
     subscriber.state.onProgress = () => void log.push('progress');

@@ -67,7 +67,7 @@ export class TestCluster {
     this.#tell('alive', observer, name);
   }
 
-  /** Makes one node believe that another has failed, and then find it again: the same life. */
+  /** Makes one node see another as failed, and then find it again with the same epoch. */
   forget(observer: string, name: string): void {
     const membership = this.#memberships.get(observer);
     const member = membership?.findMember(name);

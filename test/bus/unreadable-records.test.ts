@@ -29,7 +29,7 @@ describe('bus, what receivers cannot read', () => {
     await cluster.stop();
   });
 
-  it('tells a node of more groups that it won than a pattern has alternatives', async () => {
+  it('delivers an event that is for more groups of one node than a pattern has alternatives', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     let handled = 0;

@@ -15,7 +15,7 @@ import { Simulator } from '../../src/testing/simulator.js';
 import { connectPacket, RawClient } from '../network/mqtt/mqtt-fixture.js';
 
 describe("a device's message", () => {
-  it('is told apart from those of 2,000 others that come, report, are commanded and go', async function many() {
+  it('is not confused with 2,000 others that connect, report, get commands and disconnect', async function many() {
     this.timeout(20_000);
     const { simulator, network, bus, gateway, component } = await openDoor();
     const reports = new Map<string, number>();

@@ -74,7 +74,7 @@ export class FakeClient implements DeviceClient {
     this.#handlers?.onClosed(reason);
   }
 
-  /** What became of it; `later` when the gateway promised to say: `outcome` then tells. */
+  /** The result. With `later`, the gateway sets `outcome` afterwards. */
   say(topic: string, value: unknown, more: Partial<TransportMessage> = {}): MessageOutcome | 'later' {
     const payload = textToBytes(typeof value === 'string' ? value : JSON.stringify(value));
     const handlers = must(this.#handlers, 'a gateway that listens');

@@ -27,7 +27,7 @@ export class PlainCluster {
   readonly #gone = new Set<string>();
   /** Everything that was published, as `topic value`. */
   readonly log: { readonly topic: string; readonly value: unknown; readonly key: string | undefined }[] = [];
-  /** Why a confirmed publish is not confirmed; nobody when empty. */
+  /** Why a publish is not confirmed. If it is empty, the publish is confirmed. */
   missing: ConfirmReport['missing'] = [];
 
   /** What `publish` and `respond` throw, as a bus that has stopped does. */

@@ -1,4 +1,4 @@
-/** What the documents tell a person to type: it exists, with the flags that are named. Nothing is carried out. */
+/** Checks that every command and flag in the documents exists. No command is run. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -36,7 +36,7 @@ describe('a node that stays awake', function awake() {
 });
 
 interface Pair {
-  /** Ends of turns that somebody asked for since the connection stood. */
+  /** Callbacks for the end of a turn that were requested since the connection opened. */
   readonly turns: () => number;
   /** Sends a byte and waits until it comes back. */
   readonly exchange: () => Promise<void>;

@@ -68,7 +68,7 @@ describe('the processes of a bench', function processes() {
     await until('the process to be gone', () => !isAlive(agent.pid));
   });
 
-  it('leave nobody behind when one of a crew cannot be made', async () => {
+  it('leave no process behind when one of them fails to start', async () => {
     const crew = new Crew();
     const first = crew.prepare('first');
     const spec = { name: 'second', module: 'bench/child/rpc.ts', role: 'nobody', options: {} };

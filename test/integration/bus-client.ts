@@ -15,8 +15,8 @@ import type { Answer, EventParts, StartBody } from './bus-process.js';
 import { Ipc } from './ipc.js';
 
 /**
- * The bus of a node in another process, for a suite that subscribes and responds there: handlers run here, their results travel back.
- * Who publishes there is not told the receipt, and nobody asks there.
+ * The bus of a node in another process. Handlers run here, and their results are sent back. Publishing returns no
+ * receipt, and requests are not supported.
  */
 export class BusProcess {
   readonly #child: ChildProcess;
@@ -109,7 +109,7 @@ export class BusProcess {
     options: SubscribeOptions,
   ): BusSubscription {
     const ask = (kind: string, body: object): Promise<void> => this.#ipc.ask<void>(kind, { handle, ...body });
-    // A refusal is told to who asks whether it is ready.
+    // A caller that waits until it is ready gets the error.
     const opened = ask(what, { patterns, options });
     opened.catch(() => undefined);
     let revision = 0;

@@ -53,7 +53,8 @@ describe('bus over processes', function overProcesses() {
   });
   after(() => Promise.all(others.map((other) => other.kill())));
 
-  // The first node is in this process, the other two in one each: whoever publishes is told a receipt at once.
+  // The first node is in this process, because a publisher needs its receipt at once. The other two have their own
+  // processes.
   checkBus({ describe, it }, 'three nodes in three processes', async () => {
     const label = drawLabel();
     const node = createNode({ name: 'a', label, port: 0, seeds: [], drainMs: 200 });
@@ -103,7 +104,7 @@ describe('bus of three processes', function processes() {
   });
   afterEach(() => programs.stop());
 
-  it('keeps order, serves a group once, answers, hands over and tells a gap when a publisher is killed', async () => {
+  it('keeps order, serves a group once, answers, hands over and reports a gap when a publisher is killed', async () => {
     const label = drawLabel();
     const first = programs.run('a', program('a', label, []));
     const [, address = ''] = await first.until(/up at (\S+)/);

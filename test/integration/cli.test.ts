@@ -189,7 +189,7 @@ describe('the command line, as processes', function commandLine() {
     assert.match(twin.errors, /name-taken.+another node named gateway answers at/);
   });
 
-  it('node: Ctrl-C ends it in order with 0, and the others are told', async () => {
+  it('node: Ctrl-C stops it with exit code 0, and the others see it leave', async () => {
     rules.kill('SIGINT');
     assert.equal(await rules.exit(), 0, rules.errors);
     await rules.until(/"kind":"stopped","name":"rules"/);

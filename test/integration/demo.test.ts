@@ -43,7 +43,7 @@ describe('the demo', function demo() {
     }
   });
 
-  /** In a cluster of its own, whoever else shows the demo on this machine. */
+  /** Uses its own cluster, because another demo may run on this machine. */
   function startDemo(): Program {
     return programs.runFile('demo', ['examples/demo/main.ts', '--once'], { DEMO_LABEL: drawLabel() });
   }

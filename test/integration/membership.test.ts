@@ -20,7 +20,7 @@ describe('nodes in processes of their own', function processes() {
     assert.deepEqual(seen, [1, 2, 3, 4, 5]);
   });
 
-  it('keep one that was stopped for five seconds, and have it back within half a second', async () => {
+  it('keep a node that was stopped for five seconds, and see it alive within half a second', async () => {
     const third = crew.get('p3');
     const stoppedAt = Date.now();
     third.child.kill('SIGSTOP');
@@ -36,7 +36,7 @@ describe('nodes in processes of their own', function processes() {
     assert.deepEqual(accusedBesides(crew, 'p3'), []);
   });
 
-  it('have one that was blocked for ten seconds back under its epoch, with its subscription and its service', async () => {
+  it('accept a node again that was blocked for ten seconds, with its epoch, subscription and service', async () => {
     const third = crew.get('p3');
     const others = crew.names.filter((name) => name !== 'p3');
     const blockedAt = Date.now();

@@ -98,7 +98,7 @@ describe('MQTT over TCP', function overTcp() {
     });
   }
 
-  it('lives through floods of noise on every connection but its own clients notice nothing', async () => {
+  it('survives floods of random bytes, and its other clients notice nothing', async () => {
     const open = await openGateway();
     const client = await open.connect({ protocolVersion: 5, clientId: 'b1' });
     const random = new SeededRandom(4);
@@ -117,7 +117,7 @@ describe('MQTT over TCP', function overTcp() {
     await open.close();
   });
 
-  it('serves the rooms of the demo, who obey their fan', async () => {
+  it('serves the rooms of the demo, which react to fan commands', async () => {
     const open = await openGateway();
     const fleet = startFleet({ url: open.url, count: 5, reportEveryMs: 100 });
     await open.until(() => open.gateway.counters.devices === 5 && fleet.reports >= 10);
@@ -164,7 +164,7 @@ describe('MQTT over TCP', function overTcp() {
       '10',
     ]);
     await open.until(() => open.seen.includes('/device/boiler/b2/online'));
-    // It prints the command and leaves without a reply, so the asker is told at once.
+    // It prints the command and disconnects without a reply, so the request fails at once.
     await assert.rejects(open.bus.request('/device/boiler/b2/command/fan', 1, { timeoutMs: 5000 }), /disconnected/);
     assert.match((await sub).stdout, /"input":1/);
     await open.close();

@@ -55,7 +55,8 @@ function addMachine(node: number): void {
   run(...within, 'link', 'set', 'lo', 'up');
   run(...within, 'addr', 'add', `10.77.${node}.2/30`, 'dev', 'under');
   run(...within, 'link', 'set', 'under', 'up');
-  // Kernels leave checksums to their device, and veth to nobody; what passes through a process needs them told (remcsum).
+  // The kernel leaves checksums to the device, and veth computes none. Packets that pass through a process need them
+  // (remcsum).
   const offloads = ['remcsumtx', 'remcsumrx', 'nolearning'];
   const tunnelled = ['type', 'vxlan', 'id', '7', 'remote', `10.77.${node}.1`, 'dstport', `${tunnelPort}`, ...offloads];
   run(...within, 'link', 'add', 'vx', 'address', `02:00:00:00:00:0${node}`, 'mtu', '1400', ...tunnelled);

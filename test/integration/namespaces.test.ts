@@ -98,7 +98,7 @@ class Wire {
     this.#hub.send(order);
   }
 
-  /** True when each of these holds each other of them for alive in its present life. */
+  /** True if all these nodes see each other as alive, with their current epochs. */
   agrees(some: readonly string[]): boolean {
     return some.every((observer) => some.every((subject) => this.isThereFor(observer, subject)));
   }

@@ -34,7 +34,7 @@ describe('nodes in processes of their own', function processes() {
     assert.deepEqual([await first.exit(), await second.exit()], [0, 0], first.errors + second.errors);
   });
 
-  it('miss one that is killed within 3 s, go on, and take it back under its name', async () => {
+  it('notice a killed node within 3 s, continue, and accept it again under its name', async () => {
     const label = drawLabel();
     const start = (name: string, seeds: readonly string[]): Program => {
       const options = `{ name: '${name}', label: '${label}', port: 0, seeds: ${JSON.stringify(seeds)} }`;
@@ -144,7 +144,7 @@ function echo(node: ClusterNode): Promise<string> {
   return node.rpc.client(echoService, { timeoutMs: 5000 }).echo('hi');
 }
 
-/** A node that says on its output whom it sees, and calls and tells everybody twice a second. */
+/** A node that prints its members. Twice a second it calls all nodes and publishes an event. */
 function peer(name: string, options: string): string {
   return `
     import { call, createNode, defineService } from 'scalebus';

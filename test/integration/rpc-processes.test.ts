@@ -4,7 +4,9 @@ import { call, ClusterError, createNode, defineService } from '../../src/index.j
 import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';
 
 const miB = 1_048_576;
-/** Both sides may grow by so much in front of a gigabyte: credit, slabs, buffers of the system's sockets, and the collector's pace. */
+/**
+ * The memory that both sides may add while a gigabyte waits: credit, slabs, socket buffers, and uncollected garbage.
+ */
 const growthMaxMiB = 96;
 
 describe('calls between processes', function processes() {
@@ -84,7 +86,7 @@ describe('calls between processes', function processes() {
       if (step === 'stall') consumer.kill('SIGCONT');
       else assert.ok((await memoryOf(consumer)) - before[1] < growthMaxMiB, 'the consumer grew');
     }
-    // It was really offered: who reads gets all of it.
+    // The data really was offered: a consumer that reads gets all of it.
     await consumer.until(/read 1024 items in order/, 0, 90_000);
     const most = Math.max(
       ...[...`${producer.out}${consumer.out}`.matchAll(/rss (\d+)/g)].map((match) => Number(match[1])),

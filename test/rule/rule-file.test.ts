@@ -209,7 +209,7 @@ describe('a rule file', () => {
     });
   }
 
-  it('tells all faults of its expressions together, in one error', () => {
+  it('reports all faults of its expressions in one error', () => {
     const text = 'name: r\nfrom: /a/{x}\nwhere: y\nkey: z\nto: /b/{q}\n';
     assert.deepEqual(
       faultsOf(text).map((line) => line.split(':').slice(1, 3).join(':')),

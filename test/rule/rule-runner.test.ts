@@ -79,7 +79,7 @@ command: { product: room, device: '{device}', name: fan, answerTo: '/alarm/{devi
     assert.match(stats.lastError?.message ?? '', /\[call-depth\] .*came through 16 rules; they feed each other/);
   });
 
-  it('tell an answer once, and what is wrong where that cannot be told', async () => {
+  it('publish an answer once, and report a fault if it cannot be published', async () => {
     const rule = `
 name: told
 from: /device/room/{device}/message/property/report
@@ -94,7 +94,7 @@ command: { product: room, device: '{device}', name: fan, answerTo: '/alarm/{valu
     assert.match(stats?.lastError?.message ?? '', /No such key: nowhere/);
   });
 
-  it('command a device, and tell what it answered or why it did not', async () => {
+  it('command a device, and publish its answer or the reason for the failure', async () => {
     const rule = `
 name: cool
 from: /device/room/{device}/message/property/report

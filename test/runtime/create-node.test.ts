@@ -84,7 +84,7 @@ describe('nodes', function wholeNodes() {
       const metrics: Metrics = {
         ...noMetrics,
         counter: (name, help, labels) => {
-          // The first service is registered when every room runs.
+          // The first service is registered when every module runs.
           if (name === 'scalebus_rpc_served_total') throw new Error('no more counters');
           return noMetrics.counter(name, help, labels);
         },
@@ -381,7 +381,7 @@ function tellEvent(event: MembersEvent): string {
     .join();
 }
 
-/** Both kinds of port can be had, so nothing of the node is left. */
+/** Both kinds of port are free, so nothing of the node is left. */
 async function assertFree(cluster: SimCluster, name: string): Promise<void> {
   const { datagrams, connections } = cluster.network.machine(name);
   const socket = await datagrams.bind({ host: name, port: 7700 });

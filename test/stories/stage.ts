@@ -75,7 +75,7 @@ export class Stage {
     return this.#cluster.node(name);
   }
 
-  /** The node's event loop stands still so long; meanwhile time passes. */
+  /** Blocks the node's event loop for this time. */
   async #stall(name: string, stallMs: string, passMs: string): Promise<void> {
     this.#cluster.network.machine(name).loop.pause(Number(stallMs));
     await this.#cluster.pass(Number(passMs));

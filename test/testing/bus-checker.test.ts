@@ -5,7 +5,7 @@ const home = 'a@1';
 const receipt = { local: 0, nodes: 1, groups: 0, dropped: 0 };
 
 describe('testing/bus-checker', () => {
-  it('expects nothing of who had no link when a subscription was made known, though it knows older ones of that node', () => {
+  it('expects no event from a publisher that had no link when the subscription was announced', () => {
     const checker = new BusChecker();
     const late = subscribe(checker, 'b@1', ['c@1']);
     publish(checker, 1);
@@ -51,7 +51,7 @@ describe('testing/bus-checker', () => {
     assert.deepEqual(checker.faults, ['b@1/0 lacks 1 events of c@1, told of 0']);
   });
 
-  it('lets a receipt excuse as many copies as it told of', () => {
+  it('accepts as many lost copies as the receipt reported', () => {
     const checker = new BusChecker();
     for (const life of ['b@1', 'b@1', 'd@1']) subscribe(checker, life, [home]);
     publish(checker, 1, { dropped: 2 });

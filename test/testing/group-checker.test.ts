@@ -20,7 +20,7 @@ describe('testing/group-checker', () => {
     assert.equal(group.faults.length, 1);
   });
 
-  it('excuses it when it was told, or a member or its publisher died while it was on its way', () => {
+  it('accepts it if it was reported, or if a member or the publisher died while it was in flight', () => {
     const told = started();
     told.judge(() => 1);
     const died = started();

@@ -41,7 +41,7 @@ describe('memory links', () => {
     assert.equal(hub.streamCount(), 0);
   });
 
-  it('refuses an item without credit and tells when there is more', async () => {
+  it('refuses an item without credit and reports new credit', async () => {
     let stream: Stream | undefined;
     const served = recorder();
     two.links.serve('bus', (incoming) => {

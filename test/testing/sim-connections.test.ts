@@ -121,7 +121,7 @@ class Side {
     if (!this.#mayWrite) return;
     const before = this.connection.bufferedBytes;
     this.connection.write(bytes);
-    // Once the other side's end has come, writes do nothing, some time before the end is told.
+    // After the other side has closed, writes do nothing. The close is reported a little later.
     if (this.connection.bufferedBytes > before) this.sent += bytes.length;
   }
 

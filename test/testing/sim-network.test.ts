@@ -162,7 +162,7 @@ describe('simulated network', () => {
     await assert.rejects(simulator.settle(dial, 2000), { details: 'refused' });
   });
 
-  it('says nothing when a machine goes dark, and resets when it comes back with another life', async () => {
+  it('is silent when a machine loses power, and resets connections when it restarts', async () => {
     const { simulator, network, left, heard, port } = await streamPair();
     network.kill('b', 'silent');
     left.write(Uint8Array.of(1));

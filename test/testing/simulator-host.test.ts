@@ -107,7 +107,7 @@ describe('simulated host', () => {
     assert.deepEqual(ran, []);
   });
 
-  it('runs nothing of a life that ended, and a new life at once', () => {
+  it('runs no callback of a killed process, and runs a restarted one at once', () => {
     const { simulator, host, ran, log } = make();
     const old = host.clock;
     old.setTimer(toMonotonicMs(5), log('old timer'));

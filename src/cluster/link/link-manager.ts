@@ -341,7 +341,7 @@ function isPresent(member: Member): boolean {
 }
 
 const largeClusterText =
-  'this cluster has more members than linksMax; this node still links to each of them, which takes memory and time: raise linksMax if you want so many nodes';
+  'this cluster has more members than linksMax; this node still links to each of them, which takes memory and time: raise linksMax if this number of nodes is intended';
 
 /** Refusals that end only after a person has changed something. */
 const refusalFaults: Readonly<Partial<Record<HelloRefusal, LinkFault>>> = {

@@ -252,7 +252,7 @@ export class SharedTables implements Tables, Startable {
       if (more === 0) continue;
       this.#counted[reason] = Number(total);
       this.#deps.metrics
-        .counter('scalebus_table_events_total', 'Table messages and rows that were dropped or mended, by reason', {
+        .counter('scalebus_table_events_total', 'Table messages and rows that were dropped or repaired, by reason', {
           reason,
         })
         .add(more);

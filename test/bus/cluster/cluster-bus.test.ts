@@ -361,7 +361,7 @@ describe('bus/cluster groups', () => {
 });
 
 describe('bus/cluster lives', () => {
-  it('tells a gap with an unknown end when a publisher fails, and none when it stops in order', async () => {
+  it('reports a gap with an unknown end when a publisher fails, and none when it stops normally', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b', 'c');
     const gaps: Gap[] = [];
@@ -382,7 +382,7 @@ describe('bus/cluster lives', () => {
     await cluster.stop();
   });
 
-  it('lets nothing of an older life touch a restarted node of the same name', async () => {
+  it('ignores messages of an older epoch after a node restarts', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     cluster.bus('b').subscribe('/old', () => assert.fail());
@@ -410,7 +410,7 @@ describe('bus/cluster lives', () => {
     await cluster.stop();
   });
 
-  it('keeps memory bounded for a stalled peer, tells it, and does not disturb the others', async () => {
+  it('limits the memory for a stalled peer, reports the loss, and does not delay other peers', async () => {
     const cluster = new TestCluster(1, { windowEventsMax: 100 });
     await cluster.add('a', 'b', 'c');
     const got: Record<string, number> = { b: 0, c: 0 };

@@ -41,7 +41,7 @@ describe('memory of events that wait', () => {
   });
 });
 
-/** Writes so many events and returns the chunks that they lie in. */
+/** Writes events and returns the chunks that contain them. */
 function write(slab: BodySlab, eventBytes: number, count: number): Set<Uint8Array> {
   const chunks = new Set<Uint8Array>();
   for (let index = 0; index < count; index += 1) {

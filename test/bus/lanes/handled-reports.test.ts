@@ -21,7 +21,7 @@ describe('bus/handled-reports', () => {
     assert.ok(again.every(([number], index) => number === 1977 + index));
   });
 
-  it('sends to the lane of the moment, and says when nobody waits', () => {
+  it('sends to the current lane, and says when no lane waits', () => {
     const reports = new HandledReports();
     const sent: string[] = [];
     const first = (number: number): void => void sent.push(`first ${number}`);

@@ -19,7 +19,7 @@ import type { Stream } from '../../../src/spi/links.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('bus/in-lane', () => {
-  it('tells what came of a frame in one item: results, then the acknowledgement; and all before its own end', () => {
+  it('answers a frame with one item, results before the acknowledgement, before the lane ends', () => {
     const sim = new Simulator({ seed: 1 });
     const { sink, items } = openLane(sim);
     const handled = (from: number, to: number): string[] =>
@@ -33,7 +33,7 @@ describe('bus/in-lane', () => {
     assert.deepEqual(items.slice(2), [[...handled(21, 22), 'ack 22'], ['end']]);
   });
 
-  it('tells results that come later together at the end of their turn, and those that wait before its end', () => {
+  it('sends later results together at the end of the turn, or before the lane ends', () => {
     const sim = new Simulator({ seed: 1 });
     const gates = [new Barrier(), new Barrier(), new Barrier()];
     const { sink, items } = openLane(sim, gates);
@@ -49,7 +49,7 @@ describe('bus/in-lane', () => {
     assert.deepEqual(items.slice(3), [['handled 3'], ['end']]);
   });
 
-  it('holds no more results than its bound while the sender takes none, and tells the first of them', () => {
+  it('limits the results that wait for the sender, and keeps the first ones', () => {
     const sim = new Simulator({ seed: 1 });
     const { sink, items, stream } = openLane(sim);
     stream.credit = 0;

@@ -23,7 +23,7 @@ describe('bus/lane-confirms', () => {
     assert.deepEqual([told.slice(3), confirms.size], [['3 handler-failed'], 0]);
   });
 
-  it('forgets what nobody waits for any more, and not what got its number later', () => {
+  it('forgets an abandoned confirmation, and keeps a later one with the same number', () => {
     const { confirms, add, told } = begin();
     const early = add(1, 'handled');
     confirms.end(new Set(), false);

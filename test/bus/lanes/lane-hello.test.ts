@@ -15,7 +15,7 @@ describe('bus/lane-hello', () => {
     assert.deepEqual(readHello(bytes.subarray(0, -1)), { key: '', windowId: 1, hasSent: false });
   });
 
-  it('refuses what breaks off, and versions that nobody speaks', () => {
+  it('refuses incomplete bytes and unknown versions', () => {
     const bytes = writeHello(wireVersion, { key: 'abc', windowId: 1, hasSent: true });
     for (let length = 0; length < bytes.length - 1; length += 1) {
       assert.equal(readHello(bytes.subarray(0, length)), undefined);

@@ -49,7 +49,7 @@ describe('bus/pending-confirms', () => {
     assert.equal(pending.first(), undefined);
   });
 
-  it('keeps its memory in proportion to what is not over, behind one that never ends', () => {
+  it('needs memory only for open confirmations, even if an old one never ends', () => {
     const pending = new PendingConfirms();
     const slow = owed(1);
     pending.push(slow);

@@ -33,7 +33,7 @@ describe('what users gossip', function suite() {
     assert.ok(sim.agree(), 'one view');
   });
 
-  it('goes to one member when it is meant for one, and to no other life of its name', async () => {
+  it('goes only to the addressed member, not to another epoch of its name', async () => {
     const sim = new SimMembers({ seed: 91 });
     const members = await sim.startMany(4);
     const got: string[] = [];

@@ -44,7 +44,7 @@ describe('a cluster of swim memberships holds', () => {
     assert.equal(new Set(sim.seen('joined', 'n5', 'n1').map(({ member }) => member.epoch)).size, 1);
   });
 
-  it('with two nodes of one name that come up on two sides of a split: the later life stays, the earlier is told', async () => {
+  it('with one name on both sides of a partition: the later node stays, the earlier one gets an error', async () => {
     const sim = new SimMembers({ seed: 82 });
     await sim.startMany(6);
     sim.network.faults.partition(['n1', 'n2', 'n3', 'twin'], ['n4', 'n5', 'n6']);

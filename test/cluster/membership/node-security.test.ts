@@ -26,7 +26,7 @@ describe('whole nodes with a key', () => {
     for (const name of [...names, 'intruder']) await cluster.settle(cluster.stop(name), 20_000);
   });
 
-  it('stop by themselves when a later life of their name is in the cluster', async () => {
+  it('stop by themselves when the cluster has a later epoch of their name', async () => {
     const cluster = new SimCluster(42, names);
     for (const name of names) await cluster.settle(cluster.start(name), 20_000);
     const [alpha, beta] = names.map((name) => cluster.node(name));

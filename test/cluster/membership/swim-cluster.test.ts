@@ -18,7 +18,7 @@ describe('a simulated cluster of swim memberships', function cluster() {
     await sim.simulator.settle(other, 10);
   });
 
-  it('brings five nodes together, each told of the others once', async () => {
+  it('joins five nodes, and each gets one event for each other node', async () => {
     const sim = new SimMembers({ seed: 2 });
     await sim.startMany(5);
     await sim.run(5000);
@@ -51,7 +51,7 @@ describe('a simulated cluster of swim memberships', function cluster() {
     });
   }
 
-  it('knows within a moment who was up when two come up beside a lone one and ask each other first', async () => {
+  it('finds the first node quickly when two new nodes ask each other first', async () => {
     const sim = new SimMembers({ seed: 14 });
     await sim.start('n1', { seeds: [] });
     const seeds = ['n1:7400', 'n2:7400', 'n3:7400'];
@@ -99,7 +99,7 @@ describe('a simulated cluster of swim memberships', function cluster() {
     assert.ok(sim.agree());
   });
 
-  it('knows a restart at the same address as another life: one failed, one joined', async () => {
+  it('reports a restart at the same address as failed, then joined', async () => {
     const sim = new SimMembers({ seed: 5 });
     await sim.startMany(6);
     await sim.run(2000);

@@ -36,7 +36,7 @@ describe('table room', () => {
     assert.deepEqual(rows(two, one), {});
   });
 
-  it('tells when every peer holds a revision, and not before', async () => {
+  it('reports when every peer has a revision, and not before', async () => {
     const one = await add('one');
     await add('two');
     await add('three');

@@ -154,7 +154,7 @@ describe('a device gateway', () => {
     );
   });
 
-  it('waits for confirmation when told to, and has the device send again what was not confirmed', async () => {
+  it('waits for a confirmation if configured, and makes the device repeat unconfirmed messages', async () => {
     const { component, cluster } = await startGateway({ acknowledge: 'delivered' });
     cluster.bus('n2').subscribe('/device/**', () => undefined);
     const client = component.connect('c');
@@ -307,7 +307,7 @@ describe('a device gateway', () => {
   });
 
   describe('who holds a device', () => {
-    it('is told when it comes and goes, with the reason', async () => {
+    it('is reported when it starts and ends, with the reason', async () => {
       const { component, told } = await startGateway();
       const client = component.connect('c');
       client.say('boiler/b1/report', {});
@@ -364,7 +364,7 @@ describe('a device gateway', () => {
       await assert.rejects(simulator.settle(answer, 10), /link-lost/);
     });
 
-    it('moves to another node with the device, which is never told to be offline', async () => {
+    it('moves to another node with the device, which is never reported offline', async () => {
       const one = await startGateway();
       const two = await startGateway({}, { name: 'n2', shared: one.cluster, time: one.simulator });
       const old = one.component.connect('old');
@@ -398,7 +398,7 @@ describe('a device gateway', () => {
     });
   });
 
-  it('stops with every device told to be offline and nothing left on the bus', async () => {
+  it('reports every device offline when it stops, and leaves nothing on the bus', async () => {
     const { component, gateway, told, cluster } = await startGateway();
     component.connect('c').ask('boiler/b1/command/+');
     told();
@@ -448,7 +448,7 @@ interface RunningGateway {
   readonly told: () => [topic: string, value: unknown][];
 }
 
-/** Throws at every topic that ends in `bad`, as a parser of somebody's own may. */
+/** Throws for every topic that ends in `bad`, as a user's parser might. */
 class BrokenProtocol extends JsonProtocol {
   override decode(message: TransportMessage): DeviceMessage | DeviceFault {
     if (message.topic.endsWith('bad')) throw new RangeError('no bytes left');

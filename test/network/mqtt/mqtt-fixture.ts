@@ -13,7 +13,7 @@ import type {
 } from '../../../src/spi/device.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
-/** An MQTT listener on a simulated network, and an owner of its clients that writes down what it is told. */
+/** An MQTT listener on a simulated network, and an owner of its clients that records all calls. */
 export class MqttFixture {
   readonly simulator: Simulator;
   readonly network: MemoryNetwork;
@@ -59,7 +59,7 @@ export class MqttFixture {
   }
 }
 
-/** A CONNECT with what nobody wants to spell out each time. */
+/** A CONNECT with default values. */
 export function connectPacket(packet: Partial<IConnectPacket>): IConnectPacket {
   return { cmd: 'connect', protocolId: 'MQTT', clientId: 'c1', clean: true, keepalive: 60, ...packet };
 }
@@ -132,7 +132,7 @@ export class RawClient {
   }
 }
 
-/** Takes every client, and answers as it is told to. */
+/** Accepts every client, and gives the answer that the test has set. */
 export class RecordingOwner {
   readonly clients: DeviceClient[] = [];
   readonly log: string[] = [];

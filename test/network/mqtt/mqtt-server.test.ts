@@ -42,7 +42,7 @@ describe('an MQTT listener', () => {
       });
     });
 
-    it('draws an id for a clean 3.1.1 client without one and refuses one that wants to be remembered', async () => {
+    it('assigns an id to a clean 3.1.1 client, and refuses a persistent client without an id', async () => {
       const fixture = await new MqttFixture().start();
       const clean = await fixture.connect({ clientId: '', protocolVersion: 4 });
       assert.deepEqual(clean.take(), ['connack 0x0']);
@@ -96,7 +96,7 @@ describe('an MQTT listener', () => {
       assert.equal(fixture.server.counters.connectTimeouts, 1);
     });
 
-    it('holds no more of a stranger than the bound of a CONNECT', async () => {
+    it('buffers at most the size limit of a CONNECT for a new connection', async () => {
       const fixture = await new MqttFixture({ connectBytesMax: 1000 }).start();
       const client = await fixture.dial();
       client.send(connectPacket({ clientId: 'c1', password: Buffer.alloc(2000), username: 'u', protocolVersion: 5 }));
@@ -123,12 +123,12 @@ describe('an MQTT listener', () => {
       }
     });
 
-    it('lets those who come at once in one after the other', async () => {
+    it('admits clients that connect at the same time one after the other', async () => {
       const fixture = await new MqttFixture({ connectingMax: 2 }).start();
       const mute = [await fixture.dial(), await fixture.dial()];
       const waiting = [await fixture.connect({ clientId: 'a' }), await fixture.connect({ clientId: 'b' })];
       assert.deepEqual([fixture.owner.takeLog(), fixture.server.counters.accepted], [[], 2]);
-      // One slot is free; each that is in makes room for the next.
+      // One slot is free. Each admitted client frees it for the next.
       mute[0]?.connection.destroy();
       await waiting[0]?.turn();
       assert.deepEqual(fixture.owner.takeLog(), ['a in', 'b in']);
@@ -138,7 +138,7 @@ describe('an MQTT listener', () => {
       );
     });
 
-    it('lets nobody wait longer than a connection has for its way in', async () => {
+    it('closes waiting connections at the connect timeout', async () => {
       const fixture = await new MqttFixture({ connectingMax: 1, connectTimeoutMs: 1000 }).start();
       const first = await fixture.dial();
       await first.turn(50);
@@ -151,7 +151,7 @@ describe('an MQTT listener', () => {
       assert.equal(fixture.server.counters.connectTimeouts, 2);
     });
 
-    it('asks nobody about a client that gave up while it waited', async () => {
+    it('does not authenticate a client that disconnected while it waited', async () => {
       const asked: string[] = [];
       const admission = deferred<Admission>();
       const authenticate = ({ clientId }: ConnectAttempt): Promise<Admission> => {

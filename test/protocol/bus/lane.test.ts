@@ -64,7 +64,7 @@ describe('protocol/bus windows', () => {
           got,
           [...new Set(got)].toSorted((left, right) => left - right),
         );
-        // Numbers and items grow together here, so a number that was told is the item that is missing.
+        // Numbers and items are equal here, so a reported number is the missing item.
         const missing = Array.from({ length: next }, (_, index) => index + 1).filter((item) => !got.includes(item));
         assert.ok(
           missing.every((item) => told.has(item)),
@@ -92,7 +92,7 @@ describe('protocol/bus windows', () => {
     assert.equal(sender.peek(), undefined);
   });
 
-  it('tell no number twice as unknown, however often they resume before they end', () => {
+  it('report no number twice as unknown, however often they resume before they end', () => {
     const step = fc.constantFrom('accept', 'accept', 'accept', 'send', 'send', 'ack', 'reconnect');
     fc.assert(
       fc.property(fc.array(step, { maxLength: 100 }), fc.nat(20), (steps, received) => {

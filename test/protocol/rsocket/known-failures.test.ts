@@ -200,7 +200,7 @@ describe('known failures of other engines', () => {
       pair.open({ interaction: 'fire-and-forget', data: new Uint8Array(mebibytes * 1024 * 1024) });
       return countCopied(() => pair.run()) / (mebibytes * 1024 * 1024);
     };
-    // Time would tell the same on a quiet machine; bytes tell it on any. The quadratic way is at 60 copies a byte for 4 MiB.
+    // Counting bytes works on a busy machine too. A quadratic algorithm copies each byte 60 times for 4 MiB.
     assert.ok(copied(4) < 6, `${copied(4)} copies of each byte`);
     assert.ok(copied(32) < copied(4) * 1.5, `${copied(4)} copies at 4 MiB, ${copied(32)} at 32`);
   }).timeout(10_000);

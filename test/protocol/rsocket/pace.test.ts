@@ -98,7 +98,7 @@ function fill(pace: Pace, now: number): number[] {
   return probes;
 }
 
-/** The window after 64 MiB beside short frames, on a path that takes so long for a round trip and carries so much. */
+/** The window after 64 MiB beside short frames, on a path with the given round-trip time and bandwidth. */
 function pathOf(roundTripMs: number, bytesPerMs: number): number {
   const pace = makePace();
   const onWay: { readonly probe: number; readonly dueMs: number }[] = [];

@@ -403,7 +403,7 @@ describe('rsocket engine', () => {
     assert.equal(pair.server.engine.streamCount, 1);
   });
 
-  it('refuses requests as not executed when told to', () => {
+  it('refuses requests as not executed if the handler says so', () => {
     const pair = new EnginePair();
     pair.server.engine.refuseRequests();
     const sink = new Recorder();

@@ -52,7 +52,7 @@ export class Bench {
     });
   }
 
-  /** A machine that is up and knows these members, and whose news about them is told. */
+  /** A started state machine that knows these members and has sent all updates about them. */
   static up(names: readonly string[], options: Partial<SwimOptions> = {}, seed = 1): Bench {
     const bench = new Bench(options, seed);
     bench.machine.comeUp(toMonotonicMs(0), bench.out);

@@ -33,7 +33,7 @@ describe('forged datagrams in clear text', function forgery() {
     assert.equal(bench.machine.counts['drop-table-full'], 500 - 79);
   });
 
-  it('about a later life at our own address make us rise once in five seconds', () => {
+  it('about a later epoch at our own address raise our epoch at most once in five seconds', () => {
     const bench = Bench.up(names);
     const epochs = new Set<number>();
     for (let index = 0; index < 100; index += 1) {
@@ -44,7 +44,7 @@ describe('forged datagrams in clear text', function forgery() {
     assert.equal(epochs.size, 2);
   });
 
-  it('about the last of all epochs do not make us leave the numbers that can be told', () => {
+  it('about the highest epoch do not raise our epoch beyond what can be encoded', () => {
     const bench = Bench.up(names);
     const before = bench.machine.view.self.epoch;
     bench.receive('member-1', [own(Number.MAX_SAFE_INTEGER)]);

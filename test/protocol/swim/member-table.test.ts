@@ -74,7 +74,7 @@ describe('the member table', () => {
     );
   });
 
-  it('gives slots and lives back, so that names that come and go do not pile up', () => {
+  it('frees the entries of removed members, so that changing names do not use up memory', () => {
     const catalogue = new MemberCatalogue();
     const table = new MemberTable(catalogue);
     for (let round = 0; round < 1000; round += 1) {

@@ -67,7 +67,7 @@ describe('the swim wire', () => {
     assert.deepEqual([reader.next(), reader.next(), reader.next()], ['unknown', { kind: 'nack', seq: 9 }, undefined]);
   });
 
-  it('tells labels and versions apart before it reads anything else', () => {
+  it('checks label and version before it reads anything else', () => {
     const writer = new PacketWriter('one', 1400);
     writer.begin(2, 'n1', 7);
     const bytes = writer.finish().slice();

@@ -48,7 +48,7 @@ function quiet(options: NonNullable<Parameters<typeof Bench.up>[1]>): Bench {
   return bench;
 }
 
-/** When datagrams went out that carry nothing but news, from now; and how often news was told in all. */
+/** The times of datagrams that carry only updates, and how often updates were sent in all. */
 function told(bench: Bench, durationMs: number): { readonly rounds: readonly number[]; readonly tellings: number } {
   const rounds: number[] = [];
   let tellings = 0;

@@ -56,7 +56,7 @@ describe('how long a suspicion lasts', () => {
     assert.deepEqual(book.takeDue(at(500)), [suspicion]);
   });
 
-  it('gives back the time in which nothing could be heard', () => {
+  it('is extended by the time in which the node could not receive', () => {
     const book = new Suspicions(resolveSwimOptions());
     book.start(at(0), { slot: 3, incarnation: 0 }, { members: 2 });
     book.slip(3000);
@@ -120,7 +120,7 @@ describe('news', () => {
   const freshness = { share: 0.5, least: 6 };
   const bytes = (mark: number, length = 100): Uint8Array => new Uint8Array(length).fill(mark);
 
-  it('is told as often as the formula says, then no more', () => {
+  it('is sent as often as the formula says', () => {
     const news = new Dissemination(4, 100, freshness);
     news.add(1, bytes(1));
     let told = 0;
@@ -131,7 +131,7 @@ describe('news', () => {
     assert.equal(news.transmissions(999), 12);
   });
 
-  it('goes out least told first, then newest, and fills what is left', () => {
+  it('is sent least-sent first, then newest first, and fills the remaining space', () => {
     const news = new Dissemination(4, 100, freshness);
     news.add(1, bytes(1));
     news.pack(target(1400), 100);
@@ -212,7 +212,7 @@ describe('news', () => {
     assert.ok(news.has(2));
   });
 
-  it('drops the most told when too much waits, and counts it', () => {
+  it('drops the most-sent update when too many wait, and counts it', () => {
     const news = new Dissemination(4, 3, freshness);
     news.add(1, bytes(1));
     news.pack(target(1400), 100);

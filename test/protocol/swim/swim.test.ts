@@ -138,7 +138,7 @@ describe('the SWIM state machine', function machine() {
       assert.deepEqual(bench.events, []);
     });
 
-    it('tells a suspect with whatever it sends to it', () => {
+    it('adds the suspicion to every message for the suspect', () => {
       const bench = Bench.up(others);
       bench.receive('a', [suspect('b', 'a')]);
       bench.clear();
@@ -168,7 +168,7 @@ describe('the SWIM state machine', function machine() {
       assert.ok(bench.events.includes('failed b@100/0'));
     });
 
-    it('believes a failure at once when it is told to take a word for it', () => {
+    it('accepts a failure report at once if configured', () => {
       const bench = Bench.up(others, { confirmDeath: false });
       bench.receive('a', [{ kind: 'failed', ...claim('b'), from: 'a' }]);
       assert.deepEqual(bench.events, ['failed b@100/0']);
@@ -225,7 +225,7 @@ describe('the SWIM state machine', function machine() {
     });
   });
 
-  it('is patient with a member that came back from a wrong verdict, for ten minutes', () => {
+  it('waits longer for a member that was wrongly removed, for ten minutes', () => {
     const bench = Bench.up(others, { confirmDeath: false });
     const all = others.filter((name) => name !== 'b');
     const removedAfterMs = (incarnation: number): number => {
@@ -284,7 +284,7 @@ describe('the SWIM state machine', function machine() {
   });
 
   describe('identity', () => {
-    it('replaces an earlier life: failed, then joined', () => {
+    it('replaces an earlier epoch: failed, then joined', () => {
       const bench = Bench.up(others);
       bench.receive('a', [{ kind: 'alive', life: life('b', 200), incarnation: 0 }]);
       const seq = bench.partsOf('ping')[0]?.seq ?? -1;
@@ -307,7 +307,7 @@ describe('the SWIM state machine', function machine() {
       assert.deepEqual(bench.phases, ['joining', 'up']);
     });
 
-    it('refuses beside a live life of its name, and takes over from a silent one', () => {
+    it('refuses to start beside a live node of its name, and replaces a silent one', () => {
       for (const answers of [true, false]) {
         const bench = new Bench();
         bench.machine.contact(['seed:1'], bench.out);
@@ -324,7 +324,7 @@ describe('the SWIM state machine', function machine() {
       }
     });
 
-    it('gives way to a later life that answers, and rises above one that does not', () => {
+    it('yields to a later epoch that answers, and overtakes a later epoch that is silent', () => {
       for (const answers of [true, false]) {
         const bench = Bench.up(others);
         bench.receive('a', [{ kind: 'alive', life: life('self', 9000, 'other:1'), incarnation: 0 }]);
@@ -423,7 +423,7 @@ describe('the SWIM state machine', function machine() {
       assert.equal(asked?.bytes, 1400);
     });
 
-    it('gives no news, without a key, to an address that is not the one of who it says it is', () => {
+    it('without a key, sends no updates to an address that does not belong to the sender', () => {
       const bench = Bench.up(others);
       bench.receive('a', [suspect('b', 'a')]);
       bench.clear();

@@ -32,7 +32,7 @@ describe('a served call', function served() {
       await pair.stop();
     });
 
-    it('lets go of it when time is up, when the caller cancels and when the link is lost', async () => {
+    it('releases it at the deadline, when the caller cancels and when the link is lost', async () => {
       let open = 0;
       const pair = await servePair(
         () =>
