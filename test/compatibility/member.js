@@ -28,7 +28,7 @@ bus.subscribe(`/device/lamp/${other}/message/property/report`, ({ value }) => re
 bus.subscribe(`/finished/${other}`, finished.resolve);
 bus.subscribe(`/to/${name}`, ({ value }) => arrived.resolve(value));
 node.rpc.register(greeter, {
-  greet: (who) => `${name} greets ${who}`,
+  greet: (who) => `${name} greets ${String(who)}`,
   share: (publisher) => shares[publisher],
   async *count(to) {
     for (let number = 1; number <= to; number += 1) yield number;
