@@ -44,6 +44,13 @@ export interface PlacementRole {
   readonly lease?: boolean;
   /** Keeps the records in the data folder, on nodes that have one. @defaultValue true */
   readonly stored?: boolean;
+  /** `false`: an owner without another node of the role confirms nothing, so its changes wait. @defaultValue true */
+  readonly confirmAlone?: boolean;
+  /**
+   * A key never has two owners, also in a partition. It needs a registry, and two nodes of the role. Keys stop where the registry has no
+   * majority. Records are never merged. The same on every node and for ever; not with `copies: 1` or `lease: false`. @defaultValue false
+   */
+  readonly strict?: boolean;
   /**
    * Runs a call on the node that owns its key. Calls of one key may run at the same time: the module puts them in order. What it returns is stored
    * and confirmed before the caller gets the answer.
@@ -74,6 +81,15 @@ export interface PlacedRole {
   /** Slots that this node owns now. */
   owned(): Iterable<number>;
   owns(key: string): boolean;
+  /** True if this node owns the slot and may act for it now. It reads the clock, so it is right also directly after a pause of the process. */
+  isServing(slot: number): boolean;
+  /**
+   * The fencing token of an owned slot, to send along with each action outside. In a strict role each later owner has a higher one. In other
+   * roles that holds only without a partition. Throws `unavailable` like `read`.
+   */
+  tokenOf(slot: number): number;
+  /** True if an owned slot began without the records of its last owner, because that node and its copy were both gone. */
+  isPartial(slot: number): boolean;
   /**
    * The record of a key that this node owns; its bytes MUST NOT be changed. It may be unconfirmed: an answer of `handle` waits by itself until what
    * it shows is confirmed. Throws `unavailable` if this node does not own the key.
@@ -87,6 +103,11 @@ export interface PlacedRole {
    * or may not stay; `too-large` above 16 MiB; `overloaded` if too many changes wait.
    */
   write(key: string, value: Uint8Array | undefined): Promise<WriteReceipt>;
+  /**
+   * Like `write`, for values that are soon replaced. Only the newest value goes to the copy, within 200 ms. Nothing waits for it, and it is lost
+   * if this node fails before. Throws `unavailable` and `too-large`.
+   */
+  writeUnconfirmed(key: string, value: Uint8Array | undefined): void;
   /** The records of a slot that this node owns. Changes during the walk may be seen. Throws `unavailable` like `read`. */
   records(slot: number): Iterable<readonly [key: string, value: Uint8Array]>;
   /** Hands all slots over to other nodes, and resolves when they have them. Without another node of the role it resolves at once. Idempotent. */
@@ -170,6 +191,8 @@ export interface RoleInfo {
   readonly owned: number;
   /** Of these, slots whose copy is not complete: the failure of this node would lose their last changes. */
   readonly incomplete: number;
+  /** Owned slots that may lack records, see `PlacedRole.isPartial`. */
+  readonly partial: number;
   /** Slots of other owners of which this node keeps the copy. */
   readonly copies: number;
   /** Owned slots that belong on another node and will be handed over. */

@@ -21,6 +21,7 @@ export { checkSessionOwner, type SessionOwnerFixture } from './conformance/sessi
 export { checkSessions } from './conformance/sessions.js';
 export { type SimulatedTime, simulatedWaiter, type TestRunner, type Waiter } from './conformance/suite.js';
 export { recordEffects, type RecordedCall, type Recorder } from './recorder.js';
+export { SinglePlacement } from './single-placement.js';
 export { SimCluster } from './sim-cluster.js';
 export { type SimMachine, SimNetwork } from './sim-network.js';
 export { type EdgeFaults, type FaultCounts, quietEdge, SimFaults } from './sim-network-faults.js';

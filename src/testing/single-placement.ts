@@ -57,13 +57,14 @@ export class SinglePlacement implements Placement {
   explain(name: string, key: string): KeyPlacement {
     const role = this.#roles.get(name);
     const isOwned = role?.owns(key) === true;
+    const state = isOwned ? 'placed' : 'taking-over';
     return {
       role: name,
       slot: keyToSlot(key, role?.slots ?? 4096),
       owner: isOwned ? this.#node : undefined,
       copy: undefined,
       ranked: role === undefined ? [] : [this.#node],
-      state: role === undefined ? 'no-nodes' : isOwned ? 'placed' : 'taking-over',
+      state: role === undefined ? 'no-nodes' : state,
     };
   }
 
@@ -114,15 +115,32 @@ class SingleRole implements PlacedRole {
     return this.#records.has(this.slotOf(key));
   }
 
+  isServing(slot: number): boolean {
+    return this.#records.has(slot);
+  }
+
+  tokenOf(slot: number): number {
+    this.#recordsOf(slot);
+    return 1;
+  }
+
+  isPartial(): boolean {
+    return false;
+  }
+
   read(key: string): Uint8Array | undefined {
     return this.#recordsOf(this.slotOf(key)).get(key);
   }
 
   async write(key: string, value: Uint8Array | undefined): Promise<WriteReceipt> {
+    this.writeUnconfirmed(key, value);
+    return Promise.resolve({ copies: 1 });
+  }
+
+  writeUnconfirmed(key: string, value: Uint8Array | undefined): void {
     const records = this.#recordsOf(this.slotOf(key));
     if (value === undefined) records.delete(key);
-    else records.set(key, value.slice());
-    return Promise.resolve({ copies: 1 });
+    else records.set(key, Uint8Array.from(value));
   }
 
   records(slot: number): Iterable<readonly [key: string, value: Uint8Array]> {
@@ -142,13 +160,12 @@ class SingleRole implements PlacedRole {
     let records = 0;
     for (const { size } of this.#records.values()) records += size;
     const owned = this.#records.size;
-    return { role: this.name, slots: this.slots, owned, incomplete: 0, copies: 0, moving: 0, records };
+    return { role: this.name, slots: this.slots, owned, incomplete: 0, partial: 0, copies: 0, moving: 0, records };
   }
 
   #recordsOf(slot: number): Map<string, Uint8Array> {
     const records = this.#records.get(slot);
-    if (records === undefined)
-      throw new ClusterError('unavailable', `this node does not own slot ${slot} of ${this.name}`);
-    return records;
+    if (records !== undefined) return records;
+    throw new ClusterError('unavailable', `this node does not own slot ${slot} of ${this.name}`);
   }
 }

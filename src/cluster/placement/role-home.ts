@@ -91,6 +91,22 @@ export class RoleHome implements PlacedRole {
     return this.#state(this.slotOf(key)).ownership !== undefined;
   }
 
+  isServing(slot: number): boolean {
+    return this.#machine.isServing(slot, this.#deps.clock.now());
+  }
+
+  tokenOf(slot: number): number {
+    return this.#owned(slot).ownership?.term.counter ?? 0;
+  }
+
+  isPartial(slot: number): boolean {
+    return this.#state(slot).ownership?.isPartial === true;
+  }
+
+  writeUnconfirmed(key: string, value: Uint8Array | undefined): void {
+    this.#changes.add(this.#owned(this.slotOf(key)).index, key, { value }, () => undefined);
+  }
+
   read(key: string): Uint8Array | undefined {
     return this.#owned(this.slotOf(key)).contents.records.get(key)?.value;
   }
@@ -166,11 +182,12 @@ export class RoleHome implements PlacedRole {
   /** Like `info`, without the records: for metrics. */
   countSlots(): Omit<RoleInfo, 'records'> {
     const { context } = this.#machine;
-    const counts = { owned: 0, incomplete: 0, copies: 0, moving: 0 };
+    const counts = { owned: 0, incomplete: 0, partial: 0, copies: 0, moving: 0 };
     for (const { index, ownership, following } of context.slots) {
       if (following?.isLive === true) counts.copies += 1;
       if (ownership === undefined) continue;
       counts.owned += 1;
+      if (ownership.isPartial) counts.partial += 1;
       if (!this.#machine.isComplete(ownership)) counts.incomplete += 1;
       if (context.ranking.orderOf(index)[0]?.name !== context.self) counts.moving += 1;
     }

@@ -62,6 +62,8 @@ export interface Incoming {
 /** A node owns a slot. */
 export interface Ownership {
   readonly term: Term;
+  /** The records of an earlier owner may be missing. */
+  readonly isPartial: boolean;
   readonly followers: Map<string, Follower>;
   /** Changes that no other node has confirmed yet, in order. */
   readonly waiting: WaitingChange[];

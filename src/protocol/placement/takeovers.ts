@@ -196,7 +196,14 @@ export class Takeovers {
     const { number } = slot.contents;
     const waiting = slot.carried.splice(0).map(({ done }) => ({ number, done }));
     const nothing = { handover: undefined, quietSince: undefined };
-    slot.ownership = { term, followers: new Map(), waiting, taken: promises, ...nothing };
+    slot.ownership = {
+      term,
+      isPartial: newest < directory.highestOf(slot.index),
+      followers: new Map(),
+      waiting,
+      taken: promises,
+      ...nothing,
+    };
     effects.changed(slot, undefined);
     effects.count('taken-over');
     effects.loaded(slot.index);
