@@ -197,6 +197,8 @@ export interface Entry {
   readonly packages: readonly string[];
   /** Needs a broker: a program, or its own adapter's `broker`. */
   readonly broker?: ServerProgram | 'own';
+  /** It is a Java program, and `module` is its source file. It runs only in cases that ask for Java. */
+  readonly java?: boolean;
   /** Its bus has groups: one member gets each event. */
   readonly groups?: boolean;
   /** Its bus confirms single events. */

@@ -1,13 +1,18 @@
 /** What a contender needs on this machine: its server, and the packages of the peers. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Entry } from '../contender.js';
 import { hasProgram, programVersion } from './broker.js';
+import { buildJava, type JavaBuild } from './java.js';
 import { rootDir } from './paths.js';
 
 /** Why an entry cannot run here, or empty. Installs the peers' packages the first time that one is asked for. */
-export function missing({ packages, broker }: Entry): string {
+export function missing({ packages, broker, java, module }: Entry): string {
+  if (java === true) {
+    const build = javaBuildOf(module);
+    return 'missing' in build ? build.missing : '';
+  }
   if (broker !== undefined && broker !== 'own' && !hasProgram(broker.program)) {
     return `${broker.program} is not installed (${broker.get})`;
   }
@@ -17,6 +22,16 @@ export function missing({ packages, broker }: Entry): string {
 /** The version of the server that an entry talks to, for its lines. */
 export function serverOf({ broker }: Entry): { readonly server?: string } {
   return typeof broker === 'object' ? { server: programVersion(broker.program) } : {};
+}
+
+const javaBuilds = new Map<string, JavaBuild>();
+
+/** Compiles the source file of a Java contender, once for each run. */
+export function javaBuildOf(file: string): JavaBuild {
+  const files = [file, 'bench/peers/java/EchoLoop.java'];
+  const build = javaBuilds.get(file) ?? buildJava({ project: dirname(file), files });
+  javaBuilds.set(file, build);
+  return build;
 }
 
 let installed: string | undefined;

@@ -113,7 +113,7 @@ export class Run {
     more: MeasureOptions = {},
   ): Promise<void> {
     const { ours, only, smoke } = this.options;
-    const takesPart = more.takesPart ?? (() => true);
+    const takesPart = more.takesPart ?? (({ java }: Entry) => java !== true);
     for (const one of cases) {
       if (only !== undefined && !one.name.includes(only)) continue;
       const joiners = smoke ? [] : joinersOf(this.bench, one.name);

@@ -2,10 +2,12 @@
 import { type Agent, type AgentSpec, Crew } from '../harness/agents.js';
 import type { LoopResult } from '../harness/closed-loop.js';
 import type { Round } from '../harness/lines.js';
+import { javaBuildOf } from '../harness/needs.js';
 import { type Bench, type Case, costOf, memoryAlone, metered, type Place, type Run } from '../harness/run.js';
 import { untilWarm } from '../harness/warm.js';
 import type { Entry } from '../contender.js';
 import { type Payload, payloadText } from '../payload.js';
+import { measureJava } from './rpc-java.js';
 
 const kiB = 1024;
 const miB = kiB * kiB;
@@ -31,8 +33,8 @@ const cases: readonly (readonly [Payload, number])[] = [
  */
 const rivals: Readonly<Record<string, readonly string[]>> = {
   '100 B x1': ['rsocket'],
-  '100 B x64': ['moleculer', 'rsocket', 'nats'],
-  '100 B x1024': ['moleculer', 'rsocket', 'nats'],
+  '100 B x64': ['moleculer', 'rsocket', 'nats', 'java'],
+  '100 B x1024': ['moleculer', 'rsocket', 'nats', 'java'],
   'iot x64': ['moleculer'],
   'iot x1024': ['moleculer'],
   '15 MiB x1': ['rsocket'],
@@ -72,7 +74,10 @@ export const rpcBench: Bench = {
   async run(run) {
     for (const one of casesOf(run)) {
       const also = run.options.smoke ? [] : variantsOf(one);
-      await run.measure('rpc', [one], async (entry) => measure(run, entry, one), { also });
+      // A round in Java takes long, so Java runs only where a goal compares with it.
+      const takesPart = ({ java }: Entry): boolean => java !== true || one.rivals?.includes('java') === true;
+      const once = async (entry: Entry): Promise<Round> => (entry.java === true ? javaRound : measure)(run, entry, one);
+      await run.measure('rpc', [one], once, { also, takesPart });
     }
     const { smoke, payload, concurrency } = run.options;
     const chosen = smoke || payload !== undefined || concurrency !== undefined;
@@ -147,6 +152,14 @@ async function measure(run: Run, entry: Entry, { name, payload = 100, concurrenc
   }
 }
 
+async function javaRound({ options }: Run, { module }: Entry, { payload, concurrency }: Case): Promise<Round> {
+  const build = javaBuildOf(module);
+  if ('missing' in build) throw new Error(build.missing);
+  const load = { bytes: Number(payload), concurrency, seconds: options.seconds };
+  const { answer, sides } = await measureJava(build.classPath, load);
+  return roundOf(answer, sides);
+}
+
 /** Calls until V8 has optimized the code. For short calls this depends on their number, not on the time. */
 export async function warmUp(run: Run, client: Agent, { payload, concurrency }: Load): Promise<void> {
   const { warmSeconds: seconds, smoke: isSmoke } = run.options;
@@ -182,6 +195,7 @@ function goals(run: Run): void {
     run.ratioGoal(name, 'moleculer', 5);
     run.ratioGoal(name, 'rsocket', 3);
     run.ratioGoal(name, 'nats', 8);
+    run.ratioGoal(name, 'java', 1);
     const { name: objects } = caseOf('iot', load);
     // The limit uses msgpackr, so the goal compares msgpackr on both sides. Users get compiled shapes by default.
     run.ratioGoal(objects, 'limit', 0.8, { mine: 'scalebus-msgpackr' });

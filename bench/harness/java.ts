@@ -1,0 +1,83 @@
+/** Compiles and runs small Java programs. Their libraries come from Maven Central. */
+import { type ChildProcessWithoutNullStreams, spawn, spawnSync } from 'node:child_process';
+import { mkdirSync, readFileSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { rootDir } from './paths.js';
+
+/** A Java program, by paths from the root of the checkout. */
+export interface JavaSources {
+  /** The folder with the pom.xml that names the libraries. */
+  readonly project: string;
+  readonly files: readonly string[];
+}
+
+/** The class path of a compiled program, or what this machine lacks for it. */
+export type JavaBuild = { readonly classPath: string } | { readonly missing: string };
+
+const buildTimeoutMs = 240_000;
+const lineTimeoutMs = 90_000;
+const classPathGoal = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath';
+
+/** Downloads the libraries and compiles the program. Throws if the source does not compile. */
+export function buildJava({ project, files }: JavaSources): JavaBuild {
+  const options = { cwd: rootDir, encoding: 'utf8', timeout: buildTimeoutMs } as const;
+  if (spawnSync('javac', ['--release', '17', '-version'], options).status !== 0) {
+    return { missing: 'Java 17 or later is not installed (apt install default-jdk-headless)' };
+  }
+  const target = join(rootDir, project, 'target');
+  const list = join(target, 'libraries.txt');
+  mkdirSync(target, { recursive: true });
+  const maven = spawnSync('mvn', ['-B', '-q', '-f', project, classPathGoal, `-Dmdep.outputFile=${list}`], options);
+  if (maven.error !== undefined) return { missing: `Maven does not run (apt install maven): ${maven.error.message}` };
+  if (maven.status !== 0) return { missing: `Maven did not get the libraries: ${maven.stdout.split('\n')[0] ?? ''}` };
+  const classPath = `${target}${delimiter}${readFileSync(list, 'utf8')}`;
+  const compiler = spawnSync('javac', ['-proc:none', '-cp', classPath, '-d', target, ...files], options);
+  if (compiler.status !== 0) throw new Error(`${files.join(', ')} do not compile: ${compiler.stderr}`);
+  return { classPath };
+}
+
+/** A running Java program that talks in lines. It MUST exit when its input closes, so that it ends with this process. */
+export class JavaProcess {
+  readonly #child: ChildProcessWithoutNullStreams;
+  readonly #lines: AsyncIterator<string>;
+  readonly #closed: Promise<unknown>;
+  #errors = '';
+
+  constructor(classPath: string, args: readonly string[]) {
+    const child = spawn('java', ['-cp', classPath, ...args]);
+    const note = (text: unknown): void => {
+      this.#errors = `${this.#errors}${String(text)}`.slice(-8000);
+    };
+    child.on('error', note);
+    child.stdin.on('error', note);
+    child.stderr.on('data', note);
+    this.#child = child;
+    this.#lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+    this.#closed = new Promise((resolve) => {
+      child.once('close', resolve);
+    });
+  }
+
+  get pid(): number {
+    return this.#child.pid ?? 0;
+  }
+
+  writeLine(line: string): void {
+    this.#child.stdin.write(`${line}\n`);
+  }
+
+  /** Rejects if the program ends or stays silent. */
+  async readLine(): Promise<string> {
+    const deadline = setTimeout(() => this.#child.kill('SIGKILL'), lineTimeoutMs);
+    const line = await this.#lines.next();
+    clearTimeout(deadline);
+    if (line.done === true) throw new Error(`the Java program did not answer: ${this.#errors}`);
+    return line.value;
+  }
+
+  async stop(): Promise<void> {
+    this.#child.kill('SIGKILL');
+    await this.#closed;
+  }
+}
