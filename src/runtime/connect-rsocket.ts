@@ -6,6 +6,8 @@ import { NodeRpc } from '../cluster/rpc/node-rpc.js';
 import type { ServiceClient } from '../cluster/rpc/service-types.js';
 import { toForeignCodec } from '../cluster/rpc/foreign-codec.js';
 import { type ForeignRoute, ForeignRoutes } from '../cluster/rpc/calling/foreign-routes.js';
+import { createScalecubeRoutes, withScalecubeErrors } from '../cluster/rpc/calling/scalecube-calls.js';
+import { binaryHeaders, jsonHeaders } from '../cluster/rpc/calling/scalecube-headers.js';
 import { jsonCodec } from '../codec/json-codec.js';
 import { createPlainMsgpackCodec } from '../codec/plain-msgpack-codec.js';
 import { findAddress } from '../core/address.js';
@@ -13,6 +15,7 @@ import { ClusterError } from '../core/errors.js';
 import { waitMaxMs } from '../core/limits.js';
 import { checkFunction, checkNumber, checkOptionNames, checkWord, optionError } from '../core/option-checks.js';
 import { textToBytes } from '../core/text.js';
+import type { Connection, Connections } from '../spi/connections.js';
 import type { Link } from '../spi/links.js';
 import { GuestContext } from './guest-context.js';
 import { createNodeEnvironment, createOptionSources } from './nodejs/node-environment.js';
@@ -20,8 +23,13 @@ import { resolveNodeOptions } from './options/node-options.js';
 
 /** Options of `connectRsocket`. */
 export interface RsocketServerOptions {
-  /** The address of the server as `host:port`. The connection is TCP without TLS. */
+  /** The address of the server as `host:port` for TCP without TLS, or as a `ws://` or `wss://` URL. */
   readonly address: string;
+  /**
+   * How a call names its method. `composite` is RSocket's standard, which Spring uses. `scalecube` is for ScaleCube services, and
+   * `scalecube-json` for those that encode headers with Jackson. @defaultValue 'composite'
+   */
+  readonly metadata?: 'composite' | 'scalecube' | 'scalecube-json';
   /** How values are encoded. Methods with `raw` send their bytes as they are. @defaultValue 'json' */
   readonly codec?: 'json' | 'msgpack';
   /** Makes the routing tag of a method, 1 to 255 bytes. @defaultValue `service/method` */
@@ -30,7 +38,7 @@ export interface RsocketServerOptions {
   readonly timeoutMs?: number;
 }
 
-/** A connection to an RSocket server in any language. The server must accept composite metadata with routing. */
+/** A connection to an RSocket server in any language. */
 export interface RsocketServer {
   readonly address: string;
   /** False after the connection is lost. Calls then fail with `unavailable`, and the program must connect again. */
@@ -38,7 +46,8 @@ export interface RsocketServer {
   /**
    * Creates a client for a contract. Whether the server serves the contract shows at the first call. Deadlines and cancellation work as
    * between nodes. Each header is sent as a metadata entry of its own name. Errors of the server have the code `remote`, or `not-executed` or
-   * `invalid-value` when RSocket says so. Throws `invalid-options` for a route that is too long.
+   * `invalid-value` when RSocket says so. Throws `invalid-options` for a route that is too long, and for
+   * channels and one-way methods of ScaleCube.
    */
   client<Methods extends ContractMethods>(
     contract: ServiceContract<Methods>,
@@ -51,18 +60,21 @@ export interface RsocketServer {
 /** Connects to an RSocket server. Rejects with `unavailable` or `invalid-options`. */
 export async function connectRsocket(options: RsocketServerOptions): Promise<RsocketServer> {
   checkServerOptions(options);
-  const { address, timeoutMs = 2000, route = defaultRoute } = options;
+  const { address, timeoutMs = 2000, route = defaultRoute, metadata = 'composite' } = options;
   const environment = createNodeEnvironment({}, resolveNodeOptions({ name: 'guest' }, createOptionSources()));
   const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
   const self = { name: `guest-${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
   const links = new GuestLinks({ self, clock, secrets, connections, logger, metrics }, resolveLinkOptions());
-  const link = await links.dialRsocket(address, address, timeoutMs);
-  const context = new GuestContext(self, link.peer);
   const codec = toForeignCodec(options.codec === 'msgpack' ? createPlainMsgpackCodec() : jsonCodec);
+  const connection = await dial(connections, address, timeoutMs);
+  // Spring reads the media type from SETUP only. A URL may contain a token, so the link is named after the host.
+  const link = links.linkRsocket(connection, isWebsocketUrl(address) ? connection.remote : address, codec.name);
+  const context = new GuestContext(self, link.peer);
   const { membership, tables } = context;
-  const routes = new ForeignRoutes(route);
+  const headers = { composite: undefined, scalecube: binaryHeaders, 'scalecube-json': jsonHeaders }[metadata];
+  const routes = headers === undefined ? new ForeignRoutes(route) : createScalecubeRoutes(route, headers);
   const deps = {
-    links,
+    links: headers === undefined ? links : withScalecubeErrors(links, link, headers),
     membership,
     tables,
     clock: callClock,
@@ -75,16 +87,28 @@ export async function connectRsocket(options: RsocketServerOptions): Promise<Rso
   };
   const rpc = new NodeRpc(deps);
   await rpc.start();
-  return new ConnectedServer({ route, link, context, rpc, links });
+  return new ConnectedServer({ route, link, context, rpc, links, isScalecube: headers !== undefined });
+}
+
+async function dial(connections: Connections, address: string, timeoutMs: number): Promise<Connection> {
+  const tcp = isWebsocketUrl(address) ? undefined : findAddress(address);
+  if (tcp !== undefined) return connections.dial(tcp, { timeoutMs });
+  const { dialRsocketWebsocket } = await import('../transport/rsocket-websocket.js');
+  return dialRsocketWebsocket(address, timeoutMs);
+}
+
+function isWebsocketUrl(address: string): boolean {
+  return /^wss?:\/\/[^#]+$/.test(address) && URL.canParse(address);
 }
 
 function checkServerOptions(options: RsocketServerOptions): void {
   checkOptionNames(options, optionNames, 'connectRsocket');
-  const { address, codec, route, timeoutMs } = options;
-  if (typeof address !== 'string' || findAddress(address) === undefined) {
-    throw optionError('address', 'give host:port, or [ipv6]:port', address);
+  const { address, codec, metadata, route, timeoutMs } = options;
+  if (typeof address !== 'string' || (!isWebsocketUrl(address) && findAddress(address) === undefined)) {
+    throw optionError('address', 'give host:port, [ipv6]:port or ws://host:port/path', address);
   }
   if (codec !== undefined) checkWord('codec', codec, codecNames);
+  if (metadata !== undefined) checkWord('metadata', metadata, metadataNames);
   if (route !== undefined) checkFunction('route', route);
   if (timeoutMs !== undefined) checkNumber('timeoutMs', timeoutMs, 1, waitMaxMs);
 }
@@ -92,9 +116,11 @@ function checkServerOptions(options: RsocketServerOptions): void {
 const optionNames: ReadonlySet<string> = new Set<keyof RsocketServerOptions>([
   'address',
   'codec',
+  'metadata',
   'route',
   'timeoutMs',
 ]);
+const metadataNames: ReadonlySet<string> = new Set(['composite', 'scalecube', 'scalecube-json']);
 const codecNames: ReadonlySet<string> = new Set(['json', 'msgpack']);
 
 function defaultRoute(service: string, method: string): string {
@@ -121,7 +147,12 @@ class ConnectedServer implements RsocketServer {
     contract: ServiceContract<Methods>,
     options: ClientOptions = {},
   ): ServiceClient<Methods> {
-    for (const method of Object.keys(contract.methods)) this.#checkTag(contract.name, method);
+    for (const [method, { kind }] of Object.entries(contract.methods)) {
+      this.#checkTag(contract.name, method);
+      if (this.#parts.isScalecube && kind !== 'call' && kind !== 'stream') {
+        throw optionError(`the method ${method}`, 'ScaleCube services are called with call() or stream()', kind);
+      }
+    }
     this.#parts.context.serves(contract, 'stock');
     return this.#parts.rpc.client(contract, options);
   }
@@ -155,4 +186,5 @@ interface ServerParts {
   readonly context: GuestContext;
   readonly rpc: NodeRpc;
   readonly links: GuestLinks;
+  readonly isScalecube: boolean;
 }

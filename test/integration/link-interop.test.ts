@@ -221,9 +221,11 @@ async function callAll(link: Link): Promise<void> {
 }
 
 async function dialUntil(guest: GuestLinks, port: number): Promise<Link> {
+  const connections = new TcpConnections({ clock: new NodeClock(), lingerMs: 300 });
   let link: Link | undefined;
   for (let attempt = 0; attempt < 200 && link === undefined; attempt += 1) {
-    link = await guest.dialRsocket(`127.0.0.1:${port}`, 'server').catch(() => undefined);
+    const connection = await connections.dial({ host: '127.0.0.1', port }, { timeoutMs: 2000 }).catch(() => undefined);
+    if (connection !== undefined) link = guest.linkRsocket(connection, 'server', 'application/octet-stream');
   }
   assert.ok(link !== undefined, 'a server that listens');
   return link;

@@ -10,7 +10,12 @@ export function skipWithout(context: Mocha.Context, [program = '', ...args]: rea
   const { error, status, stderr } = spawnSync(program, args, { encoding: 'utf8' });
   if (error === undefined && status === 0) return;
   const reason = error === undefined ? stderr.trim().split('\n').at(-1) : 'it is not installed';
+  skipBecause(context, `${program}: ${reason ?? ''}`);
+}
+
+/** Skips a test or suite, and prints the reason. */
+export function skipBecause(context: Mocha.Context, reason: string): never {
   // oxlint-disable-next-line no-console -- the reason belongs to the report
-  console.log(`    skipped, because of ${program}: ${reason ?? ''}`);
-  context.skip();
+  console.log(`    skipped: ${reason}`);
+  return context.skip();
 }

@@ -3,11 +3,11 @@ import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import type { Connections } from '../../spi/connections.js';
+import type { Connection, Connections } from '../../spi/connections.js';
 import type { ExchangeRequest, Link, LinkEvent, Links, StreamAcceptor, StreamKind } from '../../spi/links.js';
 import type { Metrics } from '../../spi/metrics.js';
 import type { Secrets } from '../../spi/secrets.js';
-import { Dial, type DialDeps, type DialOutcome, toAddress } from './dial.js';
+import { Dial, type DialDeps, type DialOutcome } from './dial.js';
 import { Exchanger } from './exchanger.js';
 import { StreamDrain } from './stream-drain.js';
 import { LinkHub, refuse } from './link-hub.js';
@@ -83,20 +83,21 @@ export class GuestLinks implements Links {
   }
 
   /**
-   * Dials an RSocket server that is no scalebus node, without hello. `name` is the link's name in this process. `link.open` sends metadata
-   * unchanged; it should be composite. If the server refuses SETUP, the link ends later as `protocol`. Rejects with `unavailable`.
+   * Makes a link of a connection to an RSocket server that is no scalebus node, without hello. The link's name is `address`. `link.open`
+   * sends metadata unchanged. If the server refuses SETUP, the link ends later as `protocol`.
    */
-  async dialRsocket(address: string, name: string, timeoutMs: number = this.#options.dialTimeoutMs): Promise<Link> {
-    const to = toAddress(address);
-    if (to === undefined) throw new ClusterError('unavailable', `${address} is no address`);
-    const connection = await this.#dialDeps.connections.dial(to, { timeoutMs });
+  linkRsocket(connection: Connection, address: string, dataMime: string): Link {
     if (this.#isStopped) {
       connection.destroy();
       throw stoppedError();
     }
-    const link = this.#hub.create(connection, true, compositeMime);
+    const link = this.#hub.create(connection, true, { metadataMime: compositeMime, dataMime });
     link.engine.metadataForm = 'composite';
-    this.#hub.bringUp(link, { name, epoch: 0, role: 'stock', address, wireVersion: 0, capabilities: new Set() }, true);
+    this.#hub.bringUp(
+      link,
+      { name: address, epoch: 0, role: 'stock', address, wireVersion: 0, capabilities: new Set() },
+      true,
+    );
     return link;
   }
 

@@ -24,7 +24,7 @@ import { createOwnEngine, type EngineFactory } from './link-engine.js';
 import { LinkFaults } from './link-faults.js';
 import { LinkMetrics } from './link-metrics.js';
 import type { LinkOptions } from './link-options.js';
-import { type LinkOwner, RsocketLink } from './rsocket-link.js';
+import { type LinkOwner, RsocketLink, type SetupMimes } from './rsocket-link.js';
 import { findKind, helloByte, kindBytes } from './stream-kinds.js';
 
 /** What links of nodes and of guests have in common: the table of connections, the listeners, and the acceptors of streams. */
@@ -80,7 +80,7 @@ export class LinkHub implements LinkOwner {
   }
 
   /** Creates the link of a connection and starts it. The side that dialed sends SETUP. */
-  create(connection: Connection, isDialer: boolean, metadataMime?: string): RsocketLink {
+  create(connection: Connection, isDialer: boolean, mimes?: SetupMimes): RsocketLink {
     const { clock } = this.#deps;
     const link = new RsocketLink({
       id: this.#nextId++,
@@ -94,7 +94,7 @@ export class LinkHub implements LinkOwner {
       createEngine: this.#deps.createEngine ?? createOwnEngine,
     });
     this.#all.add(link);
-    link.start(metadataMime);
+    link.start(mimes);
     return link;
   }
 

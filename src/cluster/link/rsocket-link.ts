@@ -51,7 +51,7 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   /** Starts to listen. The side that dialed sends SETUP. */
-  start(metadataMime: string = linkMime): void {
+  start(mimes: SetupMimes = { metadataMime: linkMime, dataMime: bytesMime }): void {
     this.connection.listen({
       onBytes: (bytes) => this.#onBytes(bytes),
       onDrain: () => this.engine.drained(),
@@ -59,7 +59,6 @@ export class RsocketLink implements Link, RsocketEffects {
     });
     if (this.isDialer) {
       const { keepAliveMs, lifetimeMs } = this.#options;
-      const mimes = { metadataMime, dataMime: bytesMime };
       this.engine.start({ keepAliveMs, lifetimeMs, ...mimes, metadata: emptyBytes, data: emptyBytes });
     }
     this.#tickLater();
@@ -290,4 +289,10 @@ const unknownPeer: LinkPeer = {
 function endReason(end: EngineEnd): LinkEnd {
   if (end.by === 'self' || end.code !== connectionErrorCodes.connectionClose) return 'protocol';
   return end.text === 'left' || end.text === 'replaced' ? end.text : 'closed';
+}
+
+/** The media types that a SETUP frame announces. */
+export interface SetupMimes {
+  readonly metadataMime: string;
+  readonly dataMime: string;
 }

@@ -1,0 +1,83 @@
+import { errorText, readField } from '../../../core/errors.js';
+import type { PayloadView } from '../../../core/payload-view.js';
+import { bytesToText, textToBytes } from '../../../core/text.js';
+import { type Link, type Links, streamErrorCodes, type StreamRequest, type StreamSink } from '../../../spi/links.js';
+import type { CallRoutes } from './calling-context.js';
+import type { ForeignRoute } from './foreign-routes.js';
+import type { ScalecubeHeaders } from './scalecube-headers.js';
+
+/** Writes the metadata of calls to ScaleCube services. The header `q` names the method. */
+export function createScalecubeRoutes(route: ForeignRoute, format: ScalecubeHeaders): CallRoutes {
+  return {
+    forget: () => undefined,
+    write: (_target, _link, { service, name, codec }, { headers }) =>
+      format.write({ ...headers, q: route(service, name), dataFormat: codec.name }),
+  };
+}
+
+/** ScaleCube sends an error as an ordinary answer with the header `errorType`. On the returned links, it fails the stream. */
+export function withScalecubeErrors(links: Links, inner: Link, format: ScalecubeHeaders): Links {
+  const link: Link = {
+    id: inner.id,
+    peer: inner.peer,
+    payloadMaxBytes: inner.payloadMaxBytes,
+    get up() {
+      return inner.up;
+    },
+    get bufferedBytes() {
+      return inner.bufferedBytes;
+    },
+    open: (request, sink) => open(inner, request, sink, format),
+    close: (reason) => inner.close(reason),
+  };
+  return {
+    self: links.self,
+    links: () => links.links().map(() => link),
+    findLink: (name) => (links.findLink(name) === undefined ? undefined : link),
+    listen: (listener) => links.listen((event) => listener({ ...event, link })),
+    serve: (kind, accept) => links.serve(kind, accept),
+    exchange: (request, done) => links.exchange(request, done),
+  };
+}
+
+function open(
+  link: Link,
+  request: StreamRequest,
+  sink: StreamSink,
+  format: ScalecubeHeaders,
+): ReturnType<Link['open']> {
+  let hasFailed = false;
+  const stream = link.open(request, {
+    onNext(payload) {
+      const error = findError(payload, format);
+      if (error === undefined) return sink.onNext(payload);
+      hasFailed = true;
+      if (typeof stream !== 'string') stream.cancel();
+      sink.onFail({
+        kind: 'remote',
+        code: streamErrorCodes.applicationError,
+        data: textToBytes(JSON.stringify(error)),
+      });
+    },
+    onComplete() {
+      if (!hasFailed) sink.onComplete();
+    },
+    onFail: (fault) => sink.onFail(fault),
+    onCredit: () => sink.onCredit(),
+    onCancel: () => sink.onCancel(),
+  });
+  return stream;
+}
+
+/** Returns the error of an answer in the form that nodes send. */
+function findError(payload: PayloadView, format: ScalecubeHeaders): object | undefined {
+  try {
+    const errorType = format.find(payload.metadata(), 'errorType');
+    if (errorType === undefined) return undefined;
+    const body: unknown = JSON.parse(bytesToText(payload.data()));
+    const details = { errorType: Number(errorType), errorCode: readField(body, 'errorCode') };
+    return { message: readField(body, 'errorMessage'), details };
+  } catch (cause) {
+    return { code: 'protocol', message: `the answer is malformed (${errorText(cause)}); check the option metadata` };
+  }
+}

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { binaryHeaders, jsonHeaders } from '../../../../src/cluster/rpc/calling/scalecube-headers.js';
+
+describe('headers of ScaleCube', () => {
+  const text = fc.string({ unit: 'grapheme' });
+
+  it('are read as they were written', () => {
+    const property = fc.property(
+      fc.dictionary(text, text),
+      fc.constantFrom(binaryHeaders, jsonHeaders),
+      (headers, format) => {
+        for (const [name, value] of Object.entries(headers)) {
+          assert.equal(format.find(format.write(headers), name), value);
+        }
+      },
+    );
+    fc.assert(property, { seed: 1 });
+  });
+
+  it('are refused when they are cut, whatever number they announce', () => {
+    const bytes = binaryHeaders.write({ q: 'shop/twice', errorType: '500' }).fill(0xff, 0, 4);
+    for (let end = 4; end < bytes.length; end += 1) {
+      assert.throws(() => binaryHeaders.find(bytes.subarray(0, end), 'errorType'), RangeError);
+    }
+  });
+});
