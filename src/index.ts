@@ -62,6 +62,9 @@ export type {
 export { fromCredit, type LossyPolicy, type LossySource, withOverflow } from './cluster/rpc/sources.js';
 export type { CreditRequest, CreditSource } from './spi/credit-source.js';
 export { type CallTracing, traceCalls } from './cluster/rpc/trace-calls.js';
+export { cacheCalls, type CacheCallsOptions, type CallCache } from './runtime/interceptors/cache-calls.js';
+export { fallbackCalls, type FallbackCallsOptions } from './runtime/interceptors/fallback-calls.js';
+export { limitCalls, type LimitCallsOptions } from './runtime/interceptors/limit-calls.js';
 export { ClusterError, type ErrorCode, mayHaveRun } from './core/errors.js';
 export type { GivenLogger as Logger, LogFields } from './core/logger.js';
 export { segmentToText, topicSegment } from './core/topic.js';
