@@ -10,6 +10,8 @@ export type ReadText = (path: string) => string | undefined;
 export const entryPoints: Readonly<Record<string, string>> = {
   scalebus: 'src/index.ts',
   'scalebus/testing': 'src/testing/index.ts',
+  'scalebus/nestjs': 'src/clients/nestjs/index.ts',
+  'scalebus/nestjs/microservices': 'src/clients/nestjs/microservices.ts',
 };
 
 /** The whole surface as text: a heading for each entry point that exists, then `kind name`, sorted by name. */

@@ -7,6 +7,11 @@ rmSync('dist', { recursive: true, force: true });
 execFileSync(process.execPath, ['node_modules/typescript-native/bin/tsc', '-p', 'tsconfig.build.json'], {
   stdio: 'inherit',
 });
-writeCommonjsTypes(['dist/index', 'dist/testing/index']);
+writeCommonjsTypes([
+  'dist/index',
+  'dist/testing/index',
+  'dist/clients/nestjs/index',
+  'dist/clients/nestjs/microservices',
+]);
 execFileSync(process.execPath, ['--import', 'tsx', 'scripts/bundle.ts', 'dist'], { stdio: 'inherit' });
 chmodSync('dist/cli/main.js', 0o755);

@@ -91,6 +91,28 @@ await build({
 writeFileSync(join(outdir, 'index.cjs'), "module.exports = require('./shared/commonjs.cjs').main();\n");
 writeFileSync(join(outdir, 'testing/index.cjs'), "module.exports = require('../shared/commonjs.cjs').testing();\n");
 
+// The NestJS entries import the package by its name. So the other entries never mention NestJS, which most users do not have.
+for (const format of ['esm', 'cjs'] as const) {
+  await build({
+    absWorkingDir: checkout,
+    entryPoints: ['src/clients/nestjs/index.ts', 'src/clients/nestjs/microservices.ts'],
+    outbase: 'src',
+    outdir,
+    outExtension: { '.js': format === 'cjs' ? '.cjs' : '.js' },
+    bundle: true,
+    packages: 'external',
+    plugins: [{ name: 'public', setup: usePublicEntry }],
+    format,
+    platform: 'node',
+    target: 'node20.19',
+    logLevel: 'warning',
+  });
+}
+
+function usePublicEntry(bundler: PluginBuild): void {
+  bundler.onResolve({ filter: /^\.\.\// }, () => ({ path: 'scalebus', external: true }));
+}
+
 /** Leaves out every package but those that consist of ES modules alone: a tool that needs this copy cannot require them. */
 function leavePackagesOut(bundler: PluginBuild): void {
   const isModuleOnly = /^@marcbachmann\/cel-js(\/|$)/;

@@ -88,6 +88,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   runtime: [...base, ...protocols, ...innerModules],
   cli: [...base, ...protocols, ...innerModules, 'runtime'],
   testing: [...base, ...protocols, ...innerModules, 'runtime'],
+  'clients/nestjs': [...base, 'cluster/rpc', 'runtime'],
   // src/index.ts
   '.': [...base, ...protocols, ...innerModules, 'runtime'],
 };
@@ -108,7 +109,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
   // Types only: interfaces of streams name Observable.
   spi: [{ name: /^rxjs$/, dynamic: true }],
   codec: [{ name: /^msgpackr$/ }],
-  transport: [{ name: /^node:(net|tls|dgram)$/ }],
+  transport: [{ name: /^node:(net|tls|dgram)$/ }, { name: /^ws$/ }],
   'cluster/link': [
     {
       name: /^rsocket-(core|tcp-client|tcp-server|flowable)(\/|$)/,
@@ -132,6 +133,8 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
   runtime: [node, ...rxjs],
   cli: [node, { name: /^(commander|yaml|log-update|picocolors)$/ }],
   testing: [node, ...rxjs],
+  // NestJS has loaded all of RxJS already.
+  'clients/nestjs': [{ name: /^(@nestjs\/(common|core|microservices)|rxjs|node:crypto)$/ }],
 };
 
 /** Modules that may name `Buffer`; all others use `Uint8Array`. */

@@ -10,7 +10,7 @@ const snippets = blocks.filter(({ info }) => /^ts\b/.test(info));
 
 describe('the blocks of the documents', () => {
   it('are of a kind that a test looks at', () => {
-    const kinds = /^(ts run(=\S+)?|ts check|js load|text( of=\S+)?|sh|yaml|)$/;
+    const kinds = /^(ts run(=\S+)?|ts check|js load|text( of=\S+)?|sh|yaml|java|)$/;
     assert.deepEqual(
       blocks.filter(({ info }) => !kinds.test(info)).map(({ place, info }) => `${place} ${info}`),
       [],
@@ -42,6 +42,7 @@ function faultsOf(texts: readonly { readonly place: string; readonly text: strin
       compilerOptions: {
         rootDir: '../..',
         isolatedDeclarations: false,
+        erasableSyntaxOnly: false,
         noUnusedLocals: false,
         noPropertyAccessFromIndexSignature: false,
       },

@@ -1,0 +1,69 @@
+import { Inject, SetMetadata } from '@nestjs/common';
+import { Reflector } from '@nestjs/core';
+import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contract.js';
+import type { RegisterOptions, ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import type { SubscribeOptions } from '../../spi/bus.js';
+
+/** The injection token of the `ClusterNode`. */
+export const nodeToken = 'scalebus:node';
+
+/** Returns the injection token of a contract's client. */
+export function clientToken({ name, version }: ServiceContract): string {
+  return `scalebus:client:${name}@${version}`;
+}
+
+/** Injects the running `ClusterNode`. */
+export function InjectNode(): PropertyDecorator & ParameterDecorator {
+  return Inject(nodeToken);
+}
+
+/** Injects the client of a contract. The module must import `ScalebusModule.forClient(contract)`. */
+export function InjectClient(contract: ServiceContract): PropertyDecorator & ParameterDecorator {
+  return Inject(clientToken(contract));
+}
+
+/** Calls the method for each event of the patterns, like `bus.subscribe`. */
+export function Subscribe(patterns: string | readonly string[], options: SubscribeOptions = {}): MethodDecorator {
+  return addBinding({ kind: 'subscribe', patterns, options });
+}
+
+/** Answers requests with what the method returns, like `bus.respond`. */
+export function Respond(patterns: string | readonly string[], options: SubscribeOptions = {}): MethodDecorator {
+  return addBinding({ kind: 'respond', patterns, options });
+}
+
+/** Serves a contract with the methods of a provider. The compiler checks that the class has them. */
+export function Serve<Methods extends ContractMethods>(
+  contract: ServiceContract<Methods>,
+  options: RegisterOptions = {},
+): (target: new (...args: never[]) => ServiceHandlers<Methods>) => void {
+  return (target) => record(target, { kind: 'serve', contract, options });
+}
+
+/** What one decorator asks for. */
+export type Binding =
+  | { readonly kind: 'serve'; readonly contract: ServiceContract; readonly options: RegisterOptions }
+  | (TopicBinding & { readonly method: string | symbol });
+
+interface TopicBinding {
+  readonly kind: 'subscribe' | 'respond';
+  readonly patterns: string | readonly string[];
+  readonly options: SubscribeOptions;
+}
+
+const bindingsKey = 'scalebus:bindings';
+type Class = object['constructor'];
+
+/** Returns the bindings of a class, including the inherited ones. */
+export function bindingsOf(target: Class): readonly Binding[] {
+  return new Reflector().get<readonly Binding[] | undefined>(bindingsKey, target) ?? [];
+}
+
+/** Bindings are stored on the class, so other decorators may replace the method. */
+function addBinding(binding: TopicBinding): MethodDecorator {
+  return (prototype, method) => record(prototype.constructor, { ...binding, method });
+}
+
+function record(target: Class, binding: Binding): void {
+  SetMetadata(bindingsKey, [...bindingsOf(target), binding])(target);
+}

@@ -1,0 +1,61 @@
+import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices';
+import { ClusterError } from '../../core/errors.js';
+import type { ClusterNode } from '../../runtime/cluster-node.js';
+import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';
+
+/** Options of `ScalebusClient`. */
+export interface ScalebusClientOptions {
+  /** A running node. Closing the client does not stop it. */
+  readonly node: ClusterNode;
+  /** Time for all answers of one `send`, in milliseconds. Give `Infinity` for endless streams. @defaultValue 30000 */
+  readonly timeoutMs?: number;
+}
+
+/** The `ClientProxy` for microservices that run a `ScalebusServer`. */
+export class ScalebusClient extends ClientProxy {
+  readonly #node: ClusterNode;
+  readonly #timeoutMs: number;
+
+  constructor({ node, timeoutMs = 30_000 }: ScalebusClientOptions) {
+    super();
+    this.#node = node;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  async connect(): Promise<void> {
+    // The node keeps the connections.
+  }
+
+  close(): void {
+    // The node keeps the connections.
+  }
+
+  /** Returns the `ClusterNode`. */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the signature belongs to NestJS
+  unwrap<T>(): T {
+    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- NestJS lets the caller name the type
+    return this.#node as T;
+  }
+
+  protected publish({ pattern, data }: ReadPacket, respond: (packet: WritePacket) => void): () => void {
+    const client = this.#node.rpc.client(patternToContract(this.normalizePattern(pattern)));
+    const subscription = client
+      .send(toJsonData(data), { timeoutMs: this.#timeoutMs })
+      .toObservable()
+      .subscribe({
+        next: respond,
+        error: (err: unknown) => respond({ err }),
+        complete: () => respond({ isDisposed: true }),
+      });
+    return () => subscription.unsubscribe();
+  }
+
+  protected dispatchEvent<T>(packet: ReadPacket): Promise<T>;
+  protected async dispatchEvent({ pattern, data }: ReadPacket): Promise<unknown> {
+    const topic = patternToTopic(this.normalizePattern(pattern));
+    const report = await this.#node.bus.publishConfirmed(topic, toJsonData(data), { level: 'delivered' });
+    if (report.missing.length === 0) return report;
+    const nodes = report.missing.map(({ node, why }) => `${node} (${why})`).join(', ');
+    throw new ClusterError('unavailable', `${topic} may not have reached ${nodes}`, { details: report, ran: true });
+  }
+}

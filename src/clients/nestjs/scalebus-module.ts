@@ -1,0 +1,56 @@
+import type { DynamicModule, FactoryProvider, ModuleMetadata } from '@nestjs/common';
+import { DiscoveryModule, DiscoveryService } from '@nestjs/core';
+import type { ServiceContract } from '../../cluster/rpc/contract.js';
+import type { ClientOptions } from '../../cluster/rpc/rpc-manager.js';
+import type { ClusterNode } from '../../runtime/cluster-node.js';
+import { createNode } from '../../runtime/create-node.js';
+import type { NodeOptions } from '../../runtime/options/node-options.js';
+import { clientToken, nodeToken } from './decorators.js';
+import { ProviderBindings } from './provider-bindings.js';
+
+/** Options of `forRootAsync`: a factory for the node's options, and what it needs. */
+export type ScalebusAsyncOptions = Pick<ModuleMetadata, 'imports'> &
+  Pick<FactoryProvider<NodeOptions | ClusterNode>, 'inject' | 'useFactory'>;
+
+const optionsToken = 'scalebus:options';
+
+/** Makes a NestJS application a node of the cluster. The node starts and stops with the application. */
+// oxlint-disable-next-line typescript/no-extraneous-class -- NestJS identifies a module by its class
+export class ScalebusModule {
+  /** Import this once, in the root module. It takes the options of `createNode`, or a node such as a simulated one. */
+  static forRoot(options: NodeOptions | ClusterNode): DynamicModule {
+    return this.forRootAsync({ useFactory: () => options });
+  }
+
+  /** Like `forRoot`, with options that come from other providers. */
+  static forRootAsync({ imports = [], inject = [], useFactory }: ScalebusAsyncOptions): DynamicModule {
+    return {
+      module: this,
+      global: true,
+      imports: [DiscoveryModule, ...imports],
+      providers: [
+        { provide: optionsToken, inject, useFactory },
+        { provide: nodeToken, inject: [optionsToken], useFactory: startNode },
+        {
+          provide: ProviderBindings,
+          inject: [nodeToken, DiscoveryService],
+          useFactory: (node: ClusterNode, discovery: DiscoveryService) => new ProviderBindings(node, discovery),
+        },
+      ],
+      exports: [nodeToken],
+    };
+  }
+
+  /** Provides the client of a contract, for `@InjectClient(contract)`. */
+  static forClient(contract: ServiceContract, options: ClientOptions = {}): DynamicModule {
+    const provide = clientToken(contract);
+    const useFactory = (node: ClusterNode): object => node.rpc.client(contract, options);
+    return { module: this, providers: [{ provide, inject: [nodeToken], useFactory }], exports: [provide] };
+  }
+}
+
+async function startNode(given: NodeOptions | ClusterNode): Promise<ClusterNode> {
+  const node = 'start' in given ? given : createNode(given);
+  if (node.state !== 'running') await node.start();
+  return node;
+}

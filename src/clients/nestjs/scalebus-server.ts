@@ -1,0 +1,99 @@
+import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices';
+import { catchError, defer, lastValueFrom, map, type Observable, of } from 'rxjs';
+import { withOverflow } from '../../cluster/rpc/sources.js';
+import { ClusterError } from '../../core/errors.js';
+import type { ClusterNode } from '../../runtime/cluster-node.js';
+import type { BusEvent, SubscribeOptions } from '../../spi/bus.js';
+import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';
+
+/** Options of `ScalebusServer`. */
+export interface ScalebusServerOptions {
+  /** A running node. Closing the server does not stop it. */
+  readonly node: ClusterNode;
+  /** Servers with the same group share events: one of them gets each event. @defaultValue every server gets every event */
+  readonly group?: string;
+}
+
+/** Answers of one message that may wait for a slow caller. An Observable cannot be slowed down. */
+const answersMax = 65_536;
+
+/** The strategy that serves `@MessagePattern` as calls and `@EventPattern` as subscriptions. */
+export class ScalebusServer extends Server implements CustomTransportStrategy {
+  override transportId: symbol = Symbol.for('scalebus');
+  readonly #options: ScalebusServerOptions;
+  readonly #closers: (() => void)[] = [];
+
+  constructor(options: ScalebusServerOptions) {
+    super();
+    this.#options = options;
+  }
+
+  listen(done: (error?: unknown) => void): void {
+    try {
+      for (const [pattern, handler] of this.messageHandlers) {
+        if (handler.isEventHandler === true) this.#subscribe(pattern, handler);
+        else this.#serve(pattern, handler);
+      }
+    } catch (error) {
+      this.close();
+      return done(error);
+    }
+    done();
+  }
+
+  /** Takes no new messages. A subscription ends when its queue is empty. */
+  close(): void {
+    if (this.#options.node.state === 'running') for (const close of this.#closers.splice(0)) close();
+  }
+
+  on(): never {
+    throw new ClusterError('invalid-options', 'this transport has no connection events; use members$ of the node');
+  }
+
+  /** Returns the `ClusterNode`. */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the signature belongs to NestJS
+  unwrap<T>(): T {
+    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- NestJS lets the caller name the type
+    return this.#options.node as T;
+  }
+
+  #subscribe(pattern: string, handler: MessageHandler): void {
+    const { node, group } = this.#options;
+    const topic = patternToTopic(pattern);
+    // Each pattern has its own group, so that two handlers with overlapping patterns both get an event.
+    const name = `${group}.${patternToContract(pattern).name}`;
+    const options: SubscribeOptions = group === undefined ? {} : { group: { name, strategy: 'random' } };
+    let isClosed = false;
+    const stopIfDone = (): void => {
+      if (isClosed && subscription.stats.queued === 0) subscription.stop();
+    };
+    const handle = (event: BusEvent): unknown =>
+      lastValueFrom(this.#run(handler, event.value, event), { defaultValue: undefined }).finally(stopIfDone);
+    const subscription = node.bus.subscribe(topic, handle, options);
+    this.#closers.push(() => {
+      isClosed = true;
+      stopIfDone();
+    });
+  }
+
+  #serve(pattern: string, handler: MessageHandler): void {
+    const service = this.#options.node.rpc.register(patternToContract(pattern), {
+      send: (data, context) => {
+        const answers = this.#run(handler, data, context).pipe(
+          map((response) => ({ response: toJsonData(response) })),
+          catchError((error: unknown) => {
+            // JSON would make an empty object of an Error.
+            if (error instanceof Error) throw error;
+            return of({ err: toJsonData(error) });
+          }),
+        );
+        return withOverflow(answers, 'error', answersMax);
+      },
+    });
+    this.#closers.push(() => service.stop());
+  }
+
+  #run(handler: MessageHandler, data: unknown, context: unknown): Observable<unknown> {
+    return defer(() => this.transformToObservable(handler(data, context)));
+  }
+}

@@ -1,0 +1,106 @@
+import assert from 'node:assert/strict';
+import { Controller, type INestMicroservice, ParseIntPipe } from '@nestjs/common';
+import { EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices';
+import { finalize, lastValueFrom, NEVER, type Observable, range, toArray } from 'rxjs';
+import { ScalebusClient, ScalebusServer } from 'scalebus/nestjs/microservices';
+import { SimCluster } from 'scalebus/testing';
+
+// The await makes mocha load this file as an ES module. Otherwise tsx loads a second copy of NestJS as CommonJS.
+const { NestFactory } = await import('@nestjs/core');
+
+@Controller()
+class Orders {
+  readonly seen: unknown[] = [];
+  gate: Promise<void> = Promise.resolve();
+
+  @MessagePattern({ role: 'math', cmd: 'count' })
+  count(@Payload(ParseIntPipe) last: number): Observable<number> {
+    if (last < 0) throw new RpcException({ reason: 'negative' });
+    return range(1, last);
+  }
+
+  @MessagePattern('wait')
+  wait(): Observable<never> {
+    return NEVER.pipe(finalize(() => this.seen.push('cancelled')));
+  }
+
+  @EventPattern(['order created', '/device/*/online'])
+  async created(order: unknown): Promise<void> {
+    await this.gate;
+    this.seen.push(order);
+  }
+}
+
+describe('the NestJS transport', () => {
+  let cluster: SimCluster;
+  let client: ScalebusClient;
+  beforeEach(async () => {
+    cluster = new SimCluster(1, ['one', 'two', 'client']);
+    await cluster.startAll();
+    client = new ScalebusClient({ node: cluster.node('client') });
+  });
+
+  async function serve(name: string, options: { group?: string } = {}): Promise<INestMicroservice> {
+    const strategy = new ScalebusServer({ node: cluster.node(name), ...options });
+    const app = await NestFactory.createMicroservice(
+      { module: Object, controllers: [Orders] },
+      { strategy, logger: false },
+    );
+    await app.listen();
+    await cluster.pass(100);
+    return app;
+  }
+  const all = (source: Observable<unknown>): Promise<unknown[]> =>
+    cluster.settle(lastValueFrom(source.pipe(toArray())));
+
+  it('gives all answers, runs pipes, and passes exceptions as they are', async () => {
+    await serve('one');
+    const pattern = { cmd: 'count', role: 'math' };
+    assert.equal((await all(client.send(pattern, '5000'))).length, 5000);
+    await assert.rejects(all(client.send(pattern, -1)), { reason: 'negative' });
+    await assert.rejects(all(client.send(pattern, 'many')), { status: 'error' });
+    await assert.rejects(all(client.send('unknown', 1)), { code: 'no-responders' });
+  });
+
+  it('ends a message when the caller unsubscribes, at the deadline, and when the server dies', async () => {
+    const { seen } = (await serve('one')).get(Orders);
+    const subscription = client.send('wait', 1).subscribe();
+    await cluster.pass(100);
+    subscription.unsubscribe();
+    await cluster.until(() => seen.includes('cancelled'), 1000);
+    await assert.rejects(all(client.send('wait', 1)), { code: 'deadline-exceeded' });
+    const waiting = assert.rejects(lastValueFrom(client.send('wait', 1)), { code: 'link-lost' });
+    await cluster.pass(100);
+    cluster.kill('one', 'silent');
+    await cluster.settle(waiting);
+  });
+
+  it('gives each server events of clients and of the bus, with class instances as JSON', async () => {
+    const apps = [await serve('one'), await serve('two')];
+    await all(client.emit('order created', { link: new URL('https://example.com/') }));
+    cluster.node('client').bus.publish('/device/b1/online', 'b1');
+    await cluster.pass(100);
+    for (const app of apps) assert.deepEqual(app.get(Orders).seen, [{ link: 'https://example.com/' }, 'b1']);
+  });
+
+  it('shares events in a group', async () => {
+    const apps = [await serve('one', { group: 'billing' }), await serve('two', { group: 'billing' })];
+    for (let order = 0; order < 40; order += 1) await all(client.emit('order created', order));
+    const [one = 0, two = 0] = apps.map((app) => app.get(Orders).seen.length);
+    assert.ok(one > 0 && two > 0 && one + two === 40, `${one} and ${two}`);
+  });
+
+  it('finishes queued events when it is closed, and then takes nothing', async () => {
+    const app = await serve('one');
+    const orders = app.get(Orders);
+    let open = (): void => undefined;
+    orders.gate = new Promise((resolve) => (open = resolve));
+    for (const order of [1, 2, 3]) await all(client.emit('order created', order));
+    await app.close();
+    open();
+    await cluster.pass(100);
+    await all(client.emit('order created', 4));
+    assert.deepEqual(orders.seen, [1, 2, 3]);
+    await assert.rejects(all(client.send('wait', 1)), { code: 'no-responders' });
+  });
+});

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import { type INestApplicationContext, Injectable, type Provider, Scope } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { type BusEvent, call, type ClusterNode, defineService } from 'scalebus';
+import { InjectNode, Respond, ScalebusModule, Serve, Subscribe } from 'scalebus/nestjs';
+import { SimCluster } from 'scalebus/testing';
+
+const names = defineService('names', { version: '1.0.0', methods: { own: call<void, string>() } });
+
+@Injectable()
+@Serve(names)
+class Handlers {
+  readonly topics: string[] = [];
+  readonly #node: ClusterNode;
+
+  constructor(@InjectNode() node: ClusterNode) {
+    this.#node = node;
+  }
+
+  @Subscribe('/device/*/online')
+  @Subscribe('/device/*/offline')
+  note({ topic }: BusEvent): void {
+    this.topics.push(topic);
+  }
+
+  @Respond('/name')
+  own(): string {
+    return this.#node.name;
+  }
+}
+
+describe('the NestJS module', () => {
+  let cluster: SimCluster;
+  beforeEach(async () => {
+    cluster = new SimCluster(1, ['app', 'other']);
+    await cluster.startAll();
+  });
+
+  function start(...providers: Provider[]): Promise<INestApplicationContext> {
+    const root = { module: Object, imports: [ScalebusModule.forRoot(cluster.node('app'))], providers };
+    return NestFactory.createApplicationContext(root, { logger: false, abortOnError: false });
+  }
+
+  it('binds each decorator once, also for a provider with an alias, and stops the node', async () => {
+    const app = await start(
+      Handlers,
+      { provide: 'alias', useExisting: Handlers },
+      { provide: 'bare', useValue: Object.create(null) },
+    );
+    const node = cluster.node('app');
+    const { bus, rpc } = cluster.node('other');
+    await cluster.pass(100);
+    for (const state of ['online', 'offline', 'silent']) bus.publish(`/device/b1/${state}`, {});
+    assert.equal((await cluster.settle(bus.request('/name', {}))).value, 'app');
+    assert.equal(await cluster.settle(rpc.client(names).own()), 'app');
+    await cluster.settle(app.close());
+    assert.deepEqual(app.get(Handlers).topics, ['/device/b1/online', '/device/b1/offline']);
+    assert.equal(node.state, 'stopped');
+  });
+
+  for (const scope of [Scope.REQUEST, Scope.TRANSIENT]) {
+    it(`refuses a handler with the scope ${Scope[scope]}`, async () => {
+      await assert.rejects(start({ provide: Handlers, useClass: Handlers, scope }), /Handlers .* default scope/);
+    });
+  }
+});

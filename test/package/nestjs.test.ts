@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict';
+import { findAllBlocks } from '../docs/snippets.js';
+import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
+
+const blocks = findAllBlocks('docs/guide/nestjs.md');
+const programs = blocks.filter(({ info }) => info === 'ts check');
+const outputs = blocks.filter(({ info }) => info === 'text');
+const compiler = 'npx tsc --ignoreConfig --strict --skipLibCheck --target es2022 --types node';
+const decorators = '--experimentalDecorators --emitDecoratorMetadata';
+
+describe('the NestJS guide', function nestGuide() {
+  this.timeout(installTimeoutMs);
+  let folder: UserFolder;
+
+  before(async () => {
+    folder = new UserFolder();
+    await folder.type(`npm install ${await packInto(folder)} typescript@6 @types/node@20 reflect-metadata`);
+  });
+  after(async () => {
+    await folder.stop();
+    folder.remove();
+  });
+
+  for (const [version, extension] of [
+    [10, 'cts'],
+    [12, 'mts'],
+  ] as const) {
+    it(`runs with NestJS ${version} as .${extension}`, async () => {
+      const packages = ['common', 'core', 'microservices'].map((name) => `@nestjs/${name}@${version}`);
+      await folder.type(`npm install --legacy-peer-deps ${packages.join(' ')}`);
+      assert.equal(programs.length, 2);
+      for (const [index, { text }] of programs.entries()) {
+        // The nodes must not join other nodes of this machine.
+        folder.write(`${index}.${extension}`, text.replace('({ name:', '({ port: 0, seeds: [], name:'));
+      }
+      await folder.type(`${compiler} ${decorators} --module node16 *.${extension}`);
+      for (const [index, { text }] of outputs.entries()) {
+        const printed = await folder.type(`node ${index}.${extension.replace('ts', 'js')}`);
+        assert.ok(printed.includes(text), printed);
+      }
+    });
+  }
+});
