@@ -85,7 +85,14 @@ export { createGateway, type CreateComponent, type NodeGateway, type NodeGateway
 export { createConsole, type ConsoleAccount, type ConsoleOptions, type NodeConsole } from './runtime/console.js';
 export type { ConsoleLogin, ConsoleUser } from './console/request-guard.js';
 export { createMqttBroker, type MqttBroker, type MqttBrokerOptions } from './runtime/mqtt-broker.js';
-export type { BrokerAdmission, BrokerAuthenticate, BrokerRights } from './broker/access.js';
+export type {
+  BrokerAdmission,
+  BrokerAuthenticate,
+  BrokerAuthExchange,
+  BrokerAuthMethod,
+  BrokerAuthStep,
+  BrokerRights,
+} from './broker/access.js';
 export type { BrokerCounters } from './broker/broker-counters.js';
 export type { BrokerLimits } from './broker/broker-options.js';
 export { createMqttGateway, type MqttGateway, type MqttGatewayOptions } from './runtime/mqtt-gateway.js';

@@ -12,6 +12,7 @@ import { pingresp, writeAcknowledgement, writeReason } from '../protocol/mqtt/wr
 import { writePublish } from '../protocol/mqtt/write-publish.js';
 import type { PacketConnection, PacketHandlers } from '../spi/packet-owner.js';
 import type { BrokerRights } from './access.js';
+import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import type { SessionClient, SessionEntry, Will } from './broker-sessions.js';
 import { type ClientTerms, expiryToMs } from './client-terms.js';
@@ -41,6 +42,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #entry: SessionEntry | undefined;
   #incoming: IncomingMessages | undefined;
   #requests: SubscriptionRequests | undefined;
+  #exchange: AuthExchange | undefined;
   #isOver = false;
 
   constructor(deps: BrokerClientDeps) {
@@ -184,8 +186,38 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return 'more';
   }
 
-  #onReason({ kind, code, properties }: ReasonPacket): 'stop' {
-    if (kind === 'auth') return this.#violate(codes.protocolError, 'AUTH without an authentication method');
+  #onReason(packet: ReasonPacket): 'more' | 'stop' {
+    return packet.kind === 'auth' ? this.#onAuth(packet) : this.#onDisconnect(packet);
+  }
+
+  /** A client may authenticate again at any time, by the method of its CONNECT; its other packets go on meanwhile (4.12.1). */
+  #onAuth(packet: ReasonPacket): 'more' | 'stop' {
+    const { context, connect, connection, clientId } = this.#deps;
+    const { authMethod: method } = connect.properties;
+    if (this.#exchange?.onAuth(packet) === true) return 'more';
+    const isNew = packet.code === codes.authenticateAgain && this.#exchange?.isOver !== false;
+    if (!isNew || method === undefined || packet.properties.authMethod !== method) {
+      return this.#violate(codes.protocolError, 'an AUTH packet that nobody waits for');
+    }
+    const { remote, certificate } = connection;
+    const { user, password } = connect;
+    const ask = context.beginExchange(method, { clientId, user, password, remote, certificate });
+    if (ask === undefined) return this.#violate(codes.authMethod, 'its authentication method is not known any more');
+    this.#exchange = new AuthExchange({
+      method,
+      ask,
+      send: (answer) => this.#send(answer),
+      onEnd: (outcome) => {
+        const data = outcome.data === undefined ? {} : { authData: outcome.data };
+        if (outcome.kind === 'admitted') this.#send(writeReason('auth', 0, { authMethod: method, ...data }));
+        else this.close(codes.notAuthorized, 'it did not authenticate again');
+      },
+    });
+    void this.#exchange.begin(packet.properties.authData);
+    return 'more';
+  }
+
+  #onDisconnect({ code, properties }: ReasonPacket): 'stop' {
     const { terms, context } = this.#deps;
     const session = this.#entry?.session;
     if (properties.sessionExpiry !== undefined && session !== undefined) {
@@ -200,8 +232,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   #send(packet: Uint8Array): 'more' {
     const { connection, terms } = this.#deps;
-    // Nothing above the client's limit may be sent (3.1.2.11.4). The packets without strings are tiny.
+    // Nothing above the client's limit may be sent (3.1.2.11.4), and without the answer it would wait for ever.
     if (packet.length <= terms.packetBytesMax) connection.send(packet);
+    else this.#end({ code: codes.tooLarge, why: 'it accepts no packet as large as its answer', how: 'end' });
     return 'more';
   }
 
@@ -221,8 +254,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const { connection, context, terms } = this.#deps;
     if (code !== undefined && terms.level === 5) {
       const reason = terms.wantsReasons ? { ...properties, reasonString: why } : properties;
-      const packet = writeReason('disconnect', code, reason);
-      this.#send(packet.length <= terms.packetBytesMax ? packet : writeReason('disconnect', code));
+      const packets = [writeReason('disconnect', code, reason), writeReason('disconnect', code)];
+      const packet = packets.find(({ length }) => length <= terms.packetBytesMax);
+      if (packet !== undefined) connection.send(packet);
     }
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();

@@ -5,6 +5,7 @@ import type { Properties } from '../protocol/mqtt/packets.js';
 import type { Session, Subscription } from '../protocol/mqtt/session.js';
 import type { ConnectAttempt } from '../spi/device.js';
 import type { BrokerAdmission } from './access.js';
+import type { AskStep } from './auth-exchange.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './broker-options.js';
 import type { SessionClient, SessionEntry, SessionWish, Will } from './broker-sessions.js';
@@ -19,6 +20,8 @@ export interface BrokerContext {
   readonly packetBytesMax: number;
   /** Says who a client is and what it may do. */
   readonly authenticate: (attempt: ConnectAttempt) => BrokerAdmission | Promise<BrokerAdmission>;
+  /** Begins an exchange of enhanced authentication; `undefined` for an unknown method. */
+  readonly beginExchange: (method: string, attempt: ConnectAttempt) => AskStep | undefined;
   /** A client id for a client without one. */
   readonly drawClientId: () => string;
   /** Gives a client its session, or returns the reason code of a refusal. */

@@ -23,7 +23,7 @@ export interface BrokerLimits {
   readonly retainedBytesMax?: number;
   /** Topic aliases that a client may use, and that the broker uses towards a client. @defaultValue 32 */
   readonly topicAliasMax?: number;
-  /** Longest keep-alive period of MQTT 5 clients, in milliseconds. @defaultValue 1200000 */
+  /** Longest keep-alive period of MQTT 5 clients, in milliseconds. @defaultValue 65535000: what MQTT allows */
   readonly keepAliveMaxMs?: number;
   /** Longest silence of a client without keep-alive, in milliseconds. @defaultValue 3600000 */
   readonly idleMs?: number;
@@ -58,7 +58,7 @@ const defaults: Required<BrokerLimits> = {
   retainedMax: 1_000_000,
   retainedBytesMax: 268_435_456,
   topicAliasMax: 32,
-  keepAliveMaxMs: 1_200_000,
+  keepAliveMaxMs: 65_535_000,
   idleMs: 3_600_000,
   sysPeriodMs: 10_000,
 };

@@ -10,8 +10,9 @@ import type { DropReason, Session, SessionKeeper } from '../protocol/mqtt/sessio
 import type { BusApi } from '../spi/bus.js';
 import type { ConnectAttempt } from '../spi/device.js';
 import type { PacketConnection, PacketHandlers, PacketOwner } from '../spi/packet-owner.js';
-import type { BrokerAdmission, BrokerAuthenticate } from './access.js';
-import { askAccess } from './ask-access.js';
+import type { BrokerAdmission, BrokerAuthenticate, BrokerAuthExchange, BrokerAuthMethod } from './access.js';
+import { askAccess, askExchange } from './ask-access.js';
+import type { AskStep } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import { type BrokerCounters, createBrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './broker-options.js';
@@ -31,6 +32,8 @@ export interface BrokerDeps {
   readonly packetBytesMax: number;
   /** Without it, every client may do everything. */
   readonly authenticate?: BrokerAuthenticate | undefined;
+  /** Methods of enhanced authentication by name. */
+  readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>> | undefined;
   /** Whether no other node is in the cluster. */
   readonly isAlone: () => boolean;
 }
@@ -104,6 +107,7 @@ export class Broker implements PacketOwner {
       counters: this.counters,
       packetBytesMax,
       authenticate: (attempt) => this.#authenticate(attempt),
+      beginExchange: (method, attempt) => this.#beginExchange(method, attempt),
       drawClientId: () => this.#drawClientId(random),
       openSession: (client, wish) => this.#openSession(client, wish),
       leaveSession: (entry, client, will) => {
@@ -128,6 +132,16 @@ export class Broker implements PacketOwner {
   #authenticate(attempt: ConnectAttempt): BrokerAdmission | Promise<BrokerAdmission> {
     const { authenticate, logger } = this.#deps;
     return authenticate === undefined ? everything : askAccess(authenticate, attempt, logger);
+  }
+
+  #beginExchange(name: string, attempt: ConnectAttempt): AskStep | undefined {
+    const { authMethods = {}, logger } = this.#deps;
+    const method = Object.hasOwn(authMethods, name) ? authMethods[name] : undefined;
+    if (method === undefined) return undefined;
+    let exchange: BrokerAuthExchange | undefined;
+    // The method itself may throw as well.
+    const next: BrokerAuthExchange = (data) => (exchange ??= method(attempt))(data);
+    return (data) => askExchange(next, data, attempt, logger);
   }
 
   #openSession(client: SessionClient, wish: SessionWish): ReturnType<BrokerContext['openSession']> {

@@ -1,10 +1,12 @@
 import { type ConnectPacket, type MqttLevel, noProperties, type Properties } from '../protocol/mqtt/packets.js';
 import { type ConnectResult, readConnect } from '../protocol/mqtt/read-connect.js';
-import { isPayloadAsSaid } from '../protocol/mqtt/read-packet.js';
+import { isPayloadAsSaid, readPacket } from '../protocol/mqtt/read-packet.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
 import { writeConnack } from '../protocol/mqtt/write-packet.js';
+import type { ConnectAttempt } from '../spi/device.js';
 import type { PacketConnection, PacketHandlers } from '../spi/packet-owner.js';
 import type { BrokerAdmission } from './access.js';
+import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
 import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
@@ -13,6 +15,7 @@ import { connackProperties, findConnectFault, findTerms } from './client-terms.j
 export class ClientHandshake implements PacketHandlers {
   readonly #context: BrokerContext;
   readonly #connection: PacketConnection;
+  #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
 
   constructor(context: BrokerContext, connection: PacketConnection) {
@@ -23,12 +26,12 @@ export class ClientHandshake implements PacketHandlers {
   /** Judges the first packet. */
   begin(bytes: Uint8Array): void {
     const packet = readConnect(bytes);
-    if (packet.kind === 'refused') this.#refuse(packet.level, toCode(packet), 'its CONNECT is not valid', '');
-    else this.#judge(packet);
+    if (packet.kind === 'connect') this.#judge(packet);
+    else this.#refuse({ ...packet, clientId: '' }, toCode(packet), 'its CONNECT is not valid');
   }
 
   onPacket(packet: Uint8Array): 'more' | 'wait' | 'stop' {
-    return this.#client?.onPacket(packet) ?? 'stop';
+    return this.#client?.onPacket(packet) ?? this.#onEarlyPacket(packet);
   }
 
   onLarge(start: Uint8Array): 'more' | 'stop' {
@@ -53,68 +56,116 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #judge(connect: ConnectPacket): void {
-    const { level, clientId, user, password, will, properties } = connect;
-    if (properties.authMethod !== undefined) {
-      this.#refuse(level, codes.authMethod, 'no such authentication method', clientId);
-      return;
-    }
+    const { clientId, user, password, will } = connect;
     const fault =
       findConnectFault(connect) ?? (will === undefined || isPayloadAsSaid(will) ? undefined : codes.payloadInvalid);
     if (fault !== undefined) {
-      this.#refuse(level, fault, 'its client id or its will is not valid', clientId);
+      this.#refuse(connect, fault, 'its client id or its will is not valid');
       return;
     }
     const { remote, certificate } = this.#connection;
-    const answer = this.#context.authenticate({ clientId, user, password, remote, certificate });
+    const attempt = { clientId, user, password, remote, certificate };
+    if (connect.properties.authMethod !== undefined) {
+      this.#exchangeAuth(connect, attempt, connect.properties.authMethod);
+      return;
+    }
+    const answer = this.#context.authenticate(attempt);
     if (answer instanceof Promise) void answer.then((later) => this.#obey(connect, later));
     else this.#obey(connect, answer);
   }
 
-  #obey(connect: ConnectPacket, admission: BrokerAdmission): void {
-    // It may have gone while somebody was asked: then it must not take the session of a connected client.
-    if (this.#connection.closed) return;
-    if (admission.kind === 'refused') {
-      this.#refuse(connect.level, refusalCodes[admission.reason], admission.reason, connect.clientId);
+  #exchangeAuth(connect: ConnectPacket, attempt: ConnectAttempt, method: string): void {
+    const ask = this.#context.beginExchange(method, attempt);
+    if (ask === undefined) {
+      this.#refuse(connect, codes.authMethod, 'the broker does not know its authentication method');
       return;
     }
+    const connection = this.#connection;
+    this.#exchange = new AuthExchange({
+      method,
+      ask,
+      send: (packet) => {
+        connection.send(packet);
+        connection.proceed();
+      },
+      onEnd: ({ data, ...admission }) => {
+        const told = { authMethod: method, ...(data === undefined ? {} : { authData: data }) };
+        this.#obey(connect, admission, told);
+      },
+    });
+    void this.#exchange.begin(connect.properties.authData);
+  }
+
+  /** Before CONNACK, a client may only answer in an exchange, or disconnect (4.12). */
+  #onEarlyPacket(bytes: Uint8Array): 'wait' | 'stop' {
+    const packet = readPacket(bytes, 5);
+    const isAuth = typeof packet === 'object' && packet.kind === 'auth';
+    if (isAuth && this.#exchange?.onAuth(packet) === true) return 'wait';
+    if (typeof packet === 'object' && packet.kind === 'disconnect') this.#connection.end();
+    else this.#refuse({ level: 5, clientId: '' }, codes.protocolError, 'it sent another packet than AUTH');
+    return 'stop';
+  }
+
+  #obey(connect: ConnectPacket, admission: BrokerAdmission, told: Properties = noProperties): void {
+    // It may have gone while somebody was asked: then it must not take the session of a connected client.
+    if (this.#connection.closed) return;
+    if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
+    else this.#admit(connect, admission, told);
+  }
+
+  #admit(connect: ConnectPacket, rights: BrokerAdmission & { readonly kind: 'admitted' }, told: Properties): void {
     const context = this.#context;
     const connection = this.#connection;
-    const terms = findTerms(connect, context.limits);
-    const isNameless = connect.clientId === '';
-    const clientId = isNameless ? context.drawClientId() : connect.clientId;
-    const client = new BrokerClient({ context, connection, connect, terms, rights: admission, clientId });
+    const { limits, packetBytesMax } = context;
+    const { level } = connect;
+    const terms = findTerms(connect, limits);
+    const drawn = connect.clientId === '' ? context.drawClientId() : undefined;
+    const clientId = drawn ?? connect.clientId;
+    const offer = { limits, packetBytesMax, assignedClientId: drawn };
+    const properties = level === 5 ? { ...connackProperties(connect, terms, offer), ...told } : noProperties;
+    const size = writeConnack(level, { sessionPresent: true, code: 0, properties })?.length ?? 0;
+    if (size > terms.packetBytesMax) {
+      this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
+      return;
+    }
+    const client = new BrokerClient({ context, connection, connect, terms, rights, clientId });
     const wish = { clientId, isClean: connect.cleanStart, user: connect.user, expiryMs: terms.expiryMs };
     const opened = context.openSession(client, wish);
     if (typeof opened === 'number') {
-      this.#refuse(connect.level, opened, 'its session cannot be opened', clientId);
+      this.#refuse(connect, opened, 'its session cannot be opened');
       return;
     }
     this.#client = client;
     context.counters.connected += 1;
-    const offer = { limits: context.limits, packetBytesMax: context.packetBytesMax };
-    const told =
-      connect.level === 5
-        ? connackProperties(connect, terms, isNameless ? { ...offer, assignedClientId: clientId } : offer)
-        : noProperties;
-    this.#answer(connect.level, 0, told, opened.isPresent);
-    connection.admit({ silenceMs: terms.silenceMs, keepsLarge: connect.level < 5 });
+    const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
+    if (connack !== undefined) connection.send(connack);
+    connection.admit({ silenceMs: terms.silenceMs, keepsLarge: level < 5 });
     client.open(opened.entry);
     connection.proceed();
   }
 
-  #refuse(level: MqttLevel, code: number, why: string, clientId: string): void {
+  #refuse(client: RefusedClient, code: number, why: string): void {
     const { counters, log } = this.#context;
-    const { remote } = this.#connection;
+    const { level, clientId, properties } = client;
     counters.refused += 1;
-    log.warn('an MQTT client was refused', { clientId: clientId.slice(0, 200), remote, reason: why });
-    this.#answer(level, code, noProperties, false);
+    const facts = { clientId: clientId.slice(0, 200), remote: this.#connection.remote, reason: why };
+    log.warn('an MQTT client was refused', facts);
+    const bytesMax = properties?.packetBytesMax ?? Number.POSITIVE_INFINITY;
+    // The reason is left out, and at last the answer, if the client does not accept as many bytes.
+    const answers = [{ reasonString: why }, noProperties].map((told) =>
+      writeConnack(level, { sessionPresent: false, code, properties: told }),
+    );
+    const answer = answers.find((packet) => packet !== undefined && packet.length <= bytesMax);
+    if (answer !== undefined) this.#connection.send(answer);
     this.#connection.end();
   }
+}
 
-  #answer(level: MqttLevel, code: number, properties: Properties, sessionPresent: boolean): void {
-    const packet = writeConnack(level, { sessionPresent, code, properties });
-    if (packet !== undefined) this.#connection.send(packet);
-  }
+/** What is known of a client that is refused. */
+interface RefusedClient {
+  readonly level: MqttLevel;
+  readonly clientId: string;
+  readonly properties?: Properties;
 }
 
 function toCode({ fault }: Extract<ConnectResult, { readonly kind: 'refused' }>): number {

@@ -1,5 +1,6 @@
 import type { ConnectPacket, MqttLevel, Properties } from '../protocol/mqtt/packets.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
+import { findReasonText } from '../protocol/mqtt/reason-texts.js';
 import { findTopicFault } from '../protocol/mqtt/topic-filter.js';
 import type { ResolvedBrokerLimits } from './broker-options.js';
 
@@ -69,7 +70,11 @@ const clientIdLengthMax = 1024;
 export function connackProperties(
   { properties, keepAlive }: ConnectPacket,
   terms: ClientTerms,
-  offer: { readonly limits: ResolvedBrokerLimits; readonly packetBytesMax: number; readonly assignedClientId?: string },
+  offer: {
+    readonly limits: ResolvedBrokerLimits;
+    readonly packetBytesMax: number;
+    readonly assignedClientId: string | undefined;
+  },
 ): Properties {
   const { limits, packetBytesMax, assignedClientId } = offer;
   const askedMs = expiryToMs(properties.sessionExpiry ?? 0);
@@ -85,3 +90,16 @@ export function connackProperties(
 
 /** The Maximum Packet Size of MQTT includes the header; the limit of the listener does not. */
 const packetHeaderBytes = 5;
+
+/** Writes an answer with the reason of its first refusal, if the client wants reasons and takes a packet of that size (3.4.2.2.2). */
+export function withReason(
+  { wantsReasons, packetBytesMax }: ClientTerms,
+  answers: readonly number[],
+  write: (reason?: string) => Uint8Array,
+): Uint8Array {
+  const refusal = wantsReasons ? answers.find((code) => code >= 0x80) : undefined;
+  const reason = refusal === undefined ? undefined : findReasonText(refusal);
+  if (reason === undefined) return write();
+  const packet = write(reason);
+  return packet.length <= packetBytesMax ? packet : write();
+}

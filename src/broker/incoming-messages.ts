@@ -10,7 +10,7 @@ import { findTopicFault } from '../protocol/mqtt/topic-filter.js';
 import { writeAcknowledgement } from '../protocol/mqtt/write-packet.js';
 import type { BrokerRights } from './access.js';
 import type { BrokerContext } from './broker-context.js';
-import type { ClientTerms } from './client-terms.js';
+import { type ClientTerms, withReason } from './client-terms.js';
 
 /** What the parts of a client share. */
 export interface ClientPartDeps {
@@ -144,14 +144,10 @@ export class IncomingMessages {
     const { terms, session, send } = this.#deps;
     // Only MQTT 5 has reasons.
     const known = terms.level === 5 ? code : 0;
-    if (qos === 1) {
-      this.#close();
-      send(writeAcknowledgement('puback', packetId, known));
-      return 'more';
-    }
     // After a refusal the client sends no PUBREL (4.3.3).
-    if (known >= 0x80 && session.closeIncoming(packetId)) this.#close();
-    send(writeAcknowledgement('pubrec', packetId, known));
+    if (qos === 1 || (known >= 0x80 && session.closeIncoming(packetId))) this.#close();
+    const kind = qos === 1 ? 'puback' : 'pubrec';
+    send(withReason(terms, [known], (reason) => writeAcknowledgement(kind, packetId, known, reason)));
     return 'more';
   }
 

@@ -6,6 +6,7 @@ import { lesserQos } from '../protocol/mqtt/router.js';
 import type { Subscription } from '../protocol/mqtt/session.js';
 import { parseFilter } from '../protocol/mqtt/topic-filter.js';
 import { writeSuback, writeUnsuback } from '../protocol/mqtt/write-packet.js';
+import { withReason } from './client-terms.js';
 import type { ClientPartDeps } from './incoming-messages.js';
 
 /** Retained messages that a new subscription still has to get. */
@@ -47,7 +48,7 @@ export class SubscriptionRequests {
     }
     const finish = (): void => {
       if (!this.#deps.isOpen()) return;
-      send(writeSuback(terms.level, packetId, granted));
+      send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
       for (const one of news) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
     };
     if (waits.length === 0) finish();

@@ -1,7 +1,7 @@
 import { type Address, addressToText, isLoopbackHost } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import type { Unlisten } from '../core/listeners.js';
-import type { BrokerAuthenticate } from '../broker/access.js';
+import type { BrokerAuthenticate, BrokerAuthMethod } from '../broker/access.js';
 import type { Broker } from '../broker/broker.js';
 import { type BrokerCounters, createBrokerCounters } from '../broker/broker-counters.js';
 import { type BrokerLimits, resolveBrokerLimits } from '../broker/broker-options.js';
@@ -21,6 +21,8 @@ export interface MqttBrokerOptions extends BrokerLimits {
    * loopback addresses, unless `insecure` is true.
    */
   readonly authenticate?: BrokerAuthenticate;
+  /** Methods of enhanced authentication for MQTT 5 clients, by name, such as `SCRAM-SHA-256`. @defaultValue none */
+  readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>>;
   /** Allows a broker without `authenticate` on addresses that other machines can reach. @defaultValue false */
   readonly insecure?: boolean;
   /** Open connections of the broker. Further ones are closed at once. @defaultValue 100000 */
@@ -148,6 +150,7 @@ async function openBroker(node: ClusterNode, options: MqttBrokerOptions, listen:
     limits,
     packetBytesMax,
     authenticate: options.authenticate,
+    authMethods: options.authMethods,
     isAlone: () => isAlone,
   });
   const server = new Server(
@@ -205,6 +208,7 @@ function limitsOf(options: MqttBrokerOptions): BrokerLimits {
   const {
     listen: _listen,
     authenticate: _authenticate,
+    authMethods: _authMethods,
     insecure: _insecure,
     clientsMax: _clientsMax,
     connectingMax: _connectingMax,

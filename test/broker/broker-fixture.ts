@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { IConnectPacket, IPublishPacket, QoS } from 'mqtt-packet';
-import type { BrokerAuthenticate } from '../../src/broker/access.js';
+import type { BrokerAuthenticate, BrokerAuthMethod } from '../../src/broker/access.js';
 import { Broker } from '../../src/broker/broker.js';
 import { type BrokerLimits, resolveBrokerLimits } from '../../src/broker/broker-options.js';
 import type { EventBus } from '../../src/bus/event-bus.js';
@@ -14,6 +14,7 @@ import { connectPacket, RawClient } from '../network/mqtt/mqtt-fixture.js';
 /** What a test can choose. */
 export interface BrokerFixtureOptions extends BrokerLimits {
   readonly authenticate?: BrokerAuthenticate;
+  readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>>;
   readonly packetBytesMax?: number;
 }
 
@@ -25,7 +26,7 @@ export class BrokerFixture {
   readonly #network = new MemoryNetwork({ clock: this.simulator, lingerMs: 300 });
   readonly #server: MqttServer;
 
-  constructor({ authenticate, packetBytesMax = 100_000, ...limits }: BrokerFixtureOptions = {}) {
+  constructor({ authenticate, authMethods, packetBytesMax = 100_000, ...limits }: BrokerFixtureOptions = {}) {
     const { simulator, bus } = this;
     const shared = { clock: simulator, random: simulator.random, logger: silentLogger };
     this.broker = new Broker({
@@ -34,6 +35,7 @@ export class BrokerFixture {
       limits: resolveBrokerLimits({ sysPeriodMs: 0, ...limits }),
       packetBytesMax,
       authenticate,
+      authMethods,
       isAlone: () => true,
     });
     const { connections } = this.#network.host('127.0.0.1');

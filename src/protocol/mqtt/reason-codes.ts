@@ -4,6 +4,7 @@ export const codes = {
   noSubscribers: 0x10,
   noSubscription: 0x11,
   continueAuthentication: 0x18,
+  authenticateAgain: 0x19,
   unspecified: 0x80,
   malformed: 0x81,
   protocolError: 0x82,

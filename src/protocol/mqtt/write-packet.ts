@@ -49,10 +49,15 @@ export function writeAcknowledgement(
 }
 
 /** Writes SUBACK, with one code for each filter. */
-export function writeSuback(level: MqttLevel, packetId: number, granted: readonly number[]): Uint8Array {
+export function writeSuback(
+  level: MqttLevel,
+  packetId: number,
+  granted: readonly number[],
+  reasonString?: string,
+): Uint8Array {
   return frame(0x90, (writer) => {
     writer.u16(packetId);
-    if (level === 5) writer.u8(0);
+    if (level === 5) writeProperties(writer, reasonString === undefined ? {} : { reasonString });
     for (const code of granted) writer.u8(level < 5 && code >= 0x80 ? 0x80 : code);
   });
 }

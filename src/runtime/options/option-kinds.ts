@@ -183,6 +183,7 @@ const consoleKinds: Kinds = {
 const mqttBrokerKinds: Kinds = {
   listen: kindOf("give host:port, such as '127.0.0.1:1883'", isText),
   authenticate: checkFunction,
+  authMethods: tableOf('functions', (value) => typeof value === 'function'),
   insecure: checkFlag,
   clientsMax: count,
   connectingMax: count,

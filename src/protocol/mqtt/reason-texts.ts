@@ -1,0 +1,19 @@
+import { codes } from './reason-codes.js';
+import { topicCharactersMax, topicLevelsMax } from './topic-filter.js';
+
+/** What a refused client is told beside the reason code: enough to find the fault without the log of the broker. */
+export function findReasonText(code: number): string | undefined {
+  return texts.get(code);
+}
+
+const texts: ReadonlyMap<number, string> = new Map([
+  [codes.notAuthorized, 'the client has no permission for this topic'],
+  [codes.filterInvalid, 'a topic filter is not valid'],
+  [
+    codes.topicInvalid,
+    `a topic has at most ${topicLevelsMax} levels and ${topicCharactersMax} characters, and no wildcards`,
+  ],
+  [codes.quota, 'a limit of the broker is reached'],
+  [codes.payloadInvalid, 'the payload is not the UTF-8 text that its properties announce'],
+  [codes.tooLarge, 'the message is too large'],
+]);
