@@ -160,6 +160,39 @@ export type {
   Streams,
   UpstreamInfo,
 } from './spi/streams.js';
+export type {
+  DirectoryEntry,
+  DirectoryEvent,
+  DirectoryFacts,
+  DirectoryHandle,
+  Leader,
+  LockOptions,
+  ProcessFacts,
+  Registry,
+  RegistryEvent,
+  RegistryLock,
+  RegistryPutOptions,
+  RegistryReadOptions,
+  RegistrySession,
+  RegistryState,
+  RegistryWatchOptions,
+  RegistryWriteOptions,
+} from './spi/registry.js';
+export type {
+  ChangeFollower,
+  CommitResult,
+  RegistryBackend,
+  RegistryChange,
+  RegistryCommit,
+  RegistryCondition,
+  RegistryContext,
+  RegistryEntry,
+  RegistryListing,
+  RegistryProvider,
+  RegistryWrite,
+} from './spi/registry-backend.js';
+export type { RegistryOptions } from './runtime/options/registry-options.js';
+export { TokenFence } from './registry/client/token-fence.js';
 export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from './spi/rpc.js';
 export type { Unlisten } from './core/listeners.js';
 export type { CancelToken } from './core/cancel.js';

@@ -32,6 +32,7 @@
  * - `overflow`: a subscription or an Observable with overflow `error` was too slow; *ran*; later items are lost.
  * - `quorum-lost`: too few of the known members can be reached; did not run; try again when they are back.
  * - `conflict`: another writer was faster; did not run; read what is there, and decide again.
+ * - `compacted`: the registry no longer knows the changes after a revision; did not run; watch again, with a snapshot.
  * - `in-use`: another process has the data folder, or this one has the log open; did not run; stop the other user.
  * - `disk-full`: the disk, or a limit of the log, is full; did not run; free space or raise the limit.
  * - `disk-failed`: the file system reported a fault; *may have run*; see the cause, and check the disk.
@@ -69,6 +70,7 @@ export type ErrorCode =
   | 'overflow'
   | 'quorum-lost'
   | 'conflict'
+  | 'compacted'
   | 'in-use'
   | 'disk-full'
   | 'disk-failed'
@@ -234,6 +236,7 @@ const allCodes: ReadonlySet<string> = new Set<ErrorCode>([
   'overflow',
   'quorum-lost',
   'conflict',
+  'compacted',
   'in-use',
   'disk-full',
   'disk-failed',

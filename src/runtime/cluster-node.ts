@@ -2,6 +2,7 @@ import type { Observable } from 'rxjs';
 import type { EventBus } from '../bus/event-bus.js';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/membership.js';
+import type { Registry } from '../spi/registry.js';
 import type { Streams } from '../spi/streams.js';
 import type { KeyRing } from './key-ring.js';
 import type { MembersEvent } from './members-stream.js';
@@ -25,6 +26,8 @@ export interface ClusterNode {
    * `not-started` before `start` has resolved.
    */
   readonly streams: Streams;
+  /** Keys that all nodes agree on, with locks, elections and a service directory. Some node needs the option `registry`. */
+  readonly registry: Registry;
   /** Typed calls between nodes. */
   readonly rpc: RpcManager;
   /** All members of the cluster, including this node. */

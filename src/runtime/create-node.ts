@@ -9,11 +9,13 @@ import { createMsgpackCodec } from '../codec/msgpack-codec.js';
 import { ClusterError, withoutCode } from '../core/errors.js';
 import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/membership.js';
 import type { Placement } from '../spi/placement.js';
+import type { Registry } from '../spi/registry.js';
 import type { Streams } from '../spi/streams.js';
 import type { NodeStreams } from '../stream/node-streams.js';
 import { type RunningParts, startParts, stopParts } from './assemble.js';
 import type { ClusterNode, NodeState } from './cluster-node.js';
 import type { NodeEnvironment, OpenStorage } from './environment.js';
+import { LazyRegistry, type RunningRegistry } from './registry/lazy-registry.js';
 import { LazyStreams } from './streams/lazy-streams.js';
 import { serveGuests } from './guest-service.js';
 import { acceptTexts, type KeyRing } from './key-ring.js';
@@ -54,6 +56,7 @@ class AssembledNode implements ClusterNode {
   #meter: TopicMeter | undefined;
   #storage: OpenStorage | undefined;
   readonly #streams = new LazyStreams(() => this.#loadStreams());
+  readonly #registry = new LazyRegistry(() => this.#startRegistry());
   #loadingStreams: Promise<NodeStreams> | undefined;
   #loadingPlacement: Promise<Placement> | undefined;
   /** Why this node stopped by itself; later calls say it. */
@@ -90,6 +93,11 @@ class AssembledNode implements ClusterNode {
   get streams(): Streams {
     this.#running();
     return this.#streams;
+  }
+
+  get registry(): Registry {
+    this.#running();
+    return this.#registry;
   }
 
   get rpc(): RpcManager {
@@ -167,7 +175,13 @@ class AssembledNode implements ClusterNode {
       this.#parts = parts;
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
       this.#meter = serveGuests(parts, this.#streams, clock);
+      // The first module stops last: the others may hold locks.
+      this.#modules.add('registry', () => this.#registry.stop());
       await whenSettled(parts, clock, this.#stopAsked);
+      if (this.#options.registry.isGiven) {
+        await this.#registry.load();
+        this.#registry.markPresent();
+      }
       // Streams that live here record as soon as the node is back, and edges may call at once.
       const { access, edge } = this.#options;
       if (this.#storage !== undefined || access.accounts.size > 0 || edge !== undefined) await this.#loadStreams();
@@ -213,12 +227,24 @@ class AssembledNode implements ClusterNode {
     return running.placement;
   }
 
+  async #startRegistry(): Promise<RunningRegistry> {
+    const parts = this.#parts ?? this.#running();
+    const environment = this.#environment;
+    const { startRegistry } = environment.modules ?? (await import('./registry/start-registry.js'));
+    const stopNode = (reason: string): void => {
+      environment.logger.error(`this node stops: ${reason}`, { node: this.name });
+      this.#stopFor(reason);
+    };
+    return startRegistry({ parts, options: this.#options, environment, stopNode });
+  }
+
   /** Closes what a failed start had opened. The caller gets the reason of the start; an error in here is logged. */
   async #abandon(): Promise<void> {
     const parts = this.#parts;
     this.#parts = undefined;
     this.#meter?.stop();
     this.#meter = undefined;
+    await Promise.allSettled([this.#registry.stop()]);
     if (parts !== undefined) await Promise.allSettled([stopParts(parts, 0, this.#environment.logger)]);
     await Promise.allSettled([this.#storage?.close()]);
     this.#storage = undefined;
@@ -226,12 +252,17 @@ class AssembledNode implements ClusterNode {
 
   /** Another node has taken this name. Calls and events for the name would reach either of them, so this node stops. */
   #endReplaced(fault: ClusterError): void {
-    this.#endReason = withoutCode(fault.message);
     const { logger } = this.#environment;
     logger.error('another node of the same name has started, so this node stops: give each node its own name', {
       node: this.name,
       fault,
     });
+    this.#stopFor(withoutCode(fault.message));
+  }
+
+  #stopFor(reason: string): void {
+    const { logger } = this.#environment;
+    this.#endReason = reason;
     this.stop().catch((error: unknown) => logger.error('the node stopped with an error', { node: this.name, error }));
   }
 

@@ -7,8 +7,10 @@ import type { Compressor } from '../spi/compressor.js';
 import type { Connections } from '../spi/connections.js';
 import type { Datagrams } from '../spi/datagrams.js';
 import type { Metrics } from '../spi/metrics.js';
+import type { ProcessFacts } from '../spi/registry.js';
 import type { Cipher, Secrets } from '../spi/secrets.js';
 import type { StartPlacement } from './placement/start-placement.js';
+import type { StartRegistry } from './registry/start-registry.js';
 import type { StartStreams } from './streams/start-streams.js';
 import type { NodeStorage } from '../spi/storage.js';
 
@@ -38,12 +40,15 @@ export interface NodeEnvironment {
   readonly wireVersions?: WireVersions;
   /** Facts about this machine that other nodes can read as tags, such as `host.os`. */
   readonly hostTags?: Readonly<Record<string, string>>;
+  /** What the service directory says about a simulated process. Default: the facts of this process. */
+  readonly processFacts?: ProcessFacts;
   /** Finds the address by which others reach this machine. Used when a node listens on every address and has no `advertise`. */
   readonly publicHost: (seeds: readonly string[]) => string | Promise<string>;
 }
 
 /** Modules that are loaded already. */
 export interface LoadedModules {
+  readonly startRegistry: StartRegistry;
   readonly startStreams: StartStreams;
   readonly startPlacement: StartPlacement;
 }

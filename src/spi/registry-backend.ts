@@ -51,9 +51,9 @@ export type CommitResult =
 
 /** Gets the changes of a path. Its methods do not throw. */
 export interface ChangeFollower {
-  /** All changes of one revision that concern the path. */
+  /** All changes of one revision that concern the path. An empty list MAY say that nothing has changed up to this revision. */
   changed(revision: number, changes: readonly RegistryChange[]): void;
-  /** The last call. `compacted`: the next changes are no longer known. After any other error the caller follows again. */
+  /** The last call. `compacted`: the next changes are no longer known. After the error of an outage the caller follows again. */
   failed(error: ClusterError): void;
 }
 

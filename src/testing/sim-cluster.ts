@@ -7,6 +7,7 @@ import type { Random } from '../core/random.js';
 import type { ClusterNode } from '../runtime/cluster-node.js';
 import { createNodeIn } from '../runtime/create-node.js';
 import { startPlacement } from '../runtime/placement/start-placement.js';
+import { startRegistry } from '../runtime/registry/start-registry.js';
 import { startStreams } from '../runtime/streams/start-streams.js';
 import type { NodeEnvironment, OpenStorage } from '../runtime/environment.js';
 import { deflateAtOnce } from '../runtime/nodejs/deflate.js';
@@ -18,6 +19,7 @@ import { lan } from '../runtime/options/node-profiles.js';
 import { noMetrics } from '../spi/no-metrics.js';
 import type { Secrets } from '../spi/secrets.js';
 import { openDataFolder } from '../storage/data-folder.js';
+import { simulatedFacts } from './registry/test-client.js';
 import { SimNetwork } from './sim-network.js';
 import { Simulator } from './simulator.js';
 import type { SimDisk } from './storage/sim-disk.js';
@@ -156,7 +158,8 @@ export class SimCluster {
       logger: completeLogger(given.logger || silentLogger, rethrow),
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
-      modules: { startStreams, startPlacement },
+      processFacts: simulatedFacts(name),
+      modules: { startRegistry, startStreams, startPlacement },
       compressor: deflateAtOnce,
       ...(given.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, given) }),
     };

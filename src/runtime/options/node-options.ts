@@ -10,6 +10,7 @@ import { checkFlag, withoutUndefined } from '../../core/option-checks.js';
 import { textToBytes } from '../../core/text.js';
 import type { Access } from '../../spi/access.js';
 import type { Metrics } from '../../spi/metrics.js';
+import type { RegistryProvider } from '../../spi/registry-backend.js';
 import type { NodeStorage } from '../../spi/storage.js';
 import { checkBusOptions, type NodeBusOptions } from './bus-options.js';
 import { checkOptionKinds, checkTlsNames } from './option-kinds.js';
@@ -18,6 +19,7 @@ import { type Accounts, resolveAccess, type Roles } from './account-options.js';
 import { type EdgeOptions, type ResolvedEdgeOptions, resolveEdge } from './edge-options.js';
 import { resolveKey } from './node-key.js';
 import { checkTags } from './node-tags.js';
+import { type RegistryOptions, type ResolvedRegistryOptions, resolveRegistry } from './registry-options.js';
 
 /** Options of `createNode`. All are optional: two processes on one machine find each other without any. */
 export interface NodeOptions {
@@ -99,6 +101,11 @@ export interface NodeOptions {
   readonly roles?: Roles;
   /** Makes this node an edge: it dials a hub, and keeps what the hub has not stored yet. Needs `data`. @defaultValue no hub */
   readonly edge?: EdgeOptions;
+  /**
+   * Where locks and configuration are kept. `true` makes this node the only voter, for development. `{ voters }` names 1, 3 or 5 voters. A
+   * `RegistryProvider` is another store. @defaultValue the voters that other members announce
+   */
+  readonly registry?: boolean | RegistryOptions | RegistryProvider;
   /** Bytes of the program that other nodes can read. At most 64 KiB. @defaultValue none */
   readonly metadata?: Uint8Array;
   /**
@@ -167,6 +174,7 @@ export interface ResolvedNodeOptions {
   readonly tags: Readonly<Record<string, string>>;
   readonly access: Access;
   readonly edge: ResolvedEdgeOptions | undefined;
+  readonly registry: ResolvedRegistryOptions;
   readonly metadata: Uint8Array | undefined;
   readonly linksMax: number;
   readonly awakeMaxUs: number;
@@ -224,6 +232,7 @@ export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): 
     tags: checkTags(options.tags ?? {}),
     access: resolveAccess(options.accounts, options.roles, sources),
     edge: resolveEdge(options.edge, name, sources),
+    registry: resolveRegistry(options.registry),
     metadata: checkMetadata(options.metadata),
     linksMax: checkRange('linksMax', given.linksMax, 1, 10_000),
     awakeMaxUs: checkRange('awakeMaxUs', given.awakeMaxUs, 0, 10_000),

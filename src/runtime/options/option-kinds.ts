@@ -109,6 +109,7 @@ const optionKinds: Kinds = {
   accounts: objectOf("an object of names and keys, such as { edge1: 'a long secret text' }"),
   roles: objectOf("an object of roles, such as { hall: { publish: ['/device/**'] } }"),
   edge: objectOf('{ hub, name, key, bytesPerSecond }'),
+  registry: kindOf('give true, { voters } or a back end', (value) => ['boolean', 'object'].includes(typeof value)),
   tags: objectOf("an object of texts, such as { zone: 'a' }"),
   metadata: checkBytes,
   linksMax: number,

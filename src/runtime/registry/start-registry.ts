@@ -1,0 +1,78 @@
+import { findAddress } from '../../core/address.js';
+import { must } from '../../core/assert.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { RegistryClient } from '../../registry/client/registry-client.js';
+import type { OwnFacts } from '../../registry/client/service-directory.js';
+import { repeat } from '../../registry/client/waiting.js';
+import type { Metrics } from '../../spi/metrics.js';
+import type { ProcessFacts, Registry, RegistryState } from '../../spi/registry.js';
+import { readProcessFacts } from '../nodejs/process-facts.js';
+import type { ResolvedNodeOptions } from '../options/node-options.js';
+import type { RunningRegistry } from './lazy-registry.js';
+
+/** What the registry takes from its node. */
+export interface RegistryDeps {
+  readonly parts: { readonly address: string };
+  readonly options: ResolvedNodeOptions;
+  readonly environment: {
+    readonly clock: Clock;
+    readonly logger: Logger;
+    readonly metrics: Metrics;
+    readonly processFacts?: ProcessFacts;
+  };
+  readonly stopNode: (reason: string) => void;
+}
+
+/** See `startRegistry`. */
+export type StartRegistry = (deps: RegistryDeps) => Promise<RunningRegistry>;
+
+/** Connects a node to the registry. It does not wait for an answer: a node works without a majority too. */
+export async function startRegistry(deps: RegistryDeps): Promise<RunningRegistry> {
+  const { options, environment } = deps;
+  const { clock, logger } = environment;
+  const { backend, timeoutMs, sessionMs, heartbeatMs, register } = options.registry;
+  if (backend === undefined) throw new ClusterError('not-found', 'this node has no registry: give the option registry');
+  const context = { nodeName: options.name, clock, logger, timeoutMs };
+  const describe = (): OwnFacts => describeNode(deps);
+  const registry = new RegistryClient(await backend.connect(context), { ...context, sessionMs, heartbeatMs, describe });
+  registry.state$.subscribe((state) => reportState(deps, state));
+  if (register !== undefined) registerNode(deps, registry, register);
+  return { registry, stop: () => registry.close() };
+}
+
+function describeNode({ parts, options, environment }: RegistryDeps): OwnFacts {
+  const { host, port } = must(findAddress(parts.address), 'the address of the node');
+  return { node: options.name, host, port, ...(environment.processFacts ?? readProcessFacts(host)) };
+}
+
+const states: readonly RegistryState[] = ['connecting', 'connected', 'suspended', 'lost', 'reconnected'];
+
+function reportState({ environment: { metrics, logger }, options, stopNode }: RegistryDeps, now: RegistryState): void {
+  for (const state of states) {
+    const help = '1 for the current state of the connection to the registry, 0 for the others';
+    metrics.gauge('scalebus_registry_state', help, { state }).set(state === now ? 1 : 0);
+  }
+  if (now === 'suspended' || now === 'reconnected') logger.info(`the connection to the registry is ${now}`);
+  if (now !== 'lost') return;
+  if (options.registry.onLost === 'stop') stopNode("the session with the registry was lost, and onLost is 'stop'");
+  else logger.warn('the session with the registry is lost, with its locks: the node waits for the registry');
+}
+
+function registerNode(
+  { environment: { clock, logger }, options }: RegistryDeps,
+  registry: Registry,
+  service: string,
+): void {
+  const stopped = new AbortController();
+  registry.state$.subscribe({
+    next: (state) => {
+      if (state !== 'connected') return;
+      repeat(clock, stopped.signal, () => registry.register(service, options.tags)).catch((error: unknown) => {
+        if (!stopped.signal.aborted) logger.error('this node could not be listed in the directory', { service, error });
+      });
+    },
+    complete: () => stopped.abort(),
+  });
+}
