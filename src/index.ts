@@ -96,7 +96,7 @@ export type {
 export type { BrokerCounters } from './broker/broker-counters.js';
 export type { BrokerLimits } from './broker/broker-options.js';
 export { createMqttGateway, type MqttGateway, type MqttGatewayOptions } from './runtime/mqtt-gateway.js';
-export { JsonLogger, type JsonLoggerOptions, type LogLevel } from './runtime/nodejs/node-logger.js';
+export { JsonLogger, type JsonLoggerOptions, type LogLevel } from './runtime/nodejs/json-logger.js';
 export type { NodeExtension } from './runtime/node-extension.js';
 export { type NodeRules, type RuleOptions, startRules } from './runtime/node-rules.js';
 export type { StaticNode } from './cluster/membership/static-membership.js';

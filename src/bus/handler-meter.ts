@@ -1,6 +1,6 @@
 import type { Clock, MonotonicMs } from '../core/clock.js';
 import type { EventHandler, SubscriptionTiming } from '../spi/bus.js';
-import { isThenable } from './thenable.js';
+import { isThenable } from '../core/thenable.js';
 
 /**
  * Measures every n-th event of a subscription: how long it waited and how long its handler took. Only subscriptions

@@ -1,6 +1,6 @@
 import { ClusterError } from '../core/errors.js';
 import type { BusEvent, PublishOptions } from '../spi/bus.js';
-import { isThenable } from './thenable.js';
+import { isThenable } from '../core/thenable.js';
 
 /** An event before it is routed. */
 export interface Draft {

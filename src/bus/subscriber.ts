@@ -16,7 +16,7 @@ import type { Barrier } from './barrier.js';
 import type { HandlerMeter } from './handler-meter.js';
 import { SubscriberState, type Waiting } from './subscriber-state.js';
 import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.js';
-import { isThenable } from './thenable.js';
+import { isThenable } from '../core/thenable.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 
 /** What a subscription needs from its bus. */

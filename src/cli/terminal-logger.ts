@@ -1,13 +1,13 @@
 import { errorText, isError } from '../core/errors.js';
 import type { Logger } from '../core/logger.js';
-import { toLoggable } from '../runtime/nodejs/node-logger.js';
-import { NoticeLogger, noticeToLine } from '../runtime/notice-logger.js';
+import { toLoggable } from '../runtime/nodejs/json-logger.js';
+import { RepeatLimitLogger, noticeToLine } from '../runtime/repeat-limit-logger.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from './terminal.js';
 
 /** Prints on standard error what a person must know about a node that the command runs. The command itself prints other changes. */
 export function terminalLogger(terminal: Terminal, json: boolean): Logger {
-  return new NoticeLogger(terminal.clock, (notice) => {
+  return new RepeatLimitLogger(terminal.clock, (notice) => {
     if (!json) return terminal.note(noticeToLine(notice));
     const { level, text, fields, repeats } = notice;
     const shown = Object.entries(fields).map(

@@ -6,7 +6,7 @@ import type { Random } from '../core/random.js';
 import { noMetrics } from '../spi/no-metrics.js';
 import { logBusFaults } from './bus-faults.js';
 import { checkBusOptions } from './options/bus-options.js';
-import { chooseLogger } from './nodejs/console-logger.js';
+import { chooseLogger } from './nodejs/choose-logger.js';
 import { holdProcess, NodeClock } from './nodejs/node-clock.js';
 import { createNodeRandom } from './nodejs/node-random.js';
 import { checkLocalBusKinds } from './options/option-kinds.js';

@@ -9,7 +9,7 @@ import type { Logger } from '../../core/logger.js';
 import type { Connections } from '../../spi/connections.js';
 import type { Metrics } from '../../spi/metrics.js';
 import type { NodeEnvironment } from '../environment.js';
-import { chooseLogger } from './console-logger.js';
+import { chooseLogger } from './choose-logger.js';
 import { NodeCipher } from './node-cipher.js';
 import { holdProcess, NodeClock } from './node-clock.js';
 import { NodeResolver } from './node-resolver.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { toWallMs } from '../../../src/core/clock.js';
 import { ClusterError } from '../../../src/core/errors.js';
 import type { LogFields } from '../../../src/core/logger.js';
-import { JsonLogger, type LogLevel } from '../../../src/runtime/nodejs/node-logger.js';
+import { JsonLogger, type LogLevel } from '../../../src/runtime/nodejs/json-logger.js';
 
 describe('JSON logger', () => {
   it('writes one object a line, with time, level, text and fields', () => {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../src/core/errors.js';
-import { type Notice, NoticeLogger, noticeToLine } from '../../src/runtime/notice-logger.js';
+import { type Notice, RepeatLimitLogger, noticeToLine } from '../../src/runtime/repeat-limit-logger.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 describe('the logger of a node without a logger of its program', () => {
-  function make(): { simulator: Simulator; logger: NoticeLogger; lines: string[] } {
+  function make(): { simulator: Simulator; logger: RepeatLimitLogger; lines: string[] } {
     const [simulator, lines] = [new Simulator({ seed: 1 }), new Array<string>()];
     const print = (notice: Notice): void => void lines.push(noticeToLine(notice));
-    return { simulator, logger: new NoticeLogger(simulator, print), lines };
+    return { simulator, logger: new RepeatLimitLogger(simulator, print), lines };
   }
 
   it('prints errors and warnings with their fields, and nothing else', () => {

@@ -22,7 +22,7 @@ const textsMax = 256;
  * Prints `error` and `warn` for a person, and drops the rest. A fault that repeats prints one line, or up to five if they differ, and then one
  * line each minute that says how often it came.
  */
-export class NoticeLogger implements Logger {
+export class RepeatLimitLogger implements Logger {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #print: (notice: Notice) => void;
   readonly #series = new Map<string, Series>();
