@@ -82,6 +82,8 @@ function buildCommands(context: CommandContext): Command {
     .configureOutput({
       writeOut: (text) => terminal.line(text.trimEnd()),
       writeErr: (text) => terminal.note(text.trimEnd()),
+      // The value of a misspelt flag may be a key.
+      outputError: (text, write) => write(text.replace(/(unknown option '[^=']*)=.*'/s, "$1'")),
     })
     .addHelpText('afterAll', exitCodeHelp);
   addNodeCommand(program, terminal);

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { type Document, isAlias, isMap, isScalar, isSeq, LineCounter, type Node, parseDocument } from 'yaml';
+import { type Document, isAlias, isMap, isScalar, isSeq, LineCounter, type Node, parseDocument, visit } from 'yaml';
 import { ClusterError } from '../core/errors.js';
 import { decodeTextFile } from '../core/text-file.js';
 import type { RulePlace } from '../rule/rule-fault.js';
@@ -121,7 +121,10 @@ export class ConfigFile {
     const nodes = new Map(contents.items.map(({ key, value }) => [this.#textOf(key) ?? '', value]));
     for (const name of nodes.keys()) {
       if (configKeyNames.includes(name)) continue;
-      const todo = `there is no key ${name}; the keys are ${configKeyNames.join(', ')}`;
+      // Without a space after the colon, YAML reads the value as a part of the name.
+      const todo = name.includes(':')
+        ? 'a colon needs a space after it'
+        : `there is no key ${name}; the keys are ${configKeyNames.join(', ')}`;
       throw new ClusterError('invalid-options', `config file ${this.#path}: ${todo}`);
     }
     return nodes;
@@ -163,15 +166,46 @@ function parseFile(path: string): Document {
   const text = repairYaml(readText(path));
   // The pretty errors of the parser quote the line, which may hold a key.
   const document = parseDocument(text, { prettyErrors: false, lineCounter: lines });
-  const [fault] = document.errors;
+  const fault = findSyntaxFault(document) ?? findLostValue(document);
   if (fault === undefined) return document;
   const habit = findYamlHabit(text);
   if (habit !== undefined) {
     const { place, expected, found } = habit;
     throw unreadable(path, place, `expected ${expected}; found ${found}`);
   }
-  const { line, col } = lines.linePos(fault.pos[0]);
+  const { line, col } = lines.linePos(fault.offset);
   throw unreadable(path, { line, column: col }, fault.message);
+}
+
+interface Fault {
+  readonly offset: number;
+  readonly message: string;
+}
+
+const quotesHint = 'put a text in single quotes if it begins with a sign such as *, &, !, | or >';
+
+function findSyntaxFault({ errors: [error] }: Document): Fault | undefined {
+  if (error === undefined) return undefined;
+  // These messages of the parser quote the value.
+  const showsValue = ['UNEXPECTED_TOKEN', 'TAG_RESOLVE_FAILED', 'BAD_DQ_ESCAPE'].includes(error.code);
+  const message = showsValue ? `this is not valid YAML; check the indentation, and ${quotesHint}` : error.message;
+  return { offset: error.pos[0], message };
+}
+
+/** YAML reads `*secret`, `&secret` and `!secret` as marks without a value. A node must not start without its key because of that. */
+function findLostValue(document: Document): Fault | undefined {
+  const lost: Node[] = [];
+  visit(document, {
+    Alias(_key, node, parents) {
+      const target = node.resolve(document);
+      if (target === undefined || parents.includes(target)) lost.push(node);
+    },
+    Scalar(_key, node) {
+      if (node.type === 'PLAIN' && node.source === '' && (node.tag ?? node.anchor) !== undefined) lost.push(node);
+    },
+  });
+  const offset = lost[0]?.range?.[0];
+  return offset === undefined ? undefined : { offset, message: `YAML finds no value here; ${quotesHint}` };
 }
 
 function readText(path: string): string {

@@ -1,7 +1,7 @@
 import { findAddress, isLoopbackHost, type Address } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import { ConfigFile, type TextKey, type TextTree } from './config-file.js';
-import { readPairs } from './read-pairs.js';
+import { readPairs, readSecretPairs } from './read-pairs.js';
 
 /** What `scalebus node` runs, after flags, environment and config file are merged. */
 export interface NodeConfig {
@@ -104,8 +104,8 @@ function resolveLists(
   return {
     seeds: flags.seed ?? readList(env, 'SCALEBUS_SEEDS') ?? file?.findTexts('seeds'),
     tags: tags === undefined ? (file?.findPairs('tags') ?? {}) : readPairs(tags, 'tag'),
-    httpUsers: users === undefined ? (file?.findPairs('httpUsers') ?? {}) : readPairs(users, 'user'),
-    accounts: accounts === undefined ? (file?.findTree('accounts') ?? {}) : readPairs(accounts, 'account'),
+    httpUsers: users === undefined ? (file?.findPairs('httpUsers') ?? {}) : readSecretPairs(users, 'user'),
+    accounts: accounts === undefined ? (file?.findTree('accounts') ?? {}) : readSecretPairs(accounts, 'account'),
     roles: file?.findTree('roles') ?? {},
     rules: findFiles(flags.rule, 'rules'),
     load: findFiles(flags.load, 'load'),

@@ -10,3 +10,10 @@ export function readPairs(texts: readonly string[], what: string): Readonly<Reco
     }),
   );
 }
+
+/** Reads pairs whose values are keys or passwords. An error names the position of a wrong pair and never shows it. */
+export function readSecretPairs(texts: readonly string[], what: string): Readonly<Record<string, string>> {
+  const wrong = texts.findIndex((text) => text.indexOf('=') < 1);
+  if (wrong === -1) return readPairs(texts, what);
+  throw new ClusterError('invalid-options', `${what} number ${wrong + 1} has another form; expected NAME=SECRET`);
+}

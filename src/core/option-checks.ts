@@ -90,6 +90,12 @@ export function optionError(option: string, todo: string, value: unknown): Clust
   return new ClusterError('invalid-options', `${option}: ${todo}, not ${describeGiven(value)}`);
 }
 
+/** The error for an option that holds a secret. The message shows only the type of what was given. */
+export function secretOptionError(option: string, todo: string, value: unknown): ClusterError {
+  const given = typeof value === 'object' ? describeGiven(value) : `a value of type ${typeof value}`;
+  return new ClusterError('invalid-options', `${option}: ${todo}, not ${given}`);
+}
+
 /** A short text for a value in an error message. It never shows the content of an object, which may have secrets in it. */
 export function describeGiven(value: unknown): string {
   if (typeof value === 'string') return value.length > 60 ? `'${value.slice(0, 60)}…'` : `'${value}'`;

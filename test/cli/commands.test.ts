@@ -25,6 +25,15 @@ describe('command line', () => {
     assert.deepEqual(terminal.notes, []);
   });
 
+  it('never shows the secret in a wrong flag', async () => {
+    for (const flag of ['--kye=topsecret', '--account=hall:topsecret', '--http-user=topsecret']) {
+      const { run, terminal } = makeCommandLine();
+      assert.equal(await run('node', flag), 2);
+      assert.match(terminal.notes.join(), /unknown option '--kye'|number 1 .+ NAME=SECRET/);
+      assert.doesNotMatch(terminal.notes.join(), /topsecret/);
+    }
+  });
+
   const wrong: readonly (readonly [string[], RegExp])[] = [
     [[], /Usage: scalebus/],
     [['nothing'], /unknown command 'nothing'/],

@@ -137,6 +137,12 @@ describe('node configuration', () => {
   it('never shows what a wrong file holds, because it may be the key', () => {
     for (const text of [
       'key: [topsecret]',
+      'key: |topsecret',
+      'key: !a!topsecret',
+      'key: "a"topsecret',
+      'key: ]topsecret',
+      'key: *topsecret',
+      '{ key:topsecret }',
       'key: "topsecret',
       'key: topsecret: x',
       'insecure: topsecret',
@@ -146,6 +152,14 @@ describe('node configuration', () => {
         () => resolveNodeConfig({ config: write(text) }, {}),
         ({ message }: Error) => !message.includes('topsecret'),
       );
+    }
+  });
+
+  it('reads the passwords of users and accounts as they were typed', () => {
+    for (const a of ['0123', '1e5', '1234567890123456789']) {
+      const config = write(`httpUsers: { a: ${a} }\naccounts: { a: ${a} }`);
+      const { httpUsers, accounts } = resolveNodeConfig({ config }, {});
+      assert.deepEqual([httpUsers, accounts], [{ a }, { a }]);
     }
   });
 
@@ -174,6 +188,10 @@ describe('node configuration', () => {
   });
 
   const wrongFiles: readonly (readonly [string, RegExp])[] = [
+    ['key: *a-long-generated-key', /node\.yaml:1:6: YAML finds no value here; put a text in single quotes/],
+    ['httpUsers: { anna: !password }', /YAML finds no value here/],
+    ['httpUsers: { anna: &password }', /YAML finds no value here/],
+    ['roles: &all { hall: *all }', /YAML finds no value here/],
     ['nmae: x', /there is no key nmae; the keys are name, listen/],
     ['name: [5]', /name needs a text/],
     ['name:', /name needs a value after the colon/],

@@ -56,7 +56,7 @@ export function resolveAccess(accounts: Accounts = {}, roles: Roles = {}, source
     if (!isNodeName(name)) throw optionError('accounts', 'give names of nodes as names', name);
     checkNotHub('accounts', name);
     const option = `accounts.${name}`;
-    const account = typeof given === 'string' || given instanceof Uint8Array ? { key: given } : given;
+    const account = typeof given !== 'object' || given instanceof Uint8Array ? { key: given } : given;
     checkRights(option, account, accountNames);
     const rights = mergeRights([account, ...findRoles(option, account, roles)]);
     known.set(name, { key: resolveKey(account.key, sources, option), rights });

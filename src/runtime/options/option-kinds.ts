@@ -1,4 +1,3 @@
-import { ClusterError } from '../../core/errors.js';
 import {
   checkFlag,
   checkFunction,
@@ -6,6 +5,7 @@ import {
   checkOptionNames,
   checkWord,
   optionError,
+  secretOptionError,
 } from '../../core/option-checks.js';
 
 /** Checks names and types of options, because a program in JavaScript has no types. Throws `invalid-options`. */
@@ -94,21 +94,14 @@ const optionKinds: Kinds = {
   label: text,
   data: text,
   storage: kindOf('give an object with logs and state', (value) => hasAll(value, ['logs', 'state'])),
-  // The key is a secret, so the error shows only its type.
-  key: (option, value) => {
-    if (isText(value) || isBytes(value)) return;
-    throw new ClusterError(
-      'invalid-options',
-      `${option}: give a text, or 32 bytes, not a value of type ${typeof value}`,
-    );
-  },
+  key: secretOf('a text, or 32 bytes', (value) => isText(value) || isBytes(value)),
   insecure: checkFlag,
-  tls: objectOf('{ key, cert, ca, mutual } with PEM texts'),
+  tls: secretOf('{ key, cert, ca, mutual } with PEM texts'),
   authenticate: checkFunction,
   engine: text,
-  accounts: objectOf("an object of names and keys, such as { edge1: 'a long secret text' }"),
+  accounts: secretOf("an object of names and keys, such as { edge1: 'a long secret text' }"),
   roles: objectOf("an object of roles, such as { hall: { publish: ['/device/**'] } }"),
-  edge: objectOf('{ hub, name, key, bytesPerSecond }'),
+  edge: secretOf('{ hub, name, key, bytesPerSecond }'),
   registry: kindOf('give true, { voters } or a back end', (value) => ['boolean', 'object'].includes(typeof value)),
   tags: objectOf("an object of texts, such as { zone: 'a' }"),
   metadata: checkBytes,
@@ -175,9 +168,9 @@ const mqttGatewayKinds: Kinds = {
 /** The options of `createConsole`. A test compares them with `ConsoleOptions`. */
 const consoleKinds: Kinds = {
   listen: kindOf("give host:port, such as '127.0.0.1:7780'", isText),
-  users: objectOf("an object of names and passwords, such as { anna: 'a long secret text' }"),
+  users: checkUsers,
   login: checkFunction,
-  tls: objectOf('{ cert, key } with PEM texts'),
+  tls: secretOf('{ cert, key } with PEM texts'),
 };
 
 /** The options of `createMqttBroker`. A test compares them with `MqttBrokerOptions`. */
@@ -238,7 +231,30 @@ function kindOf(todo: string, holds: (value: unknown) => boolean): Check {
 }
 
 function objectOf(what: string): Check {
-  return kindOf(`give ${what}`, (value) => typeof value === 'object' && value !== null && !Array.isArray(value));
+  return kindOf(`give ${what}`, isObject);
+}
+
+/** An option with a secret in it. Its error never shows the value. */
+function secretOf(what: string, holds: (value: unknown) => boolean = isObject): Check {
+  return (option, value) => {
+    if (!holds(value)) throw secretOptionError(option, `give ${what}`, value);
+  };
+}
+
+/** Without this check, a user whose password is missing or a number could log in with an empty one. */
+function checkUsers(option: string, users: unknown): void {
+  if (!isObject(users)) {
+    throw secretOptionError(
+      option,
+      "give an object of names and passwords, such as { anna: 'a long secret text' }",
+      users,
+    );
+  }
+  for (const [name, user] of Object.entries(users)) {
+    const password: unknown = isObject(user) ? Reflect.get(user, 'password') : user;
+    if (password === '') throw optionError(`${option}.${name}`, 'give a password', password);
+    if (!isText(password)) throw secretOptionError(`${option}.${name}`, 'give a password as a text', password);
+  }
 }
 
 /** An object whose values are all of one kind. */
@@ -254,6 +270,10 @@ function withMethods(what: string, methods: readonly string[]): Check {
     `give ${what}`,
     (value) => hasAll(value, methods) && methods.every((name) => typeof Reflect.get(value, name) === 'function'),
   );
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function isText(value: unknown): boolean {
