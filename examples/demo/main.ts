@@ -2,7 +2,7 @@
  * `npm start`: three node processes, twenty MQTT devices, rules, and a live view of what the observer sees. A process that dies starts again
  * under its name. `--once` ends when enough events have crossed the cluster, and prints a summary as JSON.
  *
- * To use a copy of this folder elsewhere: `npm install scalebus mqtt tsx log-update picocolors`.
+ * To use a copy of this folder elsewhere, install scalebus as the README says, and `npm install mqtt tsx log-update picocolors`.
  */
 import { createLogUpdate } from 'log-update';
 import { type Fleet, startFleet } from './devices.js';
