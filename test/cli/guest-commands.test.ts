@@ -61,6 +61,7 @@ describe('guest commands', () => {
     assert.equal(await run('tap', '/**', '--sample', '0.5', '--count', '1'), 0);
     assert.deepEqual(guest.asked, [['tap', '/**', { sample: 0.5 }]]);
     assert.deepEqual(terminal.lines, ['/seen 1 from n2']);
+    assert.match(terminal.notes.join(), /^showing .+ events of \/\*\* at n1; Ctrl-C ends it/);
   });
 
   it('request: prints the first answer, or all', async () => {

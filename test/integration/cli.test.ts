@@ -95,6 +95,7 @@ describe('the command line, as processes', function commandLine() {
   it('services and call: the built-in service, at a node by name', async () => {
     const services = await guest(at.gateway, 'services', '--all');
     assert.equal(services.out.filter((line) => line.startsWith('scalebus.node@1.0.0 at ')).length, 2);
+    assert.doesNotMatch((await guest(at.gateway, 'services')).out.join(), /scalebus\./);
     const called = await guest(at.gateway, 'call', 'scalebus.node', 'host', '--at', 'rules');
     assert.equal((JSON.parse(called.out[0] ?? '{}') as { name: string }).name, 'rules');
   });
@@ -187,6 +188,7 @@ describe('the command line, as processes', function commandLine() {
     const twin = scalebus('node', '--name', 'gateway', '--listen', '127.0.0.1:0', '--seed', at.rules, '--label', label);
     assert.equal(await twin.exit(), 5);
     assert.match(twin.errors, /name-taken.+another node named gateway answers at/);
+    assert.equal(twin.errors.match(/another node named/g)?.length, 1);
   });
 
   it('node: Ctrl-C stops it with exit code 0, and the others see it leave', async () => {

@@ -22,6 +22,7 @@ describe('options of gateways and rules', () => {
     [{ authenticate: 'ada' }, /option authenticate: give a function, not 'ada'/],
     [{ listen: '0.0.0.0:1883', insecure: 'false' }, /option insecure: give true or false, not 'false'/],
     [{ listen: 1883 }, /option listen: give host:port, such as '127\.0\.0\.1:1883', not 1883/],
+    [{ listen: '1883' }, /option listen is "1883": give host:port/],
     [{ listen: 'host:port' }, /option listen is "host:port": give host:port/],
     [{ clientsMax: '5' }, /option clientsMax: give a whole number of at least 1, not '5'/],
     [{ clientsMax: Number.NaN }, /option clientsMax: .*, not NaN/],

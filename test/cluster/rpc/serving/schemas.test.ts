@@ -115,6 +115,18 @@ describe('schemas', () => {
     await cluster.stop();
   });
 
+  it('accept a value when their issues are null', async () => {
+    const validate = (): { value: string } => JSON.parse('{"value":"checked","issues":null}') as { value: string };
+    const input = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+    const echo = defineService('echo', { version: '1.0.0', methods: { say: call<string, string>({ input }) } });
+    const simulator = new Simulator({ seed: 7 });
+    const cluster = new MemoryRpc(simulator, simulator.random);
+    const { rpc } = await cluster.add('a');
+    rpc.register(echo, { say: (text) => text });
+    assert.equal(await simulator.settle(rpc.client(echo).say('given'), 1000), 'checked');
+    await cluster.stop();
+  });
+
   it('are part of the hash, so that contracts with different schemas differ', () => {
     const make = (input: typeof zodOrder | undefined): number =>
       defineService('s', { version: '1.0.0', methods: { put: call(input === undefined ? {} : { input }) } }).description
