@@ -88,6 +88,21 @@ export function resolveNodeConfig(flags: NodeFlags, env: Environment): NodeConfi
     mqttBroker: checkMqtt(find('mqttBroker'), insecure, 'createMqttBroker'),
     http: toAddress(find('http')),
     ...resolveLists(flags, env, file),
+    ...resolveAccounts(flags, env, file),
+  };
+}
+
+function resolveAccounts(
+  flags: NodeFlags,
+  env: Environment,
+  file: ConfigFile | undefined,
+): Pick<NodeConfig, 'accounts' | 'roles' | 'httpUsers'> {
+  const users = flags.httpUser ?? readList(env, 'SCALEBUS_HTTP_USERS');
+  const accounts = flags.account ?? readList(env, 'SCALEBUS_ACCOUNTS');
+  return {
+    httpUsers: users === undefined ? (file?.findPairs('httpUsers') ?? {}) : readSecretPairs(users, 'user'),
+    accounts: accounts === undefined ? (file?.findTree('accounts') ?? {}) : readSecretPairs(accounts, 'account'),
+    roles: file?.findTree('roles') ?? {},
   };
 }
 
@@ -95,18 +110,13 @@ function resolveLists(
   flags: NodeFlags,
   env: Environment,
   file: ConfigFile | undefined,
-): Pick<NodeConfig, 'seeds' | 'tags' | 'accounts' | 'roles' | 'httpUsers' | 'rules' | 'load'> {
+): Pick<NodeConfig, 'seeds' | 'tags' | 'rules' | 'load'> {
   const tags = flags.tag ?? readList(env, 'SCALEBUS_TAGS');
-  const users = flags.httpUser ?? readList(env, 'SCALEBUS_HTTP_USERS');
-  const accounts = flags.account ?? readList(env, 'SCALEBUS_ACCOUNTS');
   const findFiles = (given: readonly string[] | undefined, key: 'rules' | 'load'): readonly string[] =>
     given ?? readList(env, `SCALEBUS_${key.toUpperCase()}`) ?? file?.findFiles(key) ?? [];
   return {
     seeds: flags.seed ?? readList(env, 'SCALEBUS_SEEDS') ?? file?.findTexts('seeds'),
     tags: tags === undefined ? (file?.findPairs('tags') ?? {}) : readPairs(tags, 'tag'),
-    httpUsers: users === undefined ? (file?.findPairs('httpUsers') ?? {}) : readSecretPairs(users, 'user'),
-    accounts: accounts === undefined ? (file?.findTree('accounts') ?? {}) : readSecretPairs(accounts, 'account'),
-    roles: file?.findTree('roles') ?? {},
     rules: findFiles(flags.rule, 'rules'),
     load: findFiles(flags.load, 'load'),
   };
