@@ -306,6 +306,17 @@ describe('nodes', function wholeNodes() {
       }
     });
 
+    it('remove a killed node within 2.5 s when its machine closes the connections', async () => {
+      const cluster = new SimCluster(16, ['n1', 'n2', 'n3']);
+      const others = [await start(cluster, 'n1'), await start(cluster, 'n2')];
+      await start(cluster, 'n3');
+      await cluster.pass(1000);
+      const isRemoved = () => others.some((node) => node.members().length === 2);
+      assert.equal(isRemoved(), false);
+      cluster.kill('n3', 'reset');
+      assert.ok(await cluster.simulator.runUntil(isRemoved, 2500));
+    });
+
     it('stop by themselves when a node of the same name has started out of reach', async () => {
       const cluster = new SimCluster(14, ['n1', 'n2', 'n3']);
       await start(cluster, 'n1');
