@@ -15,6 +15,7 @@ import type { NodeStreams } from '../stream/node-streams.js';
 import { type RunningParts, startParts, stopParts } from './assemble.js';
 import type { ClusterNode, NodeState } from './cluster-node.js';
 import type { NodeEnvironment, OpenStorage } from './environment.js';
+import type { RunningPlacement } from './placement/start-placement.js';
 import { LazyRegistry, type RunningRegistry } from './registry/lazy-registry.js';
 import { LazyStreams } from './streams/lazy-streams.js';
 import { serveGuests } from './guest-service.js';
@@ -58,6 +59,7 @@ class AssembledNode implements ClusterNode {
   readonly #streams = new LazyStreams(() => this.#loadStreams());
   readonly #registry = new LazyRegistry(() => this.#startRegistry());
   #loadingStreams: Promise<NodeStreams> | undefined;
+  #placement: RunningPlacement | undefined;
   #loadingPlacement: Promise<Placement> | undefined;
   /** Why this node stopped by itself; later calls say it. */
   #endReason: string | undefined;
@@ -222,7 +224,14 @@ class AssembledNode implements ClusterNode {
     const environment = this.#environment;
     const { startPlacement } = environment.modules ?? (await import('./placement/start-placement.js'));
     const { exposeStacks } = this.#options;
-    const running = startPlacement({ parts, environment, exposeStacks });
+    const running = startPlacement({
+      parts,
+      environment,
+      exposeStacks,
+      state: this.#storage?.state,
+      registry: () => this.#registry,
+    });
+    this.#placement = running;
     this.#modules.add('placement', () => running.stop());
     return running.placement;
   }
@@ -279,6 +288,7 @@ class AssembledNode implements ClusterNode {
       await this.#modules.stop(steps);
       if (parts !== undefined) await stopParts(parts, this.#options.drainMs, this.#environment.logger, this.#endReason);
     } finally {
+      this.#placement?.close();
       await steps.step('storage', async () => this.#storage?.close());
       this.#state = 'stopped';
       this.#ended.next();

@@ -61,6 +61,8 @@ export interface PlacementRole {
    * @defaultValue the newest side
    */
   merge?(key: string, sides: readonly RecordSide[]): Uint8Array | undefined;
+  /** True if a key of `writeSlot` has the same value in every slot, and never another one. A node then keeps the value once. */
+  isShared?(key: string): boolean;
   /** This node owns the slot from now on, and has all of its records. */
   loaded?(slot: number): void;
   /**
@@ -81,7 +83,7 @@ export interface PlacedRole {
   /** Slots that this node owns now. */
   owned(): Iterable<number>;
   owns(key: string): boolean;
-  /** True if this node owns the slot and may act for it now. It reads the clock, so it is right also directly after a pause of the process. */
+  /** True if this node owns the slot and may act for it now; false during a handover. It reads the clock, so it is right also directly after a pause of the process. */
   isServing(slot: number): boolean;
   /**
    * The fencing token of an owned slot, to send along with each action outside. In a strict role each later owner has a higher one. In other
@@ -100,9 +102,14 @@ export interface PlacedRole {
    * survives the failure of any one node. Wait for it before an action outside the cluster.
    *
    * Rejects with `unavailable` if this node does not own the key; `link-lost` if the slot was lost before the confirmation, so that the change may
-   * or may not stay; `too-large` above 16 MiB; `overloaded` if too many changes wait.
+   * or may not stay; `too-large` above 15 MiB; `overloaded` if too many changes wait.
    */
   write(key: string, value: Uint8Array | undefined): Promise<WriteReceipt>;
+  /**
+   * Like `write`, for several records of one slot: all changes stay, or none. The keys need not fall into the slot; `records` reads them. Without
+   * changes it resolves when all earlier ones are confirmed. At most 15 MiB together.
+   */
+  writeSlot(slot: number, changes: readonly (RecordChange & { readonly key: string })[]): Promise<WriteReceipt>;
   /**
    * Like `write`, for values that are soon replaced. Only the newest value goes to the copy, within 200 ms. Nothing waits for it, and it is lost
    * if this node fails before. Throws `unavailable` and `too-large`.

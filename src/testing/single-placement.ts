@@ -132,13 +132,21 @@ class SingleRole implements PlacedRole {
     return this.#recordsOf(this.slotOf(key)).get(key);
   }
 
-  async write(key: string, value: Uint8Array | undefined): Promise<WriteReceipt> {
-    this.writeUnconfirmed(key, value);
+  write(key: string, value: Uint8Array | undefined): Promise<WriteReceipt> {
+    return this.writeSlot(this.slotOf(key), [{ key, value }]);
+  }
+
+  async writeSlot(slot: number, changes: Parameters<PlacedRole['writeSlot']>[1]): Promise<WriteReceipt> {
+    for (const { key, value } of changes) this.#set(slot, key, value);
     return Promise.resolve({ copies: 1 });
   }
 
   writeUnconfirmed(key: string, value: Uint8Array | undefined): void {
-    const records = this.#recordsOf(this.slotOf(key));
+    this.#set(this.slotOf(key), key, value);
+  }
+
+  #set(slot: number, key: string, value: Uint8Array | undefined): void {
+    const records = this.#recordsOf(slot);
     if (value === undefined) records.delete(key);
     else records.set(key, Uint8Array.from(value));
   }

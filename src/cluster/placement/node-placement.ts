@@ -11,6 +11,8 @@ import { readItem } from '../../protocol/placement/placement-wire.js';
 import type { Links } from '../../spi/links.js';
 import type { Membership } from '../../spi/membership.js';
 import type { KeyCall, KeyPlacement, PlacedRole, Placement, PlacementRole, RoleInfo } from '../../spi/placement.js';
+import type { Registry } from '../../spi/registry.js';
+import type { StateStore } from '../../spi/state-store.js';
 import type { SharedTable, TableChange } from '../../spi/tables.js';
 import { acceptCall, type ArrivingCallsDeps } from './arriving-calls.js';
 import { checkKey, checkRole } from './check-role.js';
@@ -30,6 +32,10 @@ export interface NodePlacementDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly exposeStacks: boolean;
+  /** Missing without a data folder. */
+  readonly state: StateStore | undefined;
+  /** Called only for strict roles. */
+  readonly registry: () => Registry;
 }
 
 /** Events since the start, by their names. */
@@ -49,6 +55,8 @@ export class NodePlacement implements Placement {
   readonly #unlisten: readonly Unlisten[];
   #cancelTick: CancelTimer = () => undefined;
   #tickedAt: MonotonicMs;
+  readonly #warnedAt = new Map<string, MonotonicMs>();
+  #stopping: Promise<void> | undefined;
   #isStopped = false;
 
   constructor(deps: NodePlacementDeps) {
@@ -106,7 +114,7 @@ export class NodePlacement implements Placement {
   }
 
   join(role: PlacementRole): PlacedRole {
-    this.#checkRunning();
+    if (this.#stopping !== undefined) throw new ClusterError('stopped', `node ${this.#self} was stopped`);
     checkRole(role);
     const { name, slots = slotsDefault } = role;
     if (this.#homes.has(name)) throw new ClusterError('in-use', `this node has joined the role ${name} already`);
@@ -115,48 +123,57 @@ export class NodePlacement implements Placement {
       const text = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
       throw new ClusterError('invalid-options', text);
     }
-    const { table, clock, logger } = this.#deps;
+    if ([...view.nodes.values()].some(({ strict }) => strict !== (role.strict === true))) {
+      throw new ClusterError('invalid-options', `role ${name} must be strict on every node, or on none`);
+    }
+    const { table, clock, logger, state, registry } = this.#deps;
     const home = new RoleHome(role, {
       self: this.#self,
       clock,
       logger,
       table,
       view,
+      state,
+      registry,
       machine: this.#machine,
       hostOf: (node) => this.#hostOf(node),
-      count: (event) => this.#count(event),
+      count: (event) => {
+        this.#count(event);
+        this.#warn(name, event);
+      },
       moved: () => this.#caller.check(name),
       ended: () => void this.#homes.delete(name),
     });
+    if (this.#homes.size === 0) this.#present.joined(clock.now());
+    this.#machine.view.isReady = this.#present.isReady(clock.now());
     this.#homes.set(name, home);
     table.set(nodeRow, nodeRowValue(true));
     home.nodesChanged();
     return home;
   }
 
-  async call(request: KeyCall): Promise<Uint8Array> {
-    this.#checkRunning();
-    checkKey(request.key);
-    return this.#caller.call(request);
+  call(request: KeyCall): Promise<Uint8Array> {
+    try {
+      this.#checkRunning();
+      checkKey(request.key);
+      return this.#caller.call(request);
+    } catch (error) {
+      return Promise.reject(ClusterError.from(error, 'internal'));
+    }
   }
 
   explain(role: string, key: string): KeyPlacement {
     const home = this.#homes.get(role);
     const view = this.#findView(role);
     const slot = keyToSlot(key, view?.slots ?? slotsDefault);
-    const ranked = home?.rankedFor(slot) ?? [];
-    const isHere = home?.owns(key) === true;
-    const owner = isHere ? this.#self : view?.directory.ownerOf(slot)?.node;
-    const isPlaced = ranked.length === 0 || ranked[0] === owner;
-    const hasNodes = home !== undefined || (view?.nodes.size ?? 0) > 0;
-    return {
-      role,
-      slot,
-      owner,
-      copy: isHere ? home.copyOf(slot) : undefined,
-      ranked,
-      state: !hasNodes ? 'no-nodes' : owner === undefined ? 'taking-over' : isPlaced ? 'placed' : 'moving',
-    };
+    const ranked = (home ?? view)?.rankedFor(slot) ?? [];
+    const owner = home?.owns(key) === true ? this.#self : view?.directory.ownerOf(slot)?.node;
+    return { role, slot, owner, copy: home?.copyOf(slot), ranked, state: stateOf(owner, ranked) };
+  }
+
+  /** Why placement is not ready; `undefined` if it is. */
+  findObstacle(): string | undefined {
+    return Array.from(this.#homes.values(), (home) => home.findObstacle()).find((text) => text !== undefined);
   }
 
   info(): readonly RoleInfo[] {
@@ -168,12 +185,26 @@ export class NodePlacement implements Placement {
     return Array.from(this.#homes.values(), (home) => home.countSlots());
   }
 
-  /** Hands all slots over, and stops. Idempotent. */
-  async stop(): Promise<void> {
-    if (this.#isStopped) return;
+  /** Hands all slots over. Calls to other nodes work until `close`. Idempotent. */
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  async #stop(): Promise<void> {
+    const { table, clock } = this.#deps;
     await Promise.all(Array.from(this.#homes.values(), (home) => home.leave()));
+    table.set(nodeRow, nodeRowValue(false));
+    // Calls come until the others know that this node owns nothing.
+    const stops: Unlisten[] = [];
+    await new Promise<void>((resolve) => {
+      stops.push(table.whenHeld(table.revision, resolve), clock.setTimer(after(clock.now(), leaseMs), resolve));
+    });
+    for (const stop of stops) stop();
+  }
+
+  close(): void {
     this.#isStopped = true;
-    this.#deps.table.set(nodeRow, nodeRowValue(false));
     for (const unlisten of this.#unlisten) unlisten();
     this.#cancelTick();
     this.#channels.stop();
@@ -193,7 +224,7 @@ export class NodePlacement implements Placement {
   }
 
   #tick(now: MonotonicMs): void {
-    if (now - this.#tickedAt > leaseMs) this.#present.resumed(now);
+    if (now - this.#tickedAt > leaseMs) this.#present.resumed(this.#tickedAt, now);
     this.#tickedAt = now;
     this.#machine.view.isReady = this.#present.isReady(now);
     this.#machine.tick(now);
@@ -219,15 +250,16 @@ export class NodePlacement implements Placement {
   /** Looks again who takes part. */
   #refresh(): void {
     const now = this.#deps.clock.now();
-    const { gone, isChanged } = this.#present.refresh();
+    const { gone, stopped, isChanged } = this.#present.refresh();
     this.#machine.view.isReady = this.#present.isReady(now);
     if (!isChanged) return;
     for (const node of gone) {
       for (const view of this.#views.values()) view.remove(node);
       this.#machine.nodeGone(node, now);
     }
-    const { names } = this.#present;
-    this.#machine.setPresent(names, now);
+    for (const node of stopped) this.#machine.view.endLease(node);
+    const { names, epochs } = this.#present;
+    this.#machine.setPresent(epochs, now);
     this.#channels.update(names);
     for (const home of this.#homes.values()) home.nodesChanged();
   }
@@ -249,6 +281,7 @@ export class NodePlacement implements Placement {
     const value = change.kind === 'set' ? change.value : undefined;
     if (key.part === undefined) {
       view.setNode(node.name, value);
+      if (value === undefined) this.#machine.roles.get(key.role)?.nodeGone(node.name, this.#deps.clock.now());
       this.#homes.get(key.role)?.nodesChanged();
     } else view.setOwned(node.name, key.part, value);
     this.#caller.check(key.role);
@@ -276,9 +309,31 @@ export class NodePlacement implements Placement {
     return address.slice(0, address.lastIndexOf(':'));
   }
 
+  /** One line for all slots that meet the same trouble. */
+  #warn(role: string, event: string): void {
+    const { clock, logger } = this.#deps;
+    const text = warnings[event];
+    if (text === undefined) return;
+    const warnedAt = this.#warnedAt.get(`${event} ${role}`);
+    if (warnedAt !== undefined && clock.now() - warnedAt < warnEveryMs) return;
+    this.#warnedAt.set(`${event} ${role}`, clock.now());
+    logger.warn(text, { role });
+  }
+
   #count(event: string): void {
     this.#counts[event] = (this.#counts[event] ?? 0) + 1;
   }
 }
 
+function stateOf(owner: string | undefined, ranked: readonly string[]): KeyPlacement['state'] {
+  if (owner === undefined) return ranked.length === 0 ? 'no-nodes' : 'taking-over';
+  return (ranked[0] ?? owner) === owner ? 'placed' : 'moving';
+}
+
 const slotsDefault = 4096;
+const warnEveryMs = 60_000;
+const warnings: Readonly<Record<string, string>> = {
+  partial:
+    'some keys go on without their records, because no node that had them is here: they are merged if one returns',
+  'no-holder': 'some strict keys have stopped, because no node that has their records is here: start the missing nodes',
+};

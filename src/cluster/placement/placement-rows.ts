@@ -2,7 +2,7 @@
  * Rows of the table `placement`, which each node writes about itself.
  *
  *     node                      u8 version, u8 1 if it takes part in placement
- *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase
+ *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict
  *     owned PART NAME           for each of 256 slots from PART * 256 on: varint counter of its term, 0 if another node owns it
  */
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
@@ -29,6 +29,7 @@ export interface RoleRow {
   /** The newest format of records that it reads. */
   readonly format: number;
   readonly phase: RolePhase;
+  readonly strict: boolean;
 }
 
 /** A row about a role, by its key. `part` is set for a row of owned slots. */
@@ -65,13 +66,14 @@ export function readRoleKey(key: string): RoleKey | undefined {
 }
 
 /** The value of a row about a role. */
-export function writeRoleRow({ slots, copies, format, phase }: RoleRow): Uint8Array {
+export function writeRoleRow({ slots, copies, format, phase, strict }: RoleRow): Uint8Array {
   const writer = new ByteWriter(16);
   writer.u8(rowVersion);
   writer.varint(slots);
   writer.u8(copies);
   writer.varint(format);
   writer.u8(phases.indexOf(phase));
+  writer.u8(strict ? 1 : 0);
   return writer.take();
 }
 
@@ -81,8 +83,9 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   const version = reader.u8();
   const row = { slots: reader.varint(), copies: reader.u8(), format: reader.varint() };
   const phase = phases[reader.u8()];
+  const strict = reader.u8() === 1;
   if (!reader.ok || version !== rowVersion || phase === undefined || !areSlots(row.slots)) return undefined;
-  return { ...row, phase };
+  return { ...row, phase, strict };
 }
 
 /** Says whether a role may have this number of slots: a power of two. */

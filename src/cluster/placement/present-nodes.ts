@@ -18,7 +18,10 @@ export class PresentNodes {
   readonly #epochs = new Map<string, number>();
   /** Nodes of releases without placement. */
   readonly #without = new Map<string, number>();
-  #aloneSince: MonotonicMs | undefined;
+  #aloneSince: number | undefined;
+  /** Since when there are members whose tables are missing. */
+  #unknownSince: MonotonicMs | undefined;
+  #unknown: readonly NodeId[] = [];
 
   constructor(parts: PresentNodesParts) {
     this.#parts = parts;
@@ -28,17 +31,25 @@ export class PresentNodes {
     return [...this.#epochs.keys()];
   }
 
+  get epochs(): ReadonlyMap<string, number> {
+    return this.#epochs;
+  }
+
   /** The life of a node that is present; `undefined` if it is not. */
   epochOf(node: string): number | undefined {
     return this.#epochs.get(node);
   }
 
-  /** Looks at members and tables again. Returns the nodes whose lives have ended, and whether anything changed. */
-  refresh(): { readonly gone: readonly string[]; readonly isChanged: boolean } {
+  /** Looks at members and tables again. Returns the nodes that are gone, those of them that stopped in order, and whether anything changed. */
+  refresh(): { readonly gone: readonly string[]; readonly stopped: readonly string[]; readonly isChanged: boolean } {
     const { table } = this.#parts;
     const found = new Map<string, number>();
-    for (const member of this.#others()) {
-      if (takesPart(table.rowsOf(member).get(nodeRow))) found.set(member.name, member.epoch);
+    const stopped: string[] = [];
+    this.#unknown = this.#others();
+    for (const member of this.#unknown) {
+      const row = table.rowsOf(member).get(nodeRow);
+      if (takesPart(row)) found.set(member.name, member.epoch);
+      else if (row !== undefined && this.#epochs.get(member.name) === member.epoch) stopped.push(member.name);
     }
     const gone = [...this.#epochs].filter(([name, epoch]) => found.get(name) !== epoch).map(([name]) => name);
     let isChanged = gone.length > 0;
@@ -48,7 +59,10 @@ export class PresentNodes {
       this.#epochs.set(name, epoch);
       isChanged = true;
     }
-    return { gone, isChanged };
+    // The last other node has just answered, so this one was not cut off.
+    if (found.size === 0 && gone.length > 0 && gone.length === stopped.length)
+      this.#aloneSince = Number.NEGATIVE_INFINITY;
+    return { gone, stopped, isChanged };
   }
 
   /**
@@ -59,12 +73,20 @@ export class PresentNodes {
     if (this.#epochs.size > 0) this.#aloneSince = undefined;
     else this.#aloneSince ??= now;
     if (this.#aloneSince !== undefined && now - this.#aloneSince < aloneMs) return false;
-    return this.#others().every((member) => this.#isKnown(member));
+    if (this.#unknown.length > 0) this.#unknown = this.#unknown.filter((member) => !this.#isKnown(member));
+    this.#unknownSince = this.#unknown.length === 0 ? undefined : (this.#unknownSince ?? now);
+    // If only the link to a member is missing, the other nodes name it in their answers.
+    return this.#unknownSince === undefined || (this.#epochs.size > 0 && now - this.#unknownSince > unknownMs);
   }
 
-  /** This node was paused: who it saw before means nothing now. */
-  resumed(now: MonotonicMs): void {
+  /** This node takes part from now on. Others may begin at the same moment. */
+  joined(now: MonotonicMs): void {
     if (this.#aloneSince !== undefined) this.#aloneSince = now;
+  }
+
+  /** This node was paused. If it was waiting for others, the wait begins again. */
+  resumed(pausedAt: MonotonicMs, now: MonotonicMs): void {
+    if (this.#aloneSince !== undefined && pausedAt - this.#aloneSince < aloneMs) this.#aloneSince = now;
   }
 
   #others(): readonly NodeId[] {
@@ -85,3 +107,5 @@ export class PresentNodes {
 
 /** How long a node that sees nobody waits before it counts itself alone. */
 const aloneMs = 1000;
+/** Longest wait for the table of a member, if other nodes are there. */
+const unknownMs = 10_000;

@@ -1,23 +1,31 @@
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
-import { findCopy } from '../../protocol/placement/copies.js';
+import { findCopy, isComplete } from '../../protocol/placement/confirmations.js';
 import { keyToSlot } from '../../protocol/placement/key-slot.js';
 import type { PlacementMachine } from '../../protocol/placement/placement-machine.js';
+import type { KeyChange } from '../../protocol/placement/placement-messages.js';
 import { valueBytesMax } from '../../protocol/placement/placement-wire.js';
 import type { Candidate } from '../../protocol/placement/ranking.js';
-import type { PlacementEvent } from '../../protocol/placement/role-context.js';
+import type { PlacementEvent, RoleSettings } from '../../protocol/placement/role-context.js';
 import type { RoleMachine } from '../../protocol/placement/role-machine.js';
 import type { SlotState } from '../../protocol/placement/slot-state.js';
 import type { PlacedRole, PlacementRole, RoleInfo, WriteReceipt } from '../../spi/placement.js';
 import type { SharedTable } from '../../spi/tables.js';
-import type { MergeRecords } from '../../protocol/placement/record-union.js';
-import { AnswerSweep, mergeAnswers, ownKeyMark } from './answer-memory.js';
+import type { SlotContents } from '../../protocol/placement/slot-contents.js';
+import type { Registry } from '../../spi/registry.js';
+import type { StateStore } from '../../spi/state-store.js';
+import { AnswerSweep, ownKeyMark } from './answer-memory.js';
+import { checkKey } from './check-role.js';
+import { RegistryLedger } from './registry-ledger.js';
+import { RoleCallbacks } from './role-callbacks.js';
+import { RolePhases } from './role-phases.js';
+import { RoleStore } from './stored/role-store.js';
 import { OwnRows } from './own-rows.js';
 import type { RoleView } from './role-view.js';
 import type { ArrivedCall } from './arrived-call.js';
 import { SlotCalls } from './slot-calls.js';
-import { SlotChanges } from './slot-changes.js';
+import { checkValue, SlotChanges } from './slot-changes.js';
 
 /** What a role needs of its node. */
 export interface RoleHomeDeps {
@@ -27,6 +35,8 @@ export interface RoleHomeDeps {
   readonly table: SharedTable;
   readonly machine: PlacementMachine;
   readonly view: RoleView;
+  readonly state: StateStore | undefined;
+  readonly registry: () => Registry;
   /** Where a node runs: copies are kept on other hosts. */
   readonly hostOf: (node: string) => string;
   readonly count: (event: PlacementEvent) => void;
@@ -47,28 +57,37 @@ export class RoleHome implements PlacedRole {
   readonly #changes: SlotChanges;
   readonly #calls: SlotCalls;
   readonly #sweep: AnswerSweep;
-  /** Since when this node could own slots. */
-  #servingSince: MonotonicMs | undefined;
+  readonly #callbacks: RoleCallbacks;
+  readonly #phases: RolePhases;
+  readonly #store: RoleStore | undefined;
+  readonly #ledger: RegistryLedger | undefined;
+  /** What stays in the data folder of a node that leaves. When it returns, it needs only what changed. */
+  readonly #leftOnDisk = new Map<number, SlotContents>();
+  #flushedAt = 0;
   #leaving: { readonly left: Promise<void>; readonly untilMs: MonotonicMs } | undefined;
   #whenLeft: (() => void) | undefined;
 
   constructor(definition: PlacementRole, deps: RoleHomeDeps) {
-    const { clock, machine, view, table } = deps;
+    const { clock, machine, view, table, logger, state } = deps;
     this.#definition = definition;
     this.#deps = deps;
     this.name = definition.name;
     this.slots = view.slots;
-    const { copies = 2, lease = true, format = 1 } = definition;
-    const mergeRecords = definition.merge?.bind(definition) ?? keepNewest;
-    const merge: MergeRecords = (key, sides) =>
-      key.startsWith(ownKeyMark) ? mergeAnswers(sides) : mergeRecords(key, sides);
-    this.#machine = machine.addRole(
+    const { copies = 2, format = 1, strict = false, stored = true } = definition;
+    this.#callbacks = new RoleCallbacks(definition, logger);
+    if (stored && state !== undefined) this.#store = new RoleStore(definition, this.slots, { state, clock, logger });
+    if (strict) this.#ledger = new RegistryLedger(this.name, { registry: deps.registry(), clock, logger });
+    this.#machine = machine.createRole(
       this.name,
-      { settings: { slots: this.slots, copies, lease, merge }, effects: this.#effects(), directory: view.directory },
+      { settings: this.#settings(), effects: this.#effects(), directory: view.directory, ledger: this.#ledger },
       clock.now(),
     );
-    const { slots } = this.#machine.context;
-    this.#rows = new OwnRows(this.name, { slots: this.slots, copies, format, phase: 'new' }, { table, clock, slots });
+    const { context } = this.#machine;
+    this.#store?.load(context);
+    machine.roles.set(this.name, this.#machine);
+    this.#phases = new RolePhases(context, view, this.#store?.members ?? [], logger);
+    const row = { slots: this.slots, copies, format, strict, phase: 'new' } as const;
+    this.#rows = new OwnRows(this.name, row, { table, clock, slots: context.slots });
     this.#changes = new SlotChanges(this.#machine, clock);
     this.#sweep = new AnswerSweep(this.#machine, clock);
     this.#calls = new SlotCalls({ role: definition, machine: this.#machine, changes: this.#changes, clock });
@@ -92,7 +111,7 @@ export class RoleHome implements PlacedRole {
   }
 
   isServing(slot: number): boolean {
-    return this.#machine.isServing(slot, this.#deps.clock.now());
+    return this.#state(slot).ownership?.handover === undefined && this.#machine.isServing(slot, this.#deps.clock.now());
   }
 
   tokenOf(slot: number): number {
@@ -103,34 +122,46 @@ export class RoleHome implements PlacedRole {
     return this.#state(slot).ownership?.isPartial === true;
   }
 
-  writeUnconfirmed(key: string, value: Uint8Array | undefined): void {
-    this.#changes.add(this.#owned(this.slotOf(key)).index, key, { value }, () => undefined);
-  }
-
   read(key: string): Uint8Array | undefined {
-    return this.#owned(this.slotOf(key)).contents.records.get(key)?.value;
+    const { index, contents } = this.#owned(this.slotOf(key));
+    this.#changes.apply(index);
+    return (this.#changes.findPending(index, key) ?? contents.records.get(key))?.value;
   }
 
   write(key: string, value: Uint8Array | undefined): Promise<WriteReceipt> {
-    const slot = this.slotOf(key);
+    return this.writeSlot(this.slotOf(key), [{ key, value }]);
+  }
+
+  writeSlot(slot: number, changes: readonly KeyChange[]): Promise<WriteReceipt> {
     return new Promise((resolve, reject) => {
       const waiting = this.#owned(slot).ownership?.waiting.length ?? 0;
       if (waiting >= this.#machine.context.limits.waitingMax) {
         throw new ClusterError('overloaded', `${waiting} changes of slot ${slot} wait for their confirmation`);
       }
-      if (value !== undefined && value.length > valueBytesMax) {
-        throw new ClusterError('too-large', `a record has at most ${valueBytesMax} bytes, and ${key} ${value.length}`);
-      }
+      checkChanges(changes);
       const done = (copies?: number): void => {
         if (copies !== undefined) resolve({ copies });
-        else reject(new ClusterError('link-lost', `another node owns ${key} now; the change may be lost`));
+        else
+          reject(new ClusterError('link-lost', `a change of ${this.name} was not confirmed; it may or may not stay`));
       };
-      this.#machine.write(slot, [{ key, value: value?.slice() }], done, this.#deps.clock.now());
+      this.#changes.flush(slot);
+      if (changes.length > 0) this.#machine.write(slot, changes, done, this.#deps.clock.now());
+      else if (this.#machine.whenConfirmed(slot, done)) done(this.copyOf(slot) === undefined ? 1 : 2);
     });
   }
 
+  writeUnconfirmed(key: string, value: Uint8Array | undefined): void {
+    const { index, ownership } = this.#owned(this.slotOf(key));
+    checkKey(key);
+    checkValue(key, value);
+    this.#changes.addUnconfirmed(index, { key, value: value === undefined ? undefined : new Uint8Array(value) });
+    if (ownership?.handover !== undefined) this.#changes.flush(index);
+  }
+
   records(slot: number): Iterable<readonly [key: string, value: Uint8Array]> {
-    return recordsOf(this.#owned(slot));
+    const state = this.#owned(slot);
+    this.#changes.flush(slot);
+    return recordsOf(state);
   }
 
   leave(): Promise<void> {
@@ -159,15 +190,38 @@ export class RoleHome implements PlacedRole {
       if (!isPresent || phase === 'leaving') continue;
       candidates.push({ name, host: hostOf(name), isSettled: phase === 'settled' });
     }
+    this.#store?.setFacts(this.#phases.members('new'), 1);
     this.#machine.setCandidates(candidates, clock.now());
   }
 
   /** Called regularly. */
   tick(now: MonotonicMs): void {
-    this.#checkSettled(now);
+    this.#ledger?.tick(now);
+    const phase = this.#phases.next(this.#rows.phase, now);
+    if (phase !== this.#rows.phase) {
+      this.#rows.setPhase(phase);
+      this.nodesChanged();
+    }
+    if (now - this.#flushedAt >= unconfirmedMs) {
+      this.#flushedAt = now;
+      this.#changes.flushUnconfirmed();
+      this.#store?.setFacts(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
+    }
     this.#calls.checkAll();
     this.#sweep.tick(now);
     this.#checkLeft();
+  }
+
+  /** Why the role is not ready; `undefined` if each slot has an owner, and those of this node have their copies. */
+  findObstacle(): string | undefined {
+    const { slots, directory, isRestoring } = this.#machine.context;
+    if (isRestoring) return `${this.name} waits for the nodes that its data folder names`;
+    const unowned = slots.filter(
+      ({ index, ownership, givenTo }) => (ownership ?? givenTo ?? directory.ownerOf(index)) === undefined,
+    );
+    if (unowned.length > 0) return `${unowned.length} slots of ${this.name} have no owner`;
+    const { incomplete } = this.countSlots();
+    return incomplete > 0 ? `${incomplete} slots of ${this.name} have no complete copy` : undefined;
   }
 
   info(): RoleInfo {
@@ -188,7 +242,7 @@ export class RoleHome implements PlacedRole {
       if (ownership === undefined) continue;
       counts.owned += 1;
       if (ownership.isPartial) counts.partial += 1;
-      if (!this.#machine.isComplete(ownership)) counts.incomplete += 1;
+      if (!isComplete(context, ownership)) counts.incomplete += 1;
       if (context.ranking.orderOf(index)[0]?.name !== context.self) counts.moving += 1;
     }
     return { role: this.name, slots: this.slots, ...counts };
@@ -211,38 +265,64 @@ export class RoleHome implements PlacedRole {
     this.#rows.remove();
     ended();
     for (const state of this.#machine.context.slots) {
+      state.failCarried();
+      state.question = undefined;
       if (state.ownership === undefined) continue;
       const { waiting } = state.ownership;
       state.ownership = undefined;
-      this.#definition.released?.(state.index, 'handed-over');
+      this.#callbacks.released(state.index, 'lost');
       for (const { done } of waiting) done(undefined);
     }
+    this.#store?.close();
+    this.#ledger?.close();
     this.#calls.end();
     this.#whenLeft?.();
   }
 
-  #effects(): Parameters<PlacementMachine['addRole']>[1]['effects'] {
+  #settings(): RoleSettings {
+    const { copies = 2, lease = true, confirmAlone = true, strict = false } = this.#definition;
+    return {
+      slots: this.slots,
+      copies,
+      lease: lease && !strict,
+      confirmAlone: confirmAlone && !strict,
+      isShared: this.#definition.isShared?.bind(this.#definition),
+      merge: (key, sides) => {
+        this.#deps.count('merged-records');
+        return this.#callbacks.merge(key, sides);
+      },
+    };
+  }
+
+  #effects(): Parameters<PlacementMachine['createRole']>[1]['effects'] {
     const { count, moved } = this.#deps;
     return {
       loaded: (slot) => {
         this.#rows.slotChanged(slot);
-        this.#definition.loaded?.(slot);
+        this.#callbacks.loaded(slot);
         this.#sweep.loaded(slot);
         this.#calls.resume(slot);
         moved();
       },
       released: (slot, reason) => {
         this.#rows.slotChanged(slot);
-        this.#definition.released?.(slot, reason);
+        this.#changes.drop(slot);
+        this.#callbacks.released(slot, reason);
         this.#calls.resume(slot);
       },
       drain: (slot) => this.#calls.drain(slot),
       resume: (slot) => this.#calls.resume(slot),
-      changed: ({ index, ownership, contents }, key) => {
-        const isDeleted = ownership !== undefined && key !== undefined && !contents.records.has(key);
-        if (isDeleted) this.#sweep.deleted(index, key);
+      changed: (slot, key) => {
+        this.#store?.changed(slot, key);
+        if (slot.ownership !== undefined && !slot.contents.records.has(key)) this.#sweep.deleted(slot.index, key);
       },
-      whenStored: (run) => run(),
+      replaced: (slot, old) => {
+        const onDisk = this.#leftOnDisk.get(slot.index) ?? old;
+        this.#leftOnDisk.delete(slot.index);
+        if (this.#leaving !== undefined && slot.contents.isEmpty) this.#leftOnDisk.set(slot.index, onDisk);
+        else this.#store?.replaced(slot, onDisk);
+      },
+      whenStored: (run) => (this.#store === undefined ? run() : this.#store.whenStored(run)),
       count,
     };
   }
@@ -253,33 +333,21 @@ export class RoleHome implements PlacedRole {
     throw new ClusterError('not-found', `role ${this.name} has ${this.slots} slots, and no slot ${slot}`);
   }
 
-  /** The state of a slot that this node owns, with all changes up to now. */
+  /** The state of a slot that this node owns. */
   #owned(slot: number): SlotState {
     const state = this.#state(slot);
     if (state.ownership === undefined) {
       throw new ClusterError('unavailable', `this node does not own slot ${slot} of ${this.name}`, { ran: false });
     }
-    this.#changes.flush(slot);
     return state;
-  }
-
-  /** A new node gets slots when it has served for a while, so that one which fails at once moves nothing. The first nodes of a role need not wait. */
-  #checkSettled(now: MonotonicMs): void {
-    if (this.#rows.phase !== 'new' || !this.#deps.machine.view.isReady) return;
-    this.#servingSince ??= now;
-    const areOthersSettled = [...this.#deps.view.nodes.values()].some(({ phase }) => phase === 'settled');
-    if (areOthersSettled && now - this.#servingSince < this.#machine.context.limits.settledMs) return;
-    this.#rows.setPhase('settled');
-    this.nodesChanged();
   }
 
   #checkLeft(): void {
     if (this.#leaving === undefined) return;
-    const { slots, ranking, self } = this.#machine.context;
-    const isLate = this.#deps.clock.now() > this.#leaving.untilMs;
-    const isEmpty = slots.every(({ ownership, contents }) => ownership === undefined && contents.isEmpty);
-    if (!isEmpty && !isLate && ranking.hasOther(self)) return;
-    if (isLate && !isEmpty) {
+    const { slots, isClosing } = this.#machine.context;
+    const isFree = slots.every(({ ownership, contents }) => ownership === undefined && (isClosing || contents.isEmpty));
+    if (!isFree || this.#store?.isIdle === false) {
+      if (this.#deps.clock.now() < this.#leaving.untilMs) return;
       this.#deps.logger.warn('a node left a role before the others had all of its records', { role: this.name });
     }
     this.end();
@@ -290,7 +358,17 @@ function* recordsOf({ contents }: SlotState): Iterable<readonly [key: string, va
   for (const [key, { value }] of contents.records) if (!key.startsWith(ownKeyMark)) yield [key, value];
 }
 
-const keepNewest: MergeRecords = (_key, [newest]) => newest?.value;
+function checkChanges(changes: readonly KeyChange[]): void {
+  let bytes = 0;
+  for (const { key, value } of changes) {
+    checkKey(key);
+    bytes += value?.length ?? 0;
+  }
+  if (bytes > valueBytesMax)
+    throw new ClusterError('too-large', `a write has at most ${valueBytesMax} bytes, not ${bytes}`);
+}
 
+/** Unconfirmed changes are sent at every second tick. */
+const unconfirmedMs = 150;
 /** Longest wait for the other nodes. */
 const leaveMsMax = 12_000;

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../core/ids.js';
 import { OwnerDirectory } from '../../protocol/placement/owner-directory.js';
+import { Ranking } from '../../protocol/placement/ranking.js';
 import type { SharedTable } from '../../spi/tables.js';
 import { ownedKey, readCounters, readRoleRow, roleKey, type RoleRow, slotsPerRow } from './placement-rows.js';
 
@@ -35,6 +36,15 @@ export class RoleView {
 
   setOwned(node: string, part: number, value: Uint8Array | undefined): void {
     this.directory.set(node, part * slotsPerRow, readCounters(value));
+  }
+
+  /** The order in which the other nodes should own a slot. */
+  rankedFor(slot: number): readonly string[] {
+    const staying = [...this.nodes].filter(([, { phase }]) => phase !== 'leaving');
+    const ranking = new Ranking(
+      staying.map(([name, { phase }]) => ({ name, host: '', isSettled: phase === 'settled' })),
+    );
+    return ranking.orderOf(slot).map(({ name }) => name);
   }
 
   remove(node: string): void {

@@ -1,6 +1,6 @@
 import type { MonotonicMs } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
-import { leaseMs } from './lease.js';
+import { doubtMs, leaseMs } from './lease.js';
 
 /**
  * The nodes that take part in placement, as this node sees them and as they see each other. A new owner asks everybody in its own view and in the
@@ -13,7 +13,9 @@ export class ClusterView {
    * nothing.
    */
   isReady = false;
-  #present: ReadonlySet<string> = new Set();
+  #present: ReadonlyMap<string, number> = new Map();
+  /** Lives that were removed a moment ago. */
+  readonly #removed = new Map<string, { readonly epoch: number; readonly untilMs: number }>();
   #everyone: ReadonlySet<string> | undefined;
   readonly #views = new Map<string, ReadonlySet<string>>();
   /** When this node last gave a lease to each node. */
@@ -23,24 +25,28 @@ export class ClusterView {
     this.self = self;
   }
 
-  /** The other nodes that are alive or suspect. */
-  get present(): ReadonlySet<string> {
+  /** The other nodes that are alive or suspect, with their epochs. */
+  get present(): ReadonlyMap<string, number> {
     return this.#present;
   }
 
   /** The nodes that must promise: those that are present here or for one of the present nodes. */
   get everyone(): ReadonlySet<string> {
     if (this.#everyone === undefined) {
-      const all = new Set(this.#present);
-      for (const node of this.#present) for (const other of this.#views.get(node) ?? []) all.add(other);
+      const all = new Set(this.#present.keys());
+      for (const node of this.#present.keys()) for (const other of this.#views.get(node) ?? []) all.add(other);
       all.delete(this.self.name);
       this.#everyone = all;
     }
     return this.#everyone;
   }
 
-  setPresent(nodes: Iterable<string>): void {
-    this.#present = new Set(nodes);
+  setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
+    for (const [node, { untilMs }] of this.#removed) if (untilMs < now) this.#removed.delete(node);
+    for (const [node, epoch] of this.#present) {
+      if (!nodes.has(node)) this.#removed.set(node, { epoch, untilMs: now + 2 * leaseMs + doubtMs });
+    }
+    this.#present = new Map(nodes);
     this.#everyone = undefined;
     for (const node of this.#views.keys()) if (!this.#present.has(node)) this.#views.delete(node);
   }
@@ -54,8 +60,16 @@ export class ClusterView {
   /** Gives a lease to a node. Returns false if it is not present: then its slots may have new owners. */
   giveLease(node: string, now: MonotonicMs): boolean {
     if (!this.#present.has(node)) return false;
+    // A node that is back at once must notice that it was away.
+    const removed = this.#removed.get(node);
+    if (removed !== undefined && removed.epoch === this.#present.get(node) && now < removed.untilMs) return false;
     this.#leases.set(node, now);
     return true;
+  }
+
+  /** A node said that it owns nothing any more, so nobody waits for the end of its lease. */
+  endLease(node: string): void {
+    this.#leases.delete(node);
   }
 
   /** True while a node that is not present any more may still answer with a lease of this node. */

@@ -1,7 +1,8 @@
-import type { History } from './history.js';
-import type { KeyChange, SlotMessage } from './placement-messages.js';
+import { confirmChanges, confirmWhenStored, hasAll, isComplete, isListed } from './confirmations.js';
+import { type History, noHistory } from './history.js';
+import type { KeyChange } from './placement-messages.js';
 import type { RoleContext } from './role-context.js';
-import type { Follower, Ownership, SlotState } from './slot-state.js';
+import type { Follower, Ownership, SlotState, WaitingChange } from './slot-state.js';
 import type { Transfers } from './transfers.js';
 
 /** What an owner does so that another node always has its records. */
@@ -14,74 +15,79 @@ export class Copies {
     this.#transfers = transfers;
   }
 
-  /** Sends a change that was just applied. `done` is called when it is confirmed, or with `undefined` if the slot is lost before. */
-  change(slot: SlotState, ownership: Ownership, changes: readonly KeyChange[], done: (copies?: number) => void): void {
-    const { effects } = this.#context;
-    const { number } = slot.contents;
-    const from = number - changes.length + 1;
-    ownership.waiting.push({ number, done });
+  /** A term begins. Nodes that have the same records keep the copy at first, so that no change waits for a transfer. */
+  begin(slot: SlotState, ownership: Ownership): void {
+    const { settings, view } = this.#context;
+    for (const [node, history] of ownership.taken) {
+      const isSame = history.newest !== undefined && history.equals(slot.contents.history);
+      if (!isSame || settings.copies === 1 || !view.present.has(node)) continue;
+      this.#sendNothing(slot, this.follow(slot, ownership, node));
+    }
+    confirmWhenStored(this.#context, slot, ownership);
+  }
+
+  /** Sends changes that were just applied. */
+  change(slot: SlotState, ownership: Ownership, changes: readonly KeyChange[], done: WaitingChange['done']): void {
+    const { effects, now } = this.#context;
+    const from = slot.contents.number - changes.length + 1;
     for (const follower of ownership.followers.values()) {
-      follower.owesSince ??= this.#context.now;
+      if (follower.phase === 'live') follower.owesSince ??= now;
+      else if (follower.phase !== 'loading') continue;
       effects.send(follower.node, { kind: 'change', slot: slot.index, attempt: follower.attempt, from, changes });
     }
-    if (this.#isAlone(ownership)) this.#confirmAlone(slot, ownership);
+    this.wait(slot, ownership, done);
+    confirmWhenStored(this.#context, slot, ownership);
   }
 
-  /**
-   * Chooses who keeps the copy, and replaces a node that is silent. Called regularly, and when nodes come or go. Returns true if the right nodes have
-   * complete copies.
-   */
+  /** Calls `done` when all changes so far are confirmed. */
+  wait(slot: SlotState, ownership: Ownership, done: WaitingChange['done']): void {
+    if (ownership.waiting.length === 0) ownership.progressAt = this.#context.now;
+    ownership.waiting.push({ number: slot.contents.number, done });
+    if (ownership.quietSince !== this.#context.revision) this.#hurry(ownership);
+  }
+
+  /** Chooses who keeps the copy. Returns true if the right nodes have complete copies, and no others. */
   care(slot: SlotState, ownership: Ownership): boolean {
-    const { now, limits, avoided, effects } = this.#context;
-    for (const follower of ownership.followers.values()) {
-      if (follower.owesSince === undefined || now - follower.owesSince < limits.silentMs) continue;
-      ownership.followers.delete(follower.node);
-      avoided.set(follower.node, now + limits.avoidMs);
-      this.#context.revision += 1;
-      effects.count('copy-replaced');
+    const { followers } = ownership;
+    for (const follower of followers.values()) this.#checkSilence(slot, ownership, follower);
+    const wanted = this.#wanted(slot, ownership);
+    for (const node of wanted) if (!followers.has(node)) this.follow(slot, ownership, node);
+    const answering = wanted.map((node) => followers.get(node)).filter((one) => one?.isSilent === false);
+    const isEnough = answering.length > 0 || (wanted.length === 0 && this.#context.settings.confirmAlone);
+    const areLive = isEnough && answering.every((one) => one?.phase === 'live');
+    const haveAll = areLive && answering.every((one) => hasAll(ownership, one));
+    for (const follower of followers.values()) {
+      // The old copy stays until the new one has all that was confirmed.
+      follower.isRetiring = areLive && !wanted.includes(follower.node);
+      if (!follower.isRetiring || !haveAll || isNeeded(ownership, follower.node)) continue;
+      followers.delete(follower.node);
+      this.#dismiss(slot, ownership, follower.node, slot.contents.history);
     }
-    const wanted = this.wantedFollowers(slot, ownership);
-    for (const node of wanted) if (!ownership.followers.has(node)) this.follow(slot, ownership, node);
-    const isComplete = wanted.every((node) => ownership.followers.get(node)?.phase === 'live');
-    // The old copy stays until the new one is complete. Then it offers its records, and may delete them.
-    if (isComplete) this.#dropOthers(slot, ownership, wanted);
-    if (this.#isAlone(ownership)) this.#confirmAlone(slot, ownership);
-    return isComplete;
+    this.#hurry(ownership);
+    confirmChanges(this.#context, ownership);
+    return haveAll && followers.size === answering.length;
   }
 
-  #dropOthers(slot: SlotState, { followers }: Ownership, wanted: readonly string[]): void {
-    for (const node of followers.keys()) {
-      if (wanted.includes(node)) continue;
-      followers.delete(node);
-      this.#reply(node, { kind: 'forget', slot: slot.index, history: slot.contents.history });
-    }
+  /** Asks a node to keep the copy, or to begin again. */
+  follow(slot: SlotState, ownership: Ownership, node: string): Follower {
+    const { now } = this.#context;
+    const follower: Follower = {
+      node,
+      attempt: this.#context.nextAttempt(),
+      phase: 'greeted',
+      held: -1,
+      owesSince: now,
+      isSilent: ownership.followers.get(node)?.isSilent ?? false,
+      isRetiring: false,
+      transfer: undefined,
+    };
+    ownership.followers.set(node, follower);
+    ownership.quietSince = undefined;
+    this.#greet(slot, ownership, follower);
+    return follower;
   }
 
-  /** The node that should keep the copy, and the one that gets the slot. */
-  wantedFollowers(slot: SlotState, { handover }: Ownership): readonly string[] {
-    const { ranking, settings, self, avoided, now } = this.#context;
-    const first = ranking.orderOf(slot.index)[0]?.name;
-    if (settings.copies === 1) return first === undefined || first === self ? [] : [first];
-    const others = ranking.copiesOf(slot.index, self);
-    const best = others.find(({ name }) => (avoided.get(name) ?? 0) <= now) ?? others[0];
-    // The first in rank will own the slot. As the copy it needs no other transfer before.
-    const copy = first === undefined || first === self || (avoided.get(first) ?? 0) > now ? best?.name : first;
-    const wanted = new Set([copy, handover?.to]);
-    wanted.delete(undefined);
-    return [...wanted].filter((name) => name !== undefined);
-  }
-
-  /** Asks a node to keep the copy. */
-  follow(slot: SlotState, ownership: Ownership, node: string): void {
-    const { effects, now } = this.#context;
-    const attempt = this.#context.nextAttempt();
-    ownership.followers.set(node, { node, attempt, phase: 'greeted', held: 0, owesSince: now });
-    effects.send(node, { kind: 'follow', slot: slot.index, term: ownership.term, attempt });
-  }
-
-  /**
-   * A node says what it has. Returns false if that is more than this node has: then the slot needs a new term, in which everything is collected.
-   */
+  /** A node says what it has. Returns false if this node lacks some of it: then the slot needs a new term, which collects everything. */
   onHolding(
     slot: SlotState,
     ownership: Ownership,
@@ -91,36 +97,18 @@ export class Copies {
     const { attempt, history } = message;
     const own = slot.contents.history;
     const follower = ownership.followers.get(from);
-    const isKnown = own.covers(history) || ownership.taken.get(from)?.equals(history) === true;
-    if (attempt === 0) {
-      const isFree = isKnown && follower === undefined && this.isComplete(ownership);
-      if (isFree) this.#reply(from, { kind: 'forget', slot: slot.index, history });
+    const isCovered = own.covers(history);
+    // In a strict role, what the owner lacks was never confirmed.
+    const isKnown = isCovered || ownership.strict !== undefined || ownership.taken.get(from)?.equals(history) === true;
+    if (follower === undefined) {
+      if (isKnown) this.#onOffer(slot, ownership, from, history);
       return isKnown;
     }
-    if (follower?.attempt !== attempt || follower.phase !== 'greeted') return true;
-    follower.owesSince = undefined;
-    if (!isKnown) return false;
-    follower.phase = 'loading';
-    if (history.equals(own)) {
-      follower.owesSince = this.#context.now;
-      const nothing = { slot: slot.index, attempt, index: 0, number: slot.contents.number, records: [] } as const;
-      this.#reply(from, { kind: 'records', ...nothing, history: own, keep: true });
-      return true;
-    }
-    const isCurrent = (): boolean => slot.ownership?.followers.get(from)?.attempt === attempt;
-    const isUrgent = (): boolean => ownership.waiting.length > 0 || !this.isComplete(ownership);
-    const onSent = (): void => {
-      follower.owesSince ??= this.#context.now;
-    };
-    this.#transfers.add({ slot, to: from, attempt, isCurrent, isUrgent, onSent });
+    if (attempt === 0 && follower.phase === 'live') this.follow(slot, ownership, from);
+    if (!isKnown || follower.attempt !== attempt || follower.phase !== 'greeted') return isKnown;
+    if (history.equals(own)) this.#sendNothing(slot, follower);
+    else this.#sendRecords(slot, ownership, follower, isCovered && !ownership.sendsAll ? history : noHistory);
     return true;
-  }
-
-  /** A copy has a piece of the records. */
-  onGot(slot: SlotState, from: string, message: { attempt: number; index: number }): void {
-    const follower = slot.ownership?.followers.get(from);
-    if (follower?.attempt === message.attempt) follower.owesSince = undefined;
-    this.#transfers.acknowledge(slot, from, message);
   }
 
   /** A copy has everything up to a number. */
@@ -128,42 +116,96 @@ export class Copies {
     const follower = ownership.followers.get(from);
     if (follower?.attempt !== message.attempt) return;
     follower.phase = 'live';
+    follower.isSilent = false;
     follower.held = Math.max(follower.held, message.number);
     follower.owesSince = follower.held < slot.contents.number ? this.#context.now : undefined;
-    this.#confirm(ownership, follower.held, 2);
+    confirmChanges(this.#context, ownership);
   }
 
-  /** True if the failure of this node would lose nothing. */
-  isComplete(ownership: Ownership): boolean {
-    return this.#isAlone(ownership) || [...ownership.followers.values()].some((one) => one.phase === 'live');
+  #onOffer(slot: SlotState, ownership: Ownership, from: string, history: History): void {
+    // A node that has just returned may get the slot soon. With its old records it needs only what changed.
+    if (this.#context.ranking.isNew(from) || isNeeded(ownership, from)) return;
+    const isInOrder = ownership.quietSince === this.#context.revision;
+    if (isInOrder && isComplete(this.#context, ownership)) this.#dismiss(slot, ownership, from, history);
   }
 
-  /** Nobody else can keep a copy, or the role wants none. */
-  #isAlone({ followers }: Ownership): boolean {
-    const { settings, ranking, self } = this.#context;
-    return settings.copies === 1 || (followers.size === 0 && !ranking.hasOther(self));
+  /** The next owner or the best node for the copy, and one more for each that is silent. */
+  #wanted(slot: SlotState, { followers }: Ownership): readonly string[] {
+    const { ranking, settings, self, limits } = this.#context;
+    const first = ranking.firstOf(slot.index);
+    const wanted = first === undefined || first === self ? [] : [first];
+    if (settings.copies === 1) return wanted;
+    for (const { name } of ranking.copiesOf(slot.index, self)) {
+      const areSilent = wanted.every((node) => followers.get(node)?.isSilent === true);
+      if (!areSilent || wanted.length === limits.followersMax) break;
+      if (name !== first) wanted.push(name);
+    }
+    return wanted;
   }
 
-  #confirmAlone(slot: SlotState, ownership: Ownership): void {
-    const { number } = slot.contents;
-    if (ownership.waiting.length === 0 || !this.#context.view.isReady) return;
-    this.#context.effects.whenStored(() => {
-      if (slot.ownership === ownership && this.#isAlone(ownership)) this.#confirm(ownership, number, 1);
-    });
+  #checkSilence(slot: SlotState, ownership: Ownership, follower: Follower): void {
+    const { now, limits, effects } = this.#context;
+    const owedMs = now - (follower.owesSince ?? now);
+    const isAwaited = follower.transfer !== undefined && ownership.waiting.length > 0;
+    if ((isAwaited ? this.#transfers.silenceMsOf(follower.node) : owedMs) < limits.silentMs) return;
+    if (!follower.isSilent) effects.count('copy-silent');
+    follower.isSilent = true;
+    if (follower.phase === 'greeted') {
+      follower.owesSince = now;
+      this.#greet(slot, ownership, follower);
+    } else if (owedMs >= limits.restartMs) {
+      ownership.sendsAll ||= follower.phase === 'loading';
+      this.follow(slot, ownership, follower.node);
+    }
   }
 
-  #confirm({ waiting }: Ownership, number: number, copies: number): void {
-    let count = 0;
-    while ((waiting[count]?.number ?? Number.POSITIVE_INFINITY) <= number) count += 1;
-    for (const { done } of waiting.splice(0, count)) done(copies);
+  #greet({ index }: SlotState, { term }: Ownership, { node, attempt }: Follower): void {
+    this.#context.effects.send(node, { kind: 'follow', slot: index, term, attempt });
   }
 
-  #reply(to: string, message: SlotMessage): void {
-    this.#context.effects.send(to, message);
+  #sendNothing(slot: SlotState, follower: Follower): void {
+    const { number, history } = slot.contents;
+    follower.phase = 'loading';
+    follower.owesSince = this.#context.now;
+    const piece = { slot: slot.index, attempt: follower.attempt, index: 0, number, records: [], unchanged: [] };
+    this.#context.effects.send(follower.node, { kind: 'records', ...piece, history, keep: true });
+  }
+
+  #sendRecords(slot: SlotState, ownership: Ownership, follower: Follower, known: History): void {
+    const { node, attempt } = follower;
+    const isCurrent = (): boolean => slot.ownership?.followers.get(node) === follower;
+    const onSent = (isLast: boolean): void => {
+      follower.phase = 'loading';
+      if (!isLast) return;
+      follower.owesSince = this.#context.now;
+      follower.transfer = undefined;
+    };
+    follower.phase = 'queued';
+    follower.owesSince = undefined;
+    follower.transfer = { slot, to: node, attempt, known, isCurrent, onSent };
+    this.#transfers.add(follower.transfer, 'move');
+    this.#hurry(ownership);
+  }
+
+  #hurry({ followers, waiting }: Ownership): void {
+    if (this.#context.settings.copies === 1) return;
+    for (const { phase, transfer, isSilent } of followers.values()) {
+      if (phase !== 'greeted' && transfer === undefined && !isSilent) return;
+    }
+    for (const { transfer } of followers.values()) {
+      if (transfer !== undefined) this.#transfers.raise(transfer, waiting.length > 0 ? 'awaited' : 'repair');
+    }
+  }
+
+  /** Lets a node delete its records, once they are safe here. */
+  #dismiss(slot: SlotState, { term }: Ownership, node: string, history: History): void {
+    const { effects } = this.#context;
+    const attempt = this.#context.nextAttempt();
+    effects.whenStored(() => effects.send(node, { kind: 'forget', slot: slot.index, term, attempt, history }));
   }
 }
 
-/** For inspection: the node that has the copy of an owned slot. */
-export function findCopy({ followers }: Ownership): Follower | undefined {
-  return [...followers.values()].find((one) => one.phase === 'live');
+/** True if the registry may list the node as a holder. */
+function isNeeded({ strict }: Ownership, node: string): boolean {
+  return strict !== undefined && (!isListed(strict) || strict.entry.holders.includes(node));
 }

@@ -1,7 +1,7 @@
-import type { KeyChange, RecordsMessage } from './placement-messages.js';
+import type { ForgetMessage, KeyChange, RecordsMessage } from './placement-messages.js';
 import type { RoleContext } from './role-context.js';
 import { SlotContents } from './slot-contents.js';
-import type { Following, SlotState } from './slot-state.js';
+import type { Following, Incoming, SlotState } from './slot-state.js';
 import { compareTerms, type Term } from './term.js';
 
 /** What a node does as the copy of another one. It keeps what it has until it has all of the new records. */
@@ -14,56 +14,92 @@ export class Followings {
 
   /** An owner asks this node to keep the copy. The caller has made sure that the term is not too old. */
   begin(slot: SlotState, owner: string, { term, attempt }: { readonly term: Term; readonly attempt: number }): void {
+    const { effects, now, limits } = this.#context;
     const known = slot.following;
-    if (known !== undefined && compareTerms(known.term, term) === 0 && known.attempt > attempt) return;
+    const knownAttempt = known !== undefined && compareTerms(known.term, term) === 0 ? known.attempt : 0;
+    if (knownAttempt > attempt) return;
+    if (knownAttempt < attempt) slot.following = { owner, term, attempt, incoming: undefined, isLive: false };
     slot.promised = term;
-    slot.following = { owner, term, attempt, incoming: undefined, number: 0, isLive: false };
-    this.#context.effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
+    slot.askAt = now + limits.backOffMs;
+    slot.offerAt = now + limits.copyOfferMs;
+    effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
   }
 
   onRecords(slot: SlotState, following: Following, message: RecordsMessage): void {
-    const { effects } = this.#context;
-    const { attempt, index, history } = message;
-    if (index === 0) following.incoming = { attempt, records: new Map(), nextIndex: 0, number: message.number };
+    const { attempt, index, history, number, keep } = message;
+    if (index === 0) following.incoming = { attempt, records: new Map(), nextIndex: 0, number };
     const { incoming } = following;
-    // What was lost on the way is noticed here. The owner starts again, because no answer comes.
-    if (incoming?.nextIndex !== index || incoming.number !== message.number) return;
-    incoming.nextIndex += 1;
-    for (const [key, record] of message.records) incoming.records.set(key, record);
-    effects.send(following.owner, { kind: 'got', slot: slot.index, attempt, index });
-    if (history === undefined) return;
-    slot.contents = new SlotContents(message.keep ? slot.contents.records : incoming.records, history);
+    // What was lost on the way is noticed here. The owner starts again, because no `held` comes.
+    if (incoming?.number !== number || !addPiece(this.#context, slot, incoming, message)) return;
+    if (history === undefined || (keep && !history.equals(slot.contents.history))) return;
+    this.#context.replace(slot, new SlotContents(keep ? slot.contents.records : incoming.records, history));
     following.incoming = undefined;
     following.isLive = true;
-    following.number = slot.contents.number;
-    effects.changed(slot, undefined);
     this.#sayHeld(slot, following);
   }
 
   onChange(slot: SlotState, following: Following, from: number, changes: readonly KeyChange[]): void {
     const { incoming } = following;
+    const { memory, effects } = this.#context;
     if (following.isLive) {
-      if (from !== following.number + 1) return;
+      if (from !== slot.contents.number + 1) return;
       for (const { key, value } of changes) {
-        following.number = slot.contents.change(key, value);
-        this.#context.effects.changed(slot, key);
+        slot.contents.change(key, value, memory);
+        effects.changed(slot, key);
       }
       this.#sayHeld(slot, following);
       return;
     }
     if (incoming?.number !== from - 1) return;
-    incoming.number += changes.length;
-    for (const [offset, { key, value }] of changes.entries()) {
+    for (const { key, value } of changes) {
+      incoming.number += 1;
       if (value === undefined) incoming.records.delete(key);
-      else incoming.records.set(key, { term: following.term, number: from + offset, value });
+      else incoming.records.set(key, memory.keep(key, following.term, incoming.number, value));
     }
   }
 
+  /** An owner does not need the records of this node. */
+  onForget(slot: SlotState, { term, attempt, history }: ForgetMessage): void {
+    const { following, contents } = slot;
+    if (slot.ownership !== undefined || slot.question !== undefined) return;
+    if (following !== undefined && (compareTerms(following.term, term) || following.attempt - attempt) > 0) return;
+    slot.following = undefined;
+    if (compareTerms(contents.history.newest?.term ?? term, term) > 0) {
+      // A later owner may count on these records. If there is none, the sender begins a later term.
+      this.#context.effects.send(term.node, { kind: 'refused', slot: slot.index, term: slot.promised ?? term });
+    } else if (history.covers(contents.history)) this.#context.replace(slot, new SlotContents());
+    else slot.offerAt = 0;
+  }
+
+  /** Tells the owner what this node has. A copy does it rarely, in case the owner has chosen another node and the message was lost. */
+  offer(slot: SlotState, owner: string): void {
+    const { now, limits, effects } = this.#context;
+    if (now < slot.offerAt) return;
+    const attempt = slot.following?.owner === owner ? slot.following.attempt : 0;
+    slot.offerAt = now + (attempt === 0 ? limits.offerMs : limits.copyOfferMs);
+    effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
+  }
+
   #sayHeld(slot: SlotState, following: Following): void {
-    const { number, attempt, owner } = following;
-    const message = { kind: 'held', slot: slot.index, attempt, number } as const;
-    this.#context.effects.whenStored(() => {
-      if (slot.following === following) this.#context.effects.send(owner, message);
+    const { effects } = this.#context;
+    const { attempt, owner } = following;
+    const { number } = slot.contents;
+    effects.whenStored(() => {
+      if (slot.following === following) effects.send(owner, { kind: 'held', slot: slot.index, attempt, number });
     });
   }
+}
+
+/** Adds a piece to those that arrived before. Returns false if something is missing. */
+export function addPiece({ memory }: RoleContext, slot: SlotState, incoming: Incoming, piece: RecordsMessage): boolean {
+  if (incoming.attempt !== piece.attempt || incoming.nextIndex !== piece.index) return false;
+  for (const key of piece.unchanged) {
+    const record = slot.contents.records.get(key);
+    if (record === undefined) return false;
+    incoming.records.set(key, record);
+  }
+  for (const [key, { term, number, value }] of piece.records)
+    incoming.records.set(key, memory.keep(key, term, number, value));
+  incoming.nextIndex += 1;
+  return true;
 }

@@ -1,6 +1,6 @@
-import type { Copies } from './copies.js';
+import { hasAll, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
-import type { Ownership, SlotState } from './slot-state.js';
+import type { Handover, Ownership, SlotState } from './slot-state.js';
 
 /**
  * Gives slots to the nodes that should own them: the next owner becomes a complete copy first, then new calls are held back, running ones end, and
@@ -8,81 +8,109 @@ import type { Ownership, SlotState } from './slot-state.js';
  */
 export class Handovers {
   readonly #context: RoleContext;
-  readonly #copies: Copies;
-  readonly #running = new Set<SlotState>();
+  /** Slots that stand still until the next owner asks, with the time when they began. */
+  readonly #running = new Map<SlotState, number>();
+  readonly #ready = new Set<SlotState>();
 
-  constructor(context: RoleContext, copies: Copies) {
+  constructor(context: RoleContext) {
     this.#context = context;
-    this.#copies = copies;
   }
 
-  get hasSpace(): boolean {
-    return this.#running.size < this.#context.limits.handoversMax;
+  /** Begins a new term on this node. It does not queue, because calls would see records that are known to be incomplete. */
+  renew(slot: SlotState, ownership: Ownership): void {
+    if (ownership.handover === undefined) this.#begin(slot, ownership, undefined);
+    else ownership.handover.to = undefined;
   }
 
-  /** The node that should have the slot, if it is another one. */
-  findTarget(slot: SlotState): string | undefined {
-    const { ranking, self, avoided, now } = this.#context;
-    const first = ranking.orderOf(slot.index)[0]?.name;
-    return first === self || first === undefined || (avoided.get(first) ?? 0) > now ? undefined : first;
+  /** Starts or continues the handover of a slot. Returns true if it needs none. */
+  care(slot: SlotState, ownership: Ownership): boolean {
+    const { ranking, self, isClosing } = this.#context;
+    if (isClosing) this.renew(slot, ownership);
+    if (ownership.handover !== undefined) {
+      this.#continue(slot, ownership, ownership.handover);
+      return false;
+    }
+    if ((ranking.firstOf(slot.index) ?? self) === self) return true;
+    if (this.#findTarget(slot, ownership) !== undefined) this.#ready.add(slot);
+    this.#startReady();
+    return false;
   }
 
-  /** Starts a handover. Without a target the slot gets a new term here. */
-  begin(slot: SlotState, ownership: Ownership, to: string | undefined): void {
-    const { now, effects } = this.#context;
-    if (ownership.handover !== undefined) return;
-    ownership.handover = { to, startedAt: now, isDrained: false };
-    this.#running.add(slot);
-    effects.drain(slot.index);
-    this.check(slot, ownership);
+  /** The next owner asks, or the slot was lost: another handover can begin. */
+  ended(slot: SlotState): void {
+    if (this.#running.delete(slot)) this.#startReady();
   }
 
-  /** Goes on if nothing is open any more. */
-  check(slot: SlotState, ownership: Ownership): void {
-    const { handover, waiting, followers } = ownership;
-    if (handover === undefined) return;
+  /** A slot with a long call, or a lost `take`, must not delay the other slots. */
+  tick(): void {
     const { now, limits } = this.#context;
-    if (now - handover.startedAt > limits.handoverMs) {
-      this.#giveUp(slot, ownership);
-      return;
-    }
-    if (!handover.isDrained) return;
-    if (handover.to === undefined) {
-      slot.carried.push(...waiting.splice(0));
-      this.#release(slot);
-      return;
-    }
-    if (waiting.length > 0) return;
-    const next = followers.get(handover.to);
-    if (next?.phase !== 'live' || next.held < slot.contents.number) {
-      this.#copies.care(slot, ownership);
-      return;
-    }
-    this.#release(slot);
-    this.#context.effects.send(handover.to, { kind: 'take', slot: slot.index });
+    for (const [slot, startedAt] of this.#running) if (now - startedAt > limits.askAgainMs) this.ended(slot);
   }
 
-  /** The slot was lost. */
-  forget(slot: SlotState): void {
-    this.#running.delete(slot);
+  #startReady(): void {
+    const { limits, now } = this.#context;
+    for (const slot of this.#ready) {
+      if (this.#running.size >= limits.handoversMax) return;
+      this.#ready.delete(slot);
+      const { ownership } = slot;
+      if (ownership === undefined || ownership.handover !== undefined) continue;
+      const to = this.#findTarget(slot, ownership);
+      if (to === undefined) continue;
+      this.#running.set(slot, now);
+      this.#begin(slot, ownership, to);
+    }
   }
 
-  #release(slot: SlotState): void {
+  /** The first node in rank, if it has the records. An owner that leaves also takes a later node instead of a silent one. */
+  #findTarget(slot: SlotState, ownership: Ownership): string | undefined {
+    const { ranking, self, now } = this.#context;
+    const { followers, strict } = ownership;
+    if (now < ownership.handoverAt || (strict !== undefined && !isListed(strict))) return undefined;
+    const order = ranking.orderOf(slot.index);
+    const target = ranking.has(self) ? order[0] : order.find(({ name }) => followers.get(name)?.isSilent !== true);
+    return target !== undefined && hasAll(ownership, followers.get(target.name)) ? target.name : undefined;
+  }
+
+  #begin(slot: SlotState, ownership: Ownership, to: string | undefined): void {
+    ownership.handover = { to, startedAt: this.#context.now, isDrained: false };
+    ownership.quietSince = undefined;
+    this.#context.effects.drain(slot.index);
+  }
+
+  #continue(slot: SlotState, ownership: Ownership, { to, startedAt, isDrained }: Handover): void {
+    const { now, limits, ranking, isClosing } = this.#context;
+    const isLate = now - startedAt > limits.handoverMs;
+    const isIdle = isDrained && ownership.waiting.length === 0;
+    if (to === undefined) {
+      if (isLate || (isClosing ? isIdle : isDrained)) this.#release(slot, ownership, undefined);
+      return;
+    }
+    const next = ownership.followers.get(to);
+    if (isLate || next === undefined || next.isSilent || !ranking.has(to)) this.#giveUp(slot, ownership);
+    else if (isIdle && next.held >= slot.contents.number) this.#release(slot, ownership, to);
+  }
+
+  #release(slot: SlotState, { waiting, handover }: Ownership, to: string | undefined): void {
     const { effects, now, limits } = this.#context;
-    const isNewTerm = slot.ownership?.handover?.to === undefined;
-    this.#running.delete(slot);
     slot.ownership = undefined;
-    slot.askAt = isNewTerm ? now : now + limits.backOffMs;
-    slot.isOffered = isNewTerm;
-    effects.count('handed-over');
-    effects.released(slot.index, 'handed-over');
+    slot.carried = waiting.splice(0);
+    slot.askAt = to === undefined ? now : now + limits.backOffMs;
+    slot.offerAt = now + limits.askAgainMs;
+    slot.isOffered = to === undefined;
+    slot.givenTo = to;
+    if (to !== undefined) {
+      effects.count('handed-over');
+      effects.send(to, { kind: 'take', slot: slot.index });
+    }
+    effects.released(slot.index, handover?.isDrained === true ? 'handed-over' : 'lost');
   }
 
   #giveUp(slot: SlotState, ownership: Ownership): void {
-    const { effects } = this.#context;
-    this.#running.delete(slot);
+    const { effects, now, limits } = this.#context;
     ownership.handover = undefined;
+    ownership.handoverAt = now + limits.backOffMs;
     effects.count('handover-failed');
     effects.resume(slot.index);
+    this.ended(slot);
   }
 }

@@ -35,15 +35,13 @@ export class History {
     return this.lastOf(term) >= number;
   }
 
-  /** True if nothing is in `other` that is not contained here. */
+  /**
+   * True if nothing is in `other` that is not contained here. Its last change decides: each change includes all that its owner had, and a merge
+   * counts as a change.
+   */
   covers(other: History): boolean {
-    // With a common term, what came before it is common too, even if it is forgotten here.
-    const oldest = this.entries[0];
-    const isRelated = oldest !== undefined && other.#has(oldest.term);
-    return other.entries.every(({ term, last }) => {
-      if (last === 0 || this.lastOf(term) >= last) return true;
-      return isRelated && compareTerms(term, oldest.term) < 0;
-    });
+    const latest = other.entries.findLast(({ last }) => last > 0);
+    return latest === undefined || this.lastOf(latest.term) >= latest.last;
   }
 
   /** True if both contain the same changes. */
@@ -60,18 +58,22 @@ export class History {
     return this.join(new History([{ term, last }]));
   }
 
-  /** Contains what either of them does. Only the newest terms are kept. */
+  /** Contains what either of them does. Only the newest terms are kept, and no past term without a change. */
   join(other: History): History {
     const entries = this.entries.map(({ term, last }) => ({ term, last: Math.max(last, other.lastOf(term)) }));
     for (const entry of other.entries) if (!this.#has(entry.term)) entries.push(entry);
     entries.sort((left, right) => compareTerms(left.term, right.term));
-    return new History(entries.slice(-historyTermsMax));
+    const kept = entries.filter(({ last }, index) => last > 0 || index === entries.length - 1);
+    return new History(kept.slice(-historyTermsMax));
   }
 
   #has(term: Term): boolean {
     return this.entries.some((entry) => compareTerms(entry.term, term) === 0);
   }
 }
+
+/** The history of a node that has nothing of a slot. */
+export const noHistory: History = new History();
 
 /** Terms that a history keeps. With fewer, deleted records could return after a partition; nothing would be lost. */
 export const historyTermsMax = 32;

@@ -9,25 +9,26 @@ import type { MonotonicMs } from '../../core/clock.js';
  */
 export class Lease {
   /** The start of the question whose answer came last. */
-  #heldFrom: MonotonicMs;
+  #heldFrom: number;
+  #isAlone = false;
   #giver: string | undefined;
   readonly #questions = new Map<number, MonotonicMs>();
   #next = 1;
 
   constructor(now: MonotonicMs) {
-    this.#heldFrom = now;
+    this.#heldFrom = now - leaseMs;
   }
 
   stateAt(now: MonotonicMs): 'valid' | 'doubtful' | 'over' {
     const ageMs = now - this.#heldFrom;
-    if (ageMs < leaseMs) return 'valid';
+    if (ageMs < leaseMs || this.#isAlone) return 'valid';
     return ageMs < leaseMs + doubtMs ? 'doubtful' : 'over';
   }
 
   /** Returns the nodes to ask now, and the number of the question. The last giver comes first; all are asked when half of the time is over. */
   ask(
     now: MonotonicMs,
-    present: ReadonlySet<string>,
+    present: ReadonlyMap<string, number>,
   ): { readonly question: number; readonly nodes: readonly string[] } {
     const question = this.#next;
     this.#next += 1;
@@ -35,7 +36,7 @@ export class Lease {
     for (const [old, sentAt] of this.#questions) if (now - sentAt > leaseMs) this.#questions.delete(old);
     const isLate = now - this.#heldFrom > leaseMs / 2;
     const giver = this.#giver;
-    return { question, nodes: giver !== undefined && !isLate && present.has(giver) ? [giver] : [...present] };
+    return { question, nodes: giver !== undefined && !isLate && present.has(giver) ? [giver] : [...present.keys()] };
   }
 
   /** An answer came. The lease counts from its question. */
@@ -46,9 +47,15 @@ export class Lease {
     if (sentAt > this.#heldFrom) this.#heldFrom = sentAt;
   }
 
-  /** No lease is needed: this node is alone, or has given up what it had. */
-  renew(now: MonotonicMs): void {
-    this.#heldFrom = now;
+  /** A node that is alone needs no lease. When another one comes, it has the time of one lease to ask. */
+  setAlone(isAlone: boolean, now: MonotonicMs): void {
+    if (this.#isAlone) this.#heldFrom = now;
+    this.#isAlone = isAlone;
+  }
+
+  /** The slots were given up. The next answer counts again. */
+  restart(now: MonotonicMs): void {
+    this.#heldFrom = now - leaseMs;
   }
 }
 

@@ -6,6 +6,8 @@ export interface KnownOwner {
 
 /** Who owns which slots of a role, by the tables of the other nodes. */
 export class OwnerDirectory {
+  /** Grows with each change. */
+  revision = 0;
   /** The owners of each slot; more than one only for a moment, or when two halves of a cluster have just met. */
   readonly #owners: (readonly KnownOwner[])[];
   /** The highest counter that was seen for each slot, also of nodes that are gone. */
@@ -18,18 +20,21 @@ export class OwnerDirectory {
 
   /** A part of a node's table: the counters of its terms for the slots from `start` on; 0 for slots that it does not own. */
   set(node: string, start: number, counters: readonly number[]): void {
-    for (const [offset, counter] of counters.entries()) {
+    this.revision += 1;
+    for (let offset = 0; offset < counters.length; offset += 1) {
+      const counter = counters[offset] ?? 0;
       const slot = start + offset;
       const known = this.#owners[slot];
       if (known === undefined) return;
       this.#highest[slot] = Math.max(this.#highest[slot] ?? 0, counter);
-      if (counter === 0 && known.length === 0) continue;
+      if (counter === counterOf(known, node)) continue;
       const others = known.filter((one) => one.node !== node);
       this.#owners[slot] = counter === 0 ? others : [...others, { node, counter }];
     }
   }
 
   remove(node: string): void {
+    this.revision += 1;
     for (const [slot, known] of this.#owners.entries()) {
       if (known.some((one) => one.node === node)) this.#owners[slot] = known.filter((one) => one.node !== node);
     }
@@ -48,6 +53,11 @@ export class OwnerDirectory {
   highestOf(slot: number): number {
     return this.#highest[slot] ?? 0;
   }
+}
+
+function counterOf(owners: readonly KnownOwner[], node: string): number {
+  for (const one of owners) if (one.node === node) return one.counter;
+  return 0;
 }
 
 const noOwners: readonly KnownOwner[] = [];

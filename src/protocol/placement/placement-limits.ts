@@ -1,27 +1,33 @@
-/** Times and sizes of the state machine. Tests shorten them. */
+/** Times and sizes of the state machine. */
 export interface PlacementLimits {
   /** An owner without an answer is asked again after this time. */
   readonly askAgainMs: number;
   /** After a refusal, or when another node should take the slot, a node waits this long before it asks. */
   readonly backOffMs: number;
-  /** A copy that is silent for this time is replaced. */
+  /** A copy that is silent for this time is joined by another one. */
   readonly silentMs: number;
-  /** A silent node gets no copies for this time. */
-  readonly avoidMs: number;
+  /** Nodes that an owner asks to keep a copy, the silent ones included. */
+  readonly followersMax: number;
+  /** A transfer without progress for this time starts again. */
+  readonly restartMs: number;
+  /** Changes fail when nothing was confirmed for this time. */
+  readonly confirmMs: number;
+  /** Longest wait for the nodes that the data folder names. */
+  readonly restoreMs: number;
   /** A node is given slots when it has served for this time. */
   readonly settledMs: number;
   /** Nodes that hold records without being owner or copy offer them this often. */
   readonly offerMs: number;
-  /** A handover, or a merge, that takes longer is given up; the owner goes on. */
+  /** A copy tells its owner this often what it has. */
+  readonly copyOfferMs: number;
+  /** A handover that takes longer is given up; the owner goes on. */
   readonly handoverMs: number;
-  /** Slots that an owner hands over, or merges, at the same time. */
+  /** Slots that an owner hands over at the same time. */
   readonly handoversMax: number;
-  /** Slots whose records are sent at the same time. */
-  readonly transfersMax: number;
   /** Records are sent in pieces of this size. */
   readonly pieceBytes: number;
-  /** Pieces of one transfer that may wait for their acknowledgement. */
-  readonly piecesMax: number;
+  /** Bytes of pieces for one node that may wait for their acknowledgement. */
+  readonly windowBytes: number;
   /** Changes of one slot that may wait for their confirmation. */
   readonly waitingMax: number;
 }
@@ -31,13 +37,16 @@ export const placementLimits: PlacementLimits = {
   askAgainMs: 250,
   backOffMs: 1000,
   silentMs: 900,
-  avoidMs: 5000,
+  followersMax: 3,
+  restartMs: 5000,
+  confirmMs: 60_000,
+  restoreMs: 10_000,
   settledMs: 5000,
-  offerMs: 2000,
+  offerMs: 1000,
+  copyOfferMs: 20_000,
   handoverMs: 10_000,
-  handoversMax: 16,
-  transfersMax: 4,
+  handoversMax: 32,
   pieceBytes: 65_536,
-  piecesMax: 8,
+  windowBytes: 524_288,
   waitingMax: 65_536,
 };

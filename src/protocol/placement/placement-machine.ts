@@ -1,14 +1,15 @@
 import type { MonotonicMs } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
 import { ClusterView } from './cluster-view.js';
-import { History } from './history.js';
+import { noHistory } from './history.js';
 import { Lease, leaseAskMs } from './lease.js';
 import type { OwnerDirectory } from './owner-directory.js';
-import { placementLimits, type PlacementLimits } from './placement-limits.js';
+import { placementLimits } from './placement-limits.js';
 import type { NodeMessage, SlotMessage } from './placement-messages.js';
 import { Ranking } from './ranking.js';
 import { RoleContext, type RoleEffects, type RoleSettings } from './role-context.js';
 import { RoleMachine } from './role-machine.js';
+import type { StrictLedger } from './strict-ledger.js';
 import { TransferBudget } from './transfers.js';
 
 /** What the state machine of a node asks of its driver. Messages to one node arrive in order, or not at all. */
@@ -23,43 +24,39 @@ export class PlacementMachine {
   readonly lease: Lease;
   readonly roles: Map<string, RoleMachine> = new Map();
   readonly #effects: PlacementEffects;
-  readonly #limits: PlacementLimits;
   readonly #budget: TransferBudget;
   /** Nodes that asked whether they may own a slot, with the time. They must know whom this node sees. */
   readonly #askers = new Map<string, MonotonicMs>();
-  readonly #toldOf = new Map<string, number>();
-  #viewRevision = 0;
   #leaseAskedAt = 0;
 
   constructor(self: NodeId, effects: PlacementEffects, now: MonotonicMs, options: PlacementOptions = {}) {
     this.view = new ClusterView(self);
     this.lease = new Lease(now);
     this.#effects = effects;
-    this.#limits = options.limits ?? placementLimits;
     this.#budget = new TransferBudget(options.bytesPerSecond ?? transferBytesPerSecond, now);
   }
 
-  /** Adds a role that this node takes part in. */
-  addRole(name: string, { settings, effects, directory }: RoleParts, now: MonotonicMs): RoleMachine {
+  /** Creates a role. This node takes part in it once it is in `roles`. */
+  createRole(name: string, { settings, effects, directory, ledger }: RoleParts, now: MonotonicMs): RoleMachine {
     const context = new RoleContext({
       view: this.view,
       lease: this.lease,
       directory,
-      limits: this.#limits,
+      limits: placementLimits,
       effects: { ...effects, send: (node, message) => this.#effects.sendSlot(node, name, message) },
       settings,
+      ledger,
       ranking: new Ranking([]),
       now,
     });
-    const role = new RoleMachine(context, this.#budget);
-    this.roles.set(name, role);
-    return role;
+    return new RoleMachine(context, this.#budget);
   }
 
   /** The other nodes that are alive or suspect and take part in placement. */
-  setPresent(names: readonly string[], now: MonotonicMs): void {
-    this.view.setPresent(names);
-    this.#viewRevision += 1;
+  setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
+    this.#checkLease(now);
+    this.view.setPresent(nodes, now);
+    if (nodes.size > 0) this.lease.setAlone(false, now);
     for (const [node, askedAt] of this.#askers) {
       if (now - askedAt > askerMs) this.#askers.delete(node);
       else this.#tellView(node);
@@ -69,30 +66,25 @@ export class PlacementMachine {
   /** A node left, failed, or has a new life. */
   nodeGone(node: string, now: MonotonicMs): void {
     this.#askers.delete(node);
-    this.#toldOf.delete(node);
     for (const role of this.roles.values()) role.nodeGone(node, now);
   }
 
   /** There is a new link to a node. */
   reconnected(node: string, now: MonotonicMs): void {
-    this.#toldOf.delete(node);
     for (const role of this.roles.values()) role.reconnected(node, now);
   }
 
   /** Called every `tickMs`. */
   tick(now: MonotonicMs): void {
     const { view, lease } = this;
-    const isAlone = view.isReady && view.present.size === 0;
-    const isOver = lease.stateAt(now) === 'over';
-    if (isOver) for (const role of this.roles.values()) role.tick(now);
-    // After the slots were given up, or if nobody else is there, nothing can be taken from this node.
-    if (isOver || isAlone) lease.renew(now);
+    this.#checkLease(now);
+    if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
     if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs) {
       this.#leaseAskedAt = now;
       const { question, nodes } = lease.ask(now, view.present);
       for (const node of nodes) this.#effects.sendNode(node, { kind: 'lease', question });
     }
-    if (!isOver) for (const role of this.roles.values()) role.tick(now);
+    for (const role of this.roles.values()) role.tick(now);
   }
 
   receiveNode(from: string, message: NodeMessage, now: MonotonicMs): void {
@@ -104,8 +96,8 @@ export class PlacementMachine {
       }
       case 'leased':
         // A lease that comes too late must not hide that the last one is over.
-        if (this.lease.stateAt(now) === 'over') this.tick(now);
-        else this.lease.granted(message.question, from);
+        this.#checkLease(now);
+        this.lease.granted(message.question, from);
         return;
       case 'members':
         this.view.setViewOf(from, message.names);
@@ -113,7 +105,9 @@ export class PlacementMachine {
   }
 
   receiveSlot(from: string, role: string, message: SlotMessage, now: MonotonicMs): void {
-    if (message.kind === 'ask') {
+    this.#checkLease(now);
+    // Once for all questions of an item. An earlier message may have been lost.
+    if (message.kind === 'ask' && this.#askers.get(from) !== now) {
       this.#askers.set(from, now);
       this.#tellView(from);
     }
@@ -127,14 +121,18 @@ export class PlacementMachine {
     const { slot, term } = ask;
     const answer: SlotMessage = this.view.hasOpenLease(now)
       ? { kind: 'wait', slot, term }
-      : { kind: 'promise', slot, term, history: new History() };
+      : { kind: 'promise', slot, term, history: noHistory };
     this.#effects.sendSlot(from, role, answer);
   }
 
+  #checkLease(now: MonotonicMs): void {
+    if (this.lease.stateAt(now) !== 'over') return;
+    this.lease.restart(now);
+    for (const role of this.roles.values()) role.leaseOver(now);
+  }
+
   #tellView(node: string): void {
-    if (this.#toldOf.get(node) === this.#viewRevision) return;
-    this.#toldOf.set(node, this.#viewRevision);
-    this.#effects.sendNode(node, { kind: 'members', names: [...this.view.present] });
+    this.#effects.sendNode(node, { kind: 'members', names: [...this.view.present.keys()] });
   }
 }
 
@@ -143,13 +141,13 @@ export interface RoleParts {
   readonly settings: RoleSettings;
   readonly effects: Omit<RoleEffects, 'send'>;
   readonly directory: OwnerDirectory;
+  readonly ledger?: StrictLedger | undefined;
 }
 
 /** Options of `PlacementMachine`. */
 export interface PlacementOptions {
-  readonly limits?: PlacementLimits;
   /** Bytes of records that a node sends in a second while slots move. @defaultValue 32 MB */
-  readonly bytesPerSecond?: number;
+  readonly bytesPerSecond?: number | undefined;
 }
 
 /** How often the driver calls `tick`. */

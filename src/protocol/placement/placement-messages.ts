@@ -1,5 +1,5 @@
 import type { History } from './history.js';
-import type { StoredRecord } from './slot-contents.js';
+import type { StoredRecord } from './record-memory.js';
 import type { Term } from './term.js';
 
 /** What nodes tell each other about one slot. `attempt` numbers the transfers of a node, so that late pieces of an old one have no effect. */
@@ -35,8 +35,16 @@ export type SlotMessage =
   | { readonly kind: 'held'; readonly slot: number; readonly attempt: number; readonly number: number }
   /** I have this piece. */
   | { readonly kind: 'got'; readonly slot: number; readonly attempt: number; readonly index: number }
-  /** You need not keep what you have. */
-  | { readonly kind: 'forget'; readonly slot: number; readonly history: History };
+  | ForgetMessage;
+
+/** You need not keep the records of this history. Term and attempt show whether a later `follow` has overtaken it. */
+export interface ForgetMessage {
+  readonly kind: 'forget';
+  readonly slot: number;
+  readonly term: Term;
+  readonly attempt: number;
+  readonly history: History;
+}
 
 /** A piece of the records of a slot. */
 export interface RecordsMessage {
@@ -47,6 +55,8 @@ export interface RecordsMessage {
   /** The last change of the owner before this piece: shows whether one was lost between two pieces. */
   readonly number: number;
   readonly records: readonly (readonly [key: string, record: StoredRecord])[];
+  /** Keys of records that the receiver has already. */
+  readonly unchanged: readonly string[];
   /** Set in the last piece: what all pieces together contain. */
   readonly history: History | undefined;
   /** The receiver has all of it already and keeps what it has. */
@@ -57,25 +67,6 @@ export interface RecordsMessage {
 export interface KeyChange {
   readonly key: string;
   readonly value: Uint8Array | undefined;
-}
-
-/** What an owner tells the nodes that keep copies. */
-export type OwnerMessage = Extract<SlotMessage, { readonly kind: 'follow' | 'change' | 'forget' }>;
-
-/** What nodes that have records tell the owner. */
-export type CopyMessage = Extract<SlotMessage, { readonly kind: 'holding' | 'held' | 'got' }>;
-
-/** What nodes say about who owns a slot. */
-export type QuestionMessage = Extract<
-  SlotMessage,
-  { readonly kind: 'ask' | 'promise' | 'mine' | 'wait' | 'refused' | 'take' }
->;
-
-const questionKinds: ReadonlySet<string> = new Set(['ask', 'promise', 'mine', 'wait', 'refused', 'take']);
-
-/** Says whether a message is about who owns a slot. */
-export function isQuestion(message: SlotMessage): message is QuestionMessage {
-  return questionKinds.has(message.kind);
 }
 
 /** What nodes tell each other about themselves. */

@@ -10,19 +10,20 @@
  *     16 collect  varint slot, varint attempt        17 follow   varint slot, term, varint attempt
  *     18 holding  varint slot, varint attempt, history
  *     19 records  varint slot, varint attempt, varint index, varint number, u8 flags (1 last, 2 keep), varint count of terms, term each,
- *                 varint count, then for each record: text key, varint index of its term, varint number, block value; [last] history
+ *                 varint count, then for each record: text key, varint index of its term, varint number, block value;
+ *                 varint count of unchanged keys, text each; [last] history
  *     20 change   varint slot, varint attempt, varint from, varint count, then for each: text key, u8 (0 deleted, 1 changed), [block value]
  *     21 held     varint slot, varint attempt, varint number
  *     22 got      varint slot, varint attempt, varint index
- *     23 forget   varint slot, history
+ *     23 forget   varint slot, term, varint attempt, history
  *     term        varint counter, text node, varint epoch
  *     history     varint count, then for each: term, varint last
  */
 import type { ByteReader, ByteWriter } from '../../core/bytes.js';
 import { nodeNameBytesMax } from '../../core/limits.js';
-import { History, type HistoryEntry } from './history.js';
+import { History, type HistoryEntry, historyTermsMax } from './history.js';
 import type { KeyChange, NodeMessage, RecordsMessage, SlotMessage } from './placement-messages.js';
-import type { StoredRecord } from './slot-contents.js';
+import type { StoredRecord } from './record-memory.js';
 import type { Term } from './term.js';
 
 /** Version of an item. */
@@ -32,8 +33,8 @@ export const placementWireVersion = 1;
 export const roleNameBytesMax = 128;
 /** Longest key, in bytes. */
 export const keyBytesMax = 4096;
-/** Longest value of a record. */
-export const valueBytesMax: number = 16 * 1024 * 1024;
+/** Longest value of a record. With its key and version it fits into one write of the state store. */
+export const valueBytesMax: number = 15 * 1024 * 1024;
 
 const nodeTags = { lease: 1, leased: 2, members: 3 } as const;
 const roleTag = 4;
@@ -73,6 +74,15 @@ export function writeRole(writer: ByteWriter, role: string): void {
 
 /** Adds a message about a slot to an item. */
 export function writeSlotMessage(writer: ByteWriter, message: SlotMessage): void {
+  // These two are sent for each change.
+  if (message.kind === 'change' || message.kind === 'held') {
+    writer.u8(message.kind === 'held' ? slotTags.held : slotTags.change);
+    writer.varint(message.slot);
+    writer.varint(message.attempt);
+    writer.varint(message.kind === 'held' ? message.number : message.from);
+    if (message.kind === 'change') writeChanges(writer, message.changes);
+    return;
+  }
   writer.u8(slotTags[message.kind]);
   writer.varint(message.slot);
   if ('term' in message) writeTerm(writer, message.term);
@@ -80,13 +90,9 @@ export function writeSlotMessage(writer: ByteWriter, message: SlotMessage): void
   if (message.kind === 'got') writer.varint(message.index);
   if ('history' in message && message.kind !== 'records') writeHistory(writer, message.history);
   if (message.kind === 'records') writeRecords(writer, message);
-  if (message.kind === 'held') writer.varint(message.number);
-  if (message.kind !== 'change') return;
-  writer.varint(message.from);
-  writeChanges(writer, message.changes);
 }
 
-/** Receives the messages of an item. */
+/** Receives the messages of an item. Their values are views of the item. */
 export interface ItemReceiver {
   node(message: NodeMessage): void;
   slot(role: string, message: SlotMessage): void;
@@ -143,6 +149,7 @@ export function writeHistory(writer: ByteWriter, { entries }: History): void {
 /** A malformed history makes the reader fail. */
 export function readHistory(reader: ByteReader): History {
   const count = readCount(reader, 4);
+  if (count > historyTermsMax) reader.fail();
   const entries: HistoryEntry[] = [];
   for (let index = 0; index < count && reader.ok; index += 1) {
     entries.push({ term: readTerm(reader), last: reader.varint() });
@@ -176,7 +183,7 @@ function readSlotMessage(reader: ByteReader, tag: number): SlotMessage | undefin
     case slotTags.follow:
       return { kind: 'follow', slot, term: readTerm(reader), attempt: reader.varint() };
     case slotTags.forget:
-      return { kind: 'forget', slot, history: readHistory(reader) };
+      return { kind: 'forget', slot, term: readTerm(reader), attempt: reader.varint(), history: readHistory(reader) };
     default:
       return readCopyMessage(reader, { tag, slot, attempt: reader.varint() });
   }
@@ -204,7 +211,7 @@ function readCopyMessage(
   }
 }
 
-function writeRecords(writer: ByteWriter, { index, number, records, history, keep }: RecordsMessage): void {
+function writeRecords(writer: ByteWriter, { index, number, records, unchanged, history, keep }: RecordsMessage): void {
   writer.varint(index);
   writer.varint(number);
   writer.u8((history === undefined ? 0 : flagLast) | (keep ? flagKeep : 0));
@@ -219,6 +226,8 @@ function writeRecords(writer: ByteWriter, { index, number, records, history, kee
     writer.varint(record.number);
     writer.block(record.value);
   }
+  writer.varint(unchanged.length);
+  for (const key of unchanged) writer.text(key);
   if (history !== undefined) writeHistory(writer, history);
 }
 
@@ -231,15 +240,16 @@ function readRecords(reader: ByteReader): Omit<RecordsMessage, 'kind' | 'slot' |
   const count = readCount(reader, 4);
   const records: (readonly [string, StoredRecord])[] = [];
   for (let at = 0; at < count && reader.ok; at += 1) {
-    const key = reader.text(keyBytesMax);
+    const key = reader.text(wireKeyBytesMax);
     const term = terms[reader.varint()];
     const version = reader.varint();
     const value = reader.block(valueBytesMax);
     if (term === undefined) reader.fail();
-    else records.push([key, { term, number: version, value: value.slice() }]);
+    else records.push([key, { term, number: version, value }]);
   }
+  const unchanged = Array.from({ length: readCount(reader, 1) }, () => reader.text(wireKeyBytesMax));
   const history = (flags & flagLast) === 0 ? undefined : readHistory(reader);
-  return { index, number, records, history, keep: (flags & flagKeep) !== 0 };
+  return { index, number, records, unchanged, history, keep: (flags & flagKeep) !== 0 };
 }
 
 function writeChanges(writer: ByteWriter, changes: readonly KeyChange[]): void {
@@ -255,9 +265,9 @@ function readChanges(reader: ByteReader): readonly KeyChange[] {
   const count = readCount(reader, 2);
   const changes: KeyChange[] = [];
   for (let index = 0; index < count && reader.ok; index += 1) {
-    const key = reader.text(keyBytesMax);
+    const key = reader.text(wireKeyBytesMax);
     const isDeleted = reader.u8() === 0;
-    changes.push({ key, value: isDeleted ? undefined : reader.block(valueBytesMax).slice() });
+    changes.push({ key, value: isDeleted ? undefined : reader.block(valueBytesMax) });
   }
   return changes;
 }
@@ -270,5 +280,7 @@ function readCount(reader: ByteReader, entryBytesMin: number): number {
   return 0;
 }
 
+/** Records of placement itself have the key of another record, with a prefix. */
+const wireKeyBytesMax = keyBytesMax + 64;
 const flagLast = 1;
 const flagKeep = 2;

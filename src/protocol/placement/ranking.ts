@@ -20,6 +20,23 @@ export class Ranking {
     this.#candidates = candidates.map((one) => ({ ...one, hash: hashText(one.name) }));
   }
 
+  get size(): number {
+    return this.#candidates.length;
+  }
+
+  /** The node that should own a slot. */
+  firstOf(slot: number): string | undefined {
+    return this.orderOf(slot)[0]?.name;
+  }
+
+  has(node: string): boolean {
+    return this.#candidates.some(({ name }) => name === node);
+  }
+
+  isNew(node: string): boolean {
+    return this.#candidates.some(({ name, isSettled }) => name === node && !isSettled);
+  }
+
   /** The nodes of a slot, the one that should own it first. */
   orderOf(slot: number): readonly Candidate[] {
     const known = this.#orders.get(slot);

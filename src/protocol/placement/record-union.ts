@@ -1,6 +1,7 @@
 import type { RecordSide } from '../../spi/placement.js';
-import type { History } from './history.js';
-import { SlotContents, type StoredRecord } from './slot-contents.js';
+import { type History, noHistory } from './history.js';
+import type { PackedRecord, RecordMemory } from './record-memory.js';
+import { SlotContents } from './slot-contents.js';
 import { compareVersions, type Term, type Version } from './term.js';
 
 /** Decides what stays of a record that several sides changed; the newest side is the first. `undefined` deletes it. */
@@ -12,16 +13,13 @@ export type MergeRecords = (key: string, sides: readonly RecordSide[]) => Uint8A
  * new one, and a third side that had deleted both of its origins would not know it.
  */
 export class RecordUnion {
-  #history: History;
-  #records = new Map<string, readonly StoredRecord[]>();
+  #history: History = noHistory;
+  #records = new Map<string, readonly PackedRecord[]>();
+  #sideCount = 0;
 
-  constructor(first: SlotContents) {
-    this.#history = first.history;
-    for (const [key, record] of first.records) this.#records.set(key, [record]);
-  }
-
-  add(records: ReadonlyMap<string, StoredRecord>, history: History): void {
-    const joined = new Map<string, readonly StoredRecord[]>();
+  add(records: ReadonlyMap<string, PackedRecord>, history: History): void {
+    this.#sideCount += 1;
+    const joined = new Map<string, readonly PackedRecord[]>();
     for (const [key, known] of this.#records) {
       const other = records.get(key);
       const kept = known.filter((record) => isSame(record, other) || !history.contains(record));
@@ -36,23 +34,21 @@ export class RecordUnion {
     this.#history = this.#history.join(history);
   }
 
-  /** The joined records, as the beginning of a new term. Returns the number of records that were merged too. */
-  finish(term: Term, merge: MergeRecords): { readonly contents: SlotContents; readonly mergedCount: number } {
-    const contents = new SlotContents(new Map(), this.#history);
-    contents.begin(term);
-    let mergedCount = 0;
-    for (const [key, [first, ...others]] of this.#records) {
-      if (first === undefined) continue;
-      if (others.length === 0) {
-        contents.records.set(key, first);
-        continue;
-      }
-      mergedCount += 1;
-      const newestFirst = [first, ...others].toSorted((left, right) => compareVersions(right, left));
-      const sides = newestFirst.map(({ value, term: { node } }) => ({ value, writer: node }));
-      contents.change(key, merge(key, sides));
+  /** The joined records, as the beginning of a new term. */
+  finish(term: Term, merge: MergeRecords, memory: RecordMemory): SlotContents {
+    const records = new Map<string, PackedRecord>();
+    for (const [key, versions] of this.#records) {
+      if (versions.length === 1 && versions[0] !== undefined) records.set(key, versions[0]);
     }
-    return { contents, mergedCount };
+    // Joining counts as the first change, see `History.covers`.
+    const contents = new SlotContents(records, this.#history.with(term, this.#sideCount > 1 ? 1 : 0));
+    for (const [key, versions] of this.#records) {
+      if (versions.length === 1) continue;
+      const newestFirst = versions.toSorted((left, right) => compareVersions(right, left));
+      const sides = newestFirst.map(({ value, term: { node } }) => ({ value, writer: node }));
+      contents.change(key, merge(key, sides), memory);
+    }
+    return contents;
   }
 }
 

@@ -5,8 +5,11 @@ import type { OwnerDirectory } from './owner-directory.js';
 import type { PlacementLimits } from './placement-limits.js';
 import type { SlotMessage } from './placement-messages.js';
 import type { Ranking } from './ranking.js';
+import { RecordMemory } from './record-memory.js';
 import type { MergeRecords } from './record-union.js';
-import { SlotState } from './slot-state.js';
+import type { SlotContents } from './slot-contents.js';
+import { type Ownership, SlotState } from './slot-state.js';
+import type { StrictLedger } from './strict-ledger.js';
 
 /** What the state machine of a role asks of its driver. */
 export interface RoleEffects {
@@ -19,8 +22,10 @@ export interface RoleEffects {
   drain(slot: number): void;
   /** The handover was given up: let calls run again. */
   resume(slot: number): void;
-  /** These records of a slot changed, or all of them. */
-  changed(slot: SlotState, key: string | undefined): void;
+  /** A record changed. */
+  changed(slot: SlotState, key: string): void;
+  /** The slot has another history, and perhaps other records. */
+  replaced(slot: SlotState, old: SlotContents): void;
   /** Runs a function when all changes so far survive a power failure; at once where nothing is stored. */
   whenStored(run: () => void): void;
   count(event: PlacementEvent): void;
@@ -33,7 +38,8 @@ export type PlacementEvent =
   | 'lost'
   | 'merged-records'
   | 'partial'
-  | 'copy-replaced'
+  | 'copy-silent'
+  | 'no-holder'
   | 'handover-failed';
 
 /** What the parts of a role's state machine share. */
@@ -45,16 +51,30 @@ export class RoleContext {
   readonly limits: PlacementLimits;
   readonly effects: RoleEffects;
   readonly settings: RoleSettings;
+  /** Set in a strict role. */
+  readonly ledger: StrictLedger | undefined;
+  readonly memory: RecordMemory;
   ranking: Ranking;
   /** The time of the current input. */
   now: MonotonicMs;
   /** Grows when a slot that was in order may need a change. */
   revision = 0;
-  /** Nodes that were silent as copies, and until when they get none. */
-  readonly avoided: Map<string, number> = new Map();
+  /** No slot needs a look before this time. */
+  idleUntil: number = 0;
+  /** This node waits for the nodes that its data folder names, because they may have newer records. */
+  isRestoring = false;
+  /** Some of them have not come. */
+  missesMembers = false;
   #attempts = 0;
 
-  constructor(parts: Omit<RoleContext, 'slots' | 'avoided' | 'nextAttempt' | 'self' | 'revision'>) {
+  constructor(
+    parts: Pick<
+      RoleContext,
+      'view' | 'lease' | 'directory' | 'limits' | 'effects' | 'settings' | 'ledger' | 'ranking' | 'now'
+    >,
+  ) {
+    this.memory = new RecordMemory(parts.settings.isShared);
+    this.ledger = parts.ledger;
     this.view = parts.view;
     this.lease = parts.lease;
     this.directory = parts.directory;
@@ -70,6 +90,35 @@ export class RoleContext {
     return this.view.self.name;
   }
 
+  /** True if this node leaves, and the others are too few to go on with its slots. */
+  get isClosing(): boolean {
+    return this.ranking.size < (this.settings.confirmAlone ? 1 : 2) && !this.ranking.has(this.self);
+  }
+
+  /** True if this node may become the owner of slots now. */
+  get mayOwn(): boolean {
+    const hasSession = this.ledger === undefined || this.ledger.session !== undefined;
+    return this.view.isReady && !this.isRestoring && !this.isClosing && hasSession;
+  }
+
+  /** True if no other node can have taken an owned slot, as far as the role asks for that. */
+  isSure({ strict }: Ownership, now: MonotonicMs): boolean {
+    if (strict !== undefined) return strict.entry.session === this.ledger?.session;
+    return !this.settings.lease || this.lease.stateAt(now) === 'valid';
+  }
+
+  /** An input has come. */
+  wake(now: MonotonicMs): void {
+    this.now = now;
+    this.idleUntil = 0;
+  }
+
+  replace(slot: SlotState, contents: SlotContents): void {
+    const old = slot.contents;
+    slot.contents = contents;
+    this.effects.replaced(slot, old);
+  }
+
   nextAttempt(): number {
     this.#attempts += 1;
     return this.#attempts;
@@ -80,6 +129,9 @@ export class RoleContext {
 export interface RoleSettings {
   readonly slots: number;
   readonly copies: 1 | 2;
+  /** False also in a strict role, where the session of the registry does the work of the lease. */
   readonly lease: boolean;
+  readonly confirmAlone: boolean;
+  readonly isShared?: ((key: string) => boolean) | undefined;
   readonly merge: MergeRecords;
 }

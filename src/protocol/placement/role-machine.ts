@@ -1,23 +1,16 @@
 import type { MonotonicMs } from '../../core/clock.js';
+import { isComplete } from './confirmations.js';
 import { Copies } from './copies.js';
 import { Followings } from './following.js';
 import { Handovers } from './handovers.js';
-import {
-  type CopyMessage,
-  isQuestion,
-  type KeyChange,
-  type OwnerMessage,
-  type QuestionMessage,
-  type RecordsMessage,
-  type SlotMessage,
-} from './placement-messages.js';
-import type { Candidate } from './ranking.js';
-import { Ranking } from './ranking.js';
+import { noHistory } from './history.js';
+import { listHolders } from './holder-list.js';
+import type { KeyChange, RecordsMessage, SlotMessage } from './placement-messages.js';
+import { type Candidate, Ranking } from './ranking.js';
 import type { RoleContext } from './role-context.js';
-import { SlotContents } from './slot-contents.js';
-import type { Ownership, SlotState } from './slot-state.js';
+import type { Ownership, SlotState, WaitingChange } from './slot-state.js';
 import { Takeovers } from './takeovers.js';
-import { compareTerms, laterTerm, type Term } from './term.js';
+import { compareTerms, type Term } from './term.js';
 import { type TransferBudget, Transfers } from './transfers.js';
 
 /**
@@ -31,317 +24,306 @@ export class RoleMachine {
   readonly #copies: Copies;
   readonly #followings: Followings;
   readonly #handovers: Handovers;
+  #directoryRevision = 0;
+  #session: string | undefined;
 
   constructor(context: RoleContext, budget: TransferBudget) {
     this.context = context;
-    this.#takeovers = new Takeovers(context);
+    this.#takeovers = new Takeovers(context, (slot, ownership) => {
+      this.#copies.begin(slot, ownership);
+      context.effects.loaded(slot.index);
+      this.#care(slot);
+    });
     this.#transfers = new Transfers(context, budget);
     this.#copies = new Copies(context, this.#transfers);
     this.#followings = new Followings(context);
-    this.#handovers = new Handovers(context, this.#copies);
+    this.#handovers = new Handovers(context);
   }
 
   /** The nodes that can own slots have changed. */
   setCandidates(candidates: readonly Candidate[], now: MonotonicMs): void {
-    this.context.now = now;
-    this.context.ranking = new Ranking(candidates);
-    this.context.revision += 1;
+    const { context } = this;
+    context.wake(now);
+    context.ranking = new Ranking(candidates);
+    context.revision += 1;
     this.tick(now);
   }
 
-  /** Looks at every slot. Called ten times a second, and after a change of the nodes. */
+  /** Called ten times a second. It looks at the slots only if something has happened, or may be due. */
   tick(now: MonotonicMs): void {
-    this.context.now = now;
-    for (const [node, untilMs] of this.context.avoided) {
-      if (untilMs > now) continue;
-      this.context.avoided.delete(node);
-      this.context.revision += 1;
-    }
-    const isOver = this.context.settings.lease && this.context.lease.stateAt(now) === 'over';
-    for (const slot of this.context.slots) {
-      if (slot.ownership === undefined) this.#careUnowned(slot);
-      else if (isOver) this.#lose(slot, slot.ownership);
-      else this.#careOwned(slot, slot.ownership);
-    }
-    this.#transfers.pump();
+    const { context } = this;
+    context.now = now;
+    this.#transfers.tick();
+    this.#handovers.tick();
+    const session = context.ledger?.session;
+    const isSame = this.#directoryRevision === context.directory.revision && this.#session === session;
+    if (isSame && now < context.idleUntil) return;
+    this.#directoryRevision = context.directory.revision;
+    this.#session = session;
+    context.idleUntil = now + context.limits.copyOfferMs / 2;
+    for (const slot of context.slots) if (!this.#care(slot)) context.idleUntil = 0;
+    if (context.memory.compact(context.slots)) context.idleUntil = 0;
   }
 
-  /** A node left, failed or has a new life. */
+  /** This node had no lease for so long that others may own its slots. Promises from before are void too. */
+  leaseOver(now: MonotonicMs): void {
+    if (!this.context.settings.lease) return;
+    this.context.wake(now);
+    for (const slot of this.context.slots) {
+      slot.question = undefined;
+      if (slot.ownership === undefined) continue;
+      slot.carried = slot.ownership.waiting.splice(0);
+      slot.isOffered = true;
+      this.#lose(slot, slot.ownership);
+    }
+  }
+
+  /** A node left the role, failed or has a new life. */
   nodeGone(node: string, now: MonotonicMs): void {
-    this.context.now = now;
-    this.context.avoided.delete(node);
+    this.context.wake(now);
     this.context.revision += 1;
+    this.#transfers.reset(node);
     for (const slot of this.context.slots) {
       slot.ownership?.followers.delete(node);
-      if (slot.following?.owner === node) slot.following = undefined;
+      if (slot.givenTo === node) slot.givenTo = undefined;
+      if (slot.following?.owner === node) {
+        slot.following = undefined;
+        slot.offerAt = 0;
+      }
       this.#takeovers.nodeGone(slot, node);
     }
   }
 
   /** A new link to a node: what was on its way over the old one may be lost. */
   reconnected(node: string, now: MonotonicMs): void {
-    this.context.now = now;
+    this.context.wake(now);
+    this.#transfers.reset(node);
     for (const slot of this.context.slots) {
       const { ownership } = slot;
       if (ownership?.followers.has(node) === true) this.#copies.follow(slot, ownership, node);
+      if (slot.following?.owner === node) slot.offerAt = 0;
     }
   }
 
   /** Says whether calls may be answered now. */
   isServing(index: number, now: MonotonicMs): boolean {
-    const { slots, settings, lease } = this.context;
-    const ownership = slots[index]?.ownership;
-    return ownership !== undefined && (!settings.lease || lease.stateAt(now) === 'valid');
+    const ownership = this.context.slots[index]?.ownership;
+    return ownership !== undefined && this.context.isSure(ownership, now);
   }
 
-  /** Changes records of an owned slot. `done` gets the number of copies when that is confirmed, or `undefined` if the slot is lost before. */
-  write(index: number, changes: readonly KeyChange[], done: (copies?: number) => void, now: MonotonicMs): void {
-    this.context.now = now;
-    const slot = this.context.slots[index];
-    const ownership = slot?.ownership;
-    if (slot === undefined || ownership === undefined) {
+  /** The other node that owns a slot, or is about to. */
+  findOwner(index: number): string | undefined {
+    return this.context.directory.ownerOf(index)?.node ?? this.context.slots[index]?.givenTo;
+  }
+
+  /**
+   * Changes records of an owned slot; the values are copied. `done` gets the number of copies when that is confirmed, or `undefined` if the slot is
+   * lost before.
+   */
+  write(index: number, changes: readonly KeyChange[], done: WaitingChange['done'], now: MonotonicMs): void {
+    const { slots, memory, effects } = this.context;
+    this.context.wake(now);
+    const slot = slots[index];
+    if (slot?.ownership === undefined) {
       done(undefined);
       return;
     }
     for (const { key, value } of changes) {
-      slot.contents.change(key, value);
-      this.context.effects.changed(slot, key);
+      slot.contents.change(key, value, memory);
+      effects.changed(slot, key);
     }
-    this.#copies.change(slot, ownership, changes, done);
+    this.#copies.change(slot, slot.ownership, changes, done);
   }
 
-  /** Calls `done` when everything that can be read now is confirmed. Returns true if it is already; then `done` is not called. */
-  whenConfirmed(index: number, done: (copies?: number) => void): boolean {
+  /** Calls `done` when everything that can be read now is confirmed. Returns true if no wait is needed; then `done` is not called. */
+  whenConfirmed(index: number, done: WaitingChange['done']): boolean {
     const slot = this.context.slots[index];
-    const waiting = slot?.ownership?.waiting;
-    if (slot === undefined || waiting === undefined) {
-      done(undefined);
-      return false;
-    }
-    if (waiting.length === 0) return true;
-    waiting.push({ number: slot.contents.number, done });
+    if (slot?.ownership === undefined) done(undefined);
+    else if (this.isConfirmed(index)) return true;
+    else this.#copies.wait(slot, slot.ownership, done);
     return false;
   }
 
-  /** True if the failure of this node would lose nothing of an owned slot. */
-  isComplete(ownership: Ownership): boolean {
-    return this.#copies.isComplete(ownership);
+  /** True if an answer may show the records of an owned slot at once. */
+  isConfirmed(index: number): boolean {
+    const { slots, settings, ledger } = this.context;
+    const slot = slots[index];
+    if (slot?.ownership === undefined) return false;
+    return slot.ownership.confirmed >= slot.contents.number || (!settings.lease && ledger === undefined);
   }
 
   /** No call of this slot runs any more. */
   drained(index: number, now: MonotonicMs): void {
-    this.context.now = now;
+    this.context.wake(now);
     const slot = this.context.slots[index];
-    const handover = slot?.ownership?.handover;
-    if (slot?.ownership === undefined || handover === undefined) return;
-    handover.isDrained = true;
-    this.#handovers.check(slot, slot.ownership);
-    this.#careIfFree(slot);
+    if (slot?.ownership?.handover === undefined) return;
+    slot.ownership.handover.isDrained = true;
+    this.#care(slot);
   }
 
   receive(from: string, message: SlotMessage, now: MonotonicMs): void {
-    this.context.now = now;
+    this.context.wake(now);
     const slot = this.context.slots[message.slot];
     if (slot === undefined) return;
-    if (isQuestion(message)) {
-      this.#receiveQuestion(slot, from, message);
-      return;
-    }
-    switch (message.kind) {
-      case 'collect':
-        this.#onCollect(slot, from, message.attempt);
-        return;
-      case 'records':
-        this.#onRecords(slot, from, message);
-        return;
-      case 'follow':
-      case 'change':
-      case 'forget':
-        this.#receiveAsCopy(slot, from, message);
-        return;
-      case 'holding':
-      case 'held':
-      case 'got':
-        this.#receiveAsOwner(slot, from, message);
-    }
+    const { following, ownership } = slot;
+    if (message.kind === 'change') {
+      if (following?.owner !== from || following.attempt !== message.attempt) return;
+      this.#followings.onChange(slot, following, message.from, message.changes);
+    } else if (message.kind === 'held') {
+      if (ownership === undefined) return;
+      this.#copies.onHeld(slot, ownership, from, message);
+      if (ownership.quietSince !== this.context.revision) this.#care(slot);
+    } else if (message.kind === 'holding') {
+      if (ownership === undefined || this.#copies.onHolding(slot, ownership, from, message)) return;
+      this.#handovers.renew(slot, ownership);
+    } else this.#receiveRare(slot, from, message);
   }
 
-  #receiveQuestion(slot: SlotState, from: string, message: QuestionMessage): void {
+  #receiveRare(
+    slot: SlotState,
+    from: string,
+    message: Exclude<SlotMessage, { kind: 'change' | 'held' | 'holding' }>,
+  ): void {
     switch (message.kind) {
       case 'ask':
         this.#takeovers.onAsk(slot, from, message.term);
+        this.#handovers.ended(slot);
         return;
       case 'promise':
         this.#takeovers.onPromise(slot, from, message.term, message.history);
-        if (slot.ownership !== undefined) this.#careOwned(slot, slot.ownership);
         return;
       case 'wait':
         return;
       case 'mine':
-        this.#takeovers.onRefused(slot, message.term, true);
+        this.#takeovers.onMine(slot, message.term);
         return;
       case 'refused':
         this.#onRefused(slot, message.term);
         return;
       case 'take':
         this.#onTake(slot);
-    }
-  }
-
-  #receiveAsCopy(slot: SlotState, from: string, message: OwnerMessage): void {
-    const { following } = slot;
-    switch (message.kind) {
+        return;
+      case 'collect':
+        this.#onCollect(slot, from, message.attempt);
+        return;
+      case 'records':
+        this.#onRecords(slot, from, message);
+        return;
+      case 'got':
+        this.#transfers.acknowledge(from, message);
+        return;
       case 'follow':
         this.#onFollow(slot, from, message);
         return;
-      case 'change':
-        if (following?.owner !== from || following.attempt !== message.attempt) return;
-        this.#followings.onChange(slot, following, message.from, message.changes);
-        return;
       case 'forget':
-        this.#onForget(slot, from, message.history);
+        this.#followings.onForget(slot, message);
     }
   }
 
-  #receiveAsOwner(slot: SlotState, from: string, message: CopyMessage): void {
-    const { ownership } = slot;
-    switch (message.kind) {
-      case 'holding':
-        if (ownership === undefined || this.#copies.onHolding(slot, ownership, from, message)) return;
-        if (this.#handovers.hasSpace) this.#handovers.begin(slot, ownership, undefined);
-        return;
-      case 'held':
-        if (ownership === undefined) return;
-        this.#copies.onHeld(slot, ownership, from, message);
-        this.#careOwned(slot, ownership);
-        return;
-      case 'got':
-        this.#copies.onGot(slot, from, message);
-    }
+  /** Does what a slot needs now. Returns true if it needs nothing until something happens. */
+  #care(slot: SlotState): boolean {
+    const isQuiet = slot.ownership !== undefined && this.#careOwned(slot, slot.ownership);
+    return slot.ownership === undefined ? this.#careUnowned(slot) : isQuiet;
   }
 
-  #careOwned(slot: SlotState, ownership: Ownership): void {
-    const { directory, view } = this.context;
-    const other = directory.ownerOf(slot.index);
-    if (other !== undefined) {
-      const isLater =
-        other.counter > ownership.term.counter ||
-        (other.counter === ownership.term.counter && other.node > view.self.name);
-      if (isLater) {
-        this.#lose(slot, ownership);
-        return;
-      }
+  #careOwned(slot: SlotState, ownership: Ownership): boolean {
+    const { context } = this;
+    if (this.#isReplaced(slot, ownership)) {
+      this.#lose(slot, ownership);
+      return false;
     }
-    if (ownership.quietSince === this.context.revision && isQuiet(ownership)) return;
-    const isSettled = this.#copies.care(slot, ownership);
-    if (ownership.handover === undefined) {
-      const target = this.#handovers.findTarget(slot);
-      const isReady = target !== undefined && ownership.followers.get(target)?.phase === 'live';
-      if (isReady && this.#handovers.hasSpace) this.#handovers.begin(slot, ownership, target);
-      if (isSettled && target === undefined) ownership.quietSince = this.context.revision;
-    } else {
-      this.#handovers.check(slot, ownership);
-    }
-    this.#careIfFree(slot);
+    const isConfirmed = ownership.confirmed >= slot.contents.number;
+    const waitedMs = context.now - ownership.progressAt;
+    const isOnTime = isConfirmed || (ownership.followers.size > 0 && waitedMs < context.limits.silentMs);
+    if (ownership.quietSince === context.revision && isOnTime) return isConfirmed;
+    if (waitedMs > context.limits.confirmMs) for (const { done } of ownership.waiting.splice(0)) done(undefined);
+    const areCopied = this.#copies.care(slot, ownership);
+    listHolders(context, slot, ownership, (isDone) => {
+      if (isDone) this.#care(slot);
+      else this.#lose(slot, ownership);
+    });
+    const isInOrder = this.#handovers.care(slot, ownership) && areCopied && isComplete(context, ownership);
+    ownership.quietSince = isInOrder ? context.revision : undefined;
+    return false;
   }
 
-  /** A slot that was just released may get its next term here. */
-  #careIfFree(slot: SlotState): void {
-    if (slot.ownership === undefined) this.#careUnowned(slot);
+  /** True if another node has a later term, or if the session in which a strict slot was taken is over. */
+  #isReplaced({ index }: SlotState, { term, strict }: Ownership): boolean {
+    const { directory, self } = this.context;
+    if (strict !== undefined && strict.entry.session !== this.#session) {
+      return strict.entry.session !== this.context.ledger?.session;
+    }
+    const other = directory.ownerOf(index);
+    return (
+      other !== undefined && (other.counter > term.counter || (other.counter === term.counter && other.node > self))
+    );
   }
 
-  #careUnowned(slot: SlotState): void {
-    const { directory, ranking, self, now, effects, limits, view } = this.context;
-    if (!view.isReady) return;
+  #careUnowned(slot: SlotState): boolean {
+    const { directory, ranking, self, now, limits } = this.context;
+    if (slot.carried.length > 0 && now - slot.askAt > limits.confirmMs) slot.failCarried();
     if (slot.question !== undefined) {
       this.#takeovers.check(slot);
-      return;
+      return false;
     }
     const owner = directory.ownerOf(slot.index);
     if (owner === undefined || slot.isOffered) {
-      const isMine = slot.isOffered || ranking.orderOf(slot.index)[0]?.name === self;
-      if (isMine && now >= slot.askAt) this.#takeovers.begin(slot);
-      return;
+      const isMine = slot.isOffered || ranking.firstOf(slot.index) === self;
+      if (isMine && now >= slot.askAt && this.context.mayOwn) this.#takeovers.begin(slot);
+      return !isMine;
     }
-    if (now < slot.offerAt || slot.contents.isEmpty) return;
-    // A copy asks too, but rarely: the owner may have chosen another one, and the message was lost.
-    const isCopy = slot.following?.owner === owner.node;
-    const isFirst = slot.offerAt === 0;
-    slot.offerAt = now + (isCopy ? copyOffersFactor : 1) * limits.offerMs;
-    if (isCopy && isFirst) return;
-    effects.send(owner.node, { kind: 'holding', slot: slot.index, attempt: 0, history: slot.contents.history });
+    if (slot.contents.isEmpty && slot.following === undefined) return true;
+    this.#followings.offer(slot, owner.node);
+    return slot.following !== undefined;
   }
 
   #lose(slot: SlotState, ownership: Ownership): void {
-    const { effects } = this.context;
+    const { effects, now } = this.context;
     slot.ownership = undefined;
-    this.#handovers.forget(slot);
+    slot.askAt = now;
+    slot.offerAt = 0;
     effects.count('lost');
     effects.released(slot.index, 'lost');
     for (const { done } of ownership.waiting.splice(0)) done(undefined);
   }
 
   #onRefused(slot: SlotState, term: Term): void {
-    this.#takeovers.onRefused(slot, term, false);
+    this.#takeovers.onRefused(slot, term);
     const { ownership } = slot;
     // Somebody was asked by another node, which then found that this one is the owner. A new term settles it.
-    if (ownership === undefined || compareTerms(ownership.term, term) >= 0) return;
-    this.#handovers.begin(slot, ownership, undefined);
+    if (ownership !== undefined && compareTerms(ownership.term, term) < 0) this.#handovers.renew(slot, ownership);
   }
 
   #onTake(slot: SlotState): void {
     if (slot.ownership !== undefined || slot.question !== undefined) return;
     slot.isOffered = true;
-    slot.askAt = 0;
-    this.#careUnowned(slot);
+    slot.askAt = this.context.now;
+    this.#care(slot);
   }
 
   #onCollect(slot: SlotState, from: string, attempt: number): void {
-    if (slot.ownership !== undefined) return;
-    const { promised } = slot;
-    const isCurrent = (): boolean => slot.ownership === undefined && slot.promised === promised;
-    this.#transfers.add({ slot, to: from, attempt, isCurrent, isUrgent: () => true, onSent: () => undefined });
+    const { promised, contents } = slot;
+    if (slot.ownership !== undefined || promised?.node !== from) return;
+    const isCurrent = (): boolean => slot.contents === contents && slot.promised?.counter === promised.counter;
+    this.#transfers.add({ slot, to: from, attempt, known: noHistory, isCurrent }, 'awaited');
   }
 
   #onRecords(slot: SlotState, from: string, message: RecordsMessage): void {
     const { following } = slot;
-    if (following?.owner === from && following.attempt === message.attempt) {
+    const { attempt, index, keep } = message;
+    if (!keep) this.context.effects.send(from, { kind: 'got', slot: slot.index, attempt, index });
+    if (following?.owner === from && following.attempt === attempt)
       this.#followings.onRecords(slot, following, message);
-    } else {
-      this.#takeovers.onRecords(slot, from, message);
-      if (slot.ownership !== undefined) this.#careOwned(slot, slot.ownership);
-    }
+    else this.#takeovers.onRecords(slot, from, message);
   }
 
   #onFollow(slot: SlotState, from: string, message: { readonly term: Term; readonly attempt: number }): void {
-    const { effects } = this.context;
     if (slot.promised !== undefined && compareTerms(slot.promised, message.term) > 0) {
-      effects.send(from, { kind: 'refused', slot: slot.index, term: slot.promised });
+      this.context.effects.send(from, { kind: 'refused', slot: slot.index, term: slot.promised });
       return;
     }
     if (slot.ownership !== undefined) this.#lose(slot, slot.ownership);
-    if (slot.question !== undefined) this.#takeovers.stop(slot);
-    slot.isOffered = false;
-    slot.promised = laterTerm(slot.promised, message.term);
+    this.#takeovers.stop(slot);
     this.#followings.begin(slot, from, message);
   }
-
-  #onForget(slot: SlotState, from: string, history: SlotState['contents']['history']): void {
-    const isNeeded = slot.following !== undefined && slot.following.owner !== from;
-    if (slot.ownership !== undefined || slot.question !== undefined || isNeeded) return;
-    if (!slot.contents.history.equals(history)) return;
-    slot.contents = new SlotContents();
-    slot.following = undefined;
-    this.context.effects.changed(slot, undefined);
-  }
-}
-
-/** How much less often a copy says what it has. */
-const copyOffersFactor = 10;
-
-/** True if nobody owes an answer: then the slot needs no look until the nodes change. */
-function isQuiet({ waiting, handover, followers }: Ownership): boolean {
-  if (waiting.length > 0 || handover !== undefined) return false;
-  for (const { owesSince } of followers.values()) if (owesSince !== undefined) return false;
-  return true;
 }

@@ -1,34 +1,37 @@
-import { History } from './history.js';
-import { compareTerms, type Term, type Version } from './term.js';
-
-/** A record with the change that wrote it. */
-export interface StoredRecord extends Version {
-  readonly value: Uint8Array;
-}
+import { must } from '../../core/assert.js';
+import { type History, noHistory } from './history.js';
+import type { PackedRecord, RecordMemory } from './record-memory.js';
+import type { Term } from './term.js';
 
 /** The records of a slot and the changes that they contain. */
 export class SlotContents {
-  readonly records: Map<string, StoredRecord>;
+  readonly records: Map<string, PackedRecord>;
+  /** The length of all values. */
+  bytes: number = 0;
   /** The term of the last change. */
   #term: Term | undefined;
   #number = 0;
-  /** What came before that term. */
-  #past: History;
+  /** The history when it was last asked for. */
+  #history: History;
 
-  constructor(records: Map<string, StoredRecord> = new Map(), history: History = new History()) {
+  constructor(records: Map<string, PackedRecord> = new Map(), history: History = noHistory) {
     this.records = records;
-    this.#past = history;
+    this.#history = history;
     this.#term = history.newest?.term;
     this.#number = history.newest?.last ?? 0;
+    for (const { length } of records.values()) this.bytes += length;
   }
 
   get history(): History {
-    return this.#term === undefined ? this.#past : this.#past.with(this.#term, this.#number);
+    if (this.#term !== undefined && this.#history.newest?.last !== this.#number) {
+      this.#history = this.#history.with(this.#term, this.#number);
+    }
+    return this.#history;
   }
 
-  /** True if nothing was ever written, as far as this node knows. */
+  /** True if this node has nothing of the slot, not even the knowledge that it has no records. */
   get isEmpty(): boolean {
-    return this.records.size === 0 && this.#number === 0 && this.#past.entries.every(({ last }) => last === 0);
+    return this.#term === undefined;
   }
 
   /** The number of the last change in the current term. */
@@ -36,22 +39,11 @@ export class SlotContents {
     return this.#number;
   }
 
-  /** Changes belong to this term from now on. It MUST be later than all before. */
-  begin(term: Term): void {
-    this.#past = this.history.with(term, 0);
-    this.#term = term;
-    this.#number = 0;
-  }
-
-  isIn(term: Term): boolean {
-    return this.#term !== undefined && compareTerms(this.#term, term) === 0;
-  }
-
-  /** Applies the next change of the current term; without a value the record is deleted. Returns its number. */
-  change(key: string, value: Uint8Array | undefined): number {
+  /** Applies the next change of the current term; without a value the record is deleted. The value is copied. */
+  change(key: string, value: Uint8Array | undefined, memory: RecordMemory): void {
     this.#number += 1;
-    if (value === undefined || this.#term === undefined) this.records.delete(key);
-    else this.records.set(key, { term: this.#term, number: this.#number, value });
-    return this.#number;
+    this.bytes += (value?.length ?? 0) - (this.records.get(key)?.length ?? 0);
+    if (value === undefined) this.records.delete(key);
+    else this.records.set(key, memory.keep(key, must(this.#term, 'a term'), this.#number, value));
   }
 }

@@ -1,7 +1,9 @@
 import type { MonotonicMs } from '../../core/clock.js';
 import type { History } from './history.js';
+import type { PackedRecord } from './record-memory.js';
 import type { RecordUnion } from './record-union.js';
-import { SlotContents, type StoredRecord } from './slot-contents.js';
+import { SlotContents } from './slot-contents.js';
+import type { LedgerEntry } from './strict-ledger.js';
 import type { Term } from './term.js';
 
 /** What a node knows of one slot. */
@@ -20,27 +22,37 @@ export class SlotState {
   carried: WaitingChange[] = [];
   /** Not before this time does the node ask whether it may own the slot. */
   askAt: number = 0;
-  /** Another node asked this one to take the slot, although it is not the first in rank. */
+  /** This node takes the slot, whatever its rank: another node said so, or it owned the slot until now. */
   isOffered: boolean = false;
-  /** How often this node gave the slot to a node that has more records, since it was last owned. */
-  passedOn: number = 0;
+  /** This node has left the slot to a node with more records. The next time it collects them itself. */
+  wasPassedOn: boolean = false;
+  /** The node that probably owns the slot while no table says so. */
+  givenTo: string | undefined;
   /** Not before this time does the node offer records again that it need not keep. */
   offerAt: number = 0;
 
   constructor(index: number) {
     this.index = index;
   }
+
+  failCarried(): void {
+    for (const { done } of this.carried.splice(0)) done(undefined);
+  }
 }
 
 /** A node asks all others whether it may own a slot. */
 export interface Question {
   readonly term: Term;
-  readonly startedAt: MonotonicMs;
   /** When each node was last asked. */
   readonly askedAt: Map<string, MonotonicMs>;
   readonly promises: Map<string, History>;
   /** Set when everybody has promised and records of others are missing here. */
   collection: Collection | undefined;
+  /** In a strict role: what the registry said when the question began, and whether that owner had surely stopped. */
+  readonly entry: LedgerEntry | undefined;
+  readonly wasFree: boolean;
+  /** The claim is on its way to the registry. */
+  isClaiming: boolean;
 }
 
 /** Records of other nodes on their way to a new owner. */
@@ -53,26 +65,65 @@ export interface Collection {
 /** Pieces that arrived so far. */
 export interface Incoming {
   readonly attempt: number;
-  readonly records: Map<string, StoredRecord>;
+  readonly records: Map<string, PackedRecord>;
   nextIndex: number;
   /** The last change that they contain. */
   number: number;
 }
 
 /** A node owns a slot. */
-export interface Ownership {
+export class Ownership {
   readonly term: Term;
   /** The records of an earlier owner may be missing. */
   readonly isPartial: boolean;
-  readonly followers: Map<string, Follower>;
-  /** Changes that no other node has confirmed yet, in order. */
-  readonly waiting: WaitingChange[];
-  /** What was collected from each node at the beginning: it may be deleted there. */
+  /** What each node had at the beginning. The owner has all of it. */
   readonly taken: ReadonlyMap<string, History>;
+  readonly strict: StrictOwnership | undefined;
+  readonly followers: Map<string, Follower> = new Map();
+  /** Changes and answers that wait for a confirmation, in order. */
+  readonly waiting: WaitingChange[] = [];
+  /** The last confirmed change. 0 stands for the records that the term began with. */
+  confirmed: number = -1;
+  /** The last change on the disk of this node. */
+  stored: number = -1;
+  /** When the last confirmation came, or the wait for the next one began. */
+  progressAt: MonotonicMs;
   /** Set while the slot is prepared for another owner, or for a new term. */
   handover: Handover | undefined;
+  /** After a failed handover, the next one does not begin before this time. */
+  handoverAt: number = 0;
+  /** A transfer failed, so the next ones do not count on records that the receiver has. */
+  sendsAll: boolean = false;
   /** The revision of the context at which everything was in order. */
   quietSince: number | undefined;
+
+  constructor(start: Pick<Ownership, 'term' | 'isPartial' | 'taken'> & Pick<Question, 'entry'>, now: MonotonicMs) {
+    this.term = start.term;
+    this.isPartial = start.isPartial;
+    this.taken = start.taken;
+    this.strict = start.entry === undefined ? undefined : { entry: start.entry, proposed: undefined };
+    this.progressAt = now;
+  }
+}
+
+/** What the owner of a strict slot has written to the registry. */
+export interface StrictOwnership {
+  entry: LedgerEntry;
+  /** Holders that are on their way to the registry. */
+  proposed: readonly string[] | undefined;
+}
+
+/** The records of one slot for one node. */
+export interface TransferOrder {
+  readonly slot: SlotState;
+  readonly to: string;
+  readonly attempt: number;
+  /** The receiver has the records of these changes, and gets only their keys. */
+  readonly known: History;
+  /** Says whether it is still wanted. */
+  readonly isCurrent: () => boolean;
+  /** Called for each piece. */
+  readonly onSent?: (isLast: boolean) => void;
 }
 
 /** A change that waits for its confirmation. */
@@ -86,17 +137,23 @@ export interface WaitingChange {
 export interface Follower {
   readonly node: string;
   readonly attempt: number;
-  /** `greeted`: its answer is awaited. `loading`: it gets the records. `live`: it has them, and gets each change. */
-  phase: 'greeted' | 'loading' | 'live';
+  /** `greeted`: its answer is awaited. `queued`: its transfer waits. `loading`: it gets the records. `live`: it has them, and gets each change. */
+  phase: 'greeted' | 'queued' | 'loading' | 'live';
   /** The last change that it has. */
   held: number;
   /** Since when it owes an answer; `undefined` if it owes none. */
   owesSince: MonotonicMs | undefined;
+  /** It answers too late, so another node keeps a copy too. */
+  isSilent: boolean;
+  /** Another node replaces it. What it holds confirms nothing more. */
+  isRetiring: boolean;
+  /** Set until the last piece is sent. */
+  transfer: TransferOrder | undefined;
 }
 
 /** `undefined` as the target: the owner begins a new term, because other nodes have records that it lacks. */
 export interface Handover {
-  readonly to: string | undefined;
+  to: string | undefined;
   readonly startedAt: MonotonicMs;
   /** True when no call runs any more. */
   isDrained: boolean;
@@ -109,7 +166,5 @@ export interface Following {
   readonly attempt: number;
   /** The records on their way. They replace the old ones at once, so that a copy is always complete. */
   incoming: Incoming | undefined;
-  /** The last change of the owner that was applied. */
-  number: number;
   isLive: boolean;
 }

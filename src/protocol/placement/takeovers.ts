@@ -1,11 +1,14 @@
-import { must } from '../../core/assert.js';
-import { after } from '../../core/clock.js';
+import { addPiece } from './following.js';
 import type { History } from './history.js';
-import type { RecordsMessage, SlotMessage } from './placement-messages.js';
+import type { RecordsMessage } from './placement-messages.js';
 import { RecordUnion } from './record-union.js';
 import type { RoleContext } from './role-context.js';
-import type { Collection, Incoming, Question, SlotState } from './slot-state.js';
+import { SlotContents } from './slot-contents.js';
+import { type Incoming, Ownership, type Question, type SlotState } from './slot-state.js';
+import { isHolder, type LedgerEntry } from './strict-ledger.js';
 import { compareTerms, laterTerm, type Term } from './term.js';
+
+type Source = readonly [node: string, history: History];
 
 /**
  * How a node becomes the owner of a slot: it asks everybody, and starts when all have promised to refuse older terms. What others have and it
@@ -13,32 +16,44 @@ import { compareTerms, laterTerm, type Term } from './term.js';
  */
 export class Takeovers {
   readonly #context: RoleContext;
+  readonly #started: (slot: SlotState, ownership: Ownership) => void;
 
-  constructor(context: RoleContext) {
+  constructor(context: RoleContext, started: (slot: SlotState, ownership: Ownership) => void) {
     this.#context = context;
+    this.#started = started;
   }
 
   /** Asks everybody whether this node may own the slot. */
   begin(slot: SlotState): void {
-    const { view, directory, now } = this.#context;
-    const counter = Math.max(slot.promised?.counter ?? 0, directory.highestOf(slot.index)) + 1;
-    const term: Term = { counter, node: view.self.name, epoch: view.self.epoch };
+    const { view, directory, ledger } = this.#context;
+    const entry = ledger?.entryOf(slot.index);
+    const highest = Math.max(slot.promised?.counter ?? 0, directory.highestOf(slot.index), entry?.term.counter ?? 0);
+    const term: Term = { counter: highest + 1, node: view.self.name, epoch: view.self.epoch };
     slot.promised = term;
     slot.following = undefined;
-    slot.question = { term, startedAt: now, askedAt: new Map(), promises: new Map(), collection: undefined };
+    slot.givenTo = undefined;
+    slot.question = {
+      term,
+      askedAt: new Map(),
+      promises: new Map(),
+      collection: undefined,
+      entry,
+      wasFree: this.#isFree(entry),
+      isClaiming: false,
+    };
     this.check(slot);
   }
 
   /** Asks those who have not answered, and goes on when everybody has. Called regularly and after each answer. */
   check(slot: SlotState): void {
     const { question } = slot;
-    if (question === undefined) return;
+    if (question === undefined || question.isClaiming) return;
+    const { view, effects, limits, now, mayOwn } = this.#context;
     if (question.collection !== undefined) {
-      this.#checkCollection(slot, question.collection);
+      if (now - question.collection.progressAt > limits.restartMs) this.begin(slot);
       return;
     }
-    const { view, effects, limits, now } = this.#context;
-    let isComplete = view.isReady;
+    let isComplete = mayOwn;
     for (const node of view.everyone) {
       if (question.promises.has(node)) continue;
       isComplete = false;
@@ -47,168 +62,218 @@ export class Takeovers {
       question.askedAt.set(node, now);
       effects.send(node, { kind: 'ask', slot: slot.index, term: question.term });
     }
-    if (isComplete) this.#decide(slot, question);
+    if (isComplete && !this.#hasOpenLease()) this.#decide(slot, question);
   }
 
   /** Another node wants to own the slot. */
   onAsk(slot: SlotState, from: string, term: Term): void {
-    const { effects, settings } = this.#context;
-    const { index } = slot;
-    const reply = (message: SlotMessage): void => effects.send(from, message);
-    if (slot.ownership !== undefined) {
-      const isSure = !settings.lease || this.#isLeased();
-      reply({ kind: isSure ? 'mine' : 'wait', slot: index, term: isSure ? slot.ownership.term : term });
+    const { effects, isRestoring } = this.#context;
+    const { index, ownership, promised, question } = slot;
+    if (ownership !== undefined && this.#context.isSure(ownership, this.#context.now)) {
+      effects.send(from, { kind: 'mine', slot: index, term: ownership.term });
       return;
     }
-    const rival = slot.question?.term;
-    const mustWait = (rival !== undefined && compareTerms(rival, term) > 0) || this.#hasOpenLease();
-    if (mustWait) {
-      reply({ kind: 'wait', slot: index, term });
-      return;
-    }
-    if (slot.promised !== undefined && compareTerms(slot.promised, term) > 0) {
-      reply({ kind: 'refused', slot: index, term: slot.promised });
-      return;
-    }
-    if (rival !== undefined) this.stop(slot);
-    slot.promised = term;
-    // A node that promised takes nothing more from the owner before.
-    if (slot.following !== undefined && compareTerms(slot.following.term, term) < 0) slot.following = undefined;
-    reply({ kind: 'promise', slot: index, term, history: slot.contents.history });
+    const isAhead = question !== undefined && compareTerms(question.term, term) > 0;
+    if (ownership !== undefined || isAhead || isRestoring || this.#hasOpenLease()) {
+      effects.send(from, { kind: 'wait', slot: index, term });
+    } else if (promised !== undefined && compareTerms(promised, term) > 0) {
+      effects.send(from, { kind: 'refused', slot: index, term: promised });
+    } else this.#promise(slot, from, term);
   }
 
   onPromise(slot: SlotState, from: string, term: Term, history: History): void {
     const { question } = slot;
     if (question === undefined || compareTerms(question.term, term) !== 0) return;
+    if (question.collection !== undefined || question.isClaiming) return;
     question.promises.set(from, history);
     this.check(slot);
   }
 
-  /** Another node owns the slot, or has promised a later term. */
-  onRefused(slot: SlotState, term: Term, isOwned: boolean): void {
-    slot.promised = laterTerm(slot.promised, term);
+  /** Another node owns the slot. */
+  onMine(slot: SlotState, term: Term): void {
     if (slot.question === undefined) return;
+    slot.promised = laterTerm(slot.promised, term);
     this.stop(slot);
-    if (!isOwned) slot.askAt = after(this.#context.now, this.#context.limits.askAgainMs);
+    slot.givenTo = term.node;
   }
 
-  /** Stops asking. */
+  /** Another node has promised a later term. */
+  onRefused(slot: SlotState, term: Term): void {
+    slot.promised = laterTerm(slot.promised, term);
+    if (slot.question !== undefined && compareTerms(slot.question.term, term) < 0) this.#askLater(slot);
+  }
+
+  /** Leaves the slot to another node. */
   stop(slot: SlotState): void {
     const { now, limits } = this.#context;
     slot.question = undefined;
-    slot.askAt = after(now, limits.backOffMs);
-    for (const { done } of slot.carried.splice(0)) done(undefined);
+    slot.isOffered = false;
+    slot.askAt = now + limits.backOffMs;
+    slot.failCarried();
   }
 
   /** A node is gone: what it promised does not count any more. */
   nodeGone(slot: SlotState, node: string): void {
     const { question } = slot;
+    if (slot.promised?.node === node) slot.askAt = 0;
     if (question === undefined) return;
     question.promises.delete(node);
     question.askedAt.delete(node);
-    if (question.collection?.sources.has(node) === true) this.begin(slot);
+    if (question.collection?.sources.has(node) === true) this.#askLater(slot);
   }
 
   /** A piece of what another node has. */
   onRecords(slot: SlotState, from: string, message: RecordsMessage): void {
-    const collection = slot.question?.collection;
-    const source = collection?.sources.get(from);
-    if (collection === undefined || source?.attempt !== message.attempt || source.nextIndex !== message.index) return;
-    for (const [key, record] of message.records) source.records.set(key, record);
-    source.nextIndex += 1;
+    const { question } = slot;
+    if (question?.collection === undefined) return;
+    const { collection } = question;
+    const source = collection.sources.get(from);
+    if (source === undefined || !addPiece(this.#context, slot, source, message)) return;
     collection.progressAt = this.#context.now;
-    this.#context.effects.send(from, { kind: 'got', slot: slot.index, attempt: message.attempt, index: message.index });
     if (message.history === undefined) return;
+    // The node has deleted its records since its promise.
+    if (question.promises.get(from)?.equals(message.history) !== true) {
+      this.begin(slot);
+      return;
+    }
     collection.union.add(source.records, message.history);
     collection.sources.delete(from);
-    this.check(slot);
+    if (collection.sources.size === 0) this.#claim(slot, question);
   }
 
-  #isLeased(): boolean {
-    return this.#context.lease.stateAt(this.#context.now) === 'valid';
+  #promise(slot: SlotState, from: string, term: Term): void {
+    const { effects, now, limits } = this.#context;
+    const { following, index } = slot;
+    this.stop(slot);
+    slot.promised = term;
+    slot.givenTo = from;
+    if (following === undefined || compareTerms(following.term, term) < 0) {
+      slot.following = undefined;
+      slot.offerAt = now + limits.askAgainMs;
+      // If the old owner is still there, it must learn that it has no copy any more.
+      if (following !== undefined) effects.send(following.owner, { kind: 'refused', slot: index, term });
+    }
+    effects.send(from, { kind: 'promise', slot: index, term, history: slot.contents.history });
+  }
+
+  #askLater(slot: SlotState): void {
+    slot.question = undefined;
+    slot.askAt = this.#context.now + this.#context.limits.askAgainMs;
   }
 
   #hasOpenLease(): boolean {
     return this.#context.settings.lease && this.#context.view.hasOpenLease(this.#context.now);
   }
 
+  /** True if the owner that the registry names surely does not serve. */
+  #isFree(entry: LedgerEntry | undefined): boolean {
+    const { ledger, view } = this.#context;
+    if (entry === undefined || ledger?.isAlive(entry.session) !== true) return true;
+    return entry.term.node === view.self.name && entry.term.epoch === view.self.epoch;
+  }
+
+  /** In a strict role, promises count only if the old owner gave one too, or if they were given after the end of its session. */
+  #isFenced(slot: SlotState, { entry, wasFree, promises }: Question): boolean {
+    const { ledger, view } = this.#context;
+    const isCurrent = ledger?.entryOf(slot.index)?.revision === entry?.revision;
+    const owner = entry?.term;
+    const hasPromised = owner !== undefined && promises.has(owner.node) && view.present.get(owner.node) === owner.epoch;
+    if (isCurrent && (wasFree || hasPromised)) return true;
+    if (!isCurrent || this.#isFree(entry)) this.begin(slot);
+    return false;
+  }
+
   /** Everybody has promised. */
   #decide(slot: SlotState, question: Question): void {
-    const own = slot.contents.history;
-    const missing = [...question.promises].filter(([, history]) => !own.covers(history));
-    if (missing.length === 0) {
-      this.#start(slot, question, undefined);
-      return;
-    }
-    const better = slot.passedOn < passedOnMax ? this.#findComplete(slot, question) : undefined;
-    if (better !== undefined) {
-      // It can go on at once; the records move later, without haste.
-      slot.passedOn += 1;
+    if (!this.#isFenced(slot, question)) return;
+    const { self, ranking, effects, ledger } = this.#context;
+    const sources = chooseSources([[self, slot.contents.history], ...question.promises], question.entry);
+    const only = sources.length === 1 ? sources[0]?.[0] : undefined;
+    if (only === self) this.#claim(slot, question);
+    else if (sources.length === 0) {
+      effects.count('no-holder');
       this.stop(slot);
-      this.#context.effects.send(better, { kind: 'take', slot: slot.index });
-      return;
-    }
-    this.#collect(slot, question, missing);
+    } else if (only !== undefined && !slot.wasPassedOn && ranking.has(only) && ledger === undefined) {
+      // That node can go on at once; the records move later.
+      slot.wasPassedOn = true;
+      this.stop(slot);
+      effects.send(only, { kind: 'take', slot: slot.index });
+    } else this.#collect(slot, question, sources);
   }
 
-  /** A node that can own the slot and has everything that anybody has. */
-  #findComplete(slot: SlotState, { promises }: Question): string | undefined {
-    const { ranking } = this.#context;
-    const all = [slot.contents.history, ...promises.values()];
-    for (const { name } of ranking.orderOf(slot.index)) {
-      const history = promises.get(name);
-      if (history !== undefined && all.every((other) => history.covers(other))) return name;
-    }
-    return undefined;
-  }
-
-  #collect(slot: SlotState, question: Question, missing: readonly (readonly [string, History])[]): void {
-    const { effects, now } = this.#context;
+  #collect(slot: SlotState, question: Question, chosen: readonly Source[]): void {
+    const { effects, now, self } = this.#context;
     const sources = new Map<string, Incoming>();
-    question.collection = { union: new RecordUnion(slot.contents), sources, progressAt: now };
-    for (const [node] of missing) {
+    const union = new RecordUnion();
+    question.collection = { union, sources, progressAt: now };
+    const own = slot.contents.history.newest?.term ?? question.term;
+    const isOvertaken = chosen.some(([, { newest }]) => compareTerms(newest?.term ?? own, own) > 0);
+    // The changes of a later owner may replace those that wait here.
+    if (isOvertaken || question.entry !== undefined) slot.failCarried();
+    for (const [node, history] of chosen) {
+      if (node === self) {
+        union.add(slot.contents.records, history);
+        continue;
+      }
       const attempt = this.#context.nextAttempt();
       sources.set(node, { attempt, records: new Map(), nextIndex: 0, number: 0 });
       effects.send(node, { kind: 'collect', slot: slot.index, attempt });
     }
   }
 
-  #checkCollection(slot: SlotState, collection: Collection): void {
-    const { now, limits } = this.#context;
-    if (collection.sources.size === 0) this.#start(slot, must(slot.question, 'a question'), collection.union);
-    else if (now - collection.progressAt > limits.handoverMs / 2) this.begin(slot);
+  /** This node has all records. In a strict role it must enter itself in the registry before it starts. */
+  #claim(slot: SlotState, question: Question): void {
+    const { ledger } = this.#context;
+    const session = ledger?.session;
+    if (ledger === undefined) this.#start(slot, question, undefined);
+    else if (session === undefined) this.stop(slot);
+    else {
+      const { holders, listedIn, revision } = question.entry ?? { holders: [], listedIn: 0, revision: 0 };
+      question.isClaiming = true;
+      ledger.write(slot.index, { term: question.term, session, holders, listedIn }, revision, (entry, now) => {
+        if (slot.question !== question) return;
+        this.#context.wake(now);
+        if (entry === undefined || ledger.session !== session) this.#askLater(slot);
+        else this.#start(slot, question, entry);
+      });
+    }
   }
 
-  #start(slot: SlotState, { term, promises }: Question, union: RecordUnion | undefined): void {
-    const { effects, settings, directory } = this.#context;
-    const newest = slot.contents.history.newest?.term.counter ?? 0;
-    if (union === undefined) {
-      slot.contents.begin(term);
-      if (newest < directory.highestOf(slot.index)) effects.count('partial');
-    } else {
-      const { contents, mergedCount } = union.finish(term, settings.merge);
-      slot.contents = contents;
-      for (let count = 0; count < mergedCount; count += 1) effects.count('merged-records');
-    }
+  #start(slot: SlotState, { term, promises, collection }: Question, entry: LedgerEntry | undefined): void {
+    const { effects, settings, memory, now } = this.#context;
+    const { records, history } = slot.contents;
+    const isPartial = entry === undefined && this.#isPartial(slot, [history, ...promises.values()]);
+    const contents = collection?.union.finish(term, settings.merge, memory);
+    this.#context.replace(slot, contents ?? new SlotContents(records, history.with(term, 0)));
     slot.question = undefined;
     slot.isOffered = false;
-    slot.passedOn = 0;
-    const { number } = slot.contents;
-    const waiting = slot.carried.splice(0).map(({ done }) => ({ number, done }));
-    const nothing = { handover: undefined, quietSince: undefined };
-    slot.ownership = {
-      term,
-      isPartial: newest < directory.highestOf(slot.index),
-      followers: new Map(),
-      waiting,
-      taken: promises,
-      ...nothing,
-    };
-    effects.changed(slot, undefined);
+    slot.wasPassedOn = false;
+    const ownership = new Ownership({ term, taken: promises, isPartial, entry }, now);
+    for (const { done } of slot.carried.splice(0)) ownership.waiting.push({ number: slot.contents.number, done });
+    slot.ownership = ownership;
     effects.count('taken-over');
-    effects.loaded(slot.index);
+    if (isPartial) effects.count('partial');
+    this.#started(slot, ownership);
+  }
+
+  /** True if nobody has the records of the last owner that this node knows of. */
+  #isPartial({ index }: SlotState, histories: readonly History[]): boolean {
+    const { directory, missesMembers } = this.#context;
+    const highest = directory.highestOf(index);
+    return highest === 0 ? missesMembers : histories.every(({ newest }) => (newest?.term.counter ?? 0) < highest);
   }
 }
 
-/** How often a node leaves a slot to another one that has more records, before it collects them itself. */
-const passedOnMax = 1;
+/** The fewest nodes that have everything together; earlier ones are preferred. In a strict role it is one listed node. */
+function chooseSources(all: readonly Source[], entry: LedgerEntry | undefined): readonly Source[] {
+  if (entry !== undefined && entry.holders.length > 0) {
+    return all.filter(([node, history]) => isHolder(entry, node, history)).slice(0, 1);
+  }
+  let chosen: Source[] = [];
+  for (const source of all) {
+    if (chosen.some(([, history]) => history.covers(source[1]))) continue;
+    chosen = chosen.filter(([, history]) => !source[1].covers(history));
+    chosen.push(source);
+  }
+  return chosen;
+}

@@ -1,7 +1,8 @@
 import type { MonotonicMs } from '../../core/clock.js';
+import type { History } from './history.js';
+import type { StoredRecord } from './record-memory.js';
 import type { RoleContext } from './role-context.js';
-import type { SlotState } from './slot-state.js';
-import type { StoredRecord } from './slot-contents.js';
+import type { SlotState, TransferOrder } from './slot-state.js';
 
 /** How many bytes of records a node may send, so that calls and events keep their speed while slots move. All roles of a node share it. */
 export class TransferBudget {
@@ -28,109 +29,149 @@ export class TransferBudget {
 
 const burstMs = 200;
 
-/** The records of one slot on their way to one node. */
-export interface Transfer {
-  readonly slot: SlotState;
-  readonly to: string;
+/** `awaited`: calls wait for the records, so the budget does not apply. `repair`: the slot has no copy. `move`: all others. */
+export type Urgency = (typeof urgencies)[number];
+
+const urgencies = ['awaited', 'repair', 'move'] as const;
+
+/** Names a piece of a transfer. */
+interface PieceId {
+  readonly slot: number;
   readonly attempt: number;
-  /** Says whether somebody waits for it: then it goes before those that only move. */
-  readonly isUrgent: () => boolean;
-  /** Says whether it is still wanted. */
-  readonly isCurrent: () => boolean;
-  /** Called for each piece. */
-  readonly onSent: () => void;
-  records: Iterator<readonly [string, StoredRecord]> | undefined;
-  index: number;
-  acknowledged: number;
+  readonly index: number;
 }
 
-/** Sends records in pieces, a few slots at a time. */
+interface Progress {
+  records: Iterator<readonly [string, StoredRecord]> | undefined;
+  index: number;
+}
+
+/** What goes to one node. A slow node does not delay the others. */
+interface Route {
+  readonly queues: Record<Urgency, Map<TransferOrder, Progress>>;
+  readonly open: (PieceId & { readonly bytes: number; readonly sentAt: MonotonicMs })[];
+  openBytes: number;
+}
+
+/** Sends the records of slots in pieces. Few bytes are on their way at a time, because changes wait behind them on the link. */
 export class Transfers {
   readonly #context: RoleContext;
   readonly #budget: TransferBudget;
-  readonly #waiting: Transfer[] = [];
-  readonly #running = new Set<Transfer>();
+  readonly #routes = new Map<string, Route>();
 
   constructor(context: RoleContext, budget: TransferBudget) {
     this.#context = context;
     this.#budget = budget;
   }
 
-  add(order: Pick<Transfer, 'slot' | 'to' | 'attempt' | 'isUrgent' | 'isCurrent' | 'onSent'>): void {
-    this.#waiting.push({ ...order, records: undefined, index: 0, acknowledged: 0 });
-    this.pump();
-  }
-
-  acknowledge(
-    slot: SlotState,
-    from: string,
-    { attempt, index }: { readonly attempt: number; readonly index: number },
-  ): void {
-    for (const transfer of this.#running) {
-      if (transfer.slot === slot && transfer.to === from && transfer.attempt === attempt) {
-        transfer.acknowledged = Math.max(transfer.acknowledged, index + 1);
-      }
+  add(order: TransferOrder, urgency: Urgency): void {
+    let route = this.#routes.get(order.to);
+    if (route === undefined) {
+      route = { queues: { awaited: new Map(), repair: new Map(), move: new Map() }, open: [], openBytes: 0 };
+      this.#routes.set(order.to, route);
     }
-    this.pump();
+    route.queues[urgency].set(order, { records: undefined, index: 0 });
+    this.#pump();
   }
 
-  /** Sends what is allowed now. Called regularly, and when something changed. */
-  pump(): void {
-    for (const transfer of this.#running) if (!transfer.isCurrent()) this.#running.delete(transfer);
-    while (this.#startNext()) {
-      // Small slots are sent as a whole, and the next one begins.
-      for (const transfer of this.#running) this.#sendPieces(transfer);
+  /** Makes a transfer more urgent. */
+  raise(order: TransferOrder, urgency: Exclude<Urgency, 'move'>): void {
+    const queues = this.#routes.get(order.to)?.queues;
+    const progress = queues?.move.get(order) ?? queues?.repair.get(order);
+    if (queues === undefined || progress === undefined || queues[urgency].has(order)) return;
+    queues.move.delete(order);
+    queues.repair.delete(order);
+    queues[urgency].set(order, progress);
+    this.#pump();
+  }
+
+  acknowledge(from: string, { slot, attempt, index }: PieceId): void {
+    const route = this.#routes.get(from);
+    if (route === undefined) return;
+    const at = route.open.findIndex((one) => one.slot === slot && one.attempt === attempt && one.index === index);
+    for (const { bytes } of route.open.splice(0, at + 1)) route.openBytes -= bytes;
+    this.#pump();
+  }
+
+  /** Milliseconds that the oldest piece for a node has waited for its acknowledgement. */
+  silenceMsOf(node: string): number {
+    const { now } = this.#context;
+    return now - (this.#routes.get(node)?.open[0]?.sentAt ?? now);
+  }
+
+  /** The pieces on their way to a node are lost. */
+  reset(node: string): void {
+    const route = this.#routes.get(node);
+    if (route === undefined) return;
+    route.open.length = 0;
+    route.openBytes = 0;
+  }
+
+  tick(): void {
+    for (const [node, { open, queues }] of this.#routes) {
+      if (this.silenceMsOf(node) > this.#context.limits.restartMs) this.reset(node);
+      if (open.length === 0 && urgencies.every((urgency) => queues[urgency].size === 0)) this.#routes.delete(node);
     }
-    for (const transfer of this.#running) this.#sendPieces(transfer);
+    this.#pump();
   }
 
-  #startNext(): boolean {
-    const isFull = this.#running.size >= this.#context.limits.transfersMax;
-    if (isFull || !this.#budget.hasBytes(this.#context.now)) return false;
-    while (this.#waiting.length > 0) {
-      const urgent = this.#waiting.findIndex((one) => one.isUrgent());
-      const [next] = this.#waiting.splice(Math.max(urgent, 0), 1);
-      if (next?.isCurrent() !== true) continue;
-      next.records = next.slot.contents.records.entries();
-      this.#running.add(next);
-      return true;
-    }
-    return false;
+  #pump(): void {
+    for (const urgency of urgencies) for (const route of this.#routes.values()) this.#sendQueue(route, urgency);
   }
 
-  #sendPieces(transfer: Transfer): void {
+  #sendQueue(route: Route, urgency: Urgency): void {
     const { limits, now } = this.#context;
-    while (transfer.index - transfer.acknowledged < limits.piecesMax && this.#budget.hasBytes(now)) {
-      if (this.#sendPiece(transfer)) return;
+    const queue = route.queues[urgency];
+    for (const [order, progress] of queue) {
+      let isOver = !order.isCurrent();
+      while (!isOver) {
+        if (route.openBytes >= limits.windowBytes || (urgency !== 'awaited' && !this.#budget.hasBytes(now))) return;
+        isOver = this.#sendPiece(route, order, progress);
+      }
+      queue.delete(order);
     }
   }
 
   /** Returns true if it was the last piece. */
-  #sendPiece(transfer: Transfer): boolean {
-    const { slot, to, attempt, index } = transfer;
-    const records: (readonly [string, StoredRecord])[] = [];
-    let bytes = 0;
-    let isLast = false;
-    while (bytes < this.#context.limits.pieceBytes) {
-      const next = transfer.records?.next();
-      if (next === undefined || next.done === true) {
-        isLast = true;
-        break;
-      }
-      records.push(next.value);
-      bytes += next.value[0].length + next.value[1].value.length + recordBytes;
-    }
-    this.#budget.spend(bytes + recordBytes);
+  #sendPiece(route: Route, order: TransferOrder, progress: Progress): boolean {
+    const { slot, to, attempt } = order;
+    const { records, unchanged, bytes, isLast } = this.#takePiece(slot, progress, order.known);
+    const id = { slot: slot.index, attempt, index: progress.index };
+    progress.index += 1;
+    this.#budget.spend(bytes);
+    route.open.push({ ...id, bytes, sentAt: this.#context.now });
+    route.openBytes += bytes;
     const history = isLast ? slot.contents.history : undefined;
     const { number } = slot.contents;
-    const piece = { slot: slot.index, attempt, index, number, records, history } as const;
-    this.#context.effects.send(to, { kind: 'records', ...piece, keep: false });
-    transfer.index += 1;
-    transfer.onSent();
-    if (isLast) this.#running.delete(transfer);
+    this.#context.effects.send(to, { kind: 'records', ...id, number, records, unchanged, history, keep: false });
+    order.onSent?.(isLast);
     return isLast;
+  }
+
+  #takePiece(slot: SlotState, progress: Progress, known: History): Piece {
+    progress.records ??= slot.contents.records.entries();
+    const piece: Piece = { records: [], unchanged: [], bytes: pieceHeadBytes, isLast: false };
+    while (piece.bytes < this.#context.limits.pieceBytes) {
+      const next = progress.records.next();
+      if (next.done === true) return { ...piece, isLast: true };
+      const [key, record] = next.value;
+      piece.bytes += key.length + recordHeadBytes;
+      if (known.contains(record)) piece.unchanged.push(key);
+      else {
+        piece.records.push(next.value);
+        piece.bytes += record.value.length;
+      }
+    }
+    return piece;
   }
 }
 
-/** What a record takes besides its key and value. */
-const recordBytes = 24;
+interface Piece {
+  readonly records: (readonly [string, StoredRecord])[];
+  readonly unchanged: string[];
+  readonly isLast: boolean;
+  bytes: number;
+}
+
+const pieceHeadBytes = 64;
+const recordHeadBytes = 8;

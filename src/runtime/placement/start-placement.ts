@@ -1,4 +1,4 @@
-import { NodePlacement } from '../../cluster/placement/node-placement.js';
+import { NodePlacement, type NodePlacementDeps } from '../../cluster/placement/node-placement.js';
 import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { Links } from '../../spi/links.js';
@@ -9,37 +9,40 @@ import type { SharedTable } from '../../spi/tables.js';
 import { CounterMetrics, type CounterReading } from '../counter-metrics.js';
 
 /** What placement takes from its node. */
-export interface PlacementDeps {
+export interface PlacementDeps extends Pick<NodePlacementDeps, 'exposeStacks' | 'state' | 'registry'> {
   readonly parts: {
     readonly links: Links;
     readonly membership: Membership;
     readonly placementTable: SharedTable;
   };
   readonly environment: { readonly clock: Clock; readonly logger: Logger; readonly metrics: Metrics };
-  readonly exposeStacks: boolean;
 }
 
 /** The placement of a running node. */
 export interface RunningPlacement {
   readonly placement: Placement;
+  /** Why placement is not ready; `undefined` if it is. */
+  findObstacle(): string | undefined;
   /** Hands over what this node owns. */
   stop(): Promise<void>;
+  /** Ends calls too. It comes last, because services of a stopping node may still call the owners of keys. */
+  close(): void;
 }
 
 /** See `startPlacement`. */
 export type StartPlacement = (deps: PlacementDeps) => RunningPlacement;
 
 /** Lets a node own keys and call their owners. */
-export function startPlacement({ parts, environment, exposeStacks }: PlacementDeps): RunningPlacement {
+export function startPlacement({ parts, environment, ...others }: PlacementDeps): RunningPlacement {
   const { links, membership, placementTable: table } = parts;
   const { clock, logger } = environment;
-  const placement = new NodePlacement({ links, membership, table, clock, logger, exposeStacks });
+  const placement = new NodePlacement({ links, membership, table, clock, logger, ...others });
   const metrics = new CounterMetrics(environment, () => readMetrics(placement));
-  const stop = async (): Promise<void> => {
-    await placement.stop();
+  const close = (): void => {
+    placement.close();
     metrics.stop();
   };
-  return { placement, stop };
+  return { placement, close, stop: () => placement.stop(), findObstacle: () => placement.findObstacle() };
 }
 
 function readMetrics(placement: NodePlacement): readonly CounterReading[] {
@@ -51,11 +54,23 @@ function readMetrics(placement: NodePlacement): readonly CounterReading[] {
       events: placement.counts,
     },
   ];
-  for (const { role, owned, incomplete } of placement.countSlots()) {
+  for (const { role, owned, incomplete, moving, partial } of placement.countSlots()) {
     const labels = { role };
     readings.push({ name: 'scalebus_placement_owned', help: 'Slots that this node owns', labels, value: owned });
     const help = 'Owned slots without a complete copy: the failure of this node would lose their last changes';
     readings.push({ name: 'scalebus_placement_incomplete', help, labels, value: incomplete });
+    readings.push({
+      name: 'scalebus_placement_moving',
+      help: 'Owned slots that belong on another node',
+      labels,
+      value: moving,
+    });
+    readings.push({
+      name: 'scalebus_placement_partial',
+      help: 'Owned slots that may lack records',
+      labels,
+      value: partial,
+    });
   }
   return readings;
 }

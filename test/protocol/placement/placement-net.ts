@@ -187,13 +187,14 @@ export class NetNode {
         net.carry(this, to, (target) => target.machine.receiveSlot(self.name, role, message, simulator.now())),
     };
     this.machine = new PlacementMachine(self, effects, simulator.now());
-    this.role = this.machine.addRole(
+    this.role = this.machine.createRole(
       'test',
       {
         settings: {
           slots: net.slots,
           copies: 2,
           lease: true,
+          confirmAlone: true,
           merge: (_, sides) => joinLists(sides.map(({ value }) => value)),
         },
         directory: new OwnerDirectory(net.slots),
@@ -206,6 +207,7 @@ export class NetNode {
             ),
           resume: () => undefined,
           changed: () => undefined,
+          replaced: () => undefined,
           whenStored: (run) => run(),
           count: (event: PlacementEvent) => {
             net.counts[event] = (net.counts[event] ?? 0) + 1;
@@ -221,6 +223,7 @@ export class NetNode {
   }
 
   begin(): void {
+    this.machine.roles.set('test', this.role);
     this.#viewChanged();
     const tick = (): void => {
       if (!this.isUp) return;
@@ -303,7 +306,7 @@ export class NetNode {
 
   #viewChanged(): void {
     const { simulator } = this.#net;
-    this.machine.setPresent([...this.view.keys()], simulator.now());
+    this.machine.setPresent(this.view, simulator.now());
     this.#checkAlone();
     const names = [this.name, ...this.view.keys()];
     const candidates = names
