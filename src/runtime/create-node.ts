@@ -223,11 +223,12 @@ class AssembledNode implements ClusterNode {
   async #startPlacement(parts: RunningParts): Promise<Placement> {
     const environment = this.#environment;
     const { startPlacement } = environment.modules ?? (await import('./placement/start-placement.js'));
-    const { exposeStacks } = this.#options;
+    const { exposeStacks, transferBytesPerSecond } = this.#options;
     const running = startPlacement({
       parts,
       environment,
       exposeStacks,
+      transferBytesPerSecond,
       state: this.#storage?.state,
       registry: () => this.#registry,
     });

@@ -3,6 +3,7 @@ import { edgeScenario } from './edge/edge-scenario.js';
 import { eventScenario } from './event-scenario.js';
 import { membershipScenario } from './membership/membership-scenario.js';
 import { nodeScenario } from './node-scenario.js';
+import { placementScenario } from './placement/placement-scenario.js';
 import { raftScenario } from './registry/raft-scenario.js';
 import { runRpcSeed } from './rpc/rpc-seed.js';
 import type { SimScenario } from './sim-scenario.js';
@@ -30,6 +31,7 @@ export const simScenarios: readonly SimScenario[] = [
   logScenario,
   streamScenario,
   edgeScenario,
+  placementScenario,
   raftScenario,
 ];
 

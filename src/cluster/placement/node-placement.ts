@@ -32,6 +32,7 @@ export interface NodePlacementDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly exposeStacks: boolean;
+  readonly transferBytesPerSecond: number;
   /** Missing without a data folder. */
   readonly state: StateStore | undefined;
   /** Called only for strict roles. */
@@ -72,6 +73,7 @@ export class NodePlacement implements Placement {
         sendSlot: (node, role, message) => this.#channels.sendSlot(node, role, message),
       },
       clock.now(),
+      deps.transferBytesPerSecond,
     );
     this.#channels = new PeerChannels({
       links,

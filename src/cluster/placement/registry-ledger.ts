@@ -1,4 +1,3 @@
-import type { Subscription } from 'rxjs';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { LedgerEntry, LedgerWritten, SlotClaim, StrictLedger } from '../../protocol/placement/strict-ledger.js';
@@ -30,7 +29,7 @@ export class RegistryLedger implements StrictLedger {
   readonly #entries = new Map<string, LedgerEntry>();
   readonly #sessions = new Set<string>();
   #writes: ClaimWrite[] = [];
-  #watch: Subscription | undefined;
+  #watch: { readonly closed: boolean; unsubscribe(): void } | undefined;
   #session: RegistrySession | undefined;
   #hasSnapshot = false;
   #connectAt = 0;

@@ -29,11 +29,11 @@ export class PlacementMachine {
   readonly #askers = new Map<string, MonotonicMs>();
   #leaseAskedAt = 0;
 
-  constructor(self: NodeId, effects: PlacementEffects, now: MonotonicMs, options: PlacementOptions = {}) {
+  constructor(self: NodeId, effects: PlacementEffects, now: MonotonicMs, transferBytesPerSecond: number) {
     this.view = new ClusterView(self);
     this.lease = new Lease(now);
     this.#effects = effects;
-    this.#budget = new TransferBudget(options.bytesPerSecond ?? transferBytesPerSecond, now);
+    this.#budget = new TransferBudget(transferBytesPerSecond, now);
   }
 
   /** Creates a role. This node takes part in it once it is in `roles`. */
@@ -144,15 +144,8 @@ export interface RoleParts {
   readonly ledger?: StrictLedger | undefined;
 }
 
-/** Options of `PlacementMachine`. */
-export interface PlacementOptions {
-  /** Bytes of records that a node sends in a second while slots move. @defaultValue 32 MB */
-  readonly bytesPerSecond?: number | undefined;
-}
-
 /** How often the driver calls `tick`. */
 export const tickMs = 100;
 
-const transferBytesPerSecond = 32_000_000;
 /** A new owner starts within this time, or asks again. */
 const askerMs = 10_000;

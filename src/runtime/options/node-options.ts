@@ -120,6 +120,8 @@ export interface NodeOptions {
   readonly awakeMaxUs?: number;
   /** Time that `stop()` gives running work to finish, in milliseconds. 0 to 600000; 1000 to 30000 is sensible. @defaultValue 5000 */
   readonly drainMs?: number;
+  /** Bytes of records that this node sends in a second while keys move to other nodes. From 1000; a quarter of the network's rate is sensible. @defaultValue 32000000 */
+  readonly transferBytesPerSecond?: number;
   /** Sends the stack of a handler's error to its caller. Useful in development. @defaultValue false */
   readonly exposeStacks?: boolean;
   /** How calls behave: deadlines, selection, retries, interceptors, limits. @defaultValue see `RpcOptions` */
@@ -179,6 +181,7 @@ export interface ResolvedNodeOptions {
   readonly linksMax: number;
   readonly awakeMaxUs: number;
   readonly drainMs: number;
+  readonly transferBytesPerSecond: number;
   readonly exposeStacks: boolean;
   readonly rpc: RpcOptions;
   readonly bus: NodeBusOptions;
@@ -237,6 +240,7 @@ export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): 
     linksMax: checkRange('linksMax', given.linksMax, 1, 10_000),
     awakeMaxUs: checkRange('awakeMaxUs', given.awakeMaxUs, 0, 10_000),
     drainMs: checkRange('drainMs', given.drainMs, 0, 600_000),
+    transferBytesPerSecond: checkRange('transferBytesPerSecond', given.transferBytesPerSecond, 1000, 1e11),
     exposeStacks: given.exposeStacks,
     rpc: checkRpc({ exposeStacks: given.exposeStacks, ...options.rpc }),
     bus: checkBusOptions(options.bus ?? {}),
@@ -255,6 +259,7 @@ const defaults = {
   linksMax: 200,
   awakeMaxUs: 0,
   drainMs: 5000,
+  transferBytesPerSecond: 32_000_000,
   exposeStacks: false,
   codeGeneration: true,
   compiledShapes: true,

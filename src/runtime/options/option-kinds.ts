@@ -108,6 +108,7 @@ const optionKinds: Kinds = {
   linksMax: number,
   awakeMaxUs: number,
   drainMs: number,
+  transferBytesPerSecond: number,
   exposeStacks: checkFlag,
   rpc: objectOf('an object of options for calls'),
   bus: objectOf('an object of options for the bus'),
@@ -204,6 +205,7 @@ const ruleKinds: Kinds = {
   concurrencyMax: count,
   queueMax: count,
   drainMs: (option, value) => checkInteger(option, value, 0, Number.MAX_SAFE_INTEGER),
+  transferBytesPerSecond: (option, value) => checkInteger(option, value, 0, Number.MAX_SAFE_INTEGER),
   steps: tableOf('rule steps, each with read and compile', (value) => hasAll(value, ['read', 'compile'])),
   functions: tableOf('functions', (value) => typeof value === 'function'),
 };

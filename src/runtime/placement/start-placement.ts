@@ -9,7 +9,10 @@ import type { SharedTable } from '../../spi/tables.js';
 import { CounterMetrics, type CounterReading } from '../counter-metrics.js';
 
 /** What placement takes from its node. */
-export interface PlacementDeps extends Pick<NodePlacementDeps, 'exposeStacks' | 'state' | 'registry'> {
+export interface PlacementDeps extends Pick<
+  NodePlacementDeps,
+  'exposeStacks' | 'state' | 'transferBytesPerSecond' | 'registry'
+> {
   readonly parts: {
     readonly links: Links;
     readonly membership: Membership;

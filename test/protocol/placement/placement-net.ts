@@ -186,7 +186,7 @@ export class NetNode {
       sendSlot: (to: string, role: string, message: Parameters<PlacementMachine['receiveSlot']>[2]): void =>
         net.carry(this, to, (target) => target.machine.receiveSlot(self.name, role, message, simulator.now())),
     };
-    this.machine = new PlacementMachine(self, effects, simulator.now());
+    this.machine = new PlacementMachine(self, effects, simulator.now(), 32_000_000);
     this.role = this.machine.createRole(
       'test',
       {

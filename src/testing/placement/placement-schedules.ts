@@ -1,0 +1,159 @@
+import { type PlacedCluster, sessionMs } from './placed-cluster.js';
+import type { PlacementClients } from './placement-clients.js';
+
+/** One disturbance of a calm cluster with calls under way. It leaves at least two nodes, and a sound network. */
+export type Schedule = (cluster: PlacedCluster, clients: PlacementClients) => Promise<void>;
+
+/** Each schedule aims at rules of `docs/internals/placement.md`. */
+export const schedules: Readonly<Record<string, Schedule>> = {
+  /** An answer must show only what the copy has. The node may be back before it is missed. */
+  async kill(cluster) {
+    const name = cluster.pick();
+    cluster.kill(name, cluster.random.below(3) === 0 ? 'power' : 'reset');
+    await cluster.pass(2000);
+    if (cluster.nodes.size < 2 || cluster.random.below(2) === 0) await cluster.start(name);
+  },
+
+  /** A newcomer whose only seed dies must not open empty slots. */
+  async seedDies(cluster) {
+    const seed = cluster.pick();
+    await join(cluster, [seed]);
+    await cluster.pass(5);
+    cluster.kill(seed, 'reset');
+  },
+
+  /** A resumed owner must not answer with the lease of a node that joined meanwhile. */
+  async pause(cluster) {
+    const name = cluster.pick();
+    const durationMs = 300 + cluster.random.below(cluster.random.below(2) === 0 ? 2000 : 12_000);
+    const endMs = pause(cluster, name, durationMs);
+    await cluster.pass(durationMs);
+    if (cluster.random.below(2) === 0) await join(cluster, [cluster.pick(name)]);
+    await passUntil(cluster, endMs);
+  },
+
+  /** A paused node whose peers were all replaced must not count itself alone. */
+  async peersReplaced(cluster) {
+    if (cluster.nodes.size < 3) await join(cluster);
+    await cluster.calm();
+    const name = cluster.pick();
+    const endMs = pause(cluster, name, 16_000);
+    await cluster.sim.pass(12_000);
+    for (const other of cluster.names.filter((one) => one !== name)) {
+      await cluster.stop(other);
+      await cluster.start(other);
+      await cluster.sim.pass(1500);
+    }
+    await passUntil(cluster, endMs);
+  },
+
+  /** The first node that is up again must wait for those that its folder names. */
+  async powerFailure(cluster) {
+    if (!cluster.kind.isStored) return;
+    const { names } = cluster;
+    const isOrderly = cluster.random.below(3) === 0;
+    if (isOrderly) for (const name of names) await cluster.stop(name);
+    else for (const name of names) cluster.kill(name, 'power');
+    // Nodes that left one by one did not see the later changes, and wait for those that stayed.
+    for (const name of cluster.random.below(2) === 0 ? names : names.toReversed()) {
+      await cluster.start(name);
+      await cluster.pass(cluster.nodes.size === 1 ? 3000 : 300);
+    }
+  },
+
+  /** Both halves change and delete records. With three parts, merging in pairs would bring deleted records back. */
+  async partition(cluster) {
+    const { faults } = cluster.sim.network;
+    const parts: string[][] = [[], [], []];
+    const partCount = 2 + cluster.random.below(2);
+    const first = cluster.random.below(partCount);
+    for (const [index, name] of cluster.names.entries()) parts[(first + index) % partCount]?.push(name);
+    cluster.allowSplit();
+    faults.partition(...parts);
+    for (const name of parts.slice(1).flat()) cluster.registry.cutOff(name);
+    await cluster.pass(cluster.random.below(3) === 0 ? 2000 : 30_000);
+    faults.heal();
+    for (const name of cluster.names) cluster.registry.reconnect(name);
+  },
+
+  /** Changes and answers are lost with a link. A third node passes questions on, and nobody may take the slots of the other end. */
+  async cutLink(cluster) {
+    const { faults } = cluster.sim.network;
+    const from = cluster.pick();
+    if (cluster.nodes.size === 2) cluster.allowSplit();
+    faults.cut(from, cluster.pick(from));
+    await cluster.pass(12_000);
+    if (cluster.nodes.size > 2 && cluster.random.below(2) === 0) await join(cluster);
+    await cluster.pass(8000);
+    faults.heal();
+  },
+
+  /** Pieces of old transfers arrive late, while other nodes are asked to keep the copy. */
+  async slowNode(cluster, clients) {
+    const { faults } = cluster.sim.network;
+    const name = cluster.pick();
+    const disk = cluster.sim.disk(name).faults;
+    const { delayMaxMs } = disk;
+    disk.delayMaxMs = cluster.random.below(3000);
+    faults.setEdge(name, cluster.pick(name), { delayMaxMs: 1 + cluster.random.below(400) });
+    clients.call(10);
+    await cluster.pass(7000);
+    disk.delayMaxMs = delayMaxMs;
+    faults.clearEdges();
+    await cluster.sim.pass(3000);
+  },
+
+  /** A node joins, and another one fails or joins while the slots move. */
+  async duringHandover(cluster, clients) {
+    await join(cluster);
+    const isMoving = (): boolean =>
+      [...cluster.nodes.values()].some(({ placement }) => placement.info()[0]?.moving !== 0);
+    await cluster.sim.pass(4900);
+    await cluster.sim.simulator.runUntil(isMoving, 600);
+    clients.call(10);
+    await cluster.pass(cluster.kind.isStored ? 40 : 8);
+    if (cluster.random.below(4) === 0) await join(cluster);
+    else cluster.kill(cluster.pick(), 'reset');
+  },
+
+  /** No call may fail. */
+  async rollingRestart(cluster, clients) {
+    if (cluster.kind.isStrict && cluster.nodes.size < 3) await join(cluster);
+    await cluster.calm();
+    cluster.isGentle = true;
+    for (const name of cluster.names) {
+      clients.call(10);
+      await cluster.pass(2);
+      await cluster.stop(name);
+      await cluster.start(name);
+      await cluster.calm();
+    }
+    await cluster.sim.pass(500);
+    cluster.isGentle = false;
+  },
+
+  /** A strict owner whose session was lost must take each slot again, also if the registry is back at once. */
+  async sessionLost(cluster) {
+    if (!cluster.kind.isStrict) return;
+    const name = cluster.pick();
+    cluster.registry.cutOff(name);
+    await cluster.pass(2 * sessionMs, sessionMs / 2);
+    cluster.registry.reconnect(name);
+    await cluster.sim.pass(sessionMs);
+  },
+};
+
+async function join(cluster: PlacedCluster, seeds?: readonly string[]): Promise<void> {
+  const { spare } = cluster;
+  if (spare !== undefined) await cluster.start(spare, seeds);
+}
+
+/** Returns the time at which the node resumes. */
+function pause({ sim }: PlacedCluster, name: string, durationMs: number): number {
+  sim.network.machine(name).loop.stall(durationMs, 'timer');
+  return sim.simulator.now() + durationMs;
+}
+
+function passUntil({ sim }: PlacedCluster, atMs: number): Promise<void> {
+  return sim.pass(Math.max(0, atMs - sim.simulator.now()) + 100);
+}
