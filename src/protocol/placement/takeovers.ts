@@ -17,6 +17,7 @@ type Source = readonly [node: string, history: History];
 export class Takeovers {
   readonly #context: RoleContext;
   readonly #started: (slot: SlotState, ownership: Ownership) => void;
+  #viewsAskedAt = 0;
 
   constructor(context: RoleContext, started: (slot: SlotState, ownership: Ownership) => void) {
     this.#context = context;
@@ -59,6 +60,7 @@ export class Takeovers {
       isComplete = false;
       const askedAt = question.askedAt.get(node);
       if (askedAt !== undefined && now - askedAt < limits.askAgainMs) continue;
+      if (askedAt !== undefined && !view.present.has(node)) this.#askViews(slot, question);
       question.askedAt.set(node, now);
       effects.send(node, { kind: 'ask', slot: slot.index, term: question.term });
     }
@@ -139,6 +141,14 @@ export class Takeovers {
     collection.union.add(source.records, message.history);
     collection.sources.delete(from);
     if (collection.sources.size === 0) this.#claim(slot, question);
+  }
+
+  /** A silent node may be awaited only because of an old view of another node. Each answer brings the current view. */
+  #askViews({ index }: SlotState, { term }: Question): void {
+    const { view, effects, limits, now } = this.#context;
+    if (now - this.#viewsAskedAt < limits.backOffMs) return;
+    this.#viewsAskedAt = now;
+    for (const node of view.present.keys()) effects.send(node, { kind: 'ask', slot: index, term });
   }
 
   #promise(slot: SlotState, from: string, term: Term): void {

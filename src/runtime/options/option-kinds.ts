@@ -205,7 +205,6 @@ const ruleKinds: Kinds = {
   concurrencyMax: count,
   queueMax: count,
   drainMs: (option, value) => checkInteger(option, value, 0, Number.MAX_SAFE_INTEGER),
-  transferBytesPerSecond: (option, value) => checkInteger(option, value, 0, Number.MAX_SAFE_INTEGER),
   steps: tableOf('rule steps, each with read and compile', (value) => hasAll(value, ['read', 'compile'])),
   functions: tableOf('functions', (value) => typeof value === 'function'),
 };

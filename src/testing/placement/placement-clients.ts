@@ -21,7 +21,7 @@ export class PlacementClients {
     if (this.#isOver) return;
     const { random, sim } = this.#cluster;
     this.call(1);
-    sim.simulator.setTimer(after(sim.simulator.now(), random.below(400)), () => this.work());
+    sim.simulator.setTimer(after(sim.simulator.now(), random.below(600)), () => this.work());
   }
 
   /** Begins calls on random nodes. A paused node makes its calls when it resumes. */

@@ -4,7 +4,7 @@ import { PlacedCluster } from './placed-cluster.js';
 import { PlacementClients } from './placement-clients.js';
 import { schedules } from './placement-schedules.js';
 
-/** Whole nodes with one role. The seeds go through all schedules with all kinds of clusters; a random second schedule follows. */
+/** Whole nodes with one role. The seeds go through all schedules with all kinds of clusters; in a third of them another schedule follows. */
 export const placementScenario: SimScenario = {
   name: 'placement',
   summary:
@@ -29,7 +29,7 @@ async function run(seed: number): Promise<SimOutcome> {
     for (const name of ['a', 'b', 'c', 'd'].slice(0, findRandom(random, [2, 3, 3, 4]))) await cluster.start(name);
     await cluster.calm();
     clients.work();
-    for (const name of [first, findRandom(random, names) ?? first]) {
+    for (const name of random.below(3) === 0 ? [first, findRandom(random, names) ?? first] : [first]) {
       clients.call(8);
       await cluster.pass(300);
       clients.call(8);

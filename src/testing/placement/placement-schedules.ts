@@ -62,7 +62,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
   },
 
   /** Both halves change and delete records. With three parts, merging in pairs would bring deleted records back. */
-  async partition(cluster) {
+  async partition(cluster, clients) {
     const { faults } = cluster.sim.network;
     const parts: string[][] = [[], [], []];
     const partCount = 2 + cluster.random.below(2);
@@ -71,7 +71,12 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     cluster.allowSplit();
     faults.partition(...parts);
     for (const name of parts.slice(1).flat()) cluster.registry.cutOff(name);
-    await cluster.pass(cluster.random.below(3) === 0 ? 2000 : 30_000);
+    const isApart = (): boolean =>
+      parts.every((part) => part.every((name) => cluster.sim.node(name).members().length === part.length));
+    const seconds = cluster.random.below(3) === 0 ? cluster.random.below(8) : 60;
+    for (let second = 0; second < seconds && !isApart(); second += 1) await cluster.sim.pass(1000);
+    clients.call(20);
+    await cluster.pass(4000);
     faults.heal();
     for (const name of cluster.names) cluster.registry.reconnect(name);
   },
