@@ -88,6 +88,8 @@ async function settled(step: Promise<void>): Promise<PromiseSettledResult<void>>
 async function checkFormat(files: Files): Promise<void> {
   const isKnown = (await files.list('')).some(({ name }) => name === formatFile);
   if (!isKnown) await sign(files);
+  // Each time: a power failure during the first start can keep the format file and lose this folder.
+  await files.makeFolder('logs');
   // Logs sync names in their folders, not in this one; and a process that made it may have ended before it did.
   await files.syncFolder('');
   if (!isKnown) return;
@@ -127,7 +129,6 @@ async function sign(files: Files): Promise<void> {
   } finally {
     await file.close();
   }
-  await files.makeFolder('logs');
   await files.rename(draft, formatFile);
 }
 

@@ -107,8 +107,9 @@ export function findLogEnd(ends: readonly SegmentEnd[], cutsUnsynced: boolean): 
     return isShort ? end.gaps.concat({ first: end.next, next: end.limit }) : end.gaps;
   });
   const synced = Math.max(...ends.map((end) => end.synced));
-  const cut = cutsUnsynced ? gaps.find(({ first }) => first >= synced) : undefined;
-  const next = cut?.first ?? ends[lastIndex]?.next ?? 1;
+  const cut = cutsUnsynced ? gaps.find((gap) => gap.next > synced) : undefined;
+  // A gap may begin in what was synced. Its rest is cut now, or the next opening would cut records that this one has shown.
+  const next = cut === undefined ? (ends[lastIndex]?.next ?? 1) : Math.max(cut.first, synced);
   const restBytes = ends.slice(lastIndex).reduce((sum, end) => sum + end.restBytes, 0);
   const last = ends.at(-1);
   return {

@@ -87,10 +87,10 @@ export class LogChecker {
     }
   }
 
-  /** These records may be deleted one by one from now on. */
-  unneeded(isUnneeded: (number: number) => boolean): void {
+  /** This record may be deleted from now on. */
+  unneeded(sequence: number): void {
     for (const record of this.#records) {
-      if (record.state !== 'gone' && isUnneeded(record.number)) record.state = 'free';
+      if (record.state !== 'gone' && record.sequence === sequence) record.state = 'free';
     }
   }
 

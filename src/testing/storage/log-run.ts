@@ -205,11 +205,14 @@ export class LogRun {
     if (one?.log?.clean === undefined || one.isCleaning) return;
     const { log, checker } = one;
     one.isCleaning = true;
-    checker.unneeded((number) => number % 7 === 0);
+    const isNeeded = (topic: string, sequence: number): boolean => {
+      if (topic === '/t/0') checker.unneeded(sequence);
+      return topic !== '/t/0';
+    };
     const life = this.#life;
     try {
       for (let at: number | undefined = 1; at !== undefined;) {
-        const cleaned: CleanedRecords | undefined = await log.clean?.(at, (topic) => topic !== '/t/0');
+        const cleaned: CleanedRecords | undefined = await log.clean?.(at, isNeeded);
         this.#counts.removed += cleaned?.removed ?? 0;
         at = cleaned?.next;
       }
