@@ -65,12 +65,20 @@ interface ReadFlags {
 function addStreamWrite(streams: Command, { command, run, gather, note }: StreamCommandParts): void {
   command(streams, 'define <name>', 'make a stream; defining it again with the same options changes nothing')
     .option('--topic <PATTERN>', 'record events on this pattern; can be repeated', gather)
+    .option(
+      '--source <[EDGE:]STREAM>',
+      'collect a stream of this cluster, of an edge, of * or of hub; can be repeated',
+      gather,
+    )
     .option('--max-age <SECONDS>', 'delete older events')
     .option('--max-bytes <N>', 'delete the oldest events beyond this size')
     .option('--max-events <N>', 'delete the oldest events beyond this number')
+    .option('--max-per-topic <N>', 'keep only the newest events of each topic')
     .option('--until-acknowledged', 'delete what every consumer has acknowledged')
     .option('--when-full <POLICY>', 'drop-oldest or refuse')
     .option('--sync <WHEN>', 'always, interval or never: what a receipt survives')
+    .option('--copies <N>', '2: a second node has each record, and takes over')
+    .option('--strict', 'two copies, and never two homes; needs a registry')
     .action((name: string, flags: GuestFlags & DefineFlags) => run(flags, (work) => defineStream(work, name, flags)));
   command(streams, 'append <name> [value]', 'store a value (JSON or a text)')
     .option('--topic <TOPIC>', 'topic of the event')

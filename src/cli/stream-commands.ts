@@ -1,6 +1,6 @@
 import pc from 'picocolors';
 import { ClusterError } from '../core/errors.js';
-import type { ConsumerInfo, StreamInfo, UpstreamInfo } from '../spi/streams.js';
+import type { ConsumerInfo, StreamInfo, StreamSource, UpstreamInfo } from '../spi/streams.js';
 import type { MethodDefinition } from '../cluster/rpc/contract.js';
 import { textToTime, timeToText } from '../runtime/date-text.js';
 import type {
@@ -25,6 +25,10 @@ export interface DefineFlags {
   readonly untilAcknowledged?: boolean;
   readonly whenFull?: string;
   readonly sync?: string;
+  readonly source?: readonly string[];
+  readonly maxPerTopic?: string;
+  readonly copies?: string;
+  readonly strict?: boolean;
 }
 
 /** `scalebus stream ls`. */
@@ -127,6 +131,7 @@ function toDefinition(flags: DefineFlags): Readonly<Record<string, unknown>> {
     ...numberOf('ageMs', flags.maxAge, secondsToMs),
     ...numberOf('bytes', flags.maxBytes),
     ...numberOf('events', flags.maxEvents),
+    ...numberOf('eventsPerTopic', flags.maxPerTopic),
     ...(flags.untilAcknowledged === true ? { untilAcknowledged: true } : {}),
   };
   return {
@@ -134,7 +139,15 @@ function toDefinition(flags: DefineFlags): Readonly<Record<string, unknown>> {
     ...(Object.keys(retention).length === 0 ? {} : { retention }),
     ...(flags.whenFull === undefined ? {} : { whenFull: flags.whenFull }),
     ...(flags.sync === undefined ? {} : { sync: flags.sync }),
+    ...(flags.source === undefined ? {} : { sources: flags.source.map(textToSource) }),
+    ...numberOf('copies', flags.copies),
+    ...(flags.strict === true ? { strict: true } : {}),
   };
+}
+
+function textToSource(text: string): StreamSource {
+  const colon = text.indexOf(':');
+  return colon === -1 ? { stream: text } : { edge: text.slice(0, colon), stream: text.slice(colon + 1) };
 }
 
 function secondsToMs(seconds: number): number {
@@ -152,12 +165,13 @@ function numberOf(
   throw new ClusterError('invalid-options', `${JSON.stringify(text)}: expected a number above 0`);
 }
 
-function streamToLine({ name, home, available, first, next, bytes, consumers }: StreamInfo): string {
+function streamToLine({ name, home, copy, definition, available, first, next, bytes, consumers }: StreamInfo): string {
   if (!available) return `${pc.cyan(name)} ${pc.yellow(`unavailable: its home ${home} is away`)}`;
   const records =
     first === undefined || next === undefined || first === next ? 'no records' : `records ${first} to ${next - 1}`;
   const users = consumers === undefined || consumers.length === 0 ? '' : `, ${consumers.length} consumers`;
-  return `${pc.cyan(name)} at ${home}: ${records}, ${bytes ?? 0} bytes${users}`;
+  const second = copy === undefined ? pc.yellow(' without its copy') : ` and ${copy}`;
+  return `${pc.cyan(name)} at ${home}${definition.copies === 2 ? second : ''}: ${records}, ${bytes ?? 0} bytes${users}`;
 }
 
 function consumerToLine(consumer: ConsumerInfo): string {

@@ -111,7 +111,10 @@ export class EdgeAgent {
     for (const { wanted, log, position } of memory.load()) {
       if (streams.find(wanted.stream)?.log === log) this.#add(wanted, position);
     }
-    this.#unlisten = streams.listen(() => void this.#checkOffered());
+    this.#unlisten = streams.listen(() => {
+      this.#endClosed();
+      void this.#checkOffered();
+    });
     this.#saveLater();
     this.#showLater();
     void this.#connect();
@@ -127,6 +130,16 @@ export class EdgeAgent {
     this.#save();
     for (const upstream of this.#upstreams.values()) upstream.disconnect();
     this.#hub?.close();
+  }
+
+  /** A stream that is opened again needs a new transfer, which the next connection begins. */
+  #endClosed(): void {
+    for (const [key, { wanted }] of this.#upstreams) {
+      if (this.#parts.streams.find(wanted.stream) !== undefined) continue;
+      this.#end(key);
+      this.#answered = this.#answered.filter(({ stream }) => stream !== wanted.stream);
+      this.#hub?.close();
+    }
   }
 
   /** What the edge has is said once for each connection. */

@@ -209,7 +209,14 @@ class AssembledNode implements ClusterNode {
     const options = this.#options;
     const { startStreams } = environment.modules ?? (await import('./streams/start-streams.js'));
     const codec = createMsgpackCodec(options);
-    const running = await startStreams({ parts, options, environment, storage: this.#storage, codec });
+    const running = await startStreams({
+      parts,
+      options,
+      environment,
+      storage: this.#storage,
+      codec,
+      registry: this.#registry,
+    });
     this.#modules.add('streams', () => running.stop());
     return running.streams;
   }

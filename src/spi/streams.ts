@@ -11,6 +11,11 @@ export interface Streams {
    * another definition, naming the field; with `invalid-options`, also when the stream would collect its own records; and with `unavailable` when the home must be asked and is away.
    */
   define(name: string, definition?: StreamDefinition): Promise<EventStream>;
+  /**
+   * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a restart of its home. Rejects
+   * with `not-found`, and with `incompatible` if `copies` or `strict` would change.
+   */
+  update(name: string, definition: StreamDefinition): Promise<EventStream>;
   /** Uses a stream that another node defined. Rejects with `not-found`. */
   open(name: string): Promise<EventStream>;
   /** All streams that the cluster has, and where they live. */
@@ -37,7 +42,7 @@ export interface StreamDefinition {
   readonly sources?: readonly StreamSource[];
   readonly retention?: StreamRetention;
   /**
-   * What happens at a limit while records are still needed, or when the disk is nearly full: `drop-oldest` deletes them, and readers get a
+   * What happens at the limit of bytes or events, or when the disk is nearly full: `drop-oldest` deletes records, and readers get a
    * gap; `refuse` makes `append` reject with `disk-full`. @defaultValue 'drop-oldest'
    */
   readonly whenFull?: 'drop-oldest' | 'refuse';
@@ -46,6 +51,16 @@ export interface StreamDefinition {
    * second. `never`: the record survives the end of the process. @defaultValue 'always'
    */
   readonly sync?: 'always' | 'interval' | 'never';
+  /**
+   * Nodes that keep the records. With 2, a receipt means that both have the record, and the second one takes over when the home is lost. In a
+   * partition both halves may go on; their records are merged afterwards. @defaultValue 1
+   */
+  readonly copies?: 1 | 2;
+  /**
+   * The stream never has two homes that give receipts, and a record never changes its sequence. It has two copies and `sync: 'always'`. Home and
+   * copy change only where the registry has a majority. @defaultValue false
+   */
+  readonly strict?: boolean;
 }
 
 /** A stream that another one collects. */
@@ -105,6 +120,8 @@ export interface AppendReceipt {
   readonly sequence: number;
   /** True when the stream had a record of this id already. */
   readonly repeated: boolean;
+  /** For a stream with copies: the nodes that have the record. 1 if the home sees no other node with a data folder. */
+  readonly copies?: number;
 }
 
 /** Options of `read`. */
@@ -218,6 +235,8 @@ export interface StreamInfo {
   readonly id?: string;
   /** The node that keeps the records. */
   readonly home: string;
+  /** The second node of a stream with copies, while it has every confirmed record. */
+  readonly copy?: string;
   readonly available: boolean;
   readonly definition: StreamDefinition;
   /** Sequence of the first record that can be read, and the one that the next record gets. `undefined` while the home is away. */

@@ -1,12 +1,17 @@
+import { after } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
 import type { AppendReceipt } from '../spi/streams.js';
-import type { NewRecord, StreamHost } from './stream-host.js';
+import type { NodeStreamParts } from './stream-context.js';
+import type { AppendResult, NewRecord } from './stream-host.js';
 
 /** Records and bytes of one call to another node. */
 const recordsMax = 4096;
 const bytesMax = 1024 * 1024;
 /** Records that may wait for the home. */
 const waitingMax = 65_536;
+/** How long records wait for a new home, and the pause between two tries. */
+const takeOverMs = 20_000;
+const retryMs = 50;
 
 interface Waiting {
   readonly record: NewRecord;
@@ -20,18 +25,21 @@ interface Waiting {
  */
 export class AppendLine {
   readonly #stream: string;
-  readonly #hostOf: (stream: string) => StreamHost;
+  readonly #parts: NodeStreamParts;
+  /** Found out by the first record. */
+  #hasCopies: boolean | undefined;
   readonly #waiting: Waiting[] = [];
   #isSending = false;
 
-  constructor(stream: string, hostOf: (stream: string) => StreamHost) {
+  constructor(stream: string, parts: NodeStreamParts) {
     this.#stream = stream;
-    this.#hostOf = hostOf;
+    this.#parts = parts;
   }
 
   append(record: NewRecord): Promise<AppendReceipt> {
-    const host = this.#hostOf(this.#stream);
-    if (host.appendOne !== undefined) return host.appendOne(this.#stream, record);
+    this.#hasCopies ??= this.#parts.hasCopies(this.#stream);
+    const host = this.#hasCopies ? undefined : this.#parts.hostOf(this.#stream);
+    if (host?.appendOne !== undefined && !this.#isSending) return host.appendOne(this.#stream, record);
     if (this.#waiting.length >= waitingMax) {
       return Promise.reject(new ClusterError('overloaded', `${waitingMax} records wait for stream ${this.#stream}`));
     }
@@ -49,7 +57,7 @@ export class AppendLine {
       const batch = this.#take();
       try {
         const records = batch.map(({ record }) => record);
-        const results = await this.#hostOf(this.#stream).append(this.#stream, records);
+        const results = await this.#sendBatch(records);
         batch.forEach(({ resolve, reject }, index) => {
           const result = results[index];
           if (result === undefined) reject(tooFew());
@@ -57,10 +65,31 @@ export class AppendLine {
           else resolve(result);
         });
       } catch (error) {
-        for (const { reject } of batch) reject(error);
+        // The others would wait as long, and fail in the same way.
+        const failed = isUnsent(error) ? [...batch, ...this.#waiting.splice(0)] : batch;
+        for (const { reject } of failed) reject(error);
       }
     }
     this.#isSending = false;
+  }
+
+  /** While a stream with copies changes its home, records are sent again if that cannot store them twice. */
+  async #sendBatch(records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
+    const { clock, hostOf } = this.#parts;
+    const untilMs = clock.now() + takeOverMs;
+    const isRepeated = (error: unknown): boolean => {
+      if (this.#hasCopies !== true || clock.now() >= untilMs) return false;
+      return isUnsent(error) || (isUnknown(error) && records.every(({ head }) => head.id !== undefined));
+    };
+    for (;;) {
+      try {
+        const results = await hostOf(this.#stream).append(this.#stream, records);
+        if (!results.every((result) => 'error' in result && isRepeated(result.error))) return results;
+      } catch (error) {
+        if (!isRepeated(error)) throw error;
+      }
+      await new Promise<void>((resolve) => clock.setTimer(after(clock.now(), retryMs), resolve));
+    }
   }
 
   #take(): readonly Waiting[] {
@@ -77,4 +106,12 @@ export class AppendLine {
 
 function tooFew(): ClusterError {
   return new ClusterError('protocol', 'the home of the stream sent too few receipts');
+}
+
+function isUnsent(error: unknown): boolean {
+  return error instanceof ClusterError && ['unavailable', 'not-executed', 'no-responders'].includes(error.code);
+}
+
+function isUnknown(error: unknown): boolean {
+  return error instanceof ClusterError && ['link-lost', 'deadline-exceeded'].includes(error.code);
 }

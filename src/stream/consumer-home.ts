@@ -4,11 +4,12 @@ import type { Logger } from '../core/logger.js';
 import { type ConsumerEffects, ConsumerMachine, type ConsumerRules } from '../protocol/stream/consumer-machine.js';
 import { bytesToConsumerState, consumerStateToBytes } from '../protocol/stream/consumer-state.js';
 import type { Log, RecordBatch } from '../spi/log.js';
-import type { StateStore, StateTable } from '../spi/state-store.js';
+import type { StateTable } from '../spi/state-store.js';
 import type { ConsumerInfo } from '../spi/streams.js';
 import { ConsumerReader } from './consumer-reader.js';
 import type { Reading } from './limited-series.js';
 import { findRecordTime } from './record-time.js';
+import type { StreamState } from './stream-context.js';
 import type { StreamCounts } from './stream-counts.js';
 import type { MemberPort, MemberSink, Settlement } from './stream-host.js';
 import type { TopicFilter } from './topic-filter.js';
@@ -25,7 +26,7 @@ export interface ConsumerParts {
   readonly filter: TopicFilter | undefined;
   /** Where a new consumer begins. */
   readonly start: number;
-  readonly store: StateStore;
+  readonly store: StreamState;
   /** The table with the states of this stream's consumers. */
   readonly states: StateTable;
   readonly bury: Bury;

@@ -35,11 +35,40 @@ export function checkDefinition(given: StreamDefinition): StreamDefinition {
     ...(topics === undefined || topics.length === 0
       ? undefined
       : { topics: topics.toSorted((left, right) => (left < right ? -1 : 1)) }),
-    ...(sources === undefined || sources.length === 0 ? undefined : { sources: sources.map(checkSource) }),
+    ...checkSources(sources),
     ...(retention === undefined ? undefined : { retention: checkRetention(retention) }),
-    ...(whenFull === undefined ? undefined : { whenFull }),
-    ...(sync === undefined ? undefined : { sync }),
+    ...(whenFull === undefined || whenFull === 'drop-oldest' ? undefined : { whenFull }),
+    ...(sync === undefined || sync === 'always' ? undefined : { sync }),
+    ...checkCopies(given),
   };
+}
+
+function checkSources(sources: readonly StreamSource[] = []): StreamDefinition {
+  if (!Array.isArray(sources)) throw optionError('sources', 'give a list, such as [{ stream: "readings" }]', sources);
+  return sources.length === 0 ? {} : { sources: sources.map(checkSource) };
+}
+
+function checkCopies({ copies, strict = false, sync = 'always' }: StreamDefinition): StreamDefinition {
+  if (copies !== undefined) checkInteger('copies', copies, 1, 2);
+  checkFlag('strict', strict);
+  if (!strict) return copies === 2 ? { copies } : {};
+  if (copies === 1) throw optionError('copies', 'give 2 for a strict stream', copies);
+  if (sync !== 'always') throw optionError('sync', "give 'always' for a strict stream", sync);
+  return { copies: 2, strict };
+}
+
+/** Throws `invalid-options` for a stream that others cannot collect: they go on from a sequence, and a merge changes sequences. */
+export function checkCollectable(stream: string, { copies, strict }: StreamDefinition): void {
+  if (copies !== 2 || strict === true) return;
+  throw new ClusterError(
+    'invalid-options',
+    `stream ${stream} has copies, so a partition can change its sequences: define it with strict: true to let other streams or a hub collect it`,
+  );
+}
+
+/** The name of the log that keeps a stream. */
+export function logName(stream: string): string {
+  return `stream/${stream}`;
 }
 
 const policies: ReadonlySet<string> = new Set<NonNullable<StreamDefinition['whenFull']>>(['drop-oldest', 'refuse']);
@@ -50,6 +79,8 @@ const definitionNames: ReadonlySet<string> = new Set<keyof StreamDefinition>([
   'retention',
   'whenFull',
   'sync',
+  'copies',
+  'strict',
 ]);
 const limitNames = ['ageMs', 'bytes', 'events', 'eventsPerTopic'] as const satisfies readonly (keyof StreamRetention)[];
 const retentionNames: ReadonlySet<string> = new Set<keyof StreamRetention>([...limitNames, 'untilAcknowledged']);
@@ -84,7 +115,7 @@ function checkRetention(given: StreamRetention): StreamRetention {
 
 /** Throws `incompatible`, naming the field, when two definitions of one stream differ. */
 export function checkSameDefinition(stream: string, known: StreamDefinition, given: StreamDefinition): void {
-  for (const name of ['topics', 'sources', 'retention', 'whenFull', 'sync'] as const) {
+  for (const name of ['topics', 'sources', 'retention', 'whenFull', 'sync', 'copies', 'strict'] as const) {
     const [there, here] = [textOf(known[name]), textOf(given[name])];
     if (there === here) continue;
     throw new ClusterError(
@@ -103,10 +134,12 @@ export function toLogOptions({
   whenFull = 'drop-oldest',
   sync = 'always',
 }: StreamDefinition): LogOptions {
-  const { ageMs, bytes, events, eventsPerTopic } = retention;
+  const { ageMs, eventsPerTopic } = retention;
+  // A stream that refuses checks these limits itself.
+  const { bytes, events } = whenFull === 'refuse' ? {} : retention;
+  const fileBytes = findFileBytes(retention.bytes, eventsPerTopic);
   return {
-    // The file that is being written is never cleaned.
-    ...(eventsPerTopic === undefined || bytes !== undefined ? undefined : { fileBytes: cleanedFileBytes }),
+    ...(fileBytes === undefined ? undefined : { fileBytes }),
     durability: ({ always: 'synced', interval: 'interval', never: 'written' } as const)[sync],
     retention: {
       ...(ageMs === undefined ? undefined : { ageMs }),
@@ -115,6 +148,12 @@ export function toLogOptions({
       whenFull,
     },
   };
+}
+
+/** The file that is being written is neither deleted nor cleaned, so it must be a small part of the stream. */
+function findFileBytes(bytes: number | undefined, eventsPerTopic: number | undefined): number | undefined {
+  if (bytes !== undefined) return Math.min(0x400_0000, Math.max(0x4000, Math.floor(bytes / 8)));
+  return eventsPerTopic === undefined ? undefined : cleanedFileBytes;
 }
 
 /** A value as a message shows it. */

@@ -1,15 +1,16 @@
 import { ClusterError } from '../core/errors.js';
 import { bytesToText, textToBytes } from '../core/text.js';
-import type { RecordBatch } from '../spi/log.js';
+import type { NewBatch } from '../spi/log.js';
 import type { StateTable } from '../spi/state-store.js';
 import type { StreamDefinition, StreamInfo } from '../spi/streams.js';
 import { checkSameSettings, type ConsumerSettings, toRules } from './consumer-options.js';
 import { ConsumerHome } from './consumer-home.js';
-import type { LocalStreamsParts } from './stream-context.js';
+import type { LocalStreamsParts, StreamState } from './stream-context.js';
 import { createFilter, findStart, LogSource } from './log-source.js';
 import type { StartPoint } from './start-point.js';
+import { reheadRecord } from './rehead-record.js';
 import { Origins } from './origins.js';
-import type { ChunkSource, ConsumerRequest, ReadRequest, Transfer } from './stream-host.js';
+import type { ChunkSource, ConsumerRequest, NewRecord, ReadRequest, Transfer } from './stream-host.js';
 import type { Reading } from './limited-series.js';
 import { StreamCounts } from './stream-counts.js';
 import type { StreamHome } from './stream-home.js';
@@ -17,16 +18,22 @@ import type { MeteredStream } from './stream-metrics.js';
 import { StreamRecorder } from './stream-recorder.js';
 
 /** Where events go that a consumer could not handle. */
-export type BuryIn = (stream: string, record: RecordBatch, headers: Readonly<Record<string, string>>) => Promise<void>;
+export type BuryIn = (stream: string, record: NewRecord, source: StreamDefinition) => Promise<void>;
+
+/** The reason of a dead letter must fit into a header. */
+const reasonLengthMax = 1000;
 
 /** A stream that lives on this node, with its recorder and its consumers. */
 export class HostedStream implements MeteredStream {
   readonly home: StreamHome;
   readonly #parts: LocalStreamsParts;
   readonly #bury: BuryIn;
+  readonly #state: StreamState;
   readonly #positions: StateTable;
   readonly #settings: StateTable;
-  readonly #origins: Origins;
+  /** Made by the first use, so that an idle stream stays small. */
+  #usedOrigins: Origins | undefined;
+  #endError: ClusterError | undefined;
   readonly #consumers = new Map<string, ConsumerHome>();
   readonly #recorder: StreamRecorder | undefined;
   readonly #counts = new StreamCounts();
@@ -35,12 +42,14 @@ export class HostedStream implements MeteredStream {
 
   constructor(home: StreamHome, parts: LocalStreamsParts, bury: BuryIn) {
     this.home = home;
-    this.#openedAt = home.log.end;
+    this.#openedAt = home.log.next;
     this.#parts = parts;
     this.#bury = bury;
-    this.#positions = parts.store.table(`positions/${home.name}`);
-    this.#settings = parts.store.table(`consumers/${home.name}`);
-    this.#origins = new Origins(home, parts.store.table(`origins/${home.name}`));
+    this.#state = home.copied?.state ?? parts.store;
+    this.#positions = this.#state.table(`positions/${home.name}`);
+    this.#settings = this.#state.table(`consumers/${home.name}`);
+    const origins = this.#state.table(`origins/${home.name}`);
+    if (origins.size > 0) this.#usedOrigins = new Origins(home, origins);
     const { topics } = home.definition;
     this.#recorder =
       topics === undefined ? undefined : new StreamRecorder(home, topics, { ...parts, counts: this.#counts });
@@ -50,6 +59,11 @@ export class HostedStream implements MeteredStream {
 
   get definition(): StreamDefinition {
     return this.home.definition;
+  }
+
+  get #origins(): Origins {
+    this.#usedOrigins ??= new Origins(this.home, this.#state.table(`origins/${this.home.name}`));
+    return this.#usedOrigins;
   }
 
   /** Resolves when every node knows that this one records. */
@@ -62,28 +76,41 @@ export class HostedStream implements MeteredStream {
     this.#recorder?.missedSince(sinceMs);
   }
 
-  read(request: ReadRequest): ChunkSource {
+  async read(request: ReadRequest): Promise<ChunkSource> {
     if (request.log !== undefined && request.log !== this.home.log.id) {
       throw new ClusterError('not-found', `stream ${this.home.name} was removed and defined again`);
     }
-    return new LogSource(this.home.log, request, { newest: this.home.newest, counts: this.#counts });
+    const { log, newest, copied } = this.home;
+    const source = new LogSource(log, request, { newest, counts: this.#counts, endError: () => this.#endError });
+    // With a deadline: the records up to now may wait for a copy that does not come.
+    if (copied !== undefined && request.untilNow) await log.stored();
+    return source;
   }
 
   /** The next sequence of another log that is missing here. */
-  transferPosition(log: string): Promise<number> {
-    return this.#origins.next(log);
+  async transferPosition(log: string): Promise<number> {
+    const next = await this.#origins.next(log);
+    // The sender deletes what comes before it, and an earlier transfer may still be on its way to the disk.
+    await this.home.stored();
+    return next;
+  }
+
+  /** Appends records of the other half of a partition. */
+  writeMerged(batch: NewBatch): void {
+    this.home.writeBatch(batch);
+    if (batch.origin !== undefined) this.#origins.merged(batch.origin);
   }
 
   /** Stores records of another log. Resolves with the new position when they are as safe as the stream's own. */
   async transfer(transfer: Transfer): Promise<number> {
     const { log, batches } = transfer;
     try {
-      const position = await this.#origins.append(transfer, ({ first, next }) => this.#writeLost(log, next - first));
+      const position = await this.#origins.append(transfer, ({ first, next }) => this.writeLost(log, next - first));
       await this.home.stored();
       this.#origins.save(log, position);
       // The log itself says how far it is, except behind its last record of that origin.
       const last = batches.at(-1);
-      if (last?.kind !== 'records' || last.next < position.next) await this.#parts.store.stored();
+      if (last?.kind !== 'records' || last.next < position.next) await this.#state.stored();
       return position.next;
     } catch (error) {
       this.#origins.doubt(log);
@@ -92,7 +119,7 @@ export class HostedStream implements MeteredStream {
   }
 
   /** Says in the stream that records of another log will never come. */
-  #writeLost(log: string, count: number): void {
+  writeLost(log: string, count: number): void {
     const nowMs = this.#parts.clock.wallMs();
     const headers = { 'lost-records': `${count}`, 'lost-log': log };
     const missed = { sinceMs: nowMs, untilMs: nowMs };
@@ -119,6 +146,12 @@ export class HostedStream implements MeteredStream {
     return this.#start(name, start);
   }
 
+  /** Makes a consumer of the other half of a partition, unless this half has it too. */
+  async adoptConsumer(consumer: string, stored: Uint8Array): Promise<void> {
+    if (this.#consumers.has(consumer)) return;
+    await this.consumer({ stream: this.home.name, consumer, settings: bytesToSettings(stored) });
+  }
+
   findConsumer(name: string): ConsumerHome {
     const consumer = this.#consumers.get(name);
     if (consumer !== undefined) return consumer;
@@ -130,7 +163,7 @@ export class HostedStream implements MeteredStream {
     this.findConsumer(name).stop(new ClusterError('unavailable', `the position of consumer ${name} was changed`));
     this.#positions.delete(name);
     this.#start(name, start);
-    await this.#parts.store.stored();
+    await this.#state.stored();
   }
 
   async removeConsumer(name: string): Promise<void> {
@@ -139,23 +172,25 @@ export class HostedStream implements MeteredStream {
     this.#positions.delete(name);
     this.#settings.delete(name);
     this.#trim();
-    await this.#parts.store.stored();
+    await this.#state.stored();
   }
 
   async info(): Promise<StreamInfo> {
     const { name, log, definition } = this.home;
     const consumers = await Promise.all(Array.from(this.#consumers.values(), (consumer) => consumer.info()));
     const { first, next, bytes } = log;
-    return { name, id: log.id, home: this.#parts.self, available: true, definition, first, next, bytes, consumers };
+    const copy = this.home.copied?.copy();
+    const nodes = { home: this.#parts.self, ...(copy === undefined ? undefined : { copy }) };
+    return { name, id: log.id, ...nodes, available: true, definition, first, next, bytes, consumers };
   }
 
   reading(): Reading {
-    const { name, log } = this.home;
+    const { name, log, copied } = this.home;
     const { read, missed, gaps } = this.#counts;
     return {
       labels: { stream: name },
-      events: { appended: log.end - this.#openedAt, read, missed, gaps },
-      values: { bytes: log.bytes },
+      events: { appended: Math.max(0, log.end - this.#openedAt), read, missed, gaps },
+      values: { bytes: log.bytes, incomplete: Number(copied !== undefined && copied.copy() === undefined) },
     };
   }
 
@@ -165,6 +200,8 @@ export class HostedStream implements MeteredStream {
 
   /** Another node keeps the stream: it takes no more records, and members of consumers go there. */
   retire(error: ClusterError): void {
+    if (this.#endError !== undefined) return;
+    this.#endError = error;
     this.#recorder?.stop();
     for (const consumer of this.#consumers.values()) consumer.stop(error);
     this.home.refuse(error);
@@ -179,8 +216,7 @@ export class HostedStream implements MeteredStream {
 
   /** Stops everything and closes the log. */
   async stop(error: ClusterError): Promise<void> {
-    this.#recorder?.stop();
-    for (const consumer of this.#consumers.values()) consumer.stop(error);
+    this.retire(error);
     await this.home.log.close();
   }
 
@@ -208,10 +244,14 @@ export class HostedStream implements MeteredStream {
       rules: toRules(settings),
       filter: createFilter(settings.patterns, this.home.newest),
       start,
-      store: this.#parts.store,
+      store: this.#state,
       states: this.#positions,
       bury: (record, { attempt, reason }) => {
-        return this.#bury(deadLetter, record, { 'dead-letter-reason': reason, 'dead-letter-attempts': `${attempt}` });
+        const headers = {
+          'dead-letter-reason': reason.slice(0, reasonLengthMax),
+          'dead-letter-attempts': `${attempt}`,
+        };
+        return this.#bury(deadLetter, reheadRecord(record, headers), this.definition);
       },
       clock: this.#parts.clock,
       logger: this.#parts.logger,
@@ -223,9 +263,7 @@ export class HostedStream implements MeteredStream {
   }
 
   #settingsOf(name: string): ConsumerSettings {
-    const bytes = this.#settings.get(name);
-    const settings: unknown = bytes === undefined ? {} : JSON.parse(bytesToText(bytes));
-    return isSettings(settings) ? settings : {};
+    return bytesToSettings(this.#settings.get(name));
   }
 
   /** With `untilAcknowledged`, deletes what every consumer has finished. A hub counts as one: what it still needs is held. */
@@ -235,6 +273,11 @@ export class HostedStream implements MeteredStream {
     for (const consumer of this.#consumers.values()) least = Math.min(least, consumer.position);
     this.home.log.trim(least);
   }
+}
+
+function bytesToSettings(bytes: Uint8Array | undefined): ConsumerSettings {
+  const settings: unknown = bytes === undefined ? {} : JSON.parse(bytesToText(bytes));
+  return isSettings(settings) ? settings : {};
 }
 
 /** Only this module writes them, after it has checked them. */

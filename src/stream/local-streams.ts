@@ -1,13 +1,12 @@
 import { ClusterError } from '../core/errors.js';
 import { bytesToText, textToBytes } from '../core/text.js';
-import type { Log, RecordBatch } from '../spi/log.js';
+import type { Log } from '../spi/log.js';
 import type { StateTable } from '../spi/state-store.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo, UpstreamInfo } from '../spi/streams.js';
-import { checkSameDefinition, toLogOptions } from './definition.js';
-import type { LocalStreamsParts } from './stream-context.js';
-import { HostedStream } from './hosted-stream.js';
+import { checkSameDefinition, logName, textOf, toLogOptions } from './definition.js';
+import type { CopiedStorage, LocalStreamsParts, StreamsWithCopies } from './stream-context.js';
+import { type BuryIn, HostedStream } from './hosted-stream.js';
 import { LogSource } from './log-source.js';
-import { reheadRecord } from './rehead-record.js';
 import type { StartPoint } from './start-point.js';
 import type {
   AppendResult,
@@ -42,6 +41,8 @@ export class LocalStreams implements StreamHost {
   readonly #rows: StateTable;
   readonly #streams = new Map<string, HostedStream>();
   #upstreamsOf: UpstreamsOf = () => Promise.resolve([]);
+  #copies: StreamsWithCopies | undefined;
+  #isStopped = false;
   readonly scheduler: Scheduler;
   readonly #metrics: StreamMetrics;
   readonly #opening = new Map<string, Promise<HostedStream>>();
@@ -63,6 +64,7 @@ export class LocalStreams implements StreamHost {
   }
 
   async stop(): Promise<void> {
+    this.#isStopped = true;
     this.scheduler.stop();
     this.#metrics.stop();
     this.#metrics.update();
@@ -85,6 +87,35 @@ export class LocalStreams implements StreamHost {
   /** At an edge: where `info` finds how far the hub is. */
   showUpstreams(upstreamsOf: UpstreamsOf): void {
     this.#upstreamsOf = upstreamsOf;
+  }
+
+  useCopies(copies: StreamsWithCopies): void {
+    this.#copies = copies;
+  }
+
+  /** Serves a stream with copies, until `unhost`. */
+  async host(name: string, definition: StreamDefinition, storage: CopiedStorage): Promise<HostedStream> {
+    this.#parts.hold?.(storage.log);
+    const home = new StreamHome(name, definition, storage, this.#parts.logger);
+    await home.open();
+    const sinceMs = await findLastTime(storage.ownLog);
+    const stream = new HostedStream(home, this.#parts, this.#bury);
+    this.#streams.set(name, stream);
+    const missedMs = sinceMs ?? this.#parts.directory.find(name)?.createdMs;
+    if (missedMs !== undefined) stream.missedSince(missedMs);
+    return stream;
+  }
+
+  unhost(name: string, error: ClusterError): void {
+    this.#metrics.update();
+    this.#streams.get(name)?.retire(error);
+    this.#streams.delete(name);
+    this.#parts.directory.closed(name);
+  }
+
+  /** True while a stream without copies has its files here. */
+  usesLog(name: string): boolean {
+    return this.#rows.has(name) || this.#removing.has(name);
   }
 
   names(): readonly string[] {
@@ -116,6 +147,11 @@ export class LocalStreams implements StreamHost {
       checkSameDefinition(name, known.definition, definition);
       return;
     }
+    if (this.#copies !== undefined && (definition.copies === 2 || this.#copies.has(name))) {
+      await this.#copies.create(name, definition);
+      await this.#streams.get(name)?.ready();
+      return;
+    }
     const row = { definition, createdMs: this.#parts.clock.wallMs() };
     this.#write(name, row);
     const stream = await this.#open(name, row);
@@ -123,17 +159,39 @@ export class LocalStreams implements StreamHost {
     await stream.ready();
   }
 
+  async update(name: string, definition: StreamDefinition): Promise<void> {
+    const stream = this.#find(name);
+    const { copies, strict } = stream.definition;
+    if (definition.copies !== copies || definition.strict !== strict) {
+      throw new ClusterError('incompatible', `copies and strict of stream ${name} cannot change: define a new stream`);
+    }
+    if (textOf(definition) === textOf(stream.definition)) return;
+    if (copies === 2) await this.#copies?.redefine(name, definition);
+    else {
+      const row = { definition, createdMs: this.#stored(name).createdMs };
+      this.#write(name, row);
+      this.unhost(name, new ClusterError('unavailable', `stream ${name} gets a new definition`));
+      await this.#open(name, { ...row, stoppedMs: this.#parts.clock.wallMs() }, stream.home.log);
+    }
+    const updated = this.#find(name);
+    await Promise.all([updated.home.stored(), updated.ready()]);
+  }
+
   async remove(name: string): Promise<void> {
     const stream = this.#find(name);
+    if (stream.definition.copies === 2) {
+      await this.#copies?.remove(name);
+      return;
+    }
     this.#metrics.update();
     this.#streams.delete(name);
     this.#parts.directory.forget(name);
     await this.#drop(name, stream);
   }
 
-  /** True for a stream that lives here, and for one whose records are on their way to another node. */
+  /** True for a stream without copies that lives here, and for one whose records are on their way to another node. */
   has(name: string): boolean {
-    return this.#streams.has(name) || this.#retired.has(name);
+    return (this.#streams.has(name) && this.#rows.has(name)) || this.#retired.has(name);
   }
 
   /** Another node keeps the stream from now on. This one takes no more records of it; its consumers are wanted there. */
@@ -192,7 +250,7 @@ export class LocalStreams implements StreamHost {
   }
 
   read(request: ReadRequest): Promise<ChunkSource> {
-    return Promise.resolve(this.#find(request.stream).read(request));
+    return this.#find(request.stream).read(request);
   }
 
   async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
@@ -233,41 +291,59 @@ export class LocalStreams implements StreamHost {
   #find(name: string): HostedStream {
     const stream = this.#streams.get(name);
     if (stream !== undefined) return stream;
+    const { directory, self } = this.#parts;
+    if (this.#isStopped || this.#rows.has(name) || directory.find(name)?.term !== undefined) {
+      throw new ClusterError('unavailable', `stream ${name} is not open on node ${self} now`);
+    }
     throw new ClusterError('not-found', `stream ${name} does not live on node ${this.#parts.self}`);
   }
 
-  #open(name: string, stored: StoredStream): Promise<HostedStream> {
+  /** `old` is closed first. */
+  #open(name: string, stored: StoredStream, old?: Log): Promise<HostedStream> {
     const running = this.#opening.get(name);
     if (running !== undefined) return running;
-    const opening = this.#openNow(name, stored).finally(() => this.#opening.delete(name));
+    const opening = this.#openNow(name, stored, old).finally(() => this.#opening.delete(name));
     this.#opening.set(name, opening);
     return opening;
   }
 
-  async #openNow(name: string, { definition, createdMs, stoppedMs }: StoredStream): Promise<HostedStream> {
+  async #openNow(name: string, { definition, createdMs, stoppedMs }: StoredStream, old?: Log): Promise<HostedStream> {
+    await old?.close();
     const log = await this.#parts.logs.open(logName(name), toLogOptions(definition));
     this.#parts.hold?.(log);
     const home = new StreamHome(name, definition, log, this.#parts.logger);
     await home.open();
-    const stream = new HostedStream(home, this.#parts, (to, record, headers) => this.#bury(to, record, headers));
+    const stream = new HostedStream(home, this.#parts, this.#bury);
     // Positions that were corrected after a loss are safe before new records come.
     await this.#parts.store.stored();
     this.#streams.set(name, stream);
-    this.#parts.directory.claim(name, definition, createdMs);
+    this.#parts.directory.claim(name, { definition, createdMs });
     // A node that did not stop in order knows of its last moments what its newest record says.
-    const sinceMs = stoppedMs ?? (log.end === log.first ? undefined : await findRecordTime(log, log.end - 1));
+    const sinceMs = stoppedMs ?? (definition.topics === undefined ? undefined : await findLastTime(log));
+    // The next start must not take this stop for its own.
+    if (stoppedMs !== undefined) this.#tryWrite(name, { definition, createdMs });
     if (sinceMs !== undefined) stream.missedSince(sinceMs);
     return stream;
   }
 
-  /** Copies a record to a dead-letter stream, which is made when it is first needed. */
-  async #bury(name: string, record: RecordBatch, headers: Readonly<Record<string, string>>): Promise<void> {
-    if (!this.#streams.has(name)) await this.create(name, {});
-    await this.appendOne(name, reheadRecord(record, headers));
-  }
+  /** Stores a record in a dead-letter stream. That is made when it is first needed, with the copies of its source. */
+  readonly #bury: BuryIn = async (name, record, { copies }) => {
+    const host = this.#parts.findHome(name);
+    if (host === undefined) await this.create(name, copies === undefined ? {} : { copies });
+    const [result] = await (host ?? this).append(name, [record]);
+    if (result !== undefined && 'error' in result) throw result.error;
+  };
 
   #stored(name: string): StoredStream {
     return readRow(this.#rows.get(name)) ?? { definition: {}, createdMs: this.#parts.clock.wallMs() };
+  }
+
+  #tryWrite(name: string, stored: StoredStream): void {
+    try {
+      this.#write(name, stored);
+    } catch (error) {
+      this.#parts.logger.info('the next gap of a stream may begin too early', { stream: name, error });
+    }
   }
 
   #write(name: string, stored: StoredStream): void {
@@ -284,6 +360,6 @@ function isRow(row: unknown): row is StoredStream {
   return typeof row === 'object' && row !== null && 'definition' in row && 'createdMs' in row;
 }
 
-function logName(stream: string): string {
-  return `stream/${stream}`;
+async function findLastTime(log: Log): Promise<number | undefined> {
+  return log.end === log.first ? undefined : findRecordTime(log, log.end - 1);
 }

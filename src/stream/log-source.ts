@@ -30,6 +30,8 @@ export interface SourceParts {
   /** For streams that keep only the newest records of each topic. */
   readonly newest?: NewestPerTopic | undefined;
   readonly counts?: StreamCounts;
+  /** Says why the log was closed. Without it the source ends as if it had read everything. */
+  readonly endError?: () => Error | undefined;
 }
 
 /** Reads a log in chunks, and leaves out the topics that the reader did not ask for. */
@@ -40,11 +42,12 @@ export class LogSource implements ChunkSource {
   #reader: LogReader | undefined;
   readonly #endAt: number;
   #isClosed = false;
-
+  readonly #endError: SourceParts['endError'];
   readonly #counts: StreamCounts | undefined;
 
   /** Throws `invalid-topic`. */
-  constructor(log: Log, request: ReadRequest, { newest, counts }: SourceParts = {}) {
+  constructor(log: Log, request: ReadRequest, { newest, counts, endError }: SourceParts = {}) {
+    this.#endError = endError;
     this.#counts = counts;
     this.#log = log;
     this.#request = request;
@@ -57,13 +60,19 @@ export class LogSource implements ChunkSource {
     for (;;) {
       if (this.#isClosed || reader.position >= this.#endAt) return undefined;
       const batches = await reader.next(chunkBytes);
-      if (batches.length === 0) return undefined;
+      if (batches.length === 0) return this.#end();
       const chosen = this.#filter === undefined ? batches : this.#filter.select(batches);
       this.#counts?.addRead(chosen);
       // A reader of rare topics passes many chunks without a match; it hears nothing until there is one.
       const isNews = chosen.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
       if (isNews) return { batches: chosen, next: reader.position };
     }
+  }
+
+  #end(): Chunk | undefined {
+    const error = this.#isClosed ? undefined : this.#endError?.();
+    if (error !== undefined) throw error;
+    return undefined;
   }
 
   close(): void {

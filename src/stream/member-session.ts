@@ -20,6 +20,7 @@ const passing: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'unavailable',
   'link-lost',
   'not-executed',
+  'no-responders',
   'overloaded',
   'deadline-exceeded',
   'stopped',

@@ -1,4 +1,5 @@
 import { ClusterError } from '../core/errors.js';
+import { normalizeTopic } from '../core/topic.js';
 import type {
   AppendOptions,
   AppendReceipt,
@@ -10,6 +11,7 @@ import type {
   StreamReading,
 } from '../spi/streams.js';
 import { AppendLine } from './append-line.js';
+import { checkAppendOptions } from './append-options.js';
 import { checkConsumerOptions, type ConsumerSettings } from './consumer-options.js';
 import { checkStreamName } from './definition.js';
 import { EventReader } from './event-reader.js';
@@ -29,7 +31,7 @@ export class NodeStream implements EventStream {
   constructor(name: string, parts: NodeStreamParts) {
     this.name = name;
     this.#parts = parts;
-    this.#line = new AppendLine(name, parts.hostOf);
+    this.#line = new AppendLine(name, parts);
   }
 
   append(value: unknown, options: AppendOptions = {}): Promise<AppendReceipt> {
@@ -77,8 +79,9 @@ export class NodeStream implements EventStream {
 
   #toRecord(value: unknown, options: AppendOptions): NewRecord {
     const { topic = `/stream/${this.name}`, id, expect, headers = {}, key } = options;
+    checkAppendOptions(options);
     const { self, edge, codec } = this.#parts;
     const head = { source: self, id, key, edge, headers, missed: undefined };
-    return { topic, head, value: codec.encode(value), expect };
+    return { topic: normalizeTopic(topic), head, value: codec.encode(value), expect };
   }
 }

@@ -1,12 +1,12 @@
 import { after, type Clock } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
 import { optionError } from '../core/option-checks.js';
-import { findTopicFault } from '../core/topic.js';
 import type { Unlisten } from '../core/listeners.js';
 import type { Logger } from '../core/logger.js';
 import type { Codec } from '../spi/codec.js';
 import type { EventStream, LaterOptions, StreamDefinition, StreamInfo, Streams } from '../spi/streams.js';
-import { checkDefinition, checkSameDefinition, checkStreamName } from './definition.js';
+import { checkAppendOptions } from './append-options.js';
+import { checkCollectable, checkDefinition, checkSameDefinition, checkStreamName } from './definition.js';
 import type { LocalStreams } from './local-streams.js';
 import { HomeConflicts } from './home-conflicts.js';
 import { mergeSources } from './merge-sources.js';
@@ -46,13 +46,15 @@ export class NodeStreams implements Streams {
   readonly #parts: NodeStreamsParts;
   readonly #streams = new Map<string, NodeStream>();
   readonly #streamParts: NodeStreamParts;
+  #isStopped = false;
   #conflicts: HomeConflicts | undefined;
   #unlisten: Unlisten = () => undefined;
 
   constructor(parts: NodeStreamsParts) {
     this.#parts = parts;
     const { self, edge, codec, clock, logger } = parts;
-    this.#streamParts = { self, edge, codec, clock, logger, hostOf: (stream) => this.#hostOf(stream) };
+    const hasCopies = (stream: string): boolean => this.definitionOf(stream)?.copies === 2;
+    this.#streamParts = { self, edge, codec, clock, logger, hasCopies, hostOf: (stream) => this.#hostOf(stream) };
   }
 
   /** Opens the streams that live here, and tells the others. */
@@ -67,8 +69,10 @@ export class NodeStreams implements Streams {
   }
 
   async stop(): Promise<void> {
+    this.#isStopped = true;
     this.#unlisten();
     this.#conflicts?.stop();
+    this.#parts.directory.stop();
     await this.#parts.local?.stop();
   }
 
@@ -81,6 +85,14 @@ export class NodeStreams implements Streams {
     if (known === undefined) await this.#create(name, wanted);
     else checkSameDefinition(name, known.definition, wanted);
     return this.#use(name);
+  }
+
+  async update(name: string, definition: StreamDefinition): Promise<EventStream> {
+    const wanted = checkDefinition(definition);
+    const stream = await this.open(name);
+    await this.#checkSources(name, wanted);
+    await this.#hostOf(name).update(name, wanted);
+    return stream;
   }
 
   /** The streams that collect from an edge, for each stream that it offers. */
@@ -124,6 +136,7 @@ export class NodeStreams implements Streams {
   }
 
   async list(): Promise<readonly StreamInfo[]> {
+    await Promise.all(Array.from(this.#parts.directory.names(), (name) => this.#forgetRemoved(name)));
     const names = [...this.#parts.directory.names()].toSorted();
     return Promise.all(names.map((name) => this.#infoOf(name)));
   }
@@ -136,10 +149,7 @@ export class NodeStreams implements Streams {
   ): Promise<void> {
     const atMs = Number(at);
     if (!Number.isFinite(atMs)) throw optionError('at', 'give a Date or milliseconds since 1970', at);
-    const why = findTopicFault(topic);
-    if (why !== undefined) {
-      throw new ClusterError('invalid-topic', `topic ${JSON.stringify(topic.slice(0, 120))}: ${why}`);
-    }
+    checkAppendOptions({ topic, headers });
     const { local } = this.#parts;
     if (local === undefined) {
       throw new ClusterError('unavailable', 'this node has no data folder to keep the event in: give the option data');
@@ -170,12 +180,21 @@ export class NodeStreams implements Streams {
         `stream ${name} is new, and this node has no data folder for it: give the option data (--data FOLDER), or define it first on a node that has one`,
       );
     }
-    if (definition.sources !== undefined) await this.#parts.checkSources?.(name, definition);
+    if (this.#parts.edge !== undefined) checkCollectable(name, definition);
+    await this.#checkSources(name, definition);
     await local.create(name, definition);
     await this.#whenKnown();
     await this.#conflicts?.check(name);
     const winner = directory.find(name);
     if (winner !== undefined) checkSameDefinition(name, winner.definition, definition);
+  }
+
+  async #checkSources(name: string, definition: StreamDefinition): Promise<void> {
+    if (definition.sources === undefined) return;
+    for (const source of mergeSources(definition, undefined).keys()) {
+      checkCollectable(source, this.definitionOf(source) ?? {});
+    }
+    await this.#parts.checkSources?.(name, definition);
   }
 
   #whenKnown(): Promise<void> {
@@ -218,6 +237,7 @@ export class NodeStreams implements Streams {
   #hostOf(name: string): StreamHost {
     const { self, local, directory, findHost } = this.#parts;
     if (local?.definitionOf(name) !== undefined) return local;
+    if (this.#isStopped) throw new ClusterError('stopped', `node ${self} was stopped`);
     const place = directory.find(name);
     if (place === undefined) throw new ClusterError('not-found', `there is no stream ${name}`);
     const host = place.home === self ? local : findHost(place.home);

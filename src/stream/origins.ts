@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter } from '../core/bytes.js';
 import { ClusterError } from '../core/errors.js';
 import { sliceRecords } from '../protocol/log/record-cursor.js';
-import type { GapBatch, Log, NewBatch, RecordBatch } from '../spi/log.js';
+import type { BatchOrigin, GapBatch, Log, NewBatch, RecordBatch } from '../spi/log.js';
 import type { StateTable } from '../spi/state-store.js';
 import { scanLog } from './log-scan.js';
 import type { StreamHome } from './stream-home.js';
@@ -24,6 +24,8 @@ export class Origins {
   readonly #log: Log;
   readonly #table: StateTable;
   readonly #positions = new Map<string, OriginPosition>();
+  /** How far a merge has brought the records of each origin. */
+  readonly #merged = new Map<string, number>();
   readonly #loading = new Map<string, Promise<void>>();
 
   constructor(home: StreamHome, table: StateTable) {
@@ -42,6 +44,7 @@ export class Origins {
   /** Records of an origin could not be stored: its position is read again from what is there. */
   doubt(origin: string): void {
     this.#positions.delete(origin);
+    this.#merged.delete(origin);
   }
 
   /** The next sequence of a log that is missing here; 1 for a new one. */
@@ -51,7 +54,16 @@ export class Origins {
       this.#loading.set(origin, loading);
       await loading;
     }
-    return this.#positions.get(origin)?.next ?? 1;
+    return this.#nextOf(origin);
+  }
+
+  /** The other half of a partition had these records. */
+  merged({ log, next }: BatchOrigin): void {
+    this.#merged.set(log, Math.max(next, this.#merged.get(log) ?? 1));
+  }
+
+  #nextOf(origin: string): number {
+    return Math.max(this.#positions.get(origin)?.next ?? 1, this.#merged.get(origin) ?? 1);
   }
 
   /**
@@ -61,7 +73,7 @@ export class Origins {
   async append(transfer: Transfer, onGap: (gap: GapBatch) => void): Promise<OriginPosition> {
     await this.next(transfer.log);
     // Read again: another transfer of the same log may have come first.
-    let next = this.#positions.get(transfer.log)?.next ?? 1;
+    let next = this.#nextOf(transfer.log);
     if (!(transfer.from <= next)) {
       throw new ClusterError(
         'conflict',
@@ -70,6 +82,7 @@ export class Origins {
     }
     for (const batch of transfer.batches) {
       if (batch.next <= next) continue;
+      this.#home.checkRoom();
       if (batch.kind === 'gap') onGap(batch);
       else this.#home.writeBatch(toNewBatch(transfer.log, batch, next));
       next = batch.next;

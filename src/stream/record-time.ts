@@ -6,7 +6,10 @@ export async function findRecordTime(log: Log, from: number): Promise<number | u
   const reader = log.read(from);
   try {
     while (reader.position < log.end) {
-      for (const batch of await reader.next(1)) {
+      const batches = await reader.next(1);
+      // The log was closed.
+      if (batches.length === 0) return undefined;
+      for (const batch of batches) {
         if (batch.kind === 'gap') continue;
         const cursor = new RecordCursor();
         cursor.open(batch);

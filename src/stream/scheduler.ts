@@ -44,8 +44,10 @@ export class Scheduler {
     this.#parts = parts;
     this.#table = parts.store.table('scheduled');
     const keys = Array.from(this.#table.entries(), ([key]) => key);
-    this.#waiting = keys.map((key) => ({ key, atMs: Number(key.split(' ')[0]) })).toSorted((a, b) => b.atMs - a.atMs);
-    this.#lastNumber = Math.max(0, ...keys.map((key) => Number(key.split(' ')[1])));
+    this.#waiting = keys
+      .map((key) => ({ key, atMs: Number(key.split(' ')[0]) }))
+      .toSorted((a, b) => b.atMs - a.atMs || numberOf(b.key) - numberOf(a.key));
+    this.#lastNumber = keys.reduce((last, key) => Math.max(last, numberOf(key)), 0);
     this.#setTimer();
   }
 
@@ -118,4 +120,8 @@ export class Scheduler {
     }
     this.#table.delete(key);
   }
+}
+
+function numberOf(key: string): number {
+  return Number(key.split(' ')[1]);
 }

@@ -5,6 +5,7 @@ import type { Codec } from '../spi/codec.js';
 import type { Log, Logs } from '../spi/log.js';
 import type { Metrics } from '../spi/metrics.js';
 import type { StateStore } from '../spi/state-store.js';
+import type { StreamDefinition } from '../spi/streams.js';
 import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
@@ -19,6 +20,8 @@ export interface LocalStreamsParts {
   readonly edge: string | undefined;
   /** At an edge: holds what the hub may still need. Called for each log before anything is deleted from it. */
   readonly hold?: (log: Log) => void;
+  /** The home of a stream; `undefined` for an unknown one. Throws `unavailable` while it is away. */
+  readonly findHome: (stream: string) => StreamHost | undefined;
   /** Tells the other nodes what lives here. */
   readonly directory: StreamDirectory;
   readonly codec: Codec;
@@ -37,4 +40,30 @@ export interface NodeStreamParts {
   readonly logger: Logger;
   /** The home of a stream. Throws `unavailable` while it is away. */
   readonly hostOf: (stream: string) => StreamHost;
+  /** True for a stream whose home can change. */
+  readonly hasCopies: (stream: string) => boolean;
+}
+
+/** Where a home keeps consumers and positions. */
+export type StreamState = Pick<StateStore, 'table' | 'stored'>;
+
+/** What the home of a stream with copies works with. */
+export interface CopiedStorage {
+  /** Its `stored` and its readers wait for the copy. So does `stored` of the state. */
+  readonly log: Log;
+  readonly state: StreamState;
+  /** The log of this node alone. */
+  readonly ownLog: Log;
+  /** Nodes that have the records that were confirmed last. */
+  readonly copies: () => number;
+  /** The node with the complete copy. */
+  readonly copy: () => string | undefined;
+}
+
+/** Keeps the files of streams with copies, and decides when this node is their home. */
+export interface StreamsWithCopies {
+  has(stream: string): boolean;
+  create(stream: string, definition: StreamDefinition): Promise<void>;
+  redefine(stream: string, definition: StreamDefinition): Promise<void>;
+  remove(stream: string): Promise<void>;
 }

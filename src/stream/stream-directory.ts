@@ -1,8 +1,12 @@
+import { emptyBytes } from '../core/bytes.js';
+import { ClusterError } from '../core/errors.js';
+import type { NodeId } from '../core/ids.js';
 import { bytesToText, textToBytes } from '../core/text.js';
 import { Listeners, type Unlisten } from '../core/listeners.js';
 import type { StateTable } from '../spi/state-store.js';
 import type { StreamDefinition } from '../spi/streams.js';
 import type { SharedTable } from '../spi/tables.js';
+import { textOf } from './definition.js';
 
 /** Where a node remembers the homes that it saw. */
 type PlaceMemory = Pick<StateTable, 'get' | 'put' | 'delete' | 'entries'>;
@@ -13,7 +17,13 @@ export interface StreamPlace {
   readonly definition: StreamDefinition;
   /** When the home made it, by its wall clock: of two homes the older one keeps the stream. */
   readonly createdMs: number;
+  /** For a stream with copies: of two homes the one with the higher term goes on. */
+  readonly term?: number;
+  readonly copy?: string | undefined;
 }
+
+/** The row of a node that can keep copies. No stream has this name. */
+const dataRow = '$data';
 
 /**
  * Knows the home of each stream. Homes write their streams into a table that all nodes share. A node with a data folder also remembers what it saw,
@@ -24,6 +34,7 @@ export class StreamDirectory {
   readonly #self: string;
   readonly #table: SharedTable;
   readonly #memory: PlaceMemory;
+  readonly #unlisten: Unlisten;
   readonly #own = new Map<string, StreamPlace>();
   readonly #ownChanges = new Listeners<string>();
 
@@ -31,10 +42,13 @@ export class StreamDirectory {
     this.#self = self;
     this.#table = table;
     this.#memory = memory ?? createMemory();
-    table.listen((change) => {
-      // The home is there and has removed it.
-      if (change.kind === 'removed' && read(this.#memory.get(change.key))?.home === change.node.name) {
-        this.#memory.delete(change.key);
+    for (const name of this.names()) this.find(name);
+    this.#unlisten = table.listen((change) => {
+      if (change.kind === 'gone' || change.key === dataRow) return;
+      const place = this.find(change.key);
+      // The home is there and has removed it. A stream with copies may only be moving.
+      if (place?.present === false && place.home === change.node.name && place.term === undefined) {
+        this.forgetHome(change.key);
       }
     });
   }
@@ -65,12 +79,29 @@ export class StreamDirectory {
     const names = new Set(this.#own.keys());
     for (const node of this.#table.nodes()) for (const name of this.#table.rowsOf(node).keys()) names.add(name);
     for (const [name] of this.#memory.entries()) names.add(name);
+    names.delete(dataRow);
     return names;
   }
 
+  /** Says whether this node can keep copies. */
+  offerData(isOffered: boolean): void {
+    if (isOffered) this.#table.set(dataRow, emptyBytes);
+    else this.#table.remove(dataRow);
+  }
+
+  /** The other nodes that can keep copies. */
+  dataNodes(): readonly NodeId[] {
+    return this.#table.nodes().filter((node) => node.name !== this.#self && this.#table.rowsOf(node).has(dataRow));
+  }
+
+  /** Nothing is written to the data folder after this. */
+  stop(): void {
+    this.#unlisten();
+  }
+
   /** Says that this node is the home. */
-  claim(name: string, definition: StreamDefinition, createdMs: number): void {
-    const place = { home: this.#self, definition, createdMs };
+  claim(name: string, claim: Omit<StreamPlace, 'home'>): void {
+    const place = { home: this.#self, ...claim };
     this.#own.set(name, place);
     this.#table.set(name, write(place));
     this.#remember(name, place);
@@ -86,13 +117,23 @@ export class StreamDirectory {
   /** The stream does not exist any more. */
   forget(name: string): void {
     this.withdraw(name);
+    this.forgetHome(name);
+  }
+
+  /** Forgets the home that is remembered. A home that is present still counts. */
+  forgetHome(name: string): void {
     this.#memory.delete(name);
+  }
+
+  /** Tells the listeners of this node that it has closed a stream. */
+  closed(name: string): void {
+    this.#ownChanges.tell(name);
   }
 
   /** Calls `see` when a node becomes the home of a stream, or stops to be one. */
   listen(see: (name: string) => void): Unlisten {
     const unlisten = this.#table.listen((change) => {
-      if (change.kind !== 'gone') see(change.key);
+      if (change.kind !== 'gone' && change.key !== dataRow) see(change.key);
     });
     const unlistenOwn = this.#ownChanges.add(see);
     return () => {
@@ -108,14 +149,25 @@ export class StreamDirectory {
 
   #remember(name: string, place: StreamPlace): void {
     const known = read(this.#memory.get(name));
-    if (known?.home === place.home && known.createdMs === place.createdMs) return;
-    this.#memory.put(name, write(place));
+    // This node knows its own streams from their files.
+    if (known === undefined && place.home === this.#self && place.term === undefined) return;
+    const isSame = known?.home === place.home && known.createdMs === place.createdMs;
+    if (isSame && textOf(known.definition) === textOf(place.definition)) return;
+    try {
+      this.#memory.put(name, write(place));
+    } catch (error) {
+      // A full disk must not keep this node from using the streams of others. The storage reports it, and the next use tries again.
+      if (!(error instanceof ClusterError)) throw error;
+    }
   }
 }
 
 /** Says whether `left` keeps a stream that both homes have. */
 export function isBefore(left: StreamPlace, right: StreamPlace): boolean {
+  if ((left.term === undefined) !== (right.term === undefined)) return right.term === undefined;
+  if (left.definition.strict !== right.definition.strict) return left.definition.strict === true;
   if (left.createdMs !== right.createdMs) return left.createdMs < right.createdMs;
+  if (left.term !== right.term) return (left.term ?? 0) > (right.term ?? 0);
   return left.home < right.home;
 }
 

@@ -3,12 +3,19 @@ import { ClusterError } from '../core/errors.js';
 import type { Logger } from '../core/logger.js';
 import { RecordCursor } from '../protocol/log/record-cursor.js';
 import { readRecordHead, writeRecordHead } from '../protocol/stream/record-head.js';
-import type { Durability, Log, NewBatch } from '../spi/log.js';
+import type { BatchOrigin, Durability, Log, NewBatch } from '../spi/log.js';
 import type { AppendReceipt, StreamDefinition } from '../spi/streams.js';
+import type { CopiedStorage } from './stream-context.js';
 import type { NewRecord } from './stream-host.js';
 import { NewestPerTopic } from './newest-per-topic.js';
 import { type IndexedRecord, RecentIds, type StreamIndex, TopicHeads } from './stream-index.js';
 import { TopicCleaner } from './topic-cleaner.js';
+
+/** Learns the identities of new records. */
+export interface RecordWatcher {
+  readonly ids: Pick<StreamIndex, 'add'>;
+  addOrigin(origin: BatchOrigin): void;
+}
 
 /** The records of one stream, on the node that keeps them. */
 export class StreamHome {
@@ -16,26 +23,29 @@ export class StreamHome {
   readonly definition: StreamDefinition;
   readonly log: Log;
   readonly #durability: Durability;
-  readonly #writer = new ByteWriter();
+  /** Set for a stream with copies. */
+  readonly copied: CopiedStorage | undefined;
+  #watcher: RecordWatcher | undefined;
   /** Both exist from their first use on, and answer once they are complete. */
   #ids: RecentIds | undefined;
   #heads: TopicHeads | undefined;
   /** For streams that keep only the newest records of each topic. */
   readonly newest: NewestPerTopic | undefined;
   readonly #cleaner: TopicCleaner | undefined;
-  readonly #complete = new WeakSet<StreamIndex>();
   #refusal: ClusterError | undefined;
   #lastStored: Promise<void> | undefined;
   /** Set while an index is read: records wait for it, so that they keep their order. */
   #loading: Promise<void> | undefined;
 
-  constructor(name: string, definition: StreamDefinition, log: Log, logger: Logger) {
+  constructor(name: string, definition: StreamDefinition, storage: Log | CopiedStorage, logger: Logger) {
+    const log = 'ownLog' in storage ? storage.log : storage;
+    this.copied = 'ownLog' in storage ? storage : undefined;
     this.name = name;
     this.definition = definition;
     this.log = log;
     const perTopic = definition.retention?.eventsPerTopic;
     if (perTopic !== undefined) {
-      this.newest = new NewestPerTopic(log, perTopic);
+      this.newest = new NewestPerTopic(this.#ownLog, perTopic);
       this.#cleaner = new TopicCleaner(name, log, this.newest, logger);
     }
     this.#durability = durabilities[definition.sync ?? 'always'];
@@ -53,7 +63,7 @@ export class StreamHome {
     if (!repeated && expect !== undefined) this.#checkNewest(topic, expect);
     sequence ??= this.write(record);
     await this.stored();
-    return { sequence, repeated };
+    return this.copied === undefined ? { sequence, repeated } : { sequence, repeated, copies: this.copied.copies() };
   }
 
   /** Reads what the stream must know of its records before it is used, and deletes what it need not keep. */
@@ -70,9 +80,10 @@ export class StreamHome {
   /** Stores a record and returns its sequence at once. It is stored for sure when `stored()` resolves. */
   write({ topic, head, value }: NewRecord): number {
     if (this.#refusal !== undefined) throw this.#refusal;
-    this.#writer.reset();
-    writeRecordHead(this.#writer, head);
-    const sequence = this.log.append({ topic, headers: this.#writer.view(), value });
+    if (head.missed === undefined) this.checkRoom();
+    headWriter.reset();
+    writeRecordHead(headWriter, head);
+    const sequence = this.log.append({ topic, headers: headWriter.view(), value });
     if (this.#hasIndex) this.#index({ topic, id: head.id, sequence });
     return sequence;
   }
@@ -82,6 +93,7 @@ export class StreamHome {
     if (this.#refusal !== undefined) throw this.#refusal;
     const first = this.log.appendBatch(batch);
     if (!this.#hasIndex) return;
+    if (batch.origin !== undefined) this.#watcher?.addOrigin(batch.origin);
     const { count, timeMs = 0 } = batch;
     const cursor = new RecordCursor();
     cursor.open({ ...batch, kind: 'records', first, next: first + count, life: this.log.life, timeMs });
@@ -91,11 +103,36 @@ export class StreamHome {
     }
   }
 
+  watch(watcher: RecordWatcher | undefined): void {
+    this.#watcher = watcher;
+  }
+
+  /** Throws `disk-full` for a stream that refuses records at its limit. */
+  checkRoom(): void {
+    const { whenFull, retention } = this.definition;
+    if (whenFull !== 'refuse' || retention === undefined) return;
+    const { events = Infinity, bytes = Infinity } = retention;
+    const { first, next } = this.log;
+    if (next - first < events && (bytes === Infinity || this.log.bytesFrom(first) < bytes)) return;
+    throw new ClusterError(
+      'disk-full',
+      `stream ${this.name} has reached its limit: let its consumers catch up, or raise its retention`,
+    );
+  }
+
+  /** Indexes know unconfirmed records too. */
+  get #ownLog(): Log {
+    return this.copied?.ownLog ?? this.log;
+  }
+
   get #hasIndex(): boolean {
-    return this.#ids !== undefined || this.#heads !== undefined || this.newest !== undefined;
+    return (
+      this.#watcher !== undefined || this.#ids !== undefined || this.#heads !== undefined || this.newest !== undefined
+    );
   }
 
   #index(record: IndexedRecord): void {
+    this.#watcher?.ids.add(record);
     this.#ids?.add(record);
     this.#heads?.add(record);
     this.newest?.add(record);
@@ -124,12 +161,12 @@ export class StreamHome {
   #prepare({ head, expect }: NewRecord): Promise<void> | undefined {
     if (this.#loading !== undefined) return this.#loading;
     if (head.id !== undefined) {
-      this.#ids ??= new RecentIds(this.log);
-      if (!this.#complete.has(this.#ids)) return this.#load(this.#ids);
+      this.#ids ??= new RecentIds(this.#ownLog);
+      if (!completeIndexes.has(this.#ids)) return this.#load(this.#ids);
     }
     if (expect !== undefined) {
-      this.#heads ??= new TopicHeads(this.log);
-      if (!this.#complete.has(this.#heads)) return this.#load(this.#heads);
+      this.#heads ??= new TopicHeads(this.#ownLog);
+      if (!completeIndexes.has(this.#heads)) return this.#load(this.#heads);
     }
     return undefined;
   }
@@ -144,7 +181,7 @@ export class StreamHome {
   async #read(index: StreamIndex): Promise<void> {
     try {
       await index.ready;
-      this.#complete.add(index);
+      completeIndexes.add(index);
     } catch (error) {
       // The next record tries again.
       if (this.#ids === index) this.#ids = undefined;
@@ -160,6 +197,10 @@ export class StreamHome {
     throw new ClusterError('conflict', text, { details: { newest } });
   }
 }
+
+/** All streams share these, so that an idle one stays small. */
+const headWriter = new ByteWriter();
+const completeIndexes = new WeakSet<StreamIndex>();
 
 const durabilities: Readonly<Record<NonNullable<StreamDefinition['sync']>, Durability>> = {
   always: 'synced',

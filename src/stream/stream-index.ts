@@ -3,7 +3,7 @@ import { readRecordHead } from '../protocol/stream/record-head.js';
 import type { Log } from '../spi/log.js';
 import { scanLog } from './log-scan.js';
 
-/** Ids that a stream remembers. A record whose id came before so many others is stored again. */
+/** Ids that a stream remembers. A record whose id came before this number of others is stored again. */
 export const idsMax = 100_000;
 
 /**
@@ -27,6 +27,8 @@ export interface IndexedRecord {
 export class RecentIds implements StreamIndex {
   readonly ready: Promise<void>;
   readonly #sequences = new Map<string, number>();
+  /** One iterator for all deletions: a new one would pass every deleted entry again. */
+  #oldest: Iterator<string, undefined> | undefined;
 
   constructor(log: Log) {
     this.ready = readStored(log, (stored) => Math.max(log.first, stored - idsMax), this);
@@ -40,11 +42,8 @@ export class RecentIds implements StreamIndex {
     if (id === undefined || this.#sequences.has(id)) return;
     this.#sequences.set(id, sequence);
     if (this.#sequences.size <= idsMax) return;
-    // A Map keeps the order in which its keys came.
-    for (const oldest of this.#sequences.keys()) {
-      this.#sequences.delete(oldest);
-      return;
-    }
+    this.#oldest ??= this.#sequences.keys();
+    this.#sequences.delete(this.#oldest.next().value ?? '');
   }
 }
 
@@ -74,7 +73,7 @@ export async function readStored(
   index: Pick<StreamIndex, 'add'>,
 ): Promise<void> {
   // What was appended before the index existed can be read once it is stored.
-  await log.stored('written');
+  await log.stored();
   const cursor = new RecordCursor();
   await scanLog(log, from(log.end), (batch) => {
     cursor.open(batch);

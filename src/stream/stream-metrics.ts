@@ -24,7 +24,10 @@ export class StreamMetrics {
     this.#streams = streams;
     this.#ofStreams = new LimitedSeries(metrics, {
       events: { name: 'scalebus_stream_events_total', help: 'what happened to the records of a stream' },
-      values: { bytes: { name: 'scalebus_stream_bytes', help: 'bytes of a stream on the disk' } },
+      values: {
+        bytes: { name: 'scalebus_stream_bytes', help: 'bytes of a stream on the disk' },
+        incomplete: { name: 'scalebus_stream_incomplete', help: '1 while a stream with copies has no complete copy' },
+      },
     });
     this.#ofConsumers = new LimitedSeries(metrics, {
       events: { name: 'scalebus_consumer_events_total', help: 'what happened to the events of a consumer' },

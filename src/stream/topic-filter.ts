@@ -20,7 +20,8 @@ export class TopicFilter {
   }
 
   matches(topic: string, sequence: number): boolean {
-    return this.#isWanted(topic) && this.#newest?.isKept(topic, sequence) !== false;
+    // A record without a topic says that events are missing, which concerns every reader.
+    return (topic === '' || this.#isWanted(topic)) && this.#newest?.isKept(topic, sequence) !== false;
   }
 
   #isWanted(topic: string): boolean {

@@ -7,6 +7,7 @@ import { placementScenario } from './placement/placement-scenario.js';
 import { raftScenario } from './registry/raft-scenario.js';
 import { runRpcSeed } from './rpc/rpc-seed.js';
 import type { SimScenario } from './sim-scenario.js';
+import { copiesScenario } from './stream/copies-scenario.js';
 import { streamScenario } from './stream/stream-scenario.js';
 import { logScenario } from './storage/log-scenario.js';
 
@@ -30,6 +31,7 @@ export const simScenarios: readonly SimScenario[] = [
   eventScenario,
   logScenario,
   streamScenario,
+  copiesScenario,
   edgeScenario,
   placementScenario,
   raftScenario,

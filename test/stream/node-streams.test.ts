@@ -47,6 +47,7 @@ describe('streams of one node', () => {
     const shared = { self: 'a', edge: undefined, codec, clock, logger: silentLogger };
     const directory = new StreamDirectory('a', lonelyTable, folder.state.table('places'));
     const local = new LocalStreams({
+      findHome: () => undefined,
       ...shared,
       metrics: noMetrics,
       logs: folder.logs,

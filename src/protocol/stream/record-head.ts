@@ -71,7 +71,8 @@ export function readRecordHead(bytes: Uint8Array, start: number, end: number): R
 
 function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
   const count = reader.varint();
-  if (count > headersMax) reader.fail();
+  // A dead letter has two more.
+  if (count > headersMax + 2) reader.fail();
   const pairs: [string, string][] = [];
   for (let index = 0; index < count && reader.ok; index += 1) {
     pairs.push([reader.text(headersBytesMax), reader.text(headersBytesMax)]);

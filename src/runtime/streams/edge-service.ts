@@ -8,6 +8,7 @@ import { LiveLink, type LiveMessage, type LivePatterns } from '../../edge/live-l
 import type { Access } from '../../spi/access.js';
 import type { BusApi } from '../../spi/bus.js';
 import type { Compressor } from '../../spi/compressor.js';
+import { checkCollectable } from '../../stream/definition.js';
 import type { Transfer } from '../../stream/stream-host.js';
 import type { NodeStreams } from '../../stream/node-streams.js';
 import { carryCalls } from './edge-calls.js';
@@ -94,7 +95,8 @@ export function edgeHandlers(parts: HubParts): ServiceHandlers<EdgeMethods> {
 
 /** The records of a stream, wherever its home is. */
 export async function findLog(streams: NodeStreams, stream: string): Promise<FoundLog> {
-  const { id: log, next } = await streams.hostOf(stream).info(stream);
+  const { id: log, next, definition } = await streams.hostOf(stream).info(stream);
+  checkCollectable(stream, definition);
   if (log !== undefined && next !== undefined) return { log, next };
   throw new ClusterError('incompatible', `the home of stream ${stream} has an older release: update it`);
 }

@@ -12,6 +12,10 @@ export class LazyStreams implements Streams {
     return (await this.#load()).define(name, definition);
   }
 
+  async update(name: string, definition: StreamDefinition): Promise<EventStream> {
+    return (await this.#load()).update(name, definition);
+  }
+
   async open(name: string): Promise<EventStream> {
     return (await this.#load()).open(name);
   }

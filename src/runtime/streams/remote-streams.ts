@@ -80,8 +80,8 @@ export class RemoteStreams implements StreamHost {
     return this.#client.removeConsumer(request, { node: this.#node });
   }
 
-  create(stream: string, definition: StreamDefinition): Promise<void> {
-    return this.#client.create({ stream, definition }, { node: this.#node });
+  update(stream: string, definition: StreamDefinition): Promise<void> {
+    return this.#client.update({ stream, definition }, { node: this.#node });
   }
 
   remove(stream: string): Promise<void> {

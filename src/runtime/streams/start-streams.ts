@@ -6,6 +6,8 @@ import type { BusApi } from '../../spi/bus.js';
 import type { LaneCodec } from '../../spi/codec.js';
 import type { Links } from '../../spi/links.js';
 import type { Log } from '../../spi/log.js';
+import type { Membership } from '../../spi/membership.js';
+import type { Registry } from '../../spi/registry.js';
 import type { NodeStorage } from '../../spi/storage.js';
 import type { StreamDefinition } from '../../spi/streams.js';
 import type { SharedTable } from '../../spi/tables.js';
@@ -23,6 +25,7 @@ import { HubPort } from './hub-port.js';
 import { type EdgeOffer, SourcePaths } from './source-paths.js';
 import type { ResolvedEdgeOptions } from '../options/edge-options.js';
 import { RemoteStreams } from './remote-streams.js';
+import { startCopies } from './start-copies.js';
 import { type EdgeEnvironment, startEdge } from './start-edge.js';
 import { streamContract } from './stream-contract.js';
 import { streamHandlers } from './stream-service.js';
@@ -33,6 +36,7 @@ export interface StreamsDeps {
     readonly bus: BusApi;
     readonly rpc: RpcManager;
     readonly links: Links;
+    readonly membership: Membership;
     readonly streamTable: SharedTable;
   };
   readonly options: {
@@ -43,6 +47,7 @@ export interface StreamsDeps {
   /** Without it, streams live on other nodes only. */
   readonly storage: NodeStorage | undefined;
   readonly codec: LaneCodec;
+  readonly registry: Registry;
 }
 
 /** The streams of a running node. */
@@ -66,12 +71,19 @@ export async function startStreams(deps: StreamsDeps): Promise<RunningStreams> {
     offers: () => findOffers(parts, offers),
     askHub: (stream) => askHub(port, stream),
   });
-  const streams = createStreams(deps, { holds, paths });
+  const self = parts.links.self.name;
+  const directory = new StreamDirectory(self, parts.streamTable, storage?.state.table('stream homes'));
+  const streams = createStreams(deps, { holds, paths, directory });
   await streams.start();
   const { local } = streams;
   if (local !== undefined) parts.rpc.register(streamContract, streamHandlers(local), { id: 'node' });
   if (options.access.accounts.size > 0) serveEdges(deps, { streams, paths, offers });
-  const { clock, logger } = environment;
+  const { clock, logger, secrets } = environment;
+  const shared = { self, directory, clock, logger, secrets, rpc: parts.rpc, membership: parts.membership };
+  const copies =
+    local === undefined || storage === undefined
+      ? undefined
+      : await startCopies({ ...shared, local, logs: storage.logs, store: storage.state, registry: deps.registry });
   const collections =
     local === undefined ? undefined : new Collections({ streams, local, paths, hub: port, clock, logger });
   const edge = { environment, streams, bus: parts.bus, rpc: parts.rpc, plan, holds, codec, paths, port };
@@ -82,7 +94,11 @@ export async function startStreams(deps: StreamsDeps): Promise<RunningStreams> {
   const stop = async (): Promise<void> => {
     collections?.stop();
     agent?.stop();
-    await streams.stop();
+    try {
+      await copies?.stop();
+    } finally {
+      await streams.stop();
+    }
   };
   return { streams, stop };
 }
@@ -133,19 +149,25 @@ function openPlan(storage: NodeStorage | undefined): StoredPlan | undefined {
 
 function createStreams(
   { parts, options, environment, storage, codec }: StreamsDeps,
-  { holds, paths }: { readonly holds: FirstHolds | undefined; readonly paths: SourcePaths },
+  {
+    holds,
+    paths,
+    directory,
+  }: { readonly directory: StreamDirectory; readonly holds: FirstHolds | undefined; readonly paths: SourcePaths },
 ): NodeStreams {
-  const { bus, rpc, streamTable, links } = parts;
+  const { bus, rpc, links } = parts;
   const { clock, logger, metrics } = environment;
   const self = links.self.name;
   const edge = options.edge?.name;
-  const directory = new StreamDirectory(self, streamTable, storage?.state.table('stream homes'));
   const shared = { self, edge, directory, codec, clock, logger };
   const hold = holds === undefined ? undefined : { hold: (log: Log) => holds.add(log) };
+  const findHome = (stream: string): StreamHost | undefined => {
+    return directory.find(stream) === undefined ? undefined : streams.hostOf(stream);
+  };
   const local =
     storage === undefined
       ? undefined
-      : new LocalStreams({ ...shared, ...hold, metrics, logs: storage.logs, store: storage.state, bus });
+      : new LocalStreams({ ...shared, ...hold, findHome, metrics, logs: storage.logs, store: storage.state, bus });
   const client = rpc.client(streamContract);
   const hosts = new Map<string, StreamHost>();
   const findHost = (node: string): StreamHost | undefined => {
@@ -155,5 +177,6 @@ function createStreams(
     return host;
   };
   const checkSources = (stream: string, definition: StreamDefinition): Promise<void> => paths.check(stream, definition);
-  return new NodeStreams({ ...shared, local, findHost, checkSources });
+  const streams = new NodeStreams({ ...shared, local, findHost, checkSources });
+  return streams;
 }

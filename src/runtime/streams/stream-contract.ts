@@ -56,7 +56,7 @@ export type StreamMethods = {
     void
   >;
   readonly removeConsumer: MethodDefinition<'call', ConsumerRequest, void>;
-  readonly create: MethodDefinition<'call', { readonly stream: string; readonly definition: StreamDefinition }, void>;
+  readonly update: MethodDefinition<'call', { readonly stream: string; readonly definition: StreamDefinition }, void>;
   readonly remove: MethodDefinition<'call', { readonly stream: string }, void>;
 };
 
@@ -74,7 +74,7 @@ export const streamContract: ServiceContract<StreamMethods> = defineService('sca
     consumerInfo: call<ConsumerRequest, ConsumerInfo>({ idempotent: true }),
     resetConsumer: call<{ readonly request: ConsumerRequest; readonly from: StartPoint }>({ idempotent: true }),
     removeConsumer: call<ConsumerRequest>(),
-    create: call<{ readonly stream: string; readonly definition: StreamDefinition }>({ idempotent: true }),
+    update: call<{ readonly stream: string; readonly definition: StreamDefinition }>({ idempotent: true }),
     remove: call<{ readonly stream: string }>(),
   },
 });

@@ -80,6 +80,12 @@ export class SimDisk {
     }
   }
 
+  /** An empty disk replaces this one. */
+  erase(): void {
+    this.kill();
+    this.names.clear();
+  }
+
   /** Locks the folder for a process of this life, until the returned function is called or the process is killed. */
   lock(life: number): () => void {
     if (life !== this.#life) return () => undefined;
@@ -167,6 +173,11 @@ class DiskNames {
 
   delete(path: string): void {
     this.#seen.delete(path);
+  }
+
+  clear(): void {
+    this.#seen.clear();
+    this.#safe.clear();
   }
 
   /** Names in this folder survive a power failure from now on. */

@@ -1,0 +1,75 @@
+/** A time in which one home wrote a stream, with one copy or none. A record is known by the id of its term and its sequence. */
+export interface Term {
+  /** Random, 32 hexadecimal digits: both halves of a partition may use the same number. */
+  readonly id: string;
+  readonly number: number;
+  /** The sequence of its first record. It ends where the next term begins. */
+  readonly first: number;
+  readonly home: string;
+  /** The node that had each record of this term before its receipt. */
+  readonly copy?: string;
+}
+
+/** What one node has of a stream. */
+export interface TermHistory {
+  /** The oldest first. A copy that is catching up knows terms that it has not reached. */
+  readonly terms: readonly Term[];
+  /** The sequence after its last record. */
+  readonly next: number;
+}
+
+/** The terms that a node has reached. */
+export function reachedTerms({ terms, next }: TermHistory): readonly Term[] {
+  return terms.filter(({ first }) => first <= next);
+}
+
+/** The first sequence at which two nodes do not have the same record. */
+export function findFork(left: TermHistory, right: TermHistory): number {
+  const ends = new Map(right.terms.map(({ id }, index) => [id, endOf(right, index)]));
+  return left.terms.reduce((fork, { id }, index) => Math.max(fork, Math.min(ends.get(id) ?? 1, endOf(left, index))), 1);
+}
+
+function endOf({ terms, next }: TermHistory, index: number): number {
+  return Math.min(next, terms[index + 1]?.first ?? next);
+}
+
+/**
+ * True if the records that only `own` has never got a receipt. That is sure when each needed two nodes, and one of the two began the next term
+ * without them. Both must sync before they answer.
+ */
+export function isTailUnconfirmed(own: TermHistory, home: TermHistory): boolean {
+  const last = reachedTerms(own).at(-1);
+  if (last?.copy === undefined) return false;
+  const index = home.terms.findIndex(({ id }) => id === last.id);
+  const successor = index === -1 ? undefined : home.terms[index + 1];
+  return successor?.home === last.copy || successor?.home === last.home;
+}
+
+/** A node that could become the home. */
+export interface Candidate extends TermHistory {
+  readonly node: string;
+}
+
+/** True if `left` should take over rather than `right`: the newer term, then more records, then the last home, then the smaller name. */
+export function isBetterHome(left: Candidate, right: Candidate): boolean {
+  const [ofLeft, ofRight] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
+  const lead =
+    (ofLeft?.number ?? 0) - (ofRight?.number ?? 0) ||
+    left.next - right.next ||
+    Number(ofLeft?.home === left.node) - Number(ofRight?.home === right.node);
+  return lead === 0 ? left.node < right.node : lead > 0;
+}
+
+/** Terms that a stream keeps although their records are deleted. They tell a returning node where it left. */
+const oldTermsMax = 1024;
+
+/** The history with a new term. `first` is the oldest record that the stream still has. */
+export function addTerm(terms: readonly Term[], term: Term, first: number): readonly Term[] {
+  const all = [...reachedTerms({ terms, next: term.first }), term];
+  return all.slice(Math.max(0, all.findLastIndex((one) => one.first <= first) - oldTermsMax));
+}
+
+/** The term in which a record was written. */
+export function findTerm(terms: readonly Term[], sequence: number): Term | undefined {
+  return terms.findLast(({ first }) => first <= sequence);
+}

@@ -1,0 +1,74 @@
+import { call, defineService } from '../../cluster/rpc/contract.js';
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
+import { findAddress } from '../../core/address.js';
+import { bytesToHex } from '../../protocol/log/log-id.js';
+import type { Membership } from '../../spi/membership.js';
+import type { Secrets } from '../../spi/secrets.js';
+import { CopiedStreams } from '../../stream/copies/copied-streams.js';
+import type { CopyParts } from '../../stream/copies/copy-context.js';
+import type {
+  CopyPeer,
+  CopyRequest,
+  CopyStart,
+  CopyUpdate,
+  HolderStatus,
+  MergeOffer,
+  StreamIdentity,
+} from '../../stream/copies/copy-peer.js';
+
+/** What streams with copies take from their node. */
+export interface CopiesDeps extends Omit<CopyParts, 'dataNodes' | 'isOnThisHost' | 'peer' | 'newId'> {
+  readonly rpc: RpcManager;
+  readonly membership: Membership;
+  readonly secrets: Secrets;
+}
+
+const copyContract = defineService('scalebus.stream-copies', {
+  version: '1.0.0',
+  methods: {
+    status: call<StreamIdentity, HolderStatus>(),
+    open: call<CopyRequest, CopyStart>(),
+    update: call<CopyUpdate>(),
+    merge: call<MergeOffer>(),
+    drop: call<StreamIdentity>(),
+  },
+});
+
+/** A copy that is silent for this time is asked once more, and then replaced. */
+const answerMs = 3000;
+/** The first step of a merge reads everything that the home has written since the fork. */
+const mergeMs = 30_000;
+
+/** Lets this node keep copies of streams, and be the home of such streams. */
+export async function startCopies({ rpc, membership, secrets, ...parts }: CopiesDeps): Promise<CopiedStreams> {
+  const client = rpc.client(copyContract);
+  const peer = (node: string): CopyPeer => {
+    const options = { node, timeoutMs: answerMs };
+    return {
+      status: (identity) => client.status(identity, options),
+      open: (request) => client.open(request, options),
+      update: (update) => client.update(update, options),
+      merge: (offer) => client.merge(offer, { node, timeoutMs: mergeMs }),
+      drop: (identity) => client.drop(identity, options),
+    };
+  };
+  const host = findAddress(membership.self.address)?.host;
+  const copies = new CopiedStreams({
+    ...parts,
+    peer,
+    dataNodes: () => parts.directory.dataNodes(),
+    isOnThisHost: (node) => findAddress(membership.findMember(node)?.address ?? '')?.host === host,
+    newId: () => bytesToHex(secrets.randomBytes(16), 0, 16),
+  });
+  parts.local.useCopies(copies);
+  const handlers: CopyPeer = {
+    status: (identity) => copies.status(identity),
+    open: (request) => copies.open(request),
+    update: (update) => copies.update(update),
+    merge: (offer) => copies.merge(offer),
+    drop: (identity) => copies.drop(identity),
+  };
+  rpc.register(copyContract, handlers, { id: 'node' });
+  await copies.start();
+  return copies;
+}
