@@ -1,10 +1,7 @@
-import { assert } from '../core/assert.js';
 import type { MonotonicMs } from '../core/clock.js';
-import { after } from '../core/clock.js';
 import type { Delivery } from '../protocol/mqtt/delivery.js';
-import { Message } from '../protocol/mqtt/message.js';
 import type { AcknowledgePacket, ConnectPacket, Properties, ReasonPacket } from '../protocol/mqtt/packets.js';
-import { isPayloadAsSaid, readPacket } from '../protocol/mqtt/read-packet.js';
+import { readPacket } from '../protocol/mqtt/read-packet.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
 import type { SessionLink } from '../protocol/mqtt/session.js';
 import { OutgoingAliases } from '../protocol/mqtt/topic-aliases.js';
@@ -14,10 +11,10 @@ import type { PacketConnection, PacketHandlers } from '../spi/packet-owner.js';
 import type { BrokerRights } from './access.js';
 import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
-import type { SessionClient, SessionEntry, Will } from './broker-sessions.js';
 import { type ClientTerms, expiryToMs } from './client-terms.js';
 import { IncomingMessages } from './incoming-messages.js';
 import { SubscriptionRequests } from './subscription-requests.js';
+import type { SessionClient, SessionEntry } from './session-entry.js';
 
 /** What an admitted client needs. */
 export interface BrokerClientDeps {
@@ -68,13 +65,16 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#entry = entry;
     const shared = {
       context,
+      entry,
       session,
+      proceed: () => this.#deps.connection.proceed(),
+      close: (code: number, why: string) => this.close(code, why),
       terms,
       rights,
       send: (packet: Uint8Array) => this.#send(packet),
       violate: (code: number, why: string) => this.#violate(code, why),
     };
-    this.#incoming = new IncomingMessages({ ...shared, proceed: () => this.#deps.connection.proceed() });
+    this.#incoming = new IncomingMessages(shared);
     this.#requests = new SubscriptionRequests({ ...shared, isOpen: () => !this.#isOver });
     session.attach(this, context.clock.now());
     context.onClient('connected', this);
@@ -117,9 +117,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#end({ code: undefined, why: 'the connection was lost', how: 'none' });
   }
 
-  takeOver(): void {
-    this.#deps.context.counters.takenOver += 1;
-    this.#end({ code: codes.takenOver, why: 'another connection has its client id', how: 'end' });
+  mayRead(topic: string): boolean {
+    return this.#deps.rights.mayRead?.(topic) !== false;
   }
 
   /** Disconnects the client with a reason. */
@@ -261,34 +260,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();
     this.#requests?.end();
-    context.onClient('disconnected', this, why);
-    if (this.#entry !== undefined) {
-      context.leaveSession(this.#entry, this, dropsWill ? undefined : this.#createWill());
-    }
-  }
-
-  #createWill(): Will | undefined {
-    const { connect, context, clientId } = this.#deps;
-    const { will } = connect;
-    if (will === undefined) return undefined;
-    const { willDelay = 0, messageExpiry, ...properties } = will.properties;
-    // It was checked in CONNECT.
-    assert(isPayloadAsSaid(will), 'a will as its properties say');
-    const delayMs = willDelay * 1000;
-    const expiresAt =
-      messageExpiry === undefined ? undefined : after(context.clock.now(), delayMs + messageExpiry * 1000);
-    const { topic, payload, qos, retain } = will;
-    const hasProperties = Object.keys(properties).length > 0;
-    const message = new Message({
-      topic,
-      payload,
-      qos,
-      retain,
-      properties: hasProperties ? properties : undefined,
-      expiresAt,
-      publisher: clientId,
-    });
-    return { message, delayMs };
+    context.onClient('disconnected', this);
+    if (this.#entry !== undefined) context.leaveSession(this.#entry, why, !dropsWill);
   }
 }
 

@@ -1,4 +1,6 @@
-/** Counters of a broker. All of them only grow, except for the first group. */
+import type { DropReason } from '../protocol/mqtt/session.js';
+
+/** Counters of the broker on one node. Sessions and retained messages count on the node that owns them. From `connected` on, the counters only grow. */
 export interface BrokerCounters {
   /** Clients that are connected now. */
   clients: number;
@@ -8,6 +10,10 @@ export interface BrokerCounters {
   subscriptions: number;
   /** Retained messages. */
   retained: number;
+  /** Bytes of the retained messages, with their topics. */
+  retainedBytes: number;
+  /** Sessions whose client is away. */
+  sessionsAway: number;
   /** Clients that were admitted. */
   connected: number;
   /** Clients that were refused. */
@@ -42,6 +48,20 @@ export interface BrokerCounters {
   sessionsExpired: number;
   /** Wills that were published. */
   wills: number;
+  /** Messages for a client that had gone without a session, or for a shared subscription without another member. */
+  droppedNotConnected: number;
+  /** Queued or direct messages on a topic that their client may not read. */
+  droppedNotAllowed: number;
+  /** Clients that were reported as offline because their node was lost. */
+  clientsLost: number;
+  /** Writes that were confirmed without a second copy, because no other broker was there. */
+  storedOnOneNode: number;
+  /** Requests to the owner of a slot that had to be repeated. */
+  slotRetries: number;
+  /** Commands that their slot did not confirm within a minute. */
+  slotTimeouts: number;
+  /** Stored records that could not be read. */
+  unreadable: number;
 }
 
 /** All counters at 0. */
@@ -68,5 +88,29 @@ export function createBrokerCounters(): BrokerCounters {
     retainRefused: 0,
     sessionsExpired: 0,
     wills: 0,
+    retainedBytes: 0,
+    sessionsAway: 0,
+    droppedNotConnected: 0,
+    droppedNotAllowed: 0,
+    clientsLost: 0,
+    storedOnOneNode: 0,
+    slotRetries: 0,
+    slotTimeouts: 0,
+    unreadable: 0,
   };
 }
+
+/** Counts a message that does not reach its client. */
+export function countDropped(counters: BrokerCounters, why: DropReason): void {
+  counters[dropCounters[why]] += 1;
+}
+
+const dropCounters: Readonly<Record<DropReason, keyof BrokerCounters>> = {
+  'queue-full': 'droppedFull',
+  expired: 'droppedExpired',
+  'too-large': 'droppedTooLarge',
+  'not-connected': 'droppedNotConnected',
+  'not-reading': 'droppedNotReading',
+  'not-allowed': 'droppedNotAllowed',
+  refused: 'droppedRefused',
+};

@@ -1,9 +1,10 @@
 import { checkInteger, checkWord, withoutUndefined } from '../core/option-checks.js';
 import type { SessionLimits } from '../protocol/mqtt/session.js';
+import { groupStrategies } from '../spi/bus.js';
 
 /** Limits of a broker. Limits of a session count for each client. */
 export interface BrokerLimits {
-  /** Sessions of the broker, with those whose client is away. Further clients are refused. @defaultValue 100000 */
+  /** Sessions that this node owns, with those whose client is away. Further clients are refused. @defaultValue 100000 */
   readonly sessionsMax?: number;
   /** Longest time that a session is kept without its client, in milliseconds. @defaultValue 604800000: seven days */
   readonly sessionExpiryMaxMs?: number;
@@ -17,9 +18,9 @@ export interface BrokerLimits {
   readonly queueBytesMax?: number;
   /** Which message is dropped when a queue is full. @defaultValue 'drop-oldest' */
   readonly whenFull?: 'drop-oldest' | 'drop-newest';
-  /** Retained messages of the broker. @defaultValue 1000000 */
+  /** Retained messages that this node owns. @defaultValue 1000000 */
   readonly retainedMax?: number;
-  /** Bytes of the payloads of all retained messages. @defaultValue 268435456 */
+  /** Bytes of these messages, with their topics. @defaultValue 268435456 */
   readonly retainedBytesMax?: number;
   /** Topic aliases that a client may use, and that the broker uses towards a client. @defaultValue 32 */
   readonly topicAliasMax?: number;
@@ -29,6 +30,16 @@ export interface BrokerLimits {
   readonly idleMs?: number;
   /** Time between two updates of the topics below `$SYS`, in milliseconds; 0 publishes none. @defaultValue 10000 */
   readonly sysPeriodMs?: number;
+  /** Longest time that a message waits in the queue of a persistent session, in milliseconds. @defaultValue 604800000: seven days */
+  readonly queueAgeMaxMs?: number;
+  /** Nodes that keep each session and each retained message. The same on every node. @defaultValue 2 */
+  readonly sessionCopies?: 1 | 2;
+  /** Parts into which sessions and retained messages are divided: a power of two, the same on every node and for ever. @defaultValue 256 */
+  readonly slots?: number;
+  /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. @defaultValue 'round-robin' */
+  readonly sharedStrategy?: 'round-robin' | 'random' | 'local-first' | 'oldest' | 'by-key' | 'least-pending';
+  /** Time over which a node that stops disconnects its clients, in milliseconds; up to 10000. @defaultValue 2000 */
+  readonly moveClientsMs?: number;
 }
 
 /** `BrokerLimits` with all defaults. */
@@ -44,6 +55,7 @@ export function resolveBrokerLimits(given: BrokerLimits): ResolvedBrokerLimits {
     }
   }
   checkWord('option whenFull', resolved.whenFull, new Set(['drop-oldest', 'drop-newest']));
+  checkWord('option sharedStrategy', resolved.sharedStrategy, new Set(['round-robin', ...groupStrategies]));
   return resolved;
 }
 
@@ -61,7 +73,18 @@ const defaults: Required<BrokerLimits> = {
   keepAliveMaxMs: 65_535_000,
   idleMs: 3_600_000,
   sysPeriodMs: 10_000,
+  queueAgeMaxMs: 604_800_000,
+  sessionCopies: 2,
+  slots: 256,
+  sharedStrategy: 'round-robin',
+  moveClientsMs: 2000,
 };
 
 /** Limits of the protocol itself. Some packet identifiers stay free. */
-const mostOf: Readonly<Record<string, number>> = { inFlightMax: 32_767, topicAliasMax: 65_535 };
+const mostOf: Readonly<Record<string, number>> = {
+  inFlightMax: 32_767,
+  topicAliasMax: 65_535,
+  sessionCopies: 2,
+  slots: 16_384,
+  moveClientsMs: 10_000,
+};

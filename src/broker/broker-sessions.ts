@@ -1,174 +1,176 @@
-import { after, type CancelTimer, type Clock } from '../core/clock.js';
+import { toMonotonicMs } from '../core/clock.js';
 import type { Message } from '../protocol/mqtt/message.js';
-import { Session, type SessionKeeper } from '../protocol/mqtt/session.js';
-import type { ResolvedBrokerLimits } from './broker-options.js';
-
-/** The client that has a session now. */
-export interface SessionClient {
-  /** Another connection took the session: this one ends. */
-  takeOver(): void;
-}
-
-/** A message that is published when its client does not come back. */
-export interface Will {
-  readonly message: Message;
-  readonly delayMs: number;
-}
-
-/** A session of the broker. */
-export interface SessionEntry {
-  readonly session: Session;
-  client: SessionClient | undefined;
-  /** The will of a client that has gone. */
-  will: Will | undefined;
-  cancelWill: CancelTimer | undefined;
-  cancelExpiry: CancelTimer | undefined;
-}
-
-/** What the sessions need. */
-export interface BrokerSessionsDeps {
-  readonly clock: Clock;
-  readonly limits: ResolvedBrokerLimits;
-  readonly keeper: SessionKeeper;
-  /** A session is over. Its subscriptions are still in it. */
-  readonly onEnd: (entry: SessionEntry, why: 'ended' | 'expired') => void;
-  readonly publishWill: (message: Message) => void;
-}
+import type { WillFields } from '../protocol/mqtt/packets.js';
+import { codes } from '../protocol/mqtt/reason-codes.js';
+import { RemoteSession } from '../protocol/mqtt/remote-session.js';
+import type { ClientSession } from '../protocol/mqtt/session.js';
+import type { Answer, ClientSummary, DirectNotice, OfConnection, OpenCommand } from '../protocol/mqtt/slot/commands.js';
+import type { ConnectionRecord, DeliveryTerms, WillRecord } from '../protocol/mqtt/slot/records.js';
+import { messageToBytes } from '../protocol/mqtt/slot/stored-message.js';
+import { countDropped } from './broker-counters.js';
+import type { ConnectionNotice } from './cluster/broker-cluster.js';
+import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.js';
 
 /** What a client asks for in CONNECT. */
-export interface SessionWish {
+export interface SessionWish extends Pick<ConnectionRecord, 'user' | 'remote' | 'level' | 'receiveMax'> {
   readonly clientId: string;
   readonly isClean: boolean;
-  readonly user: string | undefined;
   readonly expiryMs: number;
+  readonly will: WillFields | undefined;
 }
 
-/** All sessions of a broker by client id, and how long each is kept without its client. */
+/** Gets the session of a client, or the reason code of a refusal. Returns false if the client has gone meanwhile. */
+export type OnOpened = (opened: SessionEntry | number) => boolean;
+
+interface Connection {
+  readonly opening: OpenCommand;
+  readonly client: SessionClient;
+  /** Until the slot has answered, its notices wait here. */
+  entry: SessionEntry | ConnectionNotice[];
+}
+
+/** The connections of this node. Each is recorded in the slot of its client id, which allows one connection in the cluster. */
 export class BrokerSessions {
-  readonly #deps: BrokerSessionsDeps;
-  readonly #entries = new Map<string, SessionEntry>();
+  readonly #deps: SessionDeps;
+  readonly #byId = new Map<string, Connection>();
+  readonly #bySlot: readonly Set<OpenCommand>[];
 
-  constructor(deps: BrokerSessionsDeps) {
+  constructor(deps: SessionDeps) {
     this.#deps = deps;
+    this.#bySlot = deps.cluster.allSlots.map(() => new Set());
   }
 
-  get size(): number {
-    return this.#entries.size;
-  }
-
-  has(clientId: string): boolean {
-    return this.#entries.has(clientId);
-  }
-
-  find(clientId: string): SessionEntry | undefined {
-    return this.#entries.get(clientId);
-  }
-
-  all(): IterableIterator<SessionEntry> {
-    return this.#entries.values();
-  }
-
-  /** Gives a client its session: the earlier one, or a new one. Returns `full` if there are too many. */
-  open(
-    client: SessionClient,
-    wish: SessionWish,
-  ): { readonly entry: SessionEntry; readonly isPresent: boolean } | 'full' {
-    const earlier = this.#entries.get(wish.clientId);
-    const isPresent =
-      earlier !== undefined && !wish.isClean && (earlier.session.expiryMs > 0 || earlier.client === undefined);
-    earlier?.client?.takeOver();
-    // The end of the earlier client may have ended its session.
-    const kept = this.#entries.get(wish.clientId);
-    if (kept !== undefined && !isPresent) this.end(kept, 'ended');
-    const entry = isPresent && kept !== undefined ? kept : this.#create(wish.clientId);
-    if (entry === undefined) return 'full';
-    entry.cancelExpiry?.();
-    entry.cancelExpiry = undefined;
-    // A client that is back in time has no will from before (MQTT 5, 3.1.3.2.2).
-    entry.cancelWill?.();
-    entry.cancelWill = undefined;
-    entry.will = undefined;
-    entry.client = client;
-    entry.session.user = wish.user;
-    entry.session.expiryMs = wish.expiryMs;
-    return { entry, isPresent: isPresent && kept !== undefined };
-  }
-
-  /** Adds a session that was stored, whose client is away for `awayMs` already. */
-  restore(session: Session, awayMs: number): void {
-    const entry: SessionEntry = {
-      session,
-      client: undefined,
-      will: undefined,
-      cancelWill: undefined,
-      cancelExpiry: undefined,
+  /** Asks the slot for the session. `account` is the verified user: another one cannot take the session over. */
+  open(client: SessionClient, wish: SessionWish, account: string | undefined, onOpened: OnOpened): void {
+    const { cluster, clock } = this.#deps;
+    const { clientId, user, remote, level, receiveMax, expiryMs } = wish;
+    const id = cluster.nextId();
+    const opening: OpenCommand = {
+      kind: 'open',
+      clientId,
+      connection: { id, node: cluster.peers.self, at: Math.floor(clock.wallMs()), user, remote, level, receiveMax },
+      account,
+      start: wish.isClean ? 'clean' : 'resume',
+      expiryMs,
+      will: wish.will && toWillRecord(wish.will, clientId),
     };
-    this.#entries.set(session.clientId, entry);
-    this.#expireLater(entry, Math.max(0, session.expiryMs - awayMs));
+    const connection: Connection = { opening, client, entry: [] };
+    const slot = cluster.slotOf(clientId);
+    this.#byId.set(id, connection);
+    this.#bySlot[slot]?.add(opening);
+    cluster.outbox.post([slot], opening, (answer) => this.#onOpened(connection, answer, onOpened));
   }
 
-  /** The connection of a client has ended. `will` is published if the client does not come back in time. */
-  leave(entry: SessionEntry, client: SessionClient, will: Will | undefined): void {
-    if (entry.client !== client) return;
-    entry.client = undefined;
-    entry.session.detach();
-    const { expiryMs } = entry.session;
-    if (will !== undefined && will.delayMs > 0 && expiryMs > 0) this.#willLater(entry, will);
-    else if (will !== undefined) this.#deps.publishWill(will.message);
-    if (expiryMs === 0) this.end(entry, 'ended');
-    else this.#expireLater(entry, expiryMs);
+  /** The connection has ended. With `keepsWill` the slot publishes the will, unless the client comes back in time. */
+  leave(entry: SessionEntry, reason: string, keepsWill: boolean): void {
+    const opening = this.#byId.get(entry.connection)?.opening;
+    if (opening === undefined) return;
+    this.#close(opening, entry.session.expiryMs, keepsWill);
+    entry.end();
+    this.#deps.events.publish('offline', opening, { reason });
   }
 
-  /** Ends a session without a client. A will that still waits is published now. */
-  end(entry: SessionEntry, why: 'ended' | 'expired'): void {
-    const { session, will } = entry;
-    if (this.#entries.get(session.clientId) !== entry) return;
-    this.#entries.delete(session.clientId);
-    entry.cancelExpiry?.();
-    entry.cancelWill?.();
-    entry.will = undefined;
-    this.#deps.onEnd(entry, why);
-    if (will !== undefined) this.#deps.publishWill(will.message);
+  findSession(connection: string): ClientSession | undefined {
+    return this.#findEntry(connection)?.session;
   }
 
-  /** Stops all timers. */
-  stop(): void {
-    for (const entry of this.#entries.values()) {
-      entry.cancelExpiry?.();
-      entry.cancelWill?.();
+  connectionsOf(slot: number): readonly OfConnection[] {
+    return Array.from(this.#bySlot[slot] ?? [], ({ clientId, connection }) => ({
+      clientId,
+      connection: connection.id,
+    }));
+  }
+
+  onUnknown(connection: string): void {
+    this.#findEntry(connection)?.recordAgain();
+  }
+
+  /** Adds what only this node knows of a clean session. */
+  describe(client: ClientSummary): ClientSummary {
+    const session = this.findSession(client.connection.id);
+    if (session === undefined) return client;
+    return {
+      ...client,
+      subscriptions: [...session.subscriptions.keys()],
+      queued: session.queuedCount,
+      inFlight: session.sentCount,
+    };
+  }
+
+  /** Gives a message to a connection. Returns false if it is not here, may not read the topic, or has left the shared subscription. */
+  deliver(id: string, message: Message, terms: DeliveryTerms): boolean {
+    const connection = this.#byId.get(id);
+    if (connection === undefined || Array.isArray(connection.entry) || !connection.client.mayRead(message.topic)) {
+      return false;
+    }
+    if (terms.shared !== undefined && !connection.entry.session.subscriptions.has(terms.shared)) return false;
+    connection.entry.give(message, terms);
+    return true;
+  }
+
+  onNotice(notice: ConnectionNotice): void {
+    const { cluster, counters } = this.#deps;
+    const connection = this.#byId.get(notice.connection);
+    const entry = connection?.entry;
+    if (Array.isArray(entry)) entry.push(notice);
+    else if (notice.kind === 'direct') this.#onDirect(notice);
+    else if (notice.kind === 'send') {
+      if (entry?.session instanceof RemoteSession) {
+        entry.session.onSend(notice, notice.message && cluster.toMessage(notice.message));
+      }
+    } else if (connection !== undefined) {
+      if (notice.why === 'taken-over') counters.takenOver += 1;
+      const { code, text } = disconnectReasons[notice.why];
+      connection.client.close(code, text);
     }
   }
 
-  #create(clientId: string): SessionEntry | undefined {
-    const { keeper, limits } = this.#deps;
-    if (this.#entries.size >= limits.sessionsMax) return undefined;
-    const session = new Session(clientId, keeper, limits);
-    const entry: SessionEntry = {
-      session,
-      client: undefined,
-      will: undefined,
-      cancelWill: undefined,
-      cancelExpiry: undefined,
-    };
-    this.#entries.set(clientId, entry);
-    return entry;
+  #onDirect({ connection, message: bytes, terms, tried }: DirectNotice): void {
+    const { cluster, counters, share } = this.#deps;
+    const message = cluster.toMessage(bytes);
+    if (message === undefined || this.deliver(connection, message, terms)) return;
+    if (terms.shared !== undefined) share(terms.shared, message, tried);
+    else countDropped(counters, this.#byId.has(connection) ? 'not-allowed' : 'not-connected');
   }
 
-  #willLater(entry: SessionEntry, will: Will): void {
-    const { clock, publishWill } = this.#deps;
-    entry.will = will;
-    entry.cancelWill = this.#setTimer(clock, will.delayMs, () => {
-      entry.will = undefined;
-      publishWill(will.message);
-    });
+  #onOpened(connection: Connection, answer: Answer, onOpened: OnOpened): void {
+    const { opening, client, entry: early } = connection;
+    if (answer.kind === 'opened') {
+      const entry = new SessionEntry(this.#deps, opening, client, answer);
+      connection.entry = entry;
+      this.#deps.events.publish('online', opening, { sessionPresent: entry.isPresent });
+      if (!onOpened(entry)) this.leave(entry, 'the connection ended before CONNACK', false);
+    } else {
+      // After a timeout the slot may still record the connection.
+      this.#close(opening, opening.expiryMs, false);
+      onOpened(answer.kind === 'done' ? answer.code : codes.unavailable);
+    }
+    if (Array.isArray(early)) for (const notice of early) this.onNotice(notice);
   }
 
-  #expireLater(entry: SessionEntry, expiryMs: number): void {
-    if (expiryMs === Number.POSITIVE_INFINITY) return;
-    entry.cancelExpiry = this.#setTimer(this.#deps.clock, expiryMs, () => this.end(entry, 'expired'));
+  #close(opening: OpenCommand, expiryMs: number, keepsWill: boolean): void {
+    const { cluster } = this.#deps;
+    const { clientId, connection } = opening;
+    const slot = cluster.slotOf(clientId);
+    this.#byId.delete(connection.id);
+    this.#bySlot[slot]?.delete(opening);
+    cluster.outbox.post([slot], { kind: 'close', clientId, connection: connection.id, expiryMs, keepsWill });
   }
 
-  #setTimer(clock: Clock, delayMs: number, run: () => void): CancelTimer {
-    return clock.setTimer(after(clock.now(), delayMs), run);
+  #findEntry(connection: string): SessionEntry | undefined {
+    const entry = this.#byId.get(connection)?.entry;
+    return Array.isArray(entry) ? undefined : entry;
   }
 }
+
+function toWillRecord(will: WillFields, publisher: string): WillRecord {
+  const { willDelay = 0, messageExpiry, ...properties } = will.properties;
+  const expiresAt = messageExpiry === undefined ? undefined : toMonotonicMs(messageExpiry * 1000);
+  return { message: messageToBytes({ ...will, properties, expiresAt, publisher }, 0), delayMs: willDelay * 1000 };
+}
+
+const disconnectReasons = {
+  'taken-over': { code: codes.takenOver, text: 'another connection has its client id' },
+  kicked: { code: codes.administrative, text: 'an operator disconnected it' },
+  lost: { code: codes.unspecified, text: 'other nodes have reported it as offline; connect again' },
+} as const;

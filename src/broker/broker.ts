@@ -1,29 +1,31 @@
-import type { Clock } from '../core/clock.js';
+import { after, type Clock } from '../core/clock.js';
+import { ClusterError } from '../core/errors.js';
 import { LimitedLog } from '../core/limited-log.js';
 import type { Logger } from '../core/logger.js';
 import type { Random } from '../core/random.js';
-import type { Delivery } from '../protocol/mqtt/delivery.js';
-import type { Message } from '../protocol/mqtt/message.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
-import { RetainedMessages } from '../protocol/mqtt/retained-messages.js';
-import type { DropReason, Session, SessionKeeper } from '../protocol/mqtt/session.js';
 import type { BusApi } from '../spi/bus.js';
 import type { ConnectAttempt } from '../spi/device.js';
 import type { PacketConnection, PacketHandlers, PacketOwner } from '../spi/packet-owner.js';
+import type { Placement } from '../spi/placement.js';
 import type { BrokerAdmission, BrokerAuthenticate, BrokerAuthExchange, BrokerAuthMethod } from './access.js';
 import { askAccess, askExchange } from './ask-access.js';
 import type { AskStep } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import { type BrokerCounters, createBrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './broker-options.js';
-import { BrokerSessions, type SessionClient, type SessionEntry, type SessionWish } from './broker-sessions.js';
-import { BusRoutes } from './bus-routes.js';
 import { ClientHandshake } from './client-handshake.js';
 import { SysTopics } from './sys-topics.js';
+import { type BrokerParts, startBrokerParts } from './broker-parts.js';
+import { BrokerAdmin } from './cluster/broker-admin.js';
+import type { BrokerLinks } from './cluster/broker-peers.js';
+import { stopBroker } from './stop-broker.js';
 
 /** What a broker needs. */
 export interface BrokerDeps {
   readonly bus: BusApi;
+  readonly placement: Placement;
+  readonly links: BrokerLinks;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -41,41 +43,30 @@ export interface BrokerDeps {
 /** An MQTT broker whose topics are topics of the bus. It takes clients from listeners. */
 export class Broker implements PacketOwner {
   readonly counters: BrokerCounters = createBrokerCounters();
-  readonly sessions: BrokerSessions;
-  readonly retained: RetainedMessages;
+  readonly admin: BrokerAdmin;
   readonly #deps: BrokerDeps;
   readonly #context: BrokerContext;
-  readonly #routes: BusRoutes;
+  readonly #parts: BrokerParts;
   readonly #sysTopics: SysTopics;
   readonly #clients = new Set<ConnectedClient>();
+  #stopping: Promise<void> | undefined;
 
   constructor(deps: BrokerDeps) {
     this.#deps = deps;
-    const { clock, limits, bus, isAlone } = deps;
-    this.retained = new RetainedMessages({ messagesMax: limits.retainedMax, bytesMax: limits.retainedBytesMax });
-    this.#routes = new BusRoutes({
-      bus,
-      clock,
-      isAlone,
-      counters: this.counters,
-      retain: (message) => this.#retain(message),
-    });
-    this.sessions = new BrokerSessions({
-      clock,
-      limits,
-      keeper: this.#createKeeper(),
-      onEnd: (entry, why) => this.#onSessionEnd(entry, why),
-      publishWill: (message) => {
-        this.counters.wills += 1;
-        void this.#routes.publish(message);
-      },
-    });
-    this.#context = this.#createContext();
+    const { clock, limits, logger } = deps;
+    const log = new LimitedLog(logger, clock);
+    this.#parts = startBrokerParts({ ...deps, log, counters: this.counters });
+    const { cluster, retained, busRoutes } = this.#parts;
+    this.admin = new BrokerAdmin(cluster, retained);
+    this.#context = this.#createContext(log);
     this.#sysTopics = new SysTopics({
       clock,
       counters: this.counters,
       periodMs: limits.sysPeriodMs,
-      publish: (message) => this.#routes.publishHere(message),
+      publish: (message) => {
+        retained.local.set(message.topic, message);
+        busRoutes.publishHere(message);
+      },
     });
   }
 
@@ -90,43 +81,51 @@ export class Broker implements PacketOwner {
     return this.#clients;
   }
 
-  /** Disconnects every client and stops. */
-  stop(): void {
-    for (const client of this.#clients) client.close(codes.stopping, 'the broker stops');
-    this.#sysTopics.stop();
-    this.sessions.stop();
-    this.#routes.stop();
+  /** Resolves when the broker can reach all sessions. Clients that come earlier are refused. Rejects with `unavailable` after a minute. */
+  whenReady(): Promise<void> {
+    const { clock } = this.#deps;
+    return new Promise((resolve, reject) => {
+      const cancel = clock.setTimer(after(clock.now(), 60_000), () => {
+        reject(
+          new ClusterError(
+            'unavailable',
+            'the MQTT broker cannot reach the other brokers; check the nodes with scalebus members',
+          ),
+        );
+      });
+      void this.#parts.cluster.ready.then(cancel).then(resolve);
+    });
   }
 
-  #createContext(): BrokerContext {
-    const { clock, logger, limits, packetBytesMax, random } = this.#deps;
+  /** Names the other nodes with a broker, each with the address for its clients. */
+  setBrokers(others: ReadonlyMap<string, string | undefined>): void {
+    this.#parts.cluster.setBrokers(others);
+  }
+
+  /** Hands the sessions over, disconnects every client and stops. Idempotent. */
+  stop(): Promise<void> {
+    const { clock, limits } = this.#deps;
+    this.#sysTopics.stop();
+    return (this.#stopping ??= stopBroker(this.#parts, this.#clients, clock, limits.moveClientsMs));
+  }
+
+  #createContext(log: LimitedLog): BrokerContext {
+    const { clock, limits, packetBytesMax, random } = this.#deps;
+    const { cluster, sessions, retained } = this.#parts;
     return {
       clock,
-      log: new LimitedLog(logger, clock),
+      log,
       limits,
       counters: this.counters,
       packetBytesMax,
       authenticate: (attempt) => this.#authenticate(attempt),
       beginExchange: (method, attempt) => this.#beginExchange(method, attempt),
-      drawClientId: () => this.#drawClientId(random),
-      openSession: (client, wish) => this.#openSession(client, wish),
-      leaveSession: (entry, client, will) => {
-        this.sessions.leave(entry, client, will);
-        this.#routes.handOver(entry.session);
-      },
-      publish: (message) => this.#routes.publish(message),
-      subscribe: (session, subscription) => this.#routes.subscribe(session, subscription),
-      unsubscribe: (session, text) => this.#routes.unsubscribe(session, text),
-      findRetained: (filter, now) => this.retained.find(filter, now),
+      drawClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
+      openSession: (client, wish, onOpened) => this.#openSession(client, wish, onOpened),
+      leaveSession: (entry, reason, keepsWill) => sessions.leave(entry, reason, keepsWill),
+      readRetained: (filter) => retained.read(filter, 'subscriber'),
       onClient: (kind, client) => this.#onClient(kind, client),
     };
-  }
-
-  #drawClientId(random: Random): string {
-    for (;;) {
-      const drawn = `auto-${random.below(0x1_0000_0000).toString(36)}${random.below(0x1_0000_0000).toString(36)}`;
-      if (!this.sessions.has(drawn)) return drawn;
-    }
   }
 
   #authenticate(attempt: ConnectAttempt): BrokerAdmission | Promise<BrokerAdmission> {
@@ -144,52 +143,18 @@ export class Broker implements PacketOwner {
     return (data) => askExchange(next, data, attempt, logger);
   }
 
-  #openSession(client: SessionClient, wish: SessionWish): ReturnType<BrokerContext['openSession']> {
-    const earlier = this.sessions.find(wish.clientId);
-    // A verified user must not take over the session of another one.
-    const isOther =
-      this.#deps.authenticate !== undefined && earlier !== undefined && earlier.session.user !== wish.user;
-    if (isOther) return codes.clientIdInvalid;
-    const opened = this.sessions.open(client, wish);
-    this.counters.sessions = this.sessions.size;
-    return opened === 'full' ? codes.quota : opened;
+  #openSession(...[client, wish, onOpened]: Parameters<BrokerContext['openSession']>): void {
+    const { cluster, sessions } = this.#parts;
+    const account = this.#deps.authenticate === undefined ? undefined : (wish.user ?? '');
+    if (this.#stopping !== undefined || !cluster.isReady) onOpened(codes.unavailable);
+    else if (cluster.outbox.isFull) onOpened(codes.busy);
+    else sessions.open(client, wish, account, onOpened);
   }
 
   #onClient(kind: 'connected' | 'disconnected', client: ConnectedClient): void {
     if (kind === 'connected') this.#clients.add(client);
     else this.#clients.delete(client);
     this.counters.clients = this.#clients.size;
-  }
-
-  #onSessionEnd({ session }: SessionEntry, why: 'ended' | 'expired'): void {
-    if (why === 'expired') this.counters.sessionsExpired += 1;
-    this.#routes.drop(session);
-    this.counters.sessions = this.sessions.size;
-  }
-
-  #retain(message: Message): boolean {
-    const outcome = this.retained.set(message);
-    this.counters.retained = this.retained.size;
-    // It may wait here for long, and is written anew for each subscriber.
-    message.templates = undefined;
-    if (outcome === 'full') this.counters.retainRefused += 1;
-    return outcome !== 'full';
-  }
-
-  #createKeeper(): SessionKeeper {
-    const { counters } = this;
-    return {
-      onDelivery: () => undefined,
-      onEnded: () => undefined,
-      onIncoming: () => undefined,
-      onDropped: (_session: Session, _delivery: Delivery, why: DropReason) => {
-        if (why === 'queue-full') counters.droppedFull += 1;
-        else if (why === 'expired') counters.droppedExpired += 1;
-        else if (why === 'too-large') counters.droppedTooLarge += 1;
-        else if (why === 'not-reading') counters.droppedNotReading += 1;
-        else if (why === 'refused') counters.droppedRefused += 1;
-      },
-    };
   }
 }
 

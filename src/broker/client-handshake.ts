@@ -129,19 +129,24 @@ export class ClientHandshake implements PacketHandlers {
       return;
     }
     const client = new BrokerClient({ context, connection, connect, terms, rights, clientId });
-    const wish = { clientId, isClean: connect.cleanStart, user: connect.user, expiryMs: terms.expiryMs };
-    const opened = context.openSession(client, wish);
-    if (typeof opened === 'number') {
-      this.#refuse(connect, opened, 'its session cannot be opened');
-      return;
-    }
-    this.#client = client;
-    context.counters.connected += 1;
-    const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
-    if (connack !== undefined) connection.send(connack);
-    connection.admit({ silenceMs: terms.silenceMs, keepsLarge: level < 5 });
-    client.open(opened.entry);
-    connection.proceed();
+    const { user, will, cleanStart: isClean } = connect;
+    const { expiryMs, receiveMax } = terms;
+    const wish = { clientId, isClean, user, will, level, expiryMs, receiveMax, remote: connection.remote };
+    context.openSession(client, wish, (opened) => {
+      if (connection.closed) return false;
+      if (typeof opened === 'number') {
+        this.#refuse(connect, opened, 'its session cannot be opened');
+        return false;
+      }
+      this.#client = client;
+      context.counters.connected += 1;
+      const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
+      if (connack !== undefined) connection.send(connack);
+      connection.admit({ silenceMs: terms.silenceMs, keepsLarge: level < 5 });
+      client.open(opened);
+      connection.proceed();
+      return true;
+    });
   }
 
   #refuse(client: RefusedClient, code: number, why: string): void {

@@ -23,6 +23,16 @@ export function messageToOptions(message: Message, now: MonotonicMs): PublishOpt
   return { headers: { ...headers, 'mqtt-expiry-ms': String(ttlMs) }, ttlMs };
 }
 
+/** The options for a message that any node may publish, also a second time: a will, or a QoS 2 message of a stored session. */
+export function withMessageId(
+  options: PublishOptions | undefined,
+  id: string,
+  publisher: string,
+): PublishOptions | undefined {
+  const headers = { ...options?.headers, 'mqtt-id': id, 'mqtt-publisher': publisher };
+  return isWithinLimits(headers) ? { ...options, headers } : options;
+}
+
 /** By quality of service, without and with the retain flag. */
 const sharedOptions: readonly PublishOptions[] = [
   { headers: {} },
@@ -35,7 +45,9 @@ const sharedOptions: readonly PublishOptions[] = [
 
 function propertiesToHeaders(properties: MessageProperties): Record<string, string> {
   const { payloadFormat, contentType, responseTopic, correlationData, userProperties = [] } = properties;
-  const headers: Record<string, string> = Object.fromEntries(userProperties);
+  const headers: Record<string, string> = Object.fromEntries(
+    userProperties.filter(([name]) => !name.startsWith('mqtt-')),
+  );
   if (!isObjectEnough(userProperties)) headers['mqtt-user-properties'] = JSON.stringify(userProperties);
   if (payloadFormat !== undefined) headers['mqtt-payload-format'] = String(payloadFormat);
   if (contentType !== undefined) headers['mqtt-content-type'] = contentType;
@@ -68,14 +80,18 @@ export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs)
     qos: textToQos(headers['mqtt-qos']),
     retain: headers['mqtt-retain'] === '1',
     properties: headersToProperties(headers),
-    expiresAt: expiry >= 0 ? after(now, expiry) : undefined,
+    expiresAt: expiry >= 0 ? after(now, Math.min(expiry, expiryMaxMs)) : undefined,
+    publisher: headers['mqtt-publisher'] ?? '',
   });
 }
+
+/** The longest expiry of MQTT. */
+const expiryMaxMs = 0xffff_ffff * 1000;
 
 /** Bytes stay as they are, a text becomes UTF-8, nothing becomes an empty payload, and anything else JSON. */
 export function valueToPayload(value: unknown): Uint8Array {
   // A copy, because the bytes may be a small part of a large buffer.
-  if (value instanceof Uint8Array) return value.slice();
+  if (value instanceof Uint8Array) return new Uint8Array(value);
   if (typeof value === 'string') return textToBytes(value);
   return value === undefined ? emptyBytes : textToBytes(JSON.stringify(value));
 }

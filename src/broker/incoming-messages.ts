@@ -4,18 +4,24 @@ import { Message } from '../protocol/mqtt/message.js';
 import type { MessageProperties, Properties, PublishPacket, Qos } from '../protocol/mqtt/packets.js';
 import { isPayloadAsSaid, readPublishStart } from '../protocol/mqtt/read-packet.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
-import type { Session } from '../protocol/mqtt/session.js';
+import type { ClientSession } from '../protocol/mqtt/session.js';
 import { IncomingAliases } from '../protocol/mqtt/topic-aliases.js';
 import { findTopicFault } from '../protocol/mqtt/topic-filter.js';
 import { writeAcknowledgement } from '../protocol/mqtt/write-packet.js';
 import type { BrokerRights } from './access.js';
 import type { BrokerContext } from './broker-context.js';
 import { type ClientTerms, withReason } from './client-terms.js';
+import type { Outcome } from './cluster/outcome.js';
+import type { SessionEntry } from './session-entry.js';
 
 /** What the parts of a client share. */
 export interface ClientPartDeps {
   readonly context: BrokerContext;
-  readonly session: Session;
+  readonly session: ClientSession;
+  readonly entry: SessionEntry;
+  /** Reads on after `wait`. */
+  readonly proceed: () => void;
+  readonly close: (code: number, why: string) => void;
   readonly terms: ClientTerms;
   readonly rights: BrokerRights;
   readonly send: (packet: Uint8Array) => void;
@@ -28,12 +34,14 @@ export interface ClientPartDeps {
  * reason code; MQTT 3.1.1 has none, and such a client would send the message again for ever.
  */
 export class IncomingMessages {
-  readonly #deps: ClientPartDeps & { readonly proceed: () => void };
+  readonly #deps: ClientPartDeps;
   readonly #aliases: IncomingAliases;
-  /** Messages of this connection that count for the client's quota (MQTT 5, 4.9). */
+  /** QoS 2 messages of this connection that count for the client's quota (MQTT 5, 4.9). */
   #open = 0;
+  /** Answers that wait for their outcome or for an earlier answer: they keep the order of the messages (4.6). */
+  readonly #later: LateAnswer[] = [];
 
-  constructor(deps: ClientPartDeps & { readonly proceed: () => void }) {
+  constructor(deps: ClientPartDeps) {
     this.#deps = deps;
     this.#aliases = new IncomingAliases(deps.terms.level === 5 ? deps.context.limits.topicAliasMax : 0);
   }
@@ -48,25 +56,27 @@ export class IncomingMessages {
       if (terms.level === 5 && this.#open >= context.limits.inFlightMax) {
         return violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
       }
+    }
+    if (qos === 2) {
       this.#open += 1;
-      if (qos === 2) session.openIncoming(packetId);
+      session.openIncoming(packetId);
     }
     context.counters.messagesIn += 1;
     const refusal = this.#findRefusal(packet, topic);
     if (refusal !== undefined) return this.#refuse(packet, refusal, topic);
-    const outcome = context.publish(this.#toMessage(packet, topic));
-    if (typeof outcome === 'number') return this.#answer(qos, packetId, outcome);
-    if (qos === 0) return 'more';
-    void this.#answerLater(qos, packetId, outcome);
-    // Clients before MQTT 5 know no quota, so they are read more slowly instead.
-    return terms.level < 5 && this.#open >= context.limits.inFlightMax ? 'wait' : 'more';
+    return this.#answer(qos, packetId, this.#deps.entry.publish(this.#toMessage(packet, topic), packetId));
   }
 
   onPubrel(packetId: number): void {
-    const { session, send, terms } = this.#deps;
-    const isKnown = session.closeIncoming(packetId);
-    if (isKnown) this.#close();
-    send(writeAcknowledgement('pubcomp', packetId, isKnown || terms.level < 5 ? 0 : codes.packetIdUnknown));
+    const { session, entry, send, terms, close } = this.#deps;
+    if (session.hasIncoming(packetId)) this.#close();
+    const complete = (code: number): void => {
+      if (code === codes.busy) close(code, 'its session could not be stored');
+      else send(writeAcknowledgement('pubcomp', packetId, terms.level < 5 ? 0 : code));
+    };
+    const outcome = entry.release(packetId);
+    if (typeof outcome === 'number') complete(outcome);
+    else void outcome.then(complete);
   }
 
   /** A packet above the size limit has passed. Only clients that do not know the limit get here. */
@@ -76,7 +86,7 @@ export class IncomingMessages {
     if (publish === undefined) return violate(codes.tooLarge, 'a packet is too large');
     const { topic, qos, packetId } = publish;
     context.counters.messagesIn += 1;
-    if (qos > 0) this.#open += 1;
+    if (qos === 2) this.#open += 1;
     if (qos === 2 && !session.hasIncoming(packetId)) session.openIncoming(packetId);
     this.#report(topic, codes.tooLarge);
     this.#answer(qos, packetId, 0);
@@ -107,7 +117,7 @@ export class IncomingMessages {
     return isPayloadAsSaid(packet) ? undefined : codes.payloadInvalid;
   }
 
-  #refuse({ qos, packetId }: PublishPacket, code: number, topic: string): 'more' {
+  #refuse({ qos, packetId }: PublishPacket, code: number, topic: string): 'more' | 'wait' | 'stop' {
     this.#report(topic, code);
     return this.#answer(qos, packetId, code);
   }
@@ -134,18 +144,37 @@ export class IncomingMessages {
     });
   }
 
-  async #answerLater(qos: Qos, packetId: number, outcome: Promise<number>): Promise<void> {
-    this.#answer(qos, packetId, await outcome);
+  #answer(qos: Qos, packetId: number, outcome: Outcome): 'more' | 'wait' | 'stop' {
+    const { terms, context } = this.#deps;
+    if (typeof outcome === 'number' && (qos === 0 || this.#later.length === 0)) {
+      return this.#acknowledge(qos, packetId, outcome);
+    }
+    if (this.#later.push({ qos, packetId, outcome }) === 1) void this.#answerLater();
+    // Common clients ignore their quota at QoS 1, so they are read more slowly instead.
+    return this.#later.length >= context.limits.inFlightMax + (terms.level === 5 ? 1 : 0) ? 'wait' : 'more';
+  }
+
+  async #answerLater(): Promise<void> {
+    for (let next = this.#later[0]; next !== undefined; next = this.#later[0]) {
+      if (this.#acknowledge(next.qos, next.packetId, await next.outcome) === 'stop') return;
+      // Still in the list, so that messages which are read now start no second loop.
+      this.#deps.proceed();
+      this.#later.shift();
+    }
     this.#deps.proceed();
   }
 
-  #answer(qos: Qos, packetId: number, code: number): 'more' {
+  #acknowledge(qos: Qos, packetId: number, code: number): 'more' | 'stop' {
+    if (code === codes.busy) {
+      this.#deps.close(code, 'its message could not be stored; it must send it again');
+      return 'stop';
+    }
     if (qos === 0) return 'more';
     const { terms, session, send } = this.#deps;
     // Only MQTT 5 has reasons.
     const known = terms.level === 5 ? code : 0;
     // After a refusal the client sends no PUBREL (4.3.3).
-    if (qos === 1 || (known >= 0x80 && session.closeIncoming(packetId))) this.#close();
+    if (qos === 2 && known >= 0x80 && session.closeIncoming(packetId)) this.#close();
     const kind = qos === 1 ? 'puback' : 'pubrec';
     send(withReason(terms, [known], (reason) => writeAcknowledgement(kind, packetId, known, reason)));
     return 'more';
@@ -155,6 +184,12 @@ export class IncomingMessages {
   #close(): void {
     if (this.#open > 0) this.#open -= 1;
   }
+}
+
+interface LateAnswer {
+  readonly qos: Qos;
+  readonly packetId: number;
+  readonly outcome: Outcome;
 }
 
 /** The properties that subscribers get; `undefined` if there are none. */

@@ -11,6 +11,8 @@ export class Interest {
   /** For each number of levels, the patterns and how many filters need them. */
   readonly #counts = depths.map(() => new Map<string, number>());
   #depthAt = 0;
+  /** `undefined` if every node knows the patterns. */
+  #known: Promise<void> | 'unasked' | undefined;
   #subscription: BusSubscription | undefined;
 
   constructor(bus: BusApi, handler: EventHandler) {
@@ -23,8 +25,7 @@ export class Interest {
     return [...(this.#counts[this.#depthAt]?.keys() ?? [])];
   }
 
-  /** Returns true if other nodes must learn something new before messages for this filter come from them. */
-  add(filter: string): boolean {
+  add(filter: string): void {
     let isNew = false;
     for (const [at, levels] of depths.entries()) {
       const counts = this.#counts[at];
@@ -34,8 +35,9 @@ export class Interest {
       if (at === this.#depthAt && count === 0) isNew = true;
     }
     while ((this.#counts[this.#depthAt]?.size ?? 0) > patternsMax) this.#depthAt += 1;
-    if (isNew) this.#update();
-    return isNew;
+    if (!isNew) return;
+    this.#update();
+    this.#known = 'unasked';
   }
 
   delete(filter: string): void {
@@ -56,9 +58,15 @@ export class Interest {
     if (isGone) this.#update();
   }
 
-  /** Resolves when every node knows the patterns. */
-  async ready(timeoutMs: number): Promise<void> {
-    await this.#subscription?.ready({ scope: 'cluster', timeoutMs });
+  /** Resolves when every node knows the patterns; `undefined` if that is so already. A node that does not answer learns them later. */
+  whenKnown(): Promise<void> | undefined {
+    if (this.#known !== 'unasked') return this.#known;
+    const end = (): void => {
+      if (this.#known === known) this.#known = undefined;
+    };
+    const known = this.#subscription?.ready({ scope: 'cluster', timeoutMs: readyMs }).then(end, end);
+    this.#known = known;
+    return known;
   }
 
   stop(): void {
@@ -80,3 +88,6 @@ const depths = [4, 2, 1, 0] as const;
 
 /** Most patterns of a broker. */
 const patternsMax = 64;
+
+/** Longest time that a SUBACK waits until all nodes know the patterns. */
+const readyMs = 2000;

@@ -1,33 +1,24 @@
-import { Delivery } from '../protocol/mqtt/delivery.js';
-import type { Message } from '../protocol/mqtt/message.js';
 import type { SubscribeFilter, SubscribePacket, UnsubscribePacket } from '../protocol/mqtt/packets.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
-import { lesserQos } from '../protocol/mqtt/router.js';
 import type { Subscription } from '../protocol/mqtt/session.js';
 import { parseFilter } from '../protocol/mqtt/topic-filter.js';
 import { writeSuback, writeUnsuback } from '../protocol/mqtt/write-packet.js';
 import { withReason } from './client-terms.js';
 import type { ClientPartDeps } from './incoming-messages.js';
-
-/** Retained messages that a new subscription still has to get. */
-interface RetainedRest {
-  readonly subscription: Subscription;
-  readonly messages: Iterator<Message>;
-}
+import { RetainedSender } from './retained-sender.js';
 
 /** Carries out SUBSCRIBE and UNSUBSCRIBE of one client, and sends it the retained messages in pieces. */
 export class SubscriptionRequests {
   readonly #deps: ClientPartDeps & { readonly isOpen: () => boolean };
-  readonly #rests: RetainedRest[] = [];
-  #isPlanned = false;
+  #retained: RetainedSender | undefined;
 
   constructor(deps: ClientPartDeps & { readonly isOpen: () => boolean }) {
     this.#deps = deps;
   }
 
-  subscribe({ packetId, filters, properties }: SubscribePacket): 'more' | 'stop' {
-    const { terms, violate, send, context } = this.#deps;
-    const waits: Promise<void>[] = [];
+  subscribe({ packetId, filters, properties }: SubscribePacket): 'more' | 'wait' | 'stop' {
+    const { terms, violate, send, entry } = this.#deps;
+    const waits: Promise<unknown>[] = [];
     const news: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[] =
       [];
     const granted: number[] = [];
@@ -41,46 +32,47 @@ export class SubscriptionRequests {
         continue;
       }
       const isNew = !this.#deps.session.subscriptions.has(subscription.text);
-      const wait = context.subscribe(this.#deps.session, subscription);
+      const wait = entry.subscribe(subscription);
       if (wait !== undefined) waits.push(wait);
       news.push({ subscription, wanted, isNew });
       granted.push(subscription.qos);
     }
-    const finish = (): void => {
-      if (!this.#deps.isOpen()) return;
+    return this.#finish(waits, () => {
       send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
       for (const one of news) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
-    };
-    if (waits.length === 0) finish();
-    else void Promise.all(waits).then(finish);
-    return 'more';
+    });
   }
 
-  unsubscribe({ packetId, filters }: UnsubscribePacket): 'more' {
-    const { context, session, send, terms } = this.#deps;
-    const answers = filters.map((text) => (context.unsubscribe(session, text) ? 0 : codes.noSubscription));
-    send(writeUnsuback(terms.level, packetId, answers));
-    return 'more';
+  unsubscribe({ packetId, filters }: UnsubscribePacket): 'more' | 'wait' {
+    const { entry, session, send, terms } = this.#deps;
+    const answers = filters.map((text) => (session.subscriptions.has(text) ? 0 : codes.noSubscription));
+    for (const text of filters) this.#retained?.delete(text);
+    const waits = filters.map((text) => entry.unsubscribe(text)).filter((wait) => wait !== undefined);
+    return this.#finish(waits, () => send(writeUnsuback(terms.level, packetId, answers)));
   }
 
   /** Goes on with retained messages when the client can take more. */
   proceed(): void {
-    if (this.#rests.length > 0 && !this.#isPlanned) this.#sendSome();
+    this.#retained?.proceed();
   }
 
-  /** The connection has ended. What a kept session has not got yet goes to its queue, as far as it has room. */
+  /** The connection has ended. */
   end(): void {
-    const { session, context } = this.#deps;
-    if (session.expiryMs === 0) this.#rests.length = 0;
-    for (const { subscription, messages } of this.#rests) {
-      if (subscription.qos === 0) continue;
-      while (session.queuedCount < context.limits.queueMax / 2) {
-        const next = messages.next();
-        if (next.done === true) break;
-        if (next.value.qos > 0) this.#deliver(subscription, next.value);
-      }
-    }
-    this.#rests.length = 0;
+    this.#retained?.end();
+  }
+
+  /** The next packet is read after the answer, so that a message of the client finds its new subscription. */
+  #finish(waits: readonly Promise<unknown>[], answer: () => void): 'more' | 'wait' {
+    if (waits.length === 0) answer();
+    else void this.#finishLater(waits, answer);
+    return waits.length === 0 ? 'more' : 'wait';
+  }
+
+  async #finishLater(waits: readonly Promise<unknown>[], answer: () => void): Promise<void> {
+    await Promise.all(waits);
+    if (!this.#deps.isOpen()) return;
+    answer();
+    this.#deps.proceed();
   }
 
   /** A subscription, or the reason code of a refusal. */
@@ -104,36 +96,6 @@ export class SubscriptionRequests {
   #sendRetained(subscription: Subscription, handling: 0 | 1 | 2, isNew: boolean): void {
     // A shared subscription gets no retained messages (4.8.2).
     if (subscription.group !== undefined || handling === 2 || (handling === 1 && !isNew)) return;
-    const { context } = this.#deps;
-    const messages = context.findRetained(subscription.filter, context.clock.now());
-    this.#rests.push({ subscription, messages });
-    if (!this.#isPlanned) this.#sendSome();
-  }
-
-  /** Sends some messages, and the next ones after the other work of this turn. */
-  #sendSome(): void {
-    const { session, context, isOpen } = this.#deps;
-    this.#isPlanned = false;
-    for (let count = 0; isOpen() && count < pieceMax; count += 1) {
-      const [first] = this.#rests;
-      // An acknowledgement or a drained connection continues.
-      if (first === undefined || !session.isReady) return;
-      const next = first.messages.next();
-      if (next.done === true) this.#rests.shift();
-      else this.#deliver(first.subscription, next.value);
-    }
-    if (!isOpen()) return;
-    this.#isPlanned = true;
-    context.clock.afterTurn(() => this.#sendSome());
-  }
-
-  #deliver({ qos, id, mayRead }: Subscription, message: Message): void {
-    const { session, context } = this.#deps;
-    if (mayRead?.(message.topic) === false) return;
-    const wishes = { retain: true, subscriptionIds: id === undefined ? undefined : [id], shared: undefined };
-    session.deliver(new Delivery(message, lesserQos(qos, message.qos), wishes), context.clock.now());
+    (this.#retained ??= new RetainedSender(this.#deps.context, this.#deps.entry)).add(subscription);
   }
 }
-
-/** Retained messages that a client gets in one turn of the event loop. */
-const pieceMax = 200;

@@ -47,7 +47,7 @@ export class SysTopics {
       version: `scalebus ${packageVersion}`,
       uptime: `${Math.floor((clock.now() - this.#startedAt) / 1000)} seconds`,
       'clients/connected': String(clients),
-      'clients/disconnected': String(sessions - clients),
+      'clients/disconnected': String(counters.sessionsAway),
       'clients/total': String(sessions),
       'clients/expired': String(sessionsExpired),
       'subscriptions/count': String(subscriptions),

@@ -114,9 +114,10 @@ class AssembledNode implements ClusterNode {
     const { clock, random, logger, metrics, deviceConnections } = this.#environment;
     const onStop: NodeParts['onStop'] = (name, stop) => this.#modules.add(name, stop);
     const placement: NodeParts['placement'] = async () => this.#loadPlacement();
+    const links: NodeParts['links'] = () => this.#running().links;
     const { access } = this.#options;
     const storage = this.#storage;
-    return { clock, random, logger, metrics, deviceConnections, access, storage, placement, onStop };
+    return { clock, random, logger, metrics, deviceConnections, access, storage, placement, links, onStop };
   }
 
   get members$(): Observable<MembersEvent> {

@@ -103,13 +103,17 @@ class BrokerOnNode implements MqttBroker {
 
   async #start(): Promise<void> {
     checkRunning(this.#node);
+    // Placement first, so that the node stops it after the broker.
+    await this.#node.parts.placement();
+    checkRunning(this.#node);
     this.#forget = this.#node.parts.onStop('mqtt broker', () => this.stop());
     try {
       this.#open = await openBroker(this.#node, this.#options, this.#listen);
       // It may have been stopped while it was loading.
-      if (this.#stopping === undefined) await this.#open.server.servePackets(this.#open.broker);
+      if (this.#stopping === undefined) await this.#open.start();
     } catch (error) {
       this.#forget();
+      await this.#open?.stop();
       throw error;
     }
   }
@@ -125,14 +129,16 @@ class BrokerOnNode implements MqttBroker {
 interface OpenBroker {
   readonly broker: Broker;
   readonly server: MqttServer;
+  start(): Promise<void>;
   stop(): Promise<void>;
 }
 
 /** Only nodes with a broker load its modules. */
 async function openBroker(node: ClusterNode, options: MqttBrokerOptions, listen: Address): Promise<OpenBroker> {
-  const [{ Broker: OwnBroker }, { MqttServer: Server }] = await Promise.all([
+  const [{ Broker: OwnBroker }, { MqttServer: Server }, { serveBroker }] = await Promise.all([
     import('../broker/broker.js'),
     import('../network/mqtt/mqtt-server.js'),
+    import('./broker/broker-service.js'),
   ]);
   const { clock, random, logger, deviceConnections: connections } = node.parts;
   const limits = resolveBrokerLimits(limitsOf(options));
@@ -144,6 +150,8 @@ async function openBroker(node: ClusterNode, options: MqttBrokerOptions, listen:
   });
   const broker = new OwnBroker({
     bus: node.bus,
+    placement: await node.parts.placement(),
+    links: node.parts.links(),
     clock,
     random: random.fork('broker'),
     logger,
@@ -168,11 +176,18 @@ async function openBroker(node: ClusterNode, options: MqttBrokerOptions, listen:
     },
   );
   const metrics = showBroker(node, broker, server);
+  const service = serveBroker(node, broker);
   return {
     broker,
     server,
+    start: async () => {
+      await broker.whenReady();
+      await server.servePackets(broker);
+      service.advertise(addressToText(server.local));
+    },
     stop: async () => {
-      broker.stop();
+      await broker.stop();
+      service.stop();
       await server.stop();
       members.unsubscribe();
       metrics.stop();
@@ -183,7 +198,7 @@ async function openBroker(node: ClusterNode, options: MqttBrokerOptions, listen:
 function showBroker({ parts }: ClusterNode, broker: Broker, server: MqttServer): CounterMetrics {
   const labels = { transport: 'mqtt', address: addressToText(server.local) };
   return new CounterMetrics(parts, () => {
-    const { clients, sessions, subscriptions, retained, ...events } = broker.counters;
+    const { clients, sessions, subscriptions, retained, retainedBytes, sessionsAway, ...events } = broker.counters;
     const { connections, clients: admitted, ...networkEvents } = server.counters;
     return [
       { name: 'scalebus_mqtt_events_total', help: 'What the MQTT broker did, by event', labels: {}, events },
@@ -191,6 +206,8 @@ function showBroker({ parts }: ClusterNode, broker: Broker, server: MqttServer):
       { name: 'scalebus_mqtt_sessions', help: 'Sessions, also without a client', labels: {}, value: sessions },
       { name: 'scalebus_mqtt_subscriptions', help: 'Subscriptions of clients', labels: {}, value: subscriptions },
       { name: 'scalebus_mqtt_retained', help: 'Retained messages', labels: {}, value: retained },
+      { name: 'scalebus_mqtt_retained_bytes', help: 'Bytes of retained messages', labels: {}, value: retainedBytes },
+      { name: 'scalebus_mqtt_sessions_away', help: 'Sessions without a client', labels: {}, value: sessionsAway },
       { name: 'scalebus_network_events_total', help: 'What a listener did, by event', labels, events: networkEvents },
       { name: 'scalebus_network_connections', help: 'Open connections of devices', labels, value: connections },
       { name: 'scalebus_network_clients', help: 'Clients that are connected', labels, value: admitted },

@@ -4,6 +4,7 @@ import type { Logger } from '../core/logger.js';
 import type { Random } from '../core/random.js';
 import type { Access } from '../spi/access.js';
 import type { Connections } from '../spi/connections.js';
+import type { Links } from '../spi/links.js';
 import type { Metrics } from '../spi/metrics.js';
 import type { Placement } from '../spi/placement.js';
 import type { NodeStorage } from '../spi/storage.js';
@@ -27,6 +28,8 @@ export interface NodeParts {
    * `not-started` before `start()` has resolved.
    */
   placement(): Promise<Placement>;
+  /** The links to other nodes, for the modules of scalebus itself. Throws `not-started` before `start()` has resolved. */
+  links(): Links;
   /**
    * Registers what must stop with the node. `stop` runs at the beginning of the node's `stop()`, while bus and calls still work, and newer
    * modules stop before older ones. It MUST be idempotent. The node waits up to 15 s for it. The returned function removes it again, for

@@ -8,6 +8,7 @@ import { silentLogger } from '../../src/core/logger.js';
 import { MqttServer } from '../../src/network/mqtt/mqtt-server.js';
 import { createLocalBus } from '../../src/runtime/create-local-bus.js';
 import { Simulator } from '../../src/testing/simulator.js';
+import { SinglePlacement } from '../../src/testing/single-placement.js';
 import { MemoryNetwork } from '../../src/transport/memory-network.js';
 import { connectPacket, RawClient } from '../network/mqtt/mqtt-fixture.js';
 
@@ -32,7 +33,9 @@ export class BrokerFixture {
     this.broker = new Broker({
       ...shared,
       bus,
-      limits: resolveBrokerLimits({ sysPeriodMs: 0, ...limits }),
+      placement: new SinglePlacement('a', simulator),
+      links: { self: { name: 'a', epoch: 1 }, findLink: () => undefined, serve: () => () => undefined },
+      limits: resolveBrokerLimits({ sysPeriodMs: 0, slots: 4, ...limits }),
       packetBytesMax,
       authenticate,
       authMethods,
@@ -44,6 +47,7 @@ export class BrokerFixture {
   }
 
   async start(): Promise<this> {
+    await this.simulator.settle(this.broker.whenReady(), 1000);
     await this.simulator.settle(this.#server.servePackets(this.broker), 1000);
     return this;
   }

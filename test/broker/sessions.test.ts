@@ -120,7 +120,7 @@ describe('sessions of a broker', () => {
     const will = { topic: 'gone/c', payload: Buffer.from('x'), qos: 1, retain: true } as const;
     await leave(await fixture.connect('c', { will }));
     assert.deepEqual(watcher.take(), ['publish gone/c q1 x']);
-    assert.equal(fixture.broker.retained.size, 1);
+    assert.equal(fixture.broker.counters.retained, 1);
     const polite = await fixture.connect('c', { will });
     await polite.say({ cmd: 'disconnect', reasonCode: 0 });
     const angry = await fixture.connect('c', { will });

@@ -1,7 +1,14 @@
 import type { StreamKind } from '../../spi/links.js';
 
 /** The first byte of a request's metadata between nodes: the kind of the stream. Wire format. */
-export const kindBytes: Readonly<Record<StreamKind, number>> = { rpc: 1, bus: 2, table: 3, swim: 4, placement: 5 };
+export const kindBytes: Readonly<Record<StreamKind, number>> = {
+  rpc: 1,
+  bus: 2,
+  table: 3,
+  swim: 4,
+  placement: 5,
+  mqtt: 6,
+};
 
 /** The kind byte of hello. Nothing else is accepted before hello has ended. */
 export const helloByte = 0;
@@ -18,4 +25,4 @@ export const compositeMime = 'message/x.rsocket.composite-metadata.v0';
 /** Data MIME type of SETUP between nodes; each kind defines its own format. */
 export const bytesMime = 'application/octet-stream';
 
-const kinds: readonly (StreamKind | undefined)[] = [undefined, 'rpc', 'bus', 'table', 'swim', 'placement'];
+const kinds: readonly (StreamKind | undefined)[] = [undefined, 'rpc', 'bus', 'table', 'swim', 'placement', 'mqtt'];

@@ -20,6 +20,8 @@ export class Delivery {
   isCounted = false;
   /** Its place in the session, for storage. 0 if it is not stored. */
   place = 0;
+  /** The record of the message, in a stored session. */
+  stored: StoredMessage | undefined;
 
   constructor(message: Message, qos: Qos, wishes: DeliveryWishes) {
     this.message = message;
@@ -35,4 +37,10 @@ export interface DeliveryWishes {
   readonly retain: boolean;
   readonly subscriptionIds: readonly number[] | undefined;
   readonly shared: string | undefined;
+}
+
+/** A message as a slot keeps it. */
+export interface StoredMessage {
+  readonly id: string;
+  readonly bytes: Uint8Array;
 }

@@ -24,9 +24,6 @@ export class Message {
   readonly properties: MessageProperties | undefined;
   readonly expiresAt: MonotonicMs | undefined;
   readonly publisher: string;
-  /** How many sessions keep it in storage, and under which number. 0 is not stored. */
-  storedBy = 0;
-  storageId = 0;
   /** Packets for subscribers without wishes of their own, when there are several; see `write-publish.ts`. */
   templates: (Uint8Array | undefined)[] | undefined;
 

@@ -3,16 +3,16 @@ import { Delivery, type DeliveryWishes } from './delivery.js';
 import { FilterTree } from './filter-tree.js';
 import type { Message } from './message.js';
 import type { Qos } from './packets.js';
-import type { Session, Subscription } from './session.js';
+import type { ClientSession, Subscription } from './session.js';
 
 interface Subscriber {
-  readonly session: Session;
+  readonly session: ClientSession;
   readonly subscription: Subscription;
 }
 
 /** One client that gets the messages of a topic, with all of its subscriptions that match. */
 interface Target {
-  readonly session: Session;
+  readonly session: ClientSession;
   readonly subscriptions: readonly Subscription[];
   readonly qos: Qos;
   readonly hasNoLocal: boolean;
@@ -24,12 +24,12 @@ interface Target {
 /** Finds the clients of a topic and gives them the message. A client with several matching subscriptions gets it once, at their best quality of service. */
 export class Router {
   readonly #tree = new FilterTree<Subscriber>();
-  readonly #subscribers = new Map<Session, Map<string, Subscriber>>();
+  readonly #subscribers = new Map<ClientSession, Map<string, Subscriber>>();
   /** The clients of topics that were used lately. Every change of a subscription clears it. */
   #known = new Map<string, readonly Target[]>();
 
   /** Adds a subscription that is not shared, or replaces the one with the same filter. */
-  add(session: Session, subscription: Subscription): void {
+  add(session: ClientSession, subscription: Subscription): void {
     this.delete(session, subscription.filter);
     const subscriber = { session, subscription };
     const own = this.#subscribers.get(session) ?? new Map<string, Subscriber>();
@@ -39,7 +39,7 @@ export class Router {
     this.#forget();
   }
 
-  delete(session: Session, filter: string): void {
+  delete(session: ClientSession, filter: string): void {
     const own = this.#subscribers.get(session);
     const subscriber = own?.get(filter);
     if (own === undefined || subscriber === undefined) return;
@@ -69,7 +69,7 @@ export class Router {
   }
 
   #find(topic: string): readonly Target[] {
-    const found = new Map<Session, Subscription[]>();
+    const found = new Map<ClientSession, Subscription[]>();
     this.#tree.match(topic, (subscribers) => {
       for (const { session, subscription } of subscribers) {
         if (subscription.mayRead?.(topic) === false) continue;
@@ -95,7 +95,7 @@ const knownTopicsMax = 10_000;
 /** What most subscriptions wish. */
 const plainWishes: DeliveryWishes = { retain: false, subscriptionIds: undefined, shared: undefined };
 
-function toTarget(session: Session, subscriptions: readonly Subscription[]): Target {
+function toTarget(session: ClientSession, subscriptions: readonly Subscription[]): Target {
   const ids = subscriptions.flatMap(({ id }) => (id === undefined ? [] : [id]));
   const wishes =
     ids.length === 0

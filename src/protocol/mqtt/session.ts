@@ -44,7 +44,14 @@ export interface SessionKeeper {
 }
 
 /** Why a message does not reach a client. */
-export type DropReason = 'queue-full' | 'expired' | 'too-large' | 'not-connected' | 'not-reading' | 'refused';
+export type DropReason =
+  | 'queue-full'
+  | 'expired'
+  | 'too-large'
+  | 'not-connected'
+  | 'not-reading'
+  | 'not-allowed'
+  | 'refused';
 
 /** Limits of a session. */
 export interface SessionLimits {
@@ -56,14 +63,32 @@ export interface SessionLimits {
   readonly whenFull: 'drop-oldest' | 'drop-newest';
 }
 
+/** What a connection uses of its session, wherever that is kept. */
+export type ClientSession = Pick<
+  Session,
+  | 'clientId'
+  | 'expiryMs'
+  | 'subscriptions'
+  | 'isReady'
+  | 'sentCount'
+  | 'queuedCount'
+  | 'attach'
+  | 'deliver'
+  | 'proceed'
+  | 'onPuback'
+  | 'onPubrec'
+  | 'onPubcomp'
+  | 'hasIncoming'
+  | 'openIncoming'
+  | 'closeIncoming'
+>;
+
 /**
  * The session of one client: its subscriptions, the messages on their way to it, and the QoS 2 messages on their way from it (MQTT 3.1.1 and 5, 4.1). It
  * continues when the client comes back, on another connection. It reads no clock and sends nothing itself.
  */
 export class Session {
   readonly clientId: string;
-  /** The verified user; another one cannot take the session over. */
-  user: string | undefined;
   /** How long the session is kept without a connection; `Infinity` for ever. */
   expiryMs = 0;
   readonly subscriptions: Map<string, Subscription> = new Map();
@@ -89,10 +114,6 @@ export class Session {
     this.#limits = limits;
   }
 
-  get isConnected(): boolean {
-    return this.#link !== undefined;
-  }
-
   /** True when the client could get a message at once. */
   get isReady(): boolean {
     return this.#link !== undefined && this.queuedCount === 0 && this.#maySend(this.#link);
@@ -108,10 +129,6 @@ export class Session {
     return this.#queue.length - this.#queueAt;
   }
 
-  get queuedBytes(): number {
-    return this.#queueBytes;
-  }
-
   /** QoS 2 messages of the client that it has not released. */
   get incomingCount(): number {
     return this.#incoming?.size ?? 0;
@@ -122,6 +139,7 @@ export class Session {
     this.#link = link;
     this.#unacknowledged = 0;
     this.#again = [...this.#sent.values()];
+    for (const delivery of this.#again) delivery.isCounted = false;
     this.proceed(now);
   }
 
@@ -223,15 +241,17 @@ export class Session {
       return true;
     };
     for (const delivery of this.#sent.values()) if (take(delivery)) this.#forget(delivery);
-    const waiting = this.#queue.slice(this.#queueAt);
-    this.#queueAt = 0;
-    this.#queue = waiting.filter((delivery) => {
-      if (!take(delivery)) return true;
-      this.#queueBytes -= delivery.message.payload.length;
-      this.#keeper.onEnded(this, delivery);
-      return false;
-    });
+    for (const delivery of this.#takeWaiting(take)) this.#keeper.onEnded(this, delivery);
     return taken;
+  }
+
+  /** Drops the waiting messages that are too old. */
+  dropWaiting(isOld: (delivery: Delivery) => boolean): void {
+    if (this.queuedCount > 0) for (const delivery of this.#takeWaiting(isOld)) this.#drop(delivery, 'expired');
+  }
+
+  findSent(packetId: number): Delivery | undefined {
+    return this.#sent.get(packetId);
   }
 
   /** All deliveries in order: first those that were sent. */
@@ -260,6 +280,16 @@ export class Session {
       }
     }
     if (incomingIds.length > 0) this.#incoming = new Set(incomingIds);
+  }
+
+  #takeWaiting(isMeant: (delivery: Delivery) => boolean): readonly Delivery[] {
+    const taken: Delivery[] = [];
+    const waiting = this.#queue.slice(this.#queueAt);
+    this.#queueAt = 0;
+    this.#queue = [];
+    for (const delivery of waiting) (isMeant(delivery) ? taken : this.#queue).push(delivery);
+    for (const { message } of taken) this.#queueBytes -= message.payload.length;
+    return taken;
   }
 
   #maySend({ isFull, receiveMax }: SessionLink): boolean {
@@ -311,7 +341,7 @@ export class Session {
   /** The next packet identifier that no sent message has. `receiveMax` and the limit of stored ones keep some free. */
   #nextId(): number {
     do {
-      this.#lastId = this.#lastId === 65_535 ? 1 : this.#lastId + 1;
+      this.#lastId = this.#lastId >= packetIdMax ? 1 : this.#lastId + 1;
     } while (this.#sent.has(this.#lastId));
     return this.#lastId;
   }
@@ -353,3 +383,6 @@ export class Session {
     this.#keeper.onDropped(this, delivery, why);
   }
 }
+
+/** Higher packet identifiers are free for messages that a connection sends outside its session. */
+const packetIdMax = 0xfeff;

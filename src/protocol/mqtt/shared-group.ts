@@ -1,19 +1,32 @@
-import type { MonotonicMs } from '../../core/clock.js';
-import { Delivery } from './delivery.js';
+import { findRendezvous } from '../../core/rendezvous.js';
+import type { CurrentGroupStrategy } from '../../spi/bus.js';
 import type { Message } from './message.js';
 import { lesserQos } from './router.js';
-import type { Session, Subscription } from './session.js';
+import type { SharedMember } from './slot/commands.js';
+import type { DeliveryTerms, PlainSubscription } from './slot/records.js';
 
-/**
- * The members of one shared subscription on this node (MQTT 5, 4.8.2): each message goes to one of them. They take turns; members that cannot take a message
- * now are passed over. If no member is connected, the message waits in the session of one of them.
- */
+/** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
+export type SharedStrategy = 'round-robin' | CurrentGroupStrategy;
+
+/** What the node that chooses a member knows. */
+export interface MemberView {
+  readonly self: string;
+  readonly strategy: SharedStrategy;
+  /** A random whole number below `count`. */
+  draw(count: number): number;
+  /** Messages that wait for the member, as far as this node sees them. */
+  countPending(member: SharedMember): number;
+  /** The member is known to have no space for a message now. */
+  isBusy(member: SharedMember): boolean;
+}
+
+/** The members of one shared subscription in the whole cluster (MQTT 5, 4.8.2). A member that is away is chosen only if none is connected. */
 export class SharedGroup {
   /** `$share/{group}/{filter}`. */
   readonly text: string;
-  readonly #members = new Map<Session, Subscription>();
-  #order: readonly Session[] = [];
-  #next = 0;
+  readonly #members = new Set<SharedMember>();
+  #connected: readonly SharedMember[] | undefined;
+  #turn = 0;
 
   constructor(text: string) {
     this.text = text;
@@ -23,55 +36,71 @@ export class SharedGroup {
     return this.#members.size;
   }
 
-  add(session: Session, subscription: Subscription): void {
-    this.#members.set(session, subscription);
-    this.#order = [...this.#members.keys()];
+  /** The connected members, the oldest connection first. */
+  get connected(): readonly SharedMember[] {
+    return (this.#connected ??= [...this.#members]
+      .filter(({ node }) => node !== undefined)
+      .toSorted((left, right) => left.connectedAt - right.connectedAt || (left.clientId < right.clientId ? -1 : 1)));
   }
 
-  delete(session: Session): void {
-    if (this.#members.delete(session)) this.#order = [...this.#members.keys()];
+  add(member: SharedMember): void {
+    this.#members.add(member);
+    this.#connected = undefined;
   }
 
-  /** Whether another member is connected. */
-  hasOther(session: Session): boolean {
-    return this.#order.some((member) => member !== session && member.isConnected);
+  delete(member: SharedMember): void {
+    this.#members.delete(member);
+    this.#connected = undefined;
   }
 
-  /** Gives a message to one member, or to another one than `except`. Returns false if there is none. */
-  route(message: Message, now: MonotonicMs, except?: Session): boolean {
-    const session = this.#choose(message.topic, except);
-    const subscription = session === undefined ? undefined : this.#members.get(session);
-    if (session === undefined || subscription === undefined) return false;
-    const { qos, id, retainAsPublished } = subscription;
-    const wishes = {
-      retain: message.retain && retainAsPublished,
-      subscriptionIds: id === undefined ? undefined : [id],
-      shared: this.text,
-    };
-    session.deliver(new Delivery(message, lesserQos(qos, message.qos), wishes), now);
-    return true;
+  /** Chooses a member whose client id is not in `except`. */
+  choose(topic: string, view: MemberView, except: readonly string[]): SharedMember | undefined {
+    const connected = without(this.connected, except);
+    const members = connected.length > 0 ? connected : without([...this.#members], except);
+    if (members.length <= 1 || view.strategy === 'oldest') return members[0];
+    if (view.strategy === 'by-key') return byKey(members, topic);
+    if (view.strategy === 'random') return members[view.draw(members.length)];
+    const local = view.strategy === 'local-first' ? members.filter(({ node }) => node === view.self) : members;
+    return this.#takeTurn(local.length > 0 ? local : members, view);
   }
 
-  #choose(topic: string, except: Session | undefined): Session | undefined {
-    let waiting: Session | undefined;
-    const { length } = this.#order;
-    for (let step = 0; step < length; step += 1) {
-      const session = this.#order[(this.#next + step) % length];
-      if (session === undefined || session === except) continue;
-      if (this.#members.get(session)?.mayRead?.(topic) === false) continue;
-      if (session.isReady) {
-        this.#next = (this.#next + step + 1) % length;
-        return session;
-      }
-      waiting = betterOf(waiting, session);
+  /** Chooses for a message that another node may send again. Each node finds the same member, whichever members are connected then. */
+  chooseAlike(topic: string, messageId: string, { strategy }: MemberView): SharedMember | undefined {
+    return byKey([...this.#members], strategy === 'by-key' ? topic : messageId);
+  }
+
+  #takeTurn(members: readonly SharedMember[], view: MemberView): SharedMember | undefined {
+    let best = 0;
+    let leastLoad = Number.POSITIVE_INFINITY;
+    for (let step = 0; step < members.length && leastLoad > 0; step += 1) {
+      const at = (this.#turn + step) % members.length;
+      const member = members[at];
+      if (member === undefined) break;
+      const load = view.strategy === 'least-pending' || view.isBusy(member) ? view.countPending(member) : 0;
+      if (load >= leastLoad) continue;
+      best = at;
+      leastLoad = load;
     }
-    return waiting;
+    this.#turn = best + 1;
+    return members[best];
   }
 }
 
-/** Nobody can take a message now: one that is connected is better than one that is away, then the one with less to do. */
-function betterOf(left: Session | undefined, right: Session): Session {
-  if (left === undefined || (right.isConnected && !left.isConnected)) return right;
-  if (left.isConnected && !right.isConnected) return left;
-  return right.queuedCount < left.queuedCount ? right : left;
+/** How a member gets a message. */
+export function memberTerms({ qos, id, retainAsPublished, text }: PlainSubscription, message: Message): DeliveryTerms {
+  return {
+    qos: lesserQos(qos, message.qos),
+    retain: message.retain && retainAsPublished,
+    subscriptionIds: id === undefined ? undefined : [id],
+    shared: text,
+  };
+}
+
+function without(members: readonly SharedMember[], except: readonly string[]): readonly SharedMember[] {
+  return except.length === 0 ? members : members.filter(({ clientId }) => !except.includes(clientId));
+}
+
+function byKey(members: readonly SharedMember[], key: string): SharedMember | undefined {
+  const names = members.map(({ clientId }) => clientId);
+  return members[findRendezvous(key, names)];
 }

@@ -58,3 +58,11 @@ export function matchesFilter(filter: string, topic: string): boolean {
   }
   return wanted.length === levels.length;
 }
+
+/** The client id in `$p2p/{clientId}/…` or `{parent}/p2p/{clientId}`; `undefined` for any other topic. */
+export function findRecipient(topic: string): string | undefined {
+  if (!topic.includes('p2p/')) return undefined;
+  const [first, second, ...rest] = topic.split('/');
+  if (first === '$p2p') return second;
+  return second === 'p2p' && rest.length === 1 ? rest[0] : undefined;
+}

@@ -199,6 +199,11 @@ const mqttBrokerKinds: Kinds = {
   keepAliveMaxMs: count,
   idleMs: count,
   sysPeriodMs: number,
+  queueAgeMaxMs: count,
+  sessionCopies: count,
+  slots: count,
+  sharedStrategy: text,
+  moveClientsMs: count,
 };
 
 const ruleKinds: Kinds = {

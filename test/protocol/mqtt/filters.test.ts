@@ -3,8 +3,6 @@ import * as fc from 'fast-check';
 import { matchesSegments, topicToSegments } from '../../../src/core/topic.js';
 import { filterToPattern, findBusTopic, findMqttTopic } from '../../../src/broker/topic-map.js';
 import { FilterTree } from '../../../src/protocol/mqtt/filter-tree.js';
-import { Message } from '../../../src/protocol/mqtt/message.js';
-import { RetainedMessages } from '../../../src/protocol/mqtt/retained-messages.js';
 import { matchesFilter, parseFilter } from '../../../src/protocol/mqtt/topic-filter.js';
 
 const level = fc.constantFrom('a', 'b', '', '$x', 'a,b', '*', '%', 'ü', '{c}');
@@ -40,8 +38,6 @@ describe('topic filters of MQTT', () => {
     fc.assert(
       fc.property(fc.array(filters, { maxLength: 8 }), topics, fc.integer({ min: 0, max: 5 }), (all, topic, levels) => {
         const tree = new FilterTree<string>();
-        const retained = new RetainedMessages({ messagesMax: 10, bytesMax: 10 });
-        retained.set(new Message({ topic, payload: Uint8Array.of(1), qos: 0, retain: true }));
         for (const filter of all) tree.add(filter, filter);
         const found = new Set<string>();
         tree.match(topic, (values) => {
@@ -50,14 +46,12 @@ describe('topic filters of MQTT', () => {
         for (const filter of all) {
           const isMatch = matchesFilter(filter, topic);
           assert.equal(found.has(filter), isMatch, `${filter} ${topic}`);
-          assert.equal([...retained.find(filter, 0 as never)].length, isMatch ? 1 : 0);
           const pattern = filterToPattern(filter, levels);
           const segments = topicToSegments(findBusTopic(topic) ?? '');
           if (isMatch) assert.ok(matchesSegments(topicToSegments(pattern), segments), `${pattern} ${topic}`);
         }
         for (const filter of all) tree.delete(filter, filter);
         tree.match(topic, () => assert.fail('the tree is empty'));
-        assert.ok(retained.delete(topic));
       }),
       { numRuns: 300 },
     );

@@ -1,0 +1,33 @@
+import { topicLengthMax } from '../core/limits.js';
+import { topicSegment } from '../core/topic.js';
+import type { ConnectionRecord } from '../protocol/mqtt/slot/records.js';
+import type { BusApi } from '../spi/bus.js';
+
+/** Publishes what clients do on `/mqtt-client/{clientId}/{event}`. */
+export class ClientEvents {
+  readonly #bus: BusApi;
+
+  constructor(bus: BusApi) {
+    this.#bus = bus;
+  }
+
+  publish(
+    event: 'online' | 'offline' | 'subscribed' | 'unsubscribed',
+    { clientId, connection }: { readonly clientId: string; readonly connection: ConnectionRecord },
+    details: Readonly<Record<string, unknown>>,
+  ): void {
+    const { id, node, user, remote } = connection;
+    const whole = topicSegment(clientId);
+    // The value has the whole id.
+    const segment =
+      whole.length <= topicLengthMax - 32 ? whole : topicSegment(Array.from(clientId).slice(0, 64).join(''));
+    this.#bus.publish(`/mqtt-client/${segment}/${event}`, () => ({
+      clientId,
+      connection: id,
+      node,
+      remote,
+      ...(user === undefined ? {} : { user }),
+      ...details,
+    }));
+  }
+}

@@ -1,0 +1,100 @@
+import type {
+  Answer,
+  ClientSummary,
+  Command,
+  Notice,
+  NumberedCommand,
+  OfConnection,
+  PeerReply,
+  PeerRequest,
+  SharedMember,
+  SlotRoute,
+} from './commands.js';
+import { bytes, fields, flag, kinds, type Layout, list, oneOf, optional, text, whole } from './layout.js';
+import {
+  connectionLayout,
+  type DeliveryTerms,
+  serialLayout,
+  subscriptionLayout,
+  termsFields,
+  willLayout,
+} from './records.js';
+
+const ofConnection = { clientId: text, connection: text };
+const carried = { message: bytes, job: optional(serialLayout) };
+const terms = fields<DeliveryTerms>(termsFields);
+const member = fields<SharedMember>({
+  ...ofConnection,
+  node: optional(text),
+  connectedAt: whole,
+  isStored: flag,
+  subscription: subscriptionLayout,
+});
+const route = fields<SlotRoute>({ slot: whole, stamp: whole, filters: list(text), members: list(member) });
+const clients = list(
+  fields<ClientSummary>({
+    clientId: text,
+    connection: connectionLayout,
+    isConnected: flag,
+    isStored: flag,
+    subscriptions: list(text),
+    queued: whole,
+    inFlight: whole,
+  }),
+);
+
+const command = kinds<Command>({
+  open: {
+    clientId: text,
+    connection: connectionLayout,
+    account: optional(text),
+    start: oneOf('clean', 'resume', 'again'),
+    expiryMs: whole,
+    will: optional(willLayout),
+  },
+  close: { ...ofConnection, expiryMs: whole, keepsWill: flag },
+  subscribe: { ...ofConnection, subscription: subscriptionLayout },
+  unsubscribe: { ...ofConnection, text },
+  acknowledge: { ...ofConnection, packet: oneOf('puback', 'pubrec', 'pubcomp'), packetId: whole, code: whole },
+  receive: { ...ofConnection, packetId: whole, message: bytes },
+  release: { ...ofConnection, packetId: whole },
+  publish: carried,
+  give: { ...carried, clientId: text, terms },
+  retain: carried,
+  probe: { filter: text },
+  read: { filter: text, after: text },
+  check: { connections: list(fields<OfConnection>(ofConnection)) },
+  list: { clientId: optional(text) },
+  kick: { clientId: text, endsSession: flag },
+});
+
+const answer = kinds<Answer>({
+  done: { code: whole, route: optional(route) },
+  opened: { isPresent: flag, isStored: flag, subscriptions: list(subscriptionLayout) },
+  page: { messages: list(bytes), next: optional(text) },
+  slots: { slots: list(whole) },
+  checked: { route, isInformed: flag, unknown: list(text) },
+  clients: { clients },
+});
+
+const notice = kinds<Notice>({
+  send: { connection: text, place: whole, packetId: whole, dup: flag, terms, message: optional(bytes) },
+  direct: { connection: text, terms, message: bytes, tried: list(text) },
+  disconnect: { connection: text, why: oneOf('taken-over', 'kicked', 'lost') },
+  route: { route },
+  moved: { slot: whole },
+});
+
+/** A request on a link. */
+export const requestLayout: Layout<PeerRequest> = kinds<PeerRequest>({
+  commands: {
+    source: text,
+    slots: list(whole),
+    commands: list(fields<NumberedCommand>({ number: whole, slot: whole, command })),
+  },
+  notices: { source: text, number: whole, notices: list(notice) },
+  describe: { clients },
+});
+
+/** A reply on a link. */
+export const replyLayout: Layout<PeerReply> = fields<PeerReply>({ confirmed: list(whole), answers: list(answer) });

@@ -1,0 +1,112 @@
+import type { Session, Subscription } from '../session.js';
+import type { SharedMember, SlotRoute } from './commands.js';
+import { cover } from './covering-filters.js';
+import { encode } from './layout.js';
+import { keyMarks, type PlainSubscription, recordLayouts } from './records.js';
+import type { StoredSubscriber } from './slot-host.js';
+import type { SlotJournal } from './slot-journal.js';
+import type { SlotClient } from './slot-queues.js';
+
+/** The subscriptions in a slot, and the route that follows from them. */
+export class SlotSubscriptions {
+  /** The shared subscriptions, with their clients. */
+  readonly members: Map<Subscription, SlotClient> = new Map();
+  readonly #journal: SlotJournal;
+  readonly #subscribers = new Map<Subscription, StoredSubscriber>();
+  #filters: readonly string[] = [];
+  /** Subscriptions that have ended since the filters were made. */
+  #removedCount = 0;
+  #route: SlotRoute | undefined;
+
+  constructor(journal: SlotJournal) {
+    this.#journal = journal;
+    this.#route = { slot: journal.slot, stamp: 0, filters: [], members: [] };
+  }
+
+  /** The same object until something changes. */
+  get route(): SlotRoute {
+    if (this.#removedCount > this.#subscribers.size) {
+      this.#filters = [];
+      for (const { filter } of this.#subscribers.keys()) this.#filters = cover(this.#filters, filter);
+      this.#removedCount = 0;
+      this.renewRoute();
+    }
+    return (this.#route ??= {
+      slot: this.#journal.slot,
+      stamp: this.#journal.nextStamp(),
+      filters: this.#filters,
+      members: Array.from(this.members, ([subscription, client]) => toMember(client, subscription)),
+    });
+  }
+
+  renewRoute(): void {
+    this.#route = undefined;
+  }
+
+  /** The client has come or gone. */
+  onConnection({ session }: SlotClient): void {
+    for (const { group } of session?.subscriptions.values() ?? []) if (group !== undefined) this.renewRoute();
+  }
+
+  add(client: SlotClient, session: Session, subscription: PlainSubscription): void {
+    const { clientId, record } = client;
+    this.forget(client, subscription.text);
+    this.restore(client, session, subscription);
+    const value = encode(recordLayouts.subscription, {
+      at: this.#journal.now,
+      clientId,
+      account: record.account,
+      subscription,
+    });
+    this.#journal.write(subscriptionKey(clientId, subscription.text), value);
+  }
+
+  delete(client: SlotClient, text: string): void {
+    this.forget(client, text);
+    this.#journal.write(subscriptionKey(client.clientId, text), undefined);
+  }
+
+  /** Like `add`, in memory only. */
+  restore(client: SlotClient, session: Session, plain: PlainSubscription): void {
+    const { host, slot } = this.#journal;
+    const subscription = { ...plain, mayRead: undefined };
+    session.subscriptions.set(plain.text, subscription);
+    if (client.record.isStored) host.counters.subscriptions += 1;
+    if (plain.group !== undefined) {
+      this.members.set(subscription, client);
+      this.renewRoute();
+    } else if (plain.qos > 0) {
+      const subscriber = { slot, session, subscription };
+      this.#subscribers.set(subscription, subscriber);
+      host.subscribers.add(plain.filter, subscriber);
+      const filters = cover(this.#filters, plain.filter);
+      if (filters !== this.#filters) this.renewRoute();
+      this.#filters = filters;
+    }
+  }
+
+  /** Like `delete`, in memory only. */
+  forget({ session, record }: SlotClient, text: string): void {
+    const { host } = this.#journal;
+    const subscription = session?.subscriptions.get(text);
+    if (subscription === undefined) return;
+    session?.subscriptions.delete(text);
+    if (record.isStored) host.counters.subscriptions -= 1;
+    if (this.members.delete(subscription)) this.renewRoute();
+    const subscriber = this.#subscribers.get(subscription);
+    if (subscriber === undefined) return;
+    this.#subscribers.delete(subscription);
+    host.subscribers.delete(subscription.filter, subscriber);
+    this.#removedCount += 1;
+  }
+}
+
+function toMember({ clientId, record }: SlotClient, subscription: PlainSubscription): SharedMember {
+  const { connection, state, isStored } = record;
+  const node = state === 'connected' ? connection.node : undefined;
+  return { clientId, connection: connection.id, node, connectedAt: connection.at, isStored, subscription };
+}
+
+function subscriptionKey(clientId: string, text: string): string {
+  return `${keyMarks.subscription}${clientId}\0${text}`;
+}
