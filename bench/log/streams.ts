@@ -133,7 +133,7 @@ async function read(stream: Stream): Promise<StreamResult> {
   return { ...result, events };
 }
 
-/** A new consumer handles so many events; the time ends when all of them are acknowledged. */
+/** A new consumer handles this number of events; the time ends when all of them are acknowledged. */
 async function consume(stream: Stream, count: number): Promise<StreamResult> {
   const consumer = stream.consumer(`worker-${Date.now().toString()}`);
   let handled = 0;

@@ -5,6 +5,7 @@ import type { Access, Rights } from '../spi/access.js';
 export interface KnownAccount {
   readonly key: Uint8Array;
   readonly rights: Rights;
+  readonly prefix?: string | undefined;
 }
 
 /** No right at all. */
@@ -41,6 +42,10 @@ export class AccountAccess implements Access {
 
   rightsOf(account: string): Rights {
     return this.#accounts.get(account)?.rights ?? noRights;
+  }
+
+  prefixOf(account: string): string | undefined {
+    return this.#accounts.get(account)?.prefix;
   }
 
   allows(account: string, right: keyof Rights, name: string): boolean {

@@ -156,7 +156,7 @@ export class BusRequests {
     const key = options.key ?? topic;
     const headers = options.headers ?? noHeaders;
     const remote = outlet?.findResponders(topic) ?? [];
-    const winners = this.#elect(topic, key, remote);
+    const winners = this.#elect(topic, key, remote, options.exceptGroups ?? []);
     const here = this.#choose(topic, { foreign: false, plain: true, groups: winners.get(self.name) ?? [], key });
     const event = new SharedEvent(topic, evaluated, { headers, source: self.name, expiresAt: undefined });
     const targets: RequestTarget[] = here.map((responder) => ({
@@ -197,6 +197,7 @@ export class BusRequests {
     remote: readonly {
       readonly groups: readonly { name: string; strategy: CurrentGroupStrategy; nodes: readonly RouteMember[] }[];
     }[],
+    except: readonly string[],
   ): ReadonlyMap<string, readonly string[]> {
     const { self, random } = this.#deps;
     const groups = new Map<string, { strategy: CurrentGroupStrategy; candidates: Candidate[] }>();
@@ -218,6 +219,7 @@ export class BusRequests {
         }
       }
     }
+    for (const name of except) groups.delete(name);
     const winners = new Map<string, string[]>();
     for (const [name, { strategy, candidates }] of groups) {
       const winner = candidates[chooseCandidate(strategy, candidates, key, random)]?.name;

@@ -5,10 +5,13 @@ import { utf8Length } from '../core/text.js';
 import type { PublishOptions } from '../spi/bus.js';
 
 /** The options that every published event may have. */
-export const eventNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs'];
+export const eventNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs', 'exceptGroups'];
 
 /** Checks these options; throws `invalid-options`, or `too-large` beyond a limit of `core/limits.ts`. */
-export function checkEventOptions({ key, headers, ttlMs }: PublishOptions): void {
+export function checkEventOptions({ key, headers, ttlMs, exceptGroups }: PublishOptions): void {
+  if (exceptGroups !== undefined && !Array.isArray(exceptGroups)) {
+    throw optionError('exceptGroups', 'give a list of names', exceptGroups);
+  }
   if (ttlMs !== undefined) checkNumber('ttlMs', ttlMs, 0, waitMaxMs);
   if (key !== undefined) checkKey(key);
   if (headers !== undefined) checkHeaders(headers);

@@ -86,10 +86,11 @@ export function checkValueList(values: unknown): void {
 
 /** The options of each event of `publishFrom`. */
 export function toPublishOptions(options: PublishFromOptions): PublishOptions {
-  const { key, headers, ttlMs } = options;
+  const { key, headers, ttlMs, exceptGroups } = options;
   return {
     ...(key === undefined ? {} : { key }),
     ...(headers === undefined ? {} : { headers }),
     ...(ttlMs === undefined ? {} : { ttlMs }),
+    ...(exceptGroups === undefined ? {} : { exceptGroups }),
   };
 }

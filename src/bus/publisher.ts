@@ -245,7 +245,7 @@ export class Publisher {
     let groups = 0;
     let dropped = 0;
     let unreachable = 0;
-    for (const name of groupNames(recipients.groups, theirs)) {
+    for (const name of without(groupNames(recipients.groups, theirs), wide.options.exceptGroups)) {
       const here = recipients.groups.find((group) => group.name === name);
       const there = theirs.find((group) => group.name === name);
       const winner = this.#chooseNode(here, there, choice);
@@ -399,3 +399,7 @@ const noSend: SendResult = { nodes: 0, dropped: 0, accepted: [], refused: [] };
 const nothingWatched: Watched = { receipt: emptyReceipt, accepted: [], refused: [], regroup: () => nothingRegrouped };
 
 const nothingRegrouped: Regrouped = { sent: noSend, isLocal: false, done: undefined };
+
+function without(names: Iterable<string>, except: readonly string[] | undefined): Iterable<string> {
+  return except === undefined ? names : [...names].filter((name) => !except.includes(name));
+}

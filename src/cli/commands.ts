@@ -116,6 +116,7 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     .option('--account <NAME=KEY>', 'account of an edge that may send records to this cluster; can be repeated', gather)
     .option('--edge', 'run as an edge: keep records and send them to a hub')
     .option('--hub <HOST:PORT>', 'nodes of the hub, separated by commas')
+    .option('--hub-account <NAME>', 'account at the hub; the name of this node by default')
     .option('--hub-key <KEY>', 'key of the account at the hub; SCALEBUS_HUB_KEY is safer')
     .option('--insecure', 'listen beyond loopback without a key, and let in every device')
     .option('--http <HOST:PORT>', 'show the cluster to browsers, probes and Prometheus on this address')

@@ -19,6 +19,7 @@ const configKeys = {
   accounts: 'tree',
   roles: 'tree',
   hub: 'texts',
+  hubAccount: 'text',
   hubKey: 'text',
   insecure: 'switch',
   mqtt: 'text',

@@ -36,6 +36,7 @@ export interface NodeConfig {
 /** The hub of an edge. */
 export interface EdgeConfig {
   readonly hub: readonly string[];
+  readonly name?: string;
   readonly key: string;
 }
 
@@ -53,6 +54,7 @@ export interface NodeFlags {
   readonly account?: readonly string[];
   readonly edge?: boolean;
   readonly hub?: string;
+  readonly hubAccount?: string;
   readonly hubKey?: string;
   readonly insecure?: boolean;
   readonly mqtt?: string;
@@ -129,9 +131,14 @@ function findEdge(flags: NodeFlags, env: Environment, file: ConfigFile | undefin
   const isEdge = flags.edge ?? readSwitch(env, 'SCALEBUS_EDGE') ?? false;
   if (hub === undefined && !isEdge) return undefined;
   if (hub === undefined) throw new ClusterError('invalid-options', 'an edge needs its hub: give --hub HOST:PORT');
-  if (key !== undefined) return { hub, key };
+  if (key !== undefined) return { hub, key, ...findHubAccount(flags, env, file) };
   const text = 'an edge needs the key of its account at the hub: give SCALEBUS_HUB_KEY or --hub-key KEY';
   throw new ClusterError('invalid-options', text);
+}
+
+function findHubAccount(flags: NodeFlags, env: Environment, file: ConfigFile | undefined): Pick<EdgeConfig, 'name'> {
+  const name = flags.hubAccount ?? readVariable(env, 'SCALEBUS_HUB_ACCOUNT') ?? file?.findText('hubAccount');
+  return name === undefined ? {} : { name };
 }
 
 interface Sources {

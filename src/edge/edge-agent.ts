@@ -160,9 +160,6 @@ export class EdgeAgent {
       }
       this.#hub = hub;
       logger.info('this edge is connected with its hub', { hub: hub.hub });
-      // Its end is that of the connection, which the plan below notices too.
-      hub.live().catch((error: unknown) => logger.warn('events do not cross to the hub now', { hub: hub.hub, error }));
-      hub.calls().catch((error: unknown) => logger.warn('calls do not cross to the hub now', { hub: hub.hub, error }));
       const offered = await streams.offered();
       this.#offered = offered;
       // Streams may have come while their paths were looked up.

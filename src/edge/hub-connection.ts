@@ -15,7 +15,7 @@ export interface WantedStream {
   /** The stream of the hub. */
   readonly target: string;
   readonly topics: readonly string[] | undefined;
-  /** How parts may be sent: `line` for many on their way at once, and names of compressors. @defaultValue one after the other, as they are */
+  /** Compressors that the hub can read. @defaultValue none */
   readonly accepts?: readonly string[];
 }
 
@@ -49,9 +49,5 @@ export interface HubConnection {
   position(target: string, log: string): Promise<number>;
   /** Begins to send a log. */
   open(wanted: WantedStream, log: string): PartLine;
-  /** Carries events and requests in both directions. Resolves when the connection is lost. */
-  live(): Promise<void>;
-  /** Lets each side call services of the other. Resolves when the connection is lost, and at once when the hub has an earlier release. */
-  calls(): Promise<void>;
   close(): void;
 }

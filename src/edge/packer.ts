@@ -30,7 +30,7 @@ export class Packer {
     this.#lastMs = this.#clock.now();
   }
 
-  /** The hub has stored so many more bytes of those that were sent. */
+  /** The hub has stored these bytes of those that were sent. */
   stored(bytes: number): void {
     const nowMs = this.#clock.now();
     const rate = bytes / Math.max(0.1, nowMs - this.#lastMs);

@@ -24,6 +24,8 @@ export interface Access {
   keyOf(account: string): Uint8Array | undefined;
   /** All rights of an account, those of its roles included. An unknown account has none. */
   rightsOf(account: string): Rights;
+  /** Optional. What this cluster puts before the topics of an edge, such as `/hall1`; `undefined` if they keep their names. */
+  prefixOf?(account: string): string | undefined;
   /** Says whether an account has a right for one topic, service or stream. An invalid topic is not allowed. MUST NOT throw. */
   allows(account: string, right: keyof Rights, name: string): boolean;
 }

@@ -77,6 +77,8 @@ export interface PublishOptions {
    * limit
    */
   readonly ttlMs?: number;
+  /** Groups that do not get the event, such as those that had it in another cluster already. */
+  readonly exceptGroups?: readonly string[];
 }
 
 /**

@@ -29,7 +29,7 @@ export interface Logs {
  */
 export type Durability = 'written' | 'interval' | 'synced';
 
-/** How a log is kept. Each opening says it anew. */
+/** How a log is kept. Each opening says it again. */
 export interface LogOptions {
   /** What `stored()` waits for. @defaultValue 'synced' */
   readonly durability?: Durability;
@@ -111,7 +111,7 @@ export interface Log {
   bytesFrom(sequence: number): number;
   /** The sequence of the first record that was appended at this time or later; `next` when there is none. */
   findTime(wallMs: number): Promise<number>;
-  /** Keeps records from `from` on until the hold moves or ends. Holds are not stored: make them anew before anything is deleted. */
+  /** Keeps records from `from` on until the hold moves or ends. Holds are not stored: make them again before anything is deleted. */
   hold(from: number): LogHold;
   /** Deletes records before this one, as far as no hold needs them. Files go when all their records are deleted. */
   trim(before: number): void;

@@ -163,7 +163,7 @@ export interface StreamGap {
 }
 
 /**
- * Events at the pace of the program that takes them. Each `for await` and each subscription reads anew, from where `from` says. Ends with
+ * Events at the pace of the program that takes them. Each `for await` and each subscription reads again, from where `from` says. Ends with
  * `unavailable` when the stream's home is away.
  */
 export interface StreamReading extends AsyncIterable<StreamEvent> {
@@ -224,7 +224,7 @@ export interface Delivery extends StreamEvent {
   later(delayMs?: number): Promise<void>;
   /** Gives up: the event goes to the dead-letter stream. */
   never(reason?: string): Promise<void>;
-  /** Starts `ackWaitMs` anew. */
+  /** Starts `ackWaitMs` again. */
   stillWorking(): void;
 }
 

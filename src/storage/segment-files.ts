@@ -231,7 +231,7 @@ export class SegmentFiles {
     if (first === undefined || !old.every((segment) => this.has(segment))) return false;
     const segment: Segment = { ...toSegment({ ...first, bytes }), isDraft: true };
     for (const one of old) one.endedAt = this.limitOf(one);
-    // Before the file gets its name, so that whoever opens it then knows that it is another one.
+    // Before the file gets its name, so that a reader that opens it then knows that it is another one.
     this.#segments.splice(this.#segments.indexOf(first), old.length, segment);
     try {
       await this.publish(first.name);

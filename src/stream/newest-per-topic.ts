@@ -72,7 +72,7 @@ export class NewestPerTopic {
 
   async #load(): Promise<void> {
     let read: ReadonlyMap<string, number[]> | undefined;
-    // A fault while the log is read makes it begin anew.
+    // A fault while the log is read makes it begin again.
     while (read !== this.#kept) {
       read = this.#kept;
       await readStored(this.#log, () => this.#log.first, this);

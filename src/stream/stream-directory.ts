@@ -22,7 +22,7 @@ export interface StreamPlace {
   readonly copy?: string | undefined;
 }
 
-/** The row of a node that can keep copies. No stream has this name. */
+/** The row of a node that can keep copies. */
 const dataRow = '$data';
 
 /**
@@ -44,7 +44,7 @@ export class StreamDirectory {
     this.#memory = memory ?? createMemory();
     for (const name of this.names()) this.find(name);
     this.#unlisten = table.listen((change) => {
-      if (change.kind === 'gone' || change.key === dataRow) return;
+      if (change.kind === 'gone' || isNodeRow(change.key)) return;
       const place = this.find(change.key);
       // The home is there and has removed it. A stream with copies may only be moving.
       if (place?.present === false && place.home === change.node.name && place.term === undefined) {
@@ -79,7 +79,7 @@ export class StreamDirectory {
     const names = new Set(this.#own.keys());
     for (const node of this.#table.nodes()) for (const name of this.#table.rowsOf(node).keys()) names.add(name);
     for (const [name] of this.#memory.entries()) names.add(name);
-    names.delete(dataRow);
+    for (const name of names) if (isNodeRow(name)) names.delete(name);
     return names;
   }
 
@@ -133,7 +133,7 @@ export class StreamDirectory {
   /** Calls `see` when a node becomes the home of a stream, or stops to be one. */
   listen(see: (name: string) => void): Unlisten {
     const unlisten = this.#table.listen((change) => {
-      if (change.kind !== 'gone' && change.key !== dataRow) see(change.key);
+      if (change.kind !== 'gone' && !isNodeRow(change.key)) see(change.key);
     });
     const unlistenOwn = this.#ownChanges.add(see);
     return () => {
@@ -169,6 +169,11 @@ export function isBefore(left: StreamPlace, right: StreamPlace): boolean {
   if (left.createdMs !== right.createdMs) return left.createdMs < right.createdMs;
   if (left.term !== right.term) return (left.term ?? 0) > (right.term ?? 0);
   return left.home < right.home;
+}
+
+/** Such rows say something about their node. No stream has such a name. */
+function isNodeRow(key: string): boolean {
+  return key.startsWith('$');
 }
 
 function createMemory(): PlaceMemory {

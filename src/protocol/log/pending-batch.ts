@@ -57,7 +57,7 @@ export class PendingBatch {
     return paddedBytes(this.#end - batchHeaderBytes);
   }
 
-  /** Says whether a record of at most so many bytes fits. */
+  /** Says whether a record of at most this number of bytes fits. */
   fits(recordBytes: number): boolean {
     // Up to 7 bytes are padding.
     return this.#end + recordBytes + 7 <= this.target.bytes.length;

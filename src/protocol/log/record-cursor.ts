@@ -150,7 +150,7 @@ function countMarked(body: Uint8Array, at: number): number {
   return new DataView(body.buffer, body.byteOffset + at, recordHeadBytes).getUint32(0, true);
 }
 
-/** Returns a mark for so many removed records; nothing for none. */
+/** Returns a mark for this number of removed records; nothing for none. */
 export function removedRecords(count: number): Uint8Array {
   if (count === 0) return emptyBytes;
   const bytes = new Uint8Array(recordHeadBytes);

@@ -62,7 +62,7 @@ export function writeRecord(target: RecordTarget, at: number, record: LogRecord,
   return end + value.length;
 }
 
-/** Writes a mark that stands for so many removed records. */
+/** Writes a mark that stands for this number of removed records. */
 export function writeRemoved(view: DataView, at: number, count: number): void {
   view.setUint32(at, count, true);
   view.setUint32(at + 4, 0, true);
@@ -97,9 +97,11 @@ export class RecordWriter {
   #target: RecordTarget;
   #end = 0;
   #count = 0;
-  #timeMs = 0;
+  #timeMs: number;
 
-  constructor(capacityBytes = 4096) {
+  /** `timeMs` is the time of a batch that begins with removed records. */
+  constructor(capacityBytes = 4096, timeMs = 0) {
+    this.#timeMs = timeMs;
     this.#target = newTarget(capacityBytes);
   }
 
@@ -119,7 +121,7 @@ export class RecordWriter {
     this.#count += 1;
   }
 
-  /** Adds a note that so many records are missing here, because nobody needs them any more. */
+  /** Adds a note that this number of records are missing here, because nobody needs them any more. */
   addRemoved(count: number): void {
     this.#reserve(recordHeadBytes);
     writeRemoved(this.#target.view, this.#end, count);
@@ -127,7 +129,7 @@ export class RecordWriter {
     this.#count += count;
   }
 
-  /** Returns what was added and begins anew. There must be a record. */
+  /** Returns what was added and begins again. There must be a record. */
   take(): NewBatch {
     const batch = { body: this.#target.bytes.slice(0, this.#end), count: this.#count, timeMs: this.#timeMs };
     this.#end = 0;

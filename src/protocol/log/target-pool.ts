@@ -15,7 +15,7 @@ export class TargetPool {
     this.#keptBytesMax = keptBytesMax;
   }
 
-  /** Returns a buffer of at least so many bytes. Its content is what the last user left. */
+  /** Returns a buffer of at least this number of bytes. Its content is what the last user left. */
   take(bytes: number): RecordTarget {
     if (bytes > this.bytesMax) return newTarget(bytes);
     const size = Math.max(smallestBytes, 2 ** Math.ceil(Math.log2(bytes)));

@@ -40,11 +40,13 @@ export interface Account extends Role {
   readonly key: string | Uint8Array;
   /** Names of roles. @defaultValue none */
   readonly roles?: readonly string[];
+  /** Put before the topics of an edge's events, records and commands, such as `/hall1`. Rights name topics without it. @defaultValue none */
+  readonly prefix?: string;
 }
 
 const rightNames = Object.keys(noRights).filter((name): name is keyof Rights => name in noRights);
 const roleNames: ReadonlySet<string> = new Set(rightNames);
-const accountNames: ReadonlySet<string> = new Set([...rightNames, 'key', 'roles']);
+const accountNames: ReadonlySet<string> = new Set([...rightNames, 'key', 'roles', 'prefix']);
 
 /** Checks the options `accounts` and `roles`, and says what each account may do. */
 export function resolveAccess(accounts: Accounts = {}, roles: Roles = {}, sources: KeySources): Access {
@@ -59,7 +61,7 @@ export function resolveAccess(accounts: Accounts = {}, roles: Roles = {}, source
     const account = typeof given !== 'object' || given instanceof Uint8Array ? { key: given } : given;
     checkRights(option, account, accountNames);
     const rights = mergeRights([account, ...findRoles(option, account, roles)]);
-    known.set(name, { key: resolveKey(account.key, sources, option), rights });
+    known.set(name, { key: resolveKey(account.key, sources, option), rights, prefix: findPrefix(option, account) });
   }
   return new AccountAccess(known);
 }
@@ -73,6 +75,11 @@ function checkRights(option: string, given: Role, names: ReadonlySet<string>): v
   checkObject(option, "give an object of rights, such as { publish: ['/device/**'] }", given);
   checkOptionNames(given, names, option);
   for (const right of rightNames) if (given[right] !== undefined) checkTexts(`${option}.${right}`, '*', given[right]);
+}
+
+function findPrefix(option: string, { prefix }: Account): string | undefined {
+  if (prefix === undefined || (typeof prefix === 'string' && /^(\/[\w.-]{1,63}){1,4}$/.test(prefix))) return prefix;
+  throw optionError(`${option}.prefix`, 'give one to four segments, such as /hall1', prefix);
 }
 
 function findRoles(option: string, { roles: names = [] }: Account, roles: Roles): readonly Role[] {

@@ -9,7 +9,7 @@ interface KeySources {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
 }
 
-/** Makes this node, with its whole cluster, an edge of another cluster. */
+/** Makes this node an edge of another cluster. For a whole cluster, give the same options, with `name`, to each node with a data folder. */
 export interface EdgeOptions {
   /** Addresses of nodes of the hub as `host:port`. The first that answers is used. */
   readonly hub: readonly string[];

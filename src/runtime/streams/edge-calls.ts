@@ -25,12 +25,14 @@ export interface EdgeCallsParts {
   readonly isOffered: (service: string) => boolean;
   /** Says whether a service of the other side may be called here. */
   readonly isWanted: (service: string) => boolean;
+  /** At a hub: what ends the channel of each edge. A new one replaces the old one, whose connection may be dead without a sign. */
+  readonly running?: Map<string, () => void>;
 }
 
 /** Carries calls over a channel, from its beginning to its end. Yields the messages for the other side. */
 export async function* carryCalls(
   messages: AsyncIterable<CallMessage>,
-  { rpc, logger, edge, peer, isOffered, isWanted }: EdgeCallsParts,
+  { rpc, logger, edge, peer, isOffered, isWanted, running }: EdgeCallsParts,
 ): AsyncGenerator<CallMessage, undefined> {
   const queue = new PushQueue<CallMessage>();
   const register = (service: ServiceDescription, calls: MadeCalls): Unlisten => {
@@ -42,6 +44,12 @@ export async function* carryCalls(
     }
   };
   const link = new CallLink({ rpc, isOffered, isWanted, register, send: (message) => queue.push(message) });
+  const end = (): void => {
+    link.stop();
+    queue.end();
+  };
+  running?.get(edge)?.();
+  running?.set(edge, end);
   const receive = async (): Promise<void> => {
     for await (const message of messages) link.receive(message);
   };
@@ -53,6 +61,7 @@ export async function* carryCalls(
   try {
     yield* queue;
   } finally {
+    if (running?.get(edge) === end) running.delete(edge);
     link.stop();
   }
   return undefined;

@@ -10,7 +10,6 @@ import type { OfferedStream, SentPart, WantedStream } from '../../edge/hub-conne
 import type { CallMessage } from '../../edge/call-message.js';
 import type { LiveMessage, LivePatterns } from '../../edge/live-link.js';
 import type { FeedingStream } from '../../edge/source-path.js';
-import type { SentTransfer } from './stream-contract.js';
 import type { EdgeOffer } from './source-paths.js';
 
 /** The first message of a hub on a live link: what crosses it, seen from the edge. */
@@ -55,7 +54,6 @@ export type EdgeMethods = {
   readonly live: MethodDefinition<'channel', LiveMessage, LiveMessage | LiveStart>;
   readonly calls: MethodDefinition<'channel', CallMessage, CallMessage>;
   readonly position: MethodDefinition<'call', { readonly stream: string; readonly log: string }, number>;
-  readonly push: MethodDefinition<'call', SentTransfer, number>;
   readonly send: MethodDefinition<'channel', LineMessage, number>;
   readonly find: MethodDefinition<'call', NamedStream, FoundLog>;
   readonly follow: MethodDefinition<'stream', FollowRequest, Uint8Array>;
@@ -71,7 +69,6 @@ export const edgeContract: ServiceContract<EdgeMethods> = defineService('scalebu
     live: channel<LiveMessage, LiveMessage | LiveStart>(),
     calls: channel<CallMessage, CallMessage>(),
     position: call<{ readonly stream: string; readonly log: string }, number>({ idempotent: true }),
-    push: call<SentTransfer, number>({ idempotent: true }),
     send: channel<LineMessage, number>(),
     find: call<NamedStream, FoundLog>({ idempotent: true }),
     follow: stream<FollowRequest, Uint8Array>(),

@@ -2,15 +2,16 @@ import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
 import type { OfferedStream, WantedStream } from '../../edge/hub-connection.js';
-import { readChunk } from '../../protocol/stream/chunk.js';
 import type { Logger } from '../../core/logger.js';
-import { LiveLink, type LiveMessage, type LivePatterns } from '../../edge/live-link.js';
+import { LiveLink, type LiveMessage, type LivePatterns, type TopicGroups } from '../../edge/live-link.js';
 import type { Access } from '../../spi/access.js';
 import type { BusApi } from '../../spi/bus.js';
+import type { Metrics } from '../../spi/metrics.js';
 import type { Compressor } from '../../spi/compressor.js';
 import { checkCollectable } from '../../stream/definition.js';
 import type { Transfer } from '../../stream/stream-host.js';
 import type { NodeStreams } from '../../stream/node-streams.js';
+import { prefixTopics } from '../../stream/prefix-topics.js';
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog, LiveStart } from './edge-contract.js';
 import type { EdgeOffers } from './edge-offers.js';
@@ -31,6 +32,8 @@ export interface HubParts {
   readonly offers: EdgeOffers;
   readonly paths: SourcePaths;
   readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly groupsOf: (topic: string) => TopicGroups;
   readonly compressor: Compressor | undefined;
 }
 
@@ -47,6 +50,7 @@ export function edgeHandlers(parts: HubParts): ServiceHandlers<EdgeMethods> {
     if (sources.some(({ edge }) => edge === '*' || edge === caller)) return;
     throw new ClusterError('unauthorized', `stream ${target} does not collect from edge ${caller}`);
   };
+  const running = new Map<string, () => void>();
   return {
     plan: ({ offered }, context) => planFor(parts, offered, context),
     live: (messages, context) => serveLive(parts, messages, context),
@@ -54,20 +58,18 @@ export function edgeHandlers(parts: HubParts): ServiceHandlers<EdgeMethods> {
       const { rpc, logger } = parts;
       const isOffered = (service: string): boolean => access.allows(edge, 'call', service);
       const isWanted = (service: string): boolean => access.allows(edge, 'serve', service);
-      return carryCalls(messages, { rpc, logger, edge, peer: edge, isOffered, isWanted });
+      return carryCalls(messages, { rpc, logger, edge, peer: edge, isOffered, isWanted, running });
     },
     position: ({ stream, log }, context) => {
       check(stream, context);
       return streams.hostOf(stream).transferPosition(stream, log);
     },
-    push: ({ stream, log, from, chunk }, context) => {
-      check(stream, context);
-      return streams.hostOf(stream).transfer(stream, { log, from, ...readChunk(chunk) });
-    },
     send: (messages, context) => {
       const open = (stream: string): ((transfer: Transfer) => Promise<number>) => {
         check(stream, context);
-        return (transfer) => streams.hostOf(stream).transfer(stream, transfer);
+        const prefix = access.prefixOf?.(context.caller);
+        return (transfer) =>
+          streams.hostOf(stream).transfer(stream, prefix === undefined ? transfer : prefixTopics(transfer, prefix));
       };
       return storeParts(messages, { open, compressor: parts.compressor });
     },
@@ -125,7 +127,7 @@ async function* planFor(
       return false;
     }
   };
-  const accepts = compressor === undefined ? ['line'] : ['line', compressor.name];
+  const accepts = compressor === undefined ? [] : [compressor.name];
   try {
     let last = '';
     for (;;) {
@@ -152,7 +154,7 @@ const waitingMax = 10_000;
 
 /** The hub's side of a live link. The rights of the account say what crosses it. */
 async function* serveLive(
-  { bus, access, logger }: HubParts,
+  { bus, access, logger, metrics, groupsOf }: HubParts,
   messages: AsyncIterable<LiveMessage>,
   { caller }: CallContext,
 ): AsyncGenerator<LiveMessage | LiveStart, undefined> {
@@ -161,8 +163,11 @@ async function* serveLive(
   const link = new LiveLink({
     bus,
     logger,
+    metrics,
+    groupsOf,
+    prefix: access.prefixOf?.(caller),
     edge: caller,
-    patterns: { sent: subscribe, asked: answer, accepted: [...publish, ...request] },
+    patterns: { sent: subscribe, asked: answer, accepted: publish, answered: request },
     send: (message) => queue.push(message),
     hasRoom: () => queue.size < waitingMax,
   });
@@ -174,7 +179,7 @@ async function* serveLive(
     () => queue.end(),
     () => queue.end(),
   );
-  const patterns: LivePatterns = { sent: publish, asked: request, accepted: [...subscribe, ...answer] };
+  const patterns: LivePatterns = { sent: publish, asked: request, accepted: subscribe, answered: answer };
   try {
     yield { kind: 'start', patterns };
     yield* queue;

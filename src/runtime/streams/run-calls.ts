@@ -1,12 +1,8 @@
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../core/errors.js';
 import { PushQueue } from '../../core/push-queue.js';
 import type { CallMessage } from '../../edge/call-message.js';
 import { carryCalls, type EdgeCallsParts } from './edge-calls.js';
 import type { EdgeMethods } from './edge-contract.js';
-
-/** The connection ended, which its plan reports, or the hub has an earlier release without calls. */
-const expectedEnds: ReadonlySet<string> = new Set(['link-lost', 'stopped', 'cancelled', 'not-found']);
 
 const isAny = (): boolean => true;
 
@@ -14,15 +10,14 @@ const isAny = (): boolean => true;
 export async function runCalls(
   client: ServiceClient<EdgeMethods>,
   parts: Pick<EdgeCallsParts, 'rpc' | 'logger' | 'edge'>,
+  signal: AbortSignal,
 ): Promise<void> {
   const queue = new PushQueue<CallMessage>();
   try {
-    const received = client.calls(queue);
+    const received = client.calls(queue, { signal });
     for await (const message of carryCalls(received, { ...parts, peer: 'hub', isOffered: isAny, isWanted: isAny })) {
       queue.push(message);
     }
-  } catch (error) {
-    if (!(error instanceof ClusterError && expectedEnds.has(error.code))) throw error;
   } finally {
     queue.end();
   }

@@ -9,12 +9,13 @@ const waitingMax = 10_000;
 /** The edge's side of a live link, from its start to its end. */
 export async function runLive(
   client: ServiceClient<EdgeMethods>,
-  parts: Pick<LiveLinkParts, 'bus' | 'logger' | 'edge'>,
+  parts: Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'groupsOf'>,
+  signal: AbortSignal,
 ): Promise<void> {
   const queue = new PushQueue<LiveMessage>();
   let link: LiveLink | undefined;
   try {
-    for await (const message of client.live(queue)) {
+    for await (const message of client.live(queue, { signal })) {
       if (message.kind === 'start') {
         const { patterns } = message;
         const hasRoom = (): boolean => queue.size < waitingMax;

@@ -13,6 +13,9 @@ import type { Metrics } from '../../spi/metrics.js';
 import type { Secrets } from '../../spi/secrets.js';
 import { EdgeAgent } from '../../edge/edge-agent.js';
 import type { HubConnection } from '../../edge/hub-connection.js';
+import { LiveCarrier } from '../../edge/live-carrier.js';
+import type { TopicGroups } from '../../edge/live-link.js';
+import type { SharedTable } from '../../spi/tables.js';
 import { Pace } from '../../edge/pace.js';
 import type { BusApi } from '../../spi/bus.js';
 import { runCalls } from './run-calls.js';
@@ -51,16 +54,18 @@ export interface EdgeDeps {
   readonly codec: LaneCodec;
   readonly paths: SourcePaths;
   readonly port: HubPort;
+  /** The name of this node. */
+  readonly node: string;
+  readonly table: SharedTable;
+  readonly groupsOf: (topic: string) => TopicGroups;
 }
 
 /** Time that one address of a hub has to answer. */
 const dialMs = 5000;
 
 /** Begins to keep this node connected with its hub. */
-export function startEdge(
-  options: ResolvedEdgeOptions,
-  { environment, streams, bus, rpc, plan, holds, codec, paths, port }: EdgeDeps,
-): EdgeAgent {
+export function startEdge(options: ResolvedEdgeOptions, deps: EdgeDeps): EdgeAgent {
+  const { environment, streams, plan, holds, paths } = deps;
   const { local } = streams;
   if (local === undefined || plan === undefined || holds === undefined) {
     throw new ClusterError(
@@ -72,7 +77,7 @@ export function startEdge(
   const { bytesPerSecond } = options;
   const pace = bytesPerSecond === undefined ? undefined : new Pace(bytesPerSecond, clock);
   const agent = new EdgeAgent({
-    dial: () => dialHub(options, environment, { bus, rpc, codec, port, pace }),
+    dial: () => dialHub(options, environment, deps, pace),
     streams: new OwnStreams({ streams, local, holds, paths }),
     memory: plan,
     clock,
@@ -88,13 +93,8 @@ export function startEdge(
 async function dialHub(
   { hub, name, key }: ResolvedEdgeOptions,
   { clock, random, secrets, connections, logger, metrics }: EdgeEnvironment,
-  {
-    bus,
-    rpc: services,
-    codec,
-    port,
-    pace,
-  }: Pick<EdgeDeps, 'bus' | 'rpc' | 'codec' | 'port'> & { readonly pace: Pace | undefined },
+  { bus, rpc: services, codec, port, node, table, groupsOf }: EdgeDeps,
+  pace: Pace | undefined,
 ): Promise<HubConnection> {
   const self = { name, epoch: clock.wallMs() };
   const links = new GuestLinks(
@@ -117,7 +117,13 @@ async function dialHub(
   const client = rpc.client(edgeContract);
   let closing: Promise<void> | undefined;
   port.open(client);
+  const channels = [
+    (signal: AbortSignal) => runLive(client, { bus, logger, metrics, groupsOf, edge: name }, signal),
+    (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),
+  ];
+  const carrier = new LiveCarrier({ self: node, table, row: `$edge ${name}`, channels, clock, logger });
   const close = async (): Promise<void> => {
+    carrier.stop();
     port.close(client);
     await rpc.stop();
     await links.stop(0);
@@ -126,9 +132,7 @@ async function dialHub(
     hub: link.peer.name,
     plan: (offered) => client.plan({ offered }),
     position: (target, log) => client.position({ stream: target, log }),
-    open: (wanted, log) => openLine(client, wanted, { log, pace }),
-    live: () => runLive(client, { bus, logger, edge: name }),
-    calls: () => runCalls(client, { rpc: services, logger, edge: name }),
+    open: (wanted, log) => openLine(client, wanted.target, { log, pace }),
     close: () => {
       closing ??= close().catch((error: unknown) =>
         logger.error('the link to the hub did not close in order', { error }),

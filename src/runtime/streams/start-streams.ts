@@ -2,7 +2,7 @@ import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
 import { ClusterError } from '../../core/errors.js';
 import type { FeedingStream } from '../../edge/source-path.js';
 import type { Access } from '../../spi/access.js';
-import type { BusApi } from '../../spi/bus.js';
+import type { EventBus } from '../../bus/event-bus.js';
 import type { LaneCodec } from '../../spi/codec.js';
 import type { Links } from '../../spi/links.js';
 import type { Log } from '../../spi/log.js';
@@ -29,11 +29,12 @@ import { startCopies } from './start-copies.js';
 import { type EdgeEnvironment, startEdge } from './start-edge.js';
 import { streamContract } from './stream-contract.js';
 import { streamHandlers } from './stream-service.js';
+import { createGroupFinder } from './topic-groups.js';
 
 /** What the streams of a node take from it. */
 export interface StreamsDeps {
   readonly parts: {
-    readonly bus: BusApi;
+    readonly bus: EventBus;
     readonly rpc: RpcManager;
     readonly links: Links;
     readonly membership: Membership;
@@ -86,7 +87,8 @@ export async function startStreams(deps: StreamsDeps): Promise<RunningStreams> {
       : await startCopies({ ...shared, local, logs: storage.logs, store: storage.state, registry: deps.registry });
   const collections =
     local === undefined ? undefined : new Collections({ streams, local, paths, hub: port, clock, logger });
-  const edge = { environment, streams, bus: parts.bus, rpc: parts.rpc, plan, holds, codec, paths, port };
+  const live = { node: self, table: parts.streamTable, groupsOf: createGroupFinder(parts.bus, clock) };
+  const edge = { ...live, environment, streams, bus: parts.bus, rpc: parts.rpc, plan, holds, codec, paths, port };
   const agent = options.edge === undefined ? undefined : startEdge(options.edge, edge);
   if (agent !== undefined) {
     local?.showUpstreams((stream) => agent.infoOf(stream));
@@ -108,10 +110,11 @@ function serveEdges(
   hub: { readonly streams: NodeStreams; readonly paths: SourcePaths; readonly offers: EdgeOffers },
 ): void {
   const { access } = options;
-  const { logger, compressor = deflate } = environment;
+  const { clock, logger, metrics, compressor = deflate } = environment;
+  const groupsOf = createGroupFinder(parts.bus, clock);
   parts.rpc.register(
     edgeContract,
-    edgeHandlers({ ...hub, bus: parts.bus, rpc: parts.rpc, access, logger, compressor }),
+    edgeHandlers({ ...hub, bus: parts.bus, rpc: parts.rpc, access, logger, metrics, groupsOf, compressor }),
     {
       id: 'node',
     },

@@ -13,7 +13,7 @@ import { ValueMemory } from './value-memory.js';
  * Key-value state in memory and on a log.
  *
  * There are no snapshots to write in one go. When the log is much longer than what it holds, values at its old end that are still in use are written
- * anew at its new end, and the old end is deleted. So the log stays short, opening it takes a bounded time, and no change waits for a snapshot.
+ * again at its new end, and the old end is deleted. So the log stays short, opening it takes a bounded time, and no change waits for a snapshot.
  */
 export class LogStateStore implements StateStore, TableOwner {
   readonly #log: Log;

@@ -9,7 +9,7 @@ export interface StoredValue {
 
 /**
  * Copies values into blocks. A block is free when none of its values is used any more; since the log is cleaned from its old end, which writes old
- * values anew, no block is kept for long by a single one.
+ * values again, no block is kept for long by a single one.
  */
 export class ValueMemory {
   #block: Uint8Array = new Uint8Array(0);

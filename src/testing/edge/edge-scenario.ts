@@ -1,6 +1,6 @@
 import { findRandom, type Random } from '../../core/random.js';
 import type { NodeOptions } from '../../runtime/options/node-options.js';
-import type { EventStream, StreamEvent } from '../../spi/streams.js';
+import type { EventStream, StreamEvent, StreamRetention } from '../../spi/streams.js';
 import { SimCluster } from '../sim-cluster.js';
 import type { SimOutcome, SimScenario } from '../sim-scenario.js';
 import { EdgeChecker } from './edge-checker.js';
@@ -9,13 +9,14 @@ import { EdgeChecker } from './edge-checker.js';
 export const edgeScenario: SimScenario = {
   name: 'edge',
   summary:
-    'edges and their hub: kills, power failures, partitions, losses; then every acknowledged record once, in order',
+    'edges and their hub: kills, power failures, partitions, losses, clock jumps; then every acknowledged record once, in order',
   run: (seed) => new EdgeRun(seed).run(),
 };
 
 const edges = ['e1', 'e2'] as const;
 const hubs = ['h1', 'h2'] as const;
-const chaosSteps = 14;
+const retentions: readonly StreamRetention[] = [{}, { untilAcknowledged: true }, { events: 5 }, { ageMs: 1000 }];
+const chaosSteps = 8;
 /** Longest time after the faults until the hub has everything. */
 const calmMaxMs = 180_000;
 
@@ -23,10 +24,21 @@ class EdgeRun {
   readonly #cluster: SimCluster;
   readonly #random: Random;
   readonly #checkers = new Map<string, EdgeChecker>(edges.map((name) => [name, new EdgeChecker(name)]));
+  readonly #retention: StreamRetention;
   readonly #faults: string[] = [];
-  readonly #counts = { appended: 0, acknowledged: 0, kills: 0, powerFailures: 0, partitions: 0, losses: 0, stalls: 0 };
+  readonly #counts = {
+    appended: 0,
+    acknowledged: 0,
+    kills: 0,
+    powerFailures: 0,
+    partitions: 0,
+    losses: 0,
+    stalls: 0,
+    clockJumps: 0,
+  };
 
   constructor(seed: number) {
+    this.#retention = retentions[seed % retentions.length] ?? {};
     this.#cluster = new SimCluster(seed, [...hubs, ...edges]);
     this.#random = this.#cluster.simulator.random.fork('scenario');
   }
@@ -60,11 +72,13 @@ class EdgeRun {
   }
 
   async #disturb(): Promise<void> {
-    for (const edge of edges) this.#append(edge, this.#random.below(40));
+    for (const edge of edges) this.#append(edge, this.#random.below(12));
+    // The fault comes while records are on their way.
+    await this.#cluster.pass(this.#random.below(80) / 10);
     const name = findRandom(this.#random, [...hubs, ...edges]) ?? 'h1';
     const isRunning = this.#cluster.running.includes(name);
     const { network } = this.#cluster;
-    switch (this.#random.below(7)) {
+    switch (this.#random.below(8)) {
       case 0:
       case 1:
         if (!isRunning) await this.#start(name);
@@ -88,11 +102,15 @@ class EdgeRun {
         this.#counts.losses += 1;
         network.faults.setEverywhere({ lossPercent: this.#random.below(15) });
         break;
+      case 6:
+        this.#counts.clockJumps += 1;
+        network.machine(name).loop.setWallClock((this.#random.below(49) - 24) * 3_600_000);
+        break;
       default:
         this.#counts.stalls += 1;
         network.machine(name).loop.stall(this.#random.below(4000), 'timer');
     }
-    await this.#cluster.pass(200 + this.#random.below(8000));
+    await this.#cluster.pass(this.#random.below(this.#random.below(6) === 0 ? 12_000 : 1000));
   }
 
   /** Appends without waiting: what happens meanwhile decides which receipts come. */
@@ -101,7 +119,7 @@ class EdgeRun {
     if (checker === undefined || !this.#cluster.running.includes(edge)) return;
     const { streams } = this.#cluster.node(edge);
     const appendAll = async (): Promise<void> => {
-      const stream: EventStream = await streams.define('readings');
+      const stream: EventStream = await streams.define('readings', { retention: this.#retention });
       for (let index = 0; index < count; index += 1) {
         const number = checker.next();
         this.#counts.appended += 1;
@@ -120,7 +138,7 @@ class EdgeRun {
     const untilMs = simulator.now() + calmMaxMs;
     let faults: readonly string[] = ['the hub was not read'];
     while (faults.length > 0 && simulator.now() < untilMs) {
-      await this.#cluster.pass(5000);
+      await this.#cluster.pass(2000);
       const events = await this.#settle('reading the hub', this.#readHub(), 60_000);
       faults = [...this.#checkers.values()].flatMap((checker) => checker.judge(events ?? []));
     }
@@ -128,7 +146,7 @@ class EdgeRun {
   }
 
   async #readHub(): Promise<readonly StreamEvent[]> {
-    const stream = await this.#cluster.node('h2').streams.open('all');
+    const stream = await this.#cluster.node('h1').streams.open('all');
     const events: StreamEvent[] = [];
     for await (const event of stream.read({ untilNow: true, onGap: () => undefined })) events.push(event);
     return events;

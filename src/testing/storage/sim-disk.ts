@@ -96,7 +96,7 @@ export class SimDisk {
     };
   }
 
-  /** True in so many of a hundred cases. */
+  /** True in this many of a hundred cases. */
   happens(percent: number): boolean {
     return percent > 0 && this.#random.below(1000) < percent * 10;
   }

@@ -36,7 +36,7 @@ export class StateChecker {
     this.#promised.written = this.#promised.synced;
   }
 
-  /** The disk lied or was damaged: anything may be missing. What is there is where the count begins anew. */
+  /** The disk lied or was damaged: anything may be missing. What is there is where the count begins again. */
   forgive(store: StateStore): void {
     this.#batches = [Array.from(contentOf(store), ([name, value]) => toChange(name, value))];
     this.#promise(1);
