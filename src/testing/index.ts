@@ -14,6 +14,7 @@ export { checkLogs, type LogsFixture } from './conformance/log.js';
 export { checkStateStore, type StateStoreFixture } from './conformance/state-store.js';
 export { checkMembership, type MembershipFixture } from './conformance/membership.js';
 export { checkNetworkComponent, type NetworkComponentFixture } from './conformance/network-component.js';
+export { checkPlacement, type PlacementFixture } from './conformance/placement.js';
 export { checkRpc } from './conformance/rpc.js';
 export type { RpcFixture } from './conformance/rpc-fixture.js';
 export { checkRuleNode, type RuleNodeFixture } from './conformance/rule-node.js';

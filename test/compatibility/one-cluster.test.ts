@@ -59,6 +59,22 @@ describe('the old release and this tree', function compatibility() {
     for (const program of running) assert.equal(await program.exit(), 0, program.errors);
   });
 
+  it('give keys only to nodes of today, while the old node carries events and calls', async () => {
+    const label = drawLabel();
+    for (const folder of [old, today]) {
+      cpSync(join(import.meta.dirname, 'key-owner.js'), join(folder.path, 'key-owner.mjs'));
+    }
+    old.start(`node key-owner.mjs old ${label}`);
+    const [line] = await today.start(`node key-owner.mjs today ${label}`).until(/^\{.*\}$/m, 0, 60_000);
+    assert.deepEqual(JSON.parse(line), {
+      ranked: ['later', 'today'],
+      counted: 3,
+      owned: 64,
+      answer: 'hello',
+      confirmed: ['old'],
+    });
+  });
+
   it('run the same programs: the examples that the old documents have', async () => {
     const examples = findExamples(old.path);
     assert.ok(examples.length > 25);

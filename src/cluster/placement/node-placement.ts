@@ -120,7 +120,9 @@ export class NodePlacement implements Placement {
     checkRole(role);
     const { name, slots = slotsDefault } = role;
     if (this.#homes.has(name)) throw new ClusterError('in-use', `this node has joined the role ${name} already`);
-    const view = this.#findView(name) ?? this.#createView(name, slots);
+    const known = this.#findView(name);
+    const isUsable = known !== undefined && (known.slots === slots || known.nodes.size > 0);
+    const view = isUsable ? known : this.#createView(name, slots);
     if (view.slots !== slots) {
       const text = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
       throw new ClusterError('invalid-options', text);

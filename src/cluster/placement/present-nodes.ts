@@ -60,8 +60,9 @@ export class PresentNodes {
       isChanged = true;
     }
     // The last other node has just answered, so this one was not cut off.
-    if (found.size === 0 && gone.length > 0 && gone.length === stopped.length)
+    if (found.size === 0 && gone.length > 0 && gone.length === stopped.length) {
       this.#aloneSince = Number.NEGATIVE_INFINITY;
+    }
     return { gone, stopped, isChanged };
   }
 

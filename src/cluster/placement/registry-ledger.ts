@@ -118,9 +118,9 @@ export class RegistryLedger implements StrictLedger {
     } else if (path.startsWith(this.#sessionPath(''))) this.#sessions.add(path);
     else {
       const claim = textToClaim(change.value);
-      if (claim === undefined)
+      if (claim === undefined) {
         this.#deps.logger.error('a key of a strict role cannot be read, so its slot stops', { path });
-      else this.#keep(path, { ...claim, revision: change.revision });
+      } else this.#keep(path, { ...claim, revision: change.revision });
     }
   }
 
@@ -184,9 +184,9 @@ function toBatches(writes: readonly ClaimWrite[]): readonly (readonly ClaimWrite
   const batches: ClaimWrite[][] = [];
   for (const write of writes) {
     const last = batches.at(-1);
-    if (last === undefined || last.length === batchMax || last.some(({ slot }) => slot === write.slot))
+    if (last === undefined || last.length === batchMax || last.some(({ slot }) => slot === write.slot)) {
       batches.push([write]);
-    else last.push(write);
+    } else last.push(write);
   }
   return batches;
 }

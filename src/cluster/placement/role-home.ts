@@ -141,8 +141,9 @@ export class RoleHome implements PlacedRole {
       checkChanges(changes);
       const done = (copies?: number): void => {
         if (copies !== undefined) resolve({ copies });
-        else
+        else {
           reject(new ClusterError('link-lost', `a change of ${this.name} was not confirmed; it may or may not stay`));
+        }
       };
       this.#changes.flush(slot);
       if (changes.length > 0) this.#machine.write(slot, changes, done, this.#deps.clock.now());
@@ -364,8 +365,9 @@ function checkChanges(changes: readonly KeyChange[]): void {
     checkKey(key);
     bytes += value?.length ?? 0;
   }
-  if (bytes > valueBytesMax)
+  if (bytes > valueBytesMax) {
     throw new ClusterError('too-large', `a write has at most ${valueBytesMax} bytes, not ${bytes}`);
+  }
 }
 
 /** Unconfirmed changes are sent at every second tick. */

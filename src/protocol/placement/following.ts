@@ -98,8 +98,9 @@ export function addPiece({ memory }: RoleContext, slot: SlotState, incoming: Inc
     if (record === undefined) return false;
     incoming.records.set(key, record);
   }
-  for (const [key, { term, number, value }] of piece.records)
+  for (const [key, { term, number, value }] of piece.records) {
     incoming.records.set(key, memory.keep(key, term, number, value));
+  }
   incoming.nextIndex += 1;
   return true;
 }

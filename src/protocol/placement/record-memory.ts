@@ -67,8 +67,9 @@ export class RecordMemory {
     this.#recentBytes = 0;
     if (this.#nextSlot === undefined) {
       if (this.#placedBytes < stepBytes) return false;
-      if (this.#placedBytes < stepBytes + 2 * slots.reduce((sum, { contents }) => sum + contents.bytes, 0))
+      if (this.#placedBytes < stepBytes + 2 * slots.reduce((sum, { contents }) => sum + contents.bytes, 0)) {
         return false;
+      }
       this.#placedBytes = 0;
       this.#nextSlot = 0;
       for (const [key, value] of this.#shared) if (value.deref() === undefined) this.#shared.delete(key);

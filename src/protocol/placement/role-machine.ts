@@ -312,9 +312,9 @@ export class RoleMachine {
     const { following } = slot;
     const { attempt, index, keep } = message;
     if (!keep) this.context.effects.send(from, { kind: 'got', slot: slot.index, attempt, index });
-    if (following?.owner === from && following.attempt === attempt)
+    if (following?.owner === from && following.attempt === attempt) {
       this.#followings.onRecords(slot, following, message);
-    else this.#takeovers.onRecords(slot, from, message);
+    } else this.#takeovers.onRecords(slot, from, message);
   }
 
   #onFollow(slot: SlotState, from: string, message: { readonly term: Term; readonly attempt: number }): void {

@@ -9,7 +9,7 @@ export class SlotContents {
   /** The length of all values. */
   bytes: number = 0;
   /** The term of the last change. */
-  #term: Term | undefined;
+  readonly #term: Term | undefined;
   #number = 0;
   /** The history when it was last asked for. */
   #history: History;

@@ -53,9 +53,9 @@ export class PlacementClients {
     this.#lastNumber += 1;
     const number = this.#lastNumber;
     const choice = random.below(10);
-    if (choice < 7)
+    if (choice < 7) {
       await this.#use(node, `key ${random.below(6)}`, choice < 3 ? 'read' : number, random.below(2) === 0);
-    else if (this.#deletable.length < 4) {
+    } else if (this.#deletable.length < 4) {
       if (await this.#use(node, `once ${number}`, number, false)) this.#deletable.push(`once ${number}`);
     } else {
       const key = this.#deletable.shift() ?? '';

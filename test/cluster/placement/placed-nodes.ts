@@ -1,8 +1,28 @@
 import assert from 'node:assert/strict';
 import { bytesToText, textToBytes } from '../../../src/core/text.js';
 import type { NodeOptions } from '../../../src/runtime/options/node-options.js';
-import type { CallResult, KeyCall, PlacedRole, Placement, PlacementRole } from '../../../src/spi/placement.js';
+import type {
+  CallResult,
+  KeyCall,
+  PlacedRole,
+  Placement,
+  PlacementRole,
+  RoleInfo,
+} from '../../../src/spi/placement.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+/** Starts nodes, and waits until all of them have their slots. There are machines `a` to `d`. */
+export async function startPlaced(
+  names: readonly string[],
+  definition: Partial<PlacementRole> = {},
+  options: NodeOptions = {},
+): Promise<PlacedNodes> {
+  const nodes = new PlacedNodes(1, ['a', 'b', 'c', 'd'], definition);
+  for (const name of names) await nodes.start(name, options);
+  await nodes.cluster.pass(7000);
+  await nodes.calm();
+  return nodes;
+}
 
 /** Whole nodes that share one role, whose records are lists of words. A call appends its word and answers with the list. */
 export class PlacedNodes {
@@ -52,6 +72,34 @@ export class PlacedNodes {
     const placement = this.placements.get(name);
     assert.ok(placement);
     return placement;
+  }
+
+  role(name: string): PlacedRole {
+    const role = this.roles.get(name);
+    assert.ok(role);
+    return role;
+  }
+
+  info(name: string): RoleInfo {
+    const [info] = this.placement(name).info();
+    assert.ok(info);
+    return info;
+  }
+
+  /** The nodes that have a key, and a node that does not. */
+  placesOf(key: string): { readonly owner: string; readonly copy: string; readonly third: string } {
+    const names = [...this.roles.keys()];
+    const owner = names.find((name) => this.role(name).owns(key)) ?? '';
+    const { copy = '' } = this.placement(owner).explain('words', key);
+    return { owner, copy, third: names.find((name) => name !== owner && name !== copy) ?? '' };
+  }
+
+  /** Writes the records `k0`, `k1` and so on. */
+  async fill(count: number, bytes: number): Promise<void> {
+    const keys = Array.from({ length: count }, (_, index) => `k${index}`);
+    await this.cluster.settle(
+      Promise.all(keys.map((key) => this.role(this.placesOf(key).owner).write(key, new Uint8Array(bytes)))),
+    );
   }
 
   /** Adds a word to the record of a key. An empty word only reads it. */

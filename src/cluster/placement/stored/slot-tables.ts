@@ -60,8 +60,9 @@ export class SlotTables {
       const side = head?.side ?? 0;
       if (side !== 0) this.#sides.set(slot.index, side);
       const unused = this.#format.recordTable(slot.index, 1 - side);
-      if (filled.has(unused))
+      if (filled.has(unused)) {
         for (const [key] of this.#state.table(unused).entries()) plan.add([{ table: unused, key }]);
+      }
       if (head === undefined) continue;
       const table = this.#format.recordTable(slot.index, side);
       slot.contents = new SlotContents(filled.has(table) ? this.#read(table, memory) : new Map(), head.history);

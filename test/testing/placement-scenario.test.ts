@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import { PlacementChecker } from '../../src/testing/placement/placement-checker.js';
+import { placementScenario } from '../../src/testing/placement/placement-scenario.js';
+
+describe('the scenario placement', function scenario() {
+  this.timeout(120_000);
+
+  it('passes each schedule with plain, strict and stored keys', async () => {
+    for (let seed = 0; seed < 33; seed += 1) {
+      assert.deepEqual((await placementScenario.run(seed)).faults, [], `seed ${seed}`);
+    }
+  });
+
+  it('gives the same run for the same seed', async () => {
+    assert.deepEqual(await placementScenario.run(15), await placementScenario.run(15));
+  });
+
+  it('has a checker that finds old state, returned records, two owners and old tokens', () => {
+    const checker = new PlacementChecker(() => 0);
+    const early = checker.begin('k');
+    checker.begin('k')([1]);
+    early([]);
+    checker.fenced(0, 'a', 2);
+    assert.equal(checker.faults.length, 0);
+    checker.begin('k')([]);
+    checker.beginDeletion('k')();
+    checker.begin('k')([1]);
+    checker.served(0, ['a', 'b']);
+    checker.fenced(0, 'b', 2);
+    assert.match(checker.faults.join(), /lacks 1.*is back.*a and b.*token 2/);
+  });
+});
