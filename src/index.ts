@@ -62,6 +62,7 @@ export type {
 export { fromCredit, type LossyPolicy, type LossySource, withOverflow } from './cluster/rpc/sources.js';
 export type { CreditRequest, CreditSource } from './spi/credit-source.js';
 export { type CallTracing, traceCalls } from './cluster/rpc/trace-calls.js';
+export { readRegistryConfig } from './runtime/registry/registry-config.js';
 export { cacheCalls, type CacheCallsOptions, type CallCache } from './runtime/interceptors/cache-calls.js';
 export { fallbackCalls, type FallbackCallsOptions } from './runtime/interceptors/fallback-calls.js';
 export { limitCalls, type LimitCallsOptions } from './runtime/interceptors/limit-calls.js';

@@ -41,6 +41,7 @@ export const innerModules: readonly string[] = [
   'edge',
   'registry/client',
   'access',
+  'registry/external',
   'bus',
   'bus/lanes',
   'bus/cluster',
@@ -80,6 +81,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   edge: base,
   'registry/client': base,
   access: base,
+  'registry/external': [...base, 'protocol/registry'],
   bus: [...base, 'protocol/bus'],
   'bus/lanes': [...base, 'protocol/bus', 'bus'],
   'bus/cluster': [...base, 'protocol/bus', 'bus', 'bus/lanes'],
@@ -135,6 +137,10 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
   network: [{ name: /^mqtt-packet$/ }],
   rule: [{ name: /^@marcbachmann\/cel-js(\/|$)/ }, { name: /^yaml$/ }],
   console: [{ name: /^node:http$/ }],
+  'registry/external': [
+    { name: /^(node:(net|tls|https?|stream\/consumers)|yaml)$/ },
+    { name: /^(mysql2\/promise|pg)$/, dynamic: true },
+  ],
   runtime: [node, ...rxjs],
   cli: [node, { name: /^(commander|yaml|log-update|picocolors)$/ }],
   testing: [node, ...rxjs],
@@ -146,6 +152,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
 export const mayNameBuffer: ReadonlySet<string> = new Set([
   'codec',
   'transport',
+  'registry/external',
   // Its packet parser and generator take and return Buffers.
   'network',
 ]);

@@ -16,6 +16,7 @@ import { type RunningParts, startParts, stopParts } from './assemble.js';
 import type { ClusterNode, NodeState } from './cluster-node.js';
 import type { NodeEnvironment, OpenStorage } from './environment.js';
 import type { RunningPlacement } from './placement/start-placement.js';
+import { awaitFirstSession } from './registry/first-session.js';
 import { LazyRegistry, type RunningRegistry } from './registry/lazy-registry.js';
 import { LazyStreams } from './streams/lazy-streams.js';
 import { serveGuests } from './guest-service.js';
@@ -183,6 +184,7 @@ class AssembledNode implements ClusterNode {
       await whenSettled(parts, clock, this.#stopAsked);
       if (this.#options.registry.isGiven) {
         await this.#registry.load();
+        await awaitFirstSession(this.#registry, this.#options.registry, this.#environment, this.#stopAsked);
         this.#registry.markPresent();
       }
       // Streams that live here record as soon as the node is back, and edges may call at once.

@@ -12,9 +12,10 @@ import {
 } from '../../core/option-checks.js';
 import type { RegistryProvider } from '../../spi/registry-backend.js';
 import { checkTexts } from './option-kinds.js';
+import { findStore, type StoreOptions, storeTypes } from './store-options.js';
 
 /** Where the registry is, and how this node uses it. */
-export interface RegistryOptions {
+export interface RegistryOptions extends StoreOptions {
   /**
    * The addresses of the 1, 3 or 5 first voters, as `host:port`. A node with one of these addresses is a voter and needs `data`. `'self'` makes
    * this node the only voter. @defaultValue the voters that other members announce
@@ -30,6 +31,8 @@ export interface RegistryOptions {
   readonly timeoutMs?: number;
   /** What the node does when its session is lost: it stops, or it waits for the registry. @defaultValue 'wait' */
   readonly onLost?: 'stop' | 'wait';
+  /** What `start()` does if the registry does not answer: it resolves, it waits, or it rejects after `timeoutMs`. @defaultValue 'continue' */
+  readonly onUnreachable?: 'continue' | 'wait' | 'fail';
   /** Lists this node in the directory as an instance of this service, with its tags as facts. @defaultValue it is not listed */
   readonly register?: string;
   /** Lets the only voter start with the readable part of damaged data. Confirmed writes may be gone. @defaultValue false */
@@ -38,13 +41,20 @@ export interface RegistryOptions {
 
 /** The options after all checks, with all defaults. */
 export type ResolvedRegistryOptions = RegistryOptions &
-  Required<Omit<RegistryOptions, 'backend' | 'register'>> & {
+  Required<Omit<RegistryOptions, 'backend' | 'register' | keyof StoreOptions>> & {
     /** The program gave the option, so the node connects when it starts. */
     readonly isGiven: boolean;
   };
 
-const defaults = { voters: [], sessionMs: 10_000, timeoutMs: 5000, onLost: 'wait', acceptDamage: false } as const;
-const names = new Set([...Object.keys(defaults), 'backend', 'heartbeatMs', 'register']);
+const defaults = {
+  voters: [],
+  sessionMs: 10_000,
+  timeoutMs: 5000,
+  onLost: 'wait',
+  onUnreachable: 'continue',
+  acceptDamage: false,
+} as const;
+const names = new Set([...Object.keys(defaults), 'backend', 'heartbeatMs', 'register', 'type', ...storeTypes]);
 
 /** Throws `invalid-options`. */
 export function resolveRegistry(given: boolean | RegistryOptions | RegistryProvider = false): ResolvedRegistryOptions {
@@ -54,6 +64,7 @@ export function resolveRegistry(given: boolean | RegistryOptions | RegistryProvi
   checkInteger('option registry.heartbeatMs', heartbeatMs, 10, Math.floor(sessionMs / 3));
   checkInteger('option registry.timeoutMs', options.timeoutMs, 100, 600_000);
   checkWord('option registry.onLost', options.onLost, new Set(['stop', 'wait']));
+  checkWord('option registry.onUnreachable', options.onUnreachable, new Set(['continue', 'wait', 'fail']));
   checkFlag('option registry.acceptDamage', options.acceptDamage);
   const register: unknown = options.register;
   if (register !== undefined && (typeof register !== 'string' || register === '')) {
@@ -76,7 +87,8 @@ function toOptions(given: boolean | RegistryOptions | RegistryProvider): Registr
   checkObject('option registry', 'give true, { voters } or a back end', given);
   if ('connect' in given) return { backend: given };
   checkOptionNames(given, names, 'registry');
-  return given;
+  const backend = given.backend ?? findStore(given);
+  return backend === undefined ? given : { ...given, backend };
 }
 
 function checkVoters(voters: readonly string[]): readonly string[] {

@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { readRegistryConfig, type RegistryOptions } from 'scalebus';
+import { findAllBlocks } from '../../docs/snippets.js';
+
+async function read(content: string | Uint8Array): Promise<RegistryOptions> {
+  const folder = mkdtempSync(join(tmpdir(), 'scalebus-'));
+  const file = join(folder, 'application.yaml');
+  writeFileSync(file, content);
+  return readRegistryConfig(file, { ZK: 'a:2181,b:2181' }).finally(() => rmSync(folder, { recursive: true }));
+}
+
+describe('the registry block of an application.yaml', () => {
+  it('is read as the guide shows it', async () => {
+    const blocks = findAllBlocks('docs/guide/your-zookeeper.md').filter(({ info }) => info === 'yaml');
+    const types = await Promise.all(blocks.map(async ({ text }) => (await read(text)).type));
+    assert.deepEqual(types, ['zookeeper', 'etcd', 'mysql', 'postgresql']);
+  });
+
+  it('keeps a password as it was typed', async () => {
+    for (const password of ['123456', '0123', '1e5', '1234567890123456789', 'no']) {
+      const options = await read(
+        `registry: { type: mysql, mysql: { url: jdbc:mysql://db:3306/shop, password: ${password} } }`,
+      );
+      assert.deepEqual(options.mysql, { url: 'jdbc:mysql://db:3306/shop', password });
+    }
+  });
+
+  it('understands the names, times and variables of Spring, also in UTF-16', async () => {
+    const text = [
+      '\uFEFFversion: @project.version@',
+      'registry:',
+      '  type: ${TYPE:ZooKeeper}',
+      '  zookeeper:',
+      '    connect-string: ${ZK}',
+      '    session-timeout: 30s',
+      '    retry-policy: { max-retries: 5 }',
+      '    digest: ~',
+      '  mysql: { url: "${UNSET}" }',
+      '---',
+      'spring: { profiles: test }',
+    ].join('\r\n');
+    const expected = { type: 'zookeeper', zookeeper: { servers: 'a:2181,b:2181' }, sessionMs: 30_000 };
+    assert.deepEqual(await read(Buffer.from(text, 'utf16le')), expected);
+  });
+
+  it('says what is wrong, without a secret', async () => {
+    const mysql = 'registry:\n  mysql:\n    url: mysql://db/shop\n';
+    const cases = {
+      'needs a block': 'server: { port: 1 }',
+      'several profiles': `${mysql}---\n${mysql}`,
+      'variable PASS': `${mysql}    password: \${PASS}`,
+      pasword: `${mysql}    pasword: secret`,
+      'line 4': `${mysql}    password: *secret`,
+      quotes: `${mysql}    password: !secret`,
+      'zookeeper.servers': 'registry: { type: zookeeper }',
+    };
+    for (const [words, text] of Object.entries(cases)) {
+      await assert.rejects(read(text), { code: 'invalid-options', message: new RegExp(`^(?!.*secret).*${words}`) });
+    }
+  });
+});

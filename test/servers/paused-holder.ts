@@ -1,0 +1,25 @@
+/** Holds a lock and an ephemeral key, and stops its own process. After SIGCONT it reports what is left. */
+import { filter, firstValueFrom } from 'rxjs';
+import { createNode, readRegistryConfig } from 'scalebus';
+import { readField } from '../../src/core/errors.js';
+import { repeat } from '../../src/registry/client/waiting.js';
+
+const options = await readRegistryConfig(process.argv[2] ?? '');
+const node = createNode({ name: 'paused', port: 0, seeds: [], logger: false, registry: options });
+await node.start();
+const { registry } = node;
+const patiently = <T>(call: () => Promise<T>): Promise<T> =>
+  repeat(node.parts.clock, AbortSignal.timeout(60_000), call);
+await patiently(() => registry.put('/workers/paused', 'here', { ephemeral: true }));
+const lock = await registry.lock('job');
+await new Promise((resolve) => process.send?.(lock.token, resolve));
+
+process.kill(process.pid, 'SIGSTOP');
+
+const { isHeld } = lock;
+await firstValueFrom(registry.state$.pipe(filter((state) => state === 'lost')));
+const write = await patiently(() => registry.put('/guarded', 'late', { lock })).catch((error: unknown) =>
+  readField(error, 'code'),
+);
+process.send?.({ isHeld, write });
+process.once('disconnect', () => void node.stop());
