@@ -283,3 +283,26 @@ export type { ConnectionHandlers, DialOptions, PeerCertificate } from './spi/con
 export type { CloseReason, DeviceClientHandlers, DeviceFault, MessageOutcome, TransportMessage } from './spi/device.js';
 export type { MetricLabels } from './spi/metrics.js';
 export type { DatagramHandler } from './spi/datagrams.js';
+export type {
+  NodeReport,
+  NodeSelection,
+  ResourceChange,
+  ResourceCommit,
+  ResourceDifference,
+  ResourceFault,
+  ResourceInfo,
+  ResourceRevision,
+  Resources,
+  ResourceSource,
+  ResourceState,
+} from './spi/resources.js';
+export type {
+  ResourceDocument,
+  ResourceFile,
+  ResourceKind,
+  ResourceStage,
+  RunningResource,
+} from './spi/resource-kind.js';
+export type { Startup, StartupPart } from './spi/startup.js';
+export type { ClusterConfig, ConfigSchema } from './runtime/resources/lazy-resources.js';
+export type { ResourceOptions } from './runtime/resources/resource-options.js';

@@ -40,6 +40,7 @@ export const innerModules: readonly string[] = [
   'stream',
   'edge',
   'registry/client',
+  'registry/resources',
   'access',
   'registry/external',
   'bus',
@@ -80,6 +81,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   stream: [...base, 'protocol/log', 'protocol/stream'],
   edge: base,
   'registry/client': base,
+  'registry/resources': base,
   access: base,
   'registry/external': [...base, 'protocol/registry'],
   bus: [...base, 'protocol/bus'],
@@ -132,6 +134,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     { name: /^@standard-schema\/spec$/ },
   ],
   'registry/client': [...rxjs],
+  'registry/resources': [{ name: /^yaml$/ }],
   bus: [...rxjs],
   stream: [...rxjs],
   network: [{ name: /^mqtt-packet$/ }],
@@ -158,7 +161,7 @@ export const mayNameBuffer: ReadonlySet<string> = new Set([
 ]);
 
 /** Files that load modules of users, whose names are known at run time only. */
-export const loadsModules: RegExp = /^src\/cli\/load-extensions\.ts$/;
+export const loadsModules: RegExp = /^src\/(cli\/load-extensions|runtime\/resources\/resource-code)\.ts$/;
 
 /** Files that may read the real clock and real randomness. */
 export const realTime: RegExp = /^src\/(runtime\/|testing\/(sim-cli|real-[\w-]+)\.ts$)/;

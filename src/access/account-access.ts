@@ -1,5 +1,5 @@
 import { findTopicFault, matchesSegments, normalizeTopic, parsePattern, topicToSegments } from '../core/topic.js';
-import type { Access, Rights } from '../spi/access.js';
+import type { FixedAccess, Rights } from '../spi/access.js';
 
 /** An account with everything that it may do. */
 export interface KnownAccount {
@@ -22,7 +22,7 @@ export const noRights: Rights = {
 const topicRights: ReadonlySet<keyof Rights> = new Set<keyof Rights>(['publish', 'subscribe', 'request', 'answer']);
 
 /** Answers from a fixed list of accounts. Throws `invalid-topic` for a malformed pattern. */
-export class AccountAccess implements Access {
+export class AccountAccess implements FixedAccess {
   readonly accounts: ReadonlySet<string>;
   readonly #accounts: ReadonlyMap<string, KnownAccount>;
   /** The patterns of the rights, as lists of segments. */

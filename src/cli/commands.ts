@@ -5,7 +5,7 @@ import { packageVersion } from '../core/version.js';
 import { connectGuest, type GuestOptions } from '../runtime/connect-guest.js';
 import type { GuestNode } from '../runtime/guest-node.js';
 import { defaultPort } from '../runtime/options/node-profiles.js';
-import { addStreamCommands } from './add-stream-commands.js';
+import { addStreamCommands, type StreamCommandParts } from './add-stream-commands.js';
 import { exitCodeOf, exitCodes } from './exit-code.js';
 import {
   callOne,
@@ -26,6 +26,7 @@ import { runNode } from './node-command.js';
 import { showTop } from './top-command.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from './terminal.js';
+import { addResourceCommands } from './resource-commands.js';
 
 /** The command line: takes arguments and returns the exit code. */
 export interface Program {
@@ -90,13 +91,15 @@ function buildCommands(context: CommandContext): Command {
   addSubscribeCommands(program, context);
   addSendCommands(program, context);
   addLookCommands(program, context);
-  addStreamCommands(program, {
+  const parts: StreamCommandParts = {
     command: (parent, usage, description) => guestCommand(parent, context, usage, description),
     run: (flags, work) => withGuest(flags, context, work),
     count: countOf,
     gather,
     note: (text) => terminal.note(text),
-  });
+  };
+  addStreamCommands(program, parts);
+  addResourceCommands(program, parts);
   return program;
 }
 

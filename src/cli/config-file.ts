@@ -4,7 +4,7 @@ import { type Document, isAlias, isMap, isScalar, isSeq, LineCounter, type Node,
 import { ClusterError } from '../core/errors.js';
 import { decodeTextFile } from '../core/text-file.js';
 import type { RulePlace } from '../rule/rule-fault.js';
-import { findYamlHabit, repairYaml } from '../rule/yaml-text.js';
+import { findYamlHabit, repairYaml } from '../core/yaml-text.js';
 
 /** The keys of a config file, with what each of them may hold. */
 const configKeys = {

@@ -10,16 +10,24 @@ import { checkRules, startRules } from '../runtime/node-rules.js';
 import { lan } from '../runtime/options/node-profiles.js';
 import { tagTexts } from './members-table.js';
 import { loadExtensions, type NodeExtensions } from './load-extensions.js';
-import type { NodeConfig } from './node-config.js';
+import { type NodeConfig, readVariable } from './node-config.js';
 import { terminalLogger } from './terminal-logger.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from './terminal.js';
+import { withoutUndefined } from '../core/option-checks.js';
 
 /** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */
 export async function runNode(config: NodeConfig, terminal: Terminal, json: boolean): Promise<void> {
   const say: Say = (kind, fields) => terminal.line(json ? toJson({ kind, ...fields }) : `${kind} ${describe(fields)}`);
   const extensions = await loadExtensions(config.load);
-  const node = createNode({ ...toNodeOptions(config), logger: terminalLogger(terminal, json) });
+  const { steps, functions, protocol } = extensions;
+  const resources = withoutUndefined({
+    steps,
+    functions,
+    protocol,
+    codeKey: readVariable(terminal.env, 'SCALEBUS_CODE_KEY'),
+  });
+  const node = createNode({ ...toNodeOptions(config), resources, logger: terminalLogger(terminal, json) });
   // A mistake in a file is reported before any other node sees this one.
   await checkRules(node, config.rules, extensions);
   try {
@@ -61,17 +69,16 @@ async function startModules(
   { extensions, say }: { readonly extensions: NodeExtensions; readonly say: Say },
 ): Promise<void> {
   await extensions.start(node);
+  const { steps, functions } = extensions;
+  const rules = files.length > 0 ? startRules(node, files, { steps, functions }) : undefined;
+  if (rules !== undefined) node.startup.add('rule files', rules);
   if (http !== undefined) {
     const users = Object.keys(httpUsers).length === 0 ? {} : { users: httpUsers };
     const httpConsole = createConsole(node, { listen: addressToText(http), ...users });
     await httpConsole.start();
     say('http', { url: httpConsole.url });
   }
-  if (files.length > 0) {
-    const { steps, functions } = extensions;
-    const rules = await startRules(node, files, { steps, functions });
-    say('rules', { names: rules.names });
-  }
+  if (rules !== undefined) say('rules', { names: (await rules).names });
   if (mqttBroker !== undefined) {
     const broker = createMqttBroker(node, { listen: addressToText(mqttBroker), insecure });
     await broker.start();

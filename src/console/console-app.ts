@@ -55,6 +55,8 @@ export class ConsoleApp {
     // Probes ask by the address of a container, and have no password.
     if (request.path === '/livez') return textAnswer('ok');
     if (request.path === '/readyz') {
+      const part = node.startup.parts().find(({ state }) => state !== 'ready');
+      if (part !== undefined) return textAnswer(`${part.name}: ${part.state}`, 503);
       return node.state === 'running' ? textAnswer('ok') : textAnswer(`the node is ${node.state}`, 503);
     }
     const user = await this.#guard.admit(request);

@@ -6,12 +6,14 @@ import type { ReportFault, RuleFault } from './rule-fault.js';
 import { type CompiledRule, RuleReader } from './rule-reader.js';
 import { builtInSteps } from './steps/built-in-steps.js';
 import { YamlReader } from './yaml-reader.js';
-import { findYamlHabit, repairYaml } from './yaml-text.js';
+import { findYamlHabit, repairYaml } from '../core/yaml-text.js';
 
 /** A rule file: its name, for messages about faults, and its text. */
 export interface RuleSource {
   readonly file: string;
   readonly text: string;
+  /** Fields that the caller reads itself. */
+  readonly otherFields?: readonly string[];
 }
 
 /** What a program adds to the language of rules. */
@@ -40,7 +42,7 @@ export function compileRules(
   const scope = { clock, steps, functions: extensions.functions ?? {}, names: new Map<string, string>() };
   const rules: CompiledRule[] = [];
   const faults: RuleFault[] = [];
-  for (const { file, text: given } of sources) {
+  for (const { file, text: given, otherFields } of sources) {
     const text = repairYaml(given);
     const ofFile: RuleFault[] = [];
     const report: ReportFault = (place, expected, found) => ofFile.push({ file, ...place, expected, found });
@@ -61,7 +63,7 @@ export function compileRules(
         reportYaml(document.errors, text, yaml, report);
         continue;
       }
-      const rule = reader.read(document.contents);
+      const rule = reader.read(document.contents, otherFields);
       if (rule !== undefined) rules.push(rule);
     }
     faults.push(...ofFile.toSorted((left, right) => left.line - right.line || left.column - right.column));

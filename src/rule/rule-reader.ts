@@ -51,9 +51,18 @@ export class RuleReader {
   }
 
   /** Reports all faults of a rule. The result is of use only if there were none. */
-  read(node: ParsedNode | null): CompiledRule | undefined {
+  read(node: ParsedNode | null, otherFields: readonly string[] = []): CompiledRule | undefined {
     const { yaml, file } = this.#deps;
-    const known = ['name', 'from', ...namesOf(this.#filters), 'key', 'select', ...namesOf(this.#actions), 'placement'];
+    const known = [
+      'name',
+      'from',
+      ...namesOf(this.#filters),
+      'key',
+      'select',
+      ...namesOf(this.#actions),
+      'placement',
+      ...otherFields,
+    ];
     const fields = yaml.fields(node, 'a rule: a map with name, from, and to or command', known);
     if (fields === undefined) return undefined;
     const name = this.#readName(fields);

@@ -65,8 +65,12 @@ export class RuleRunner implements Startable {
   async start(): Promise<void> {
     assert(!this.#started, 'rules that were not started before');
     this.#started = true;
-    const { concurrencyMax = 256, queueMax = 4096 } = this.#options;
-    for (const rule of this.#rules) rule.start(concurrencyMax, queueMax);
+    for (const rule of this.#rules) rule.start(this.#options);
+  }
+
+  /** Runs a new version of a rule. With the same `from` and `placement` the subscription stays, so each event meets one of the versions. */
+  replace(next: CompiledRule): void {
+    this.#rules.find((rule) => rule.stats().name === next.name)?.replace(next, this.#options);
   }
 
   /** The state of each rule at this node. */
@@ -92,11 +96,12 @@ export class RuleRunner implements Startable {
 
 class RunningRule {
   readonly #deps: RuleRunnerDeps;
-  readonly #rule: CompiledRule;
+  readonly #build: (rule: CompiledRule) => RuleBranch;
   readonly #counters = createRuleCounters();
-  readonly #graph: RuleBranch;
   readonly #running = new Set<Promise<void>>();
   readonly #fail = (error: ClusterError): void => this.#onFailure(error);
+  #rule: CompiledRule;
+  #graph: RuleBranch;
   #subscription: BusSubscription | undefined;
   #lastError: RuleStats['lastError'];
 
@@ -104,10 +109,23 @@ class RunningRule {
     this.#deps = deps;
     this.#rule = rule;
     const { bus, clock } = deps;
-    this.#graph = rule.build({ bus, clock, counters: this.#counters, cancel });
+    this.#build = (version) => version.build({ bus, clock, counters: this.#counters, cancel });
+    this.#graph = this.#build(rule);
   }
 
-  start(concurrencyMax: number, queueMax: number): void {
+  replace(next: CompiledRule, options: RuleRunnerOptions): void {
+    const { from, placement } = this.#rule;
+    this.#graph = this.#build(next);
+    this.#rule = next;
+    this.#lastError = undefined;
+    if (this.#subscription !== undefined && placement === next.placement && from.join('\n') === next.from.join('\n')) {
+      return;
+    }
+    this.stop();
+    this.start(options);
+  }
+
+  start({ concurrencyMax = 256, queueMax = 4096 }: RuleRunnerOptions): void {
     const { name, from, placement } = this.#rule;
     this.#subscription = this.#deps.bus.subscribe(from, (event) => this.#onEvent(event), {
       id: `rule ${name}`,
@@ -122,6 +140,7 @@ class RunningRule {
 
   stop(): void {
     this.#subscription?.stop();
+    this.#subscription = undefined;
   }
 
   async settled(): Promise<void> {

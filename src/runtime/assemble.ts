@@ -186,7 +186,7 @@ function createLinks(
       ],
       ...nodeLinkTimes,
       linksMax: options.linksMax,
-      ...(options.access.accounts.size === 0 ? {} : { accountKey: (account: string) => options.access.keyOf(account) }),
+      accountKey: (account: string) => options.access.keyOf(account),
       ...versionsOf(environment),
       checkCertificate: options.tls === undefined ? undefined : certificateCheck(options.tls.mutual),
     }),

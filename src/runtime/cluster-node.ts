@@ -7,11 +7,14 @@ import type { Streams } from '../spi/streams.js';
 import type { KeyRing } from './key-ring.js';
 import type { MembersEvent } from './members-stream.js';
 import type { NodeParts } from './node-parts.js';
+import type { Resources } from '../spi/resources.js';
+import type { Startup } from '../spi/startup.js';
+import type { ClusterConfig } from './resources/lazy-resources.js';
 
 /** The state of a node. `idle`: not started. `stopped`: it cannot start again. */
 export type NodeState = 'idle' | 'starting' | 'running' | 'stopping' | 'stopped';
 
-/** A node of the cluster in this process. Before `start()` has resolved, only `name`, `state`, `parts`, `start` and `stop` can be used. */
+/** A node of the cluster in this process. Before `start()` has resolved, only `name`, `state`, `parts`, `startup`, `config`, `resources.define`, `start` and `stop` can be used. */
 export interface ClusterNode {
   readonly name: string;
   readonly state: NodeState;
@@ -28,6 +31,12 @@ export interface ClusterNode {
   readonly streams: Streams;
   /** Keys that all nodes agree on, with locks, elections and a service directory. Some node needs the option `registry`. */
   readonly registry: Registry;
+  /** Documents that change the running cluster. They need a registry. */
+  readonly resources: Resources;
+  /** Settings of the program that `scalebus apply` changes on all nodes. */
+  readonly config: ClusterConfig;
+  /** What must be ready before this node accepts devices. */
+  readonly startup: Startup;
   /** Typed calls between nodes. */
   readonly rpc: RpcManager;
   /** All members of the cluster, including this node. */

@@ -34,6 +34,8 @@ import { ProcessMetrics } from './nodejs/process-metrics.js';
 import { StopSteps } from './stop-steps.js';
 import type { TopicMeter } from './topic-meter.js';
 import { whenSettled } from './when-settled.js';
+import { type ClusterConfig, LazyResources } from './resources/lazy-resources.js';
+import { NodeStartup } from './resources/node-startup.js';
 
 /** Creates a node. Throws `invalid-options` or `insecure-address`. No port is opened before `start()`. */
 export function createNode(options: NodeOptions = {}): ClusterNode {
@@ -47,6 +49,9 @@ export function createNodeIn(environment: NodeEnvironment, options: ResolvedNode
 }
 
 class AssembledNode implements ClusterNode {
+  readonly startup: NodeStartup;
+  readonly resources: LazyResources;
+  readonly config: ClusterConfig;
   readonly #environment: NodeEnvironment;
   readonly #options: ResolvedNodeOptions;
   readonly #ended = new Subject<void>();
@@ -71,6 +76,12 @@ class AssembledNode implements ClusterNode {
     this.#environment = environment;
     this.#options = options;
     this.#modules = new NodeModules(environment.clock);
+    this.startup = new NodeStartup(environment);
+    this.resources = new LazyResources(async () => {
+      const { startResources } = environment.modules ?? (await import('./resources/start-resources.js'));
+      return startResources({ node: this, options, loadStreams: () => this.#loadStreams() });
+    }, this.startup);
+    this.config = this.resources;
   }
 
   get name(): string {
@@ -198,6 +209,9 @@ class AssembledNode implements ClusterNode {
     // `stop()` takes the parts down.
     if (this.#stopAsked.cancelled) throw new ClusterError('stopped', `node ${this.name} was stopped while it started`);
     this.#state = 'running';
+    this.#registry.whenPresent(() => this.resources.start());
+    // The voters may be away. The stored copy runs until they are back.
+    if ((this.#storage?.state.table('resources').size ?? 0) > 0) this.resources.start();
   }
 
   /** Streams that live here must record again as soon as the node is back. On other nodes the module is loaded by its first use. */
@@ -290,6 +304,7 @@ class AssembledNode implements ClusterNode {
     const starting = this.#starting;
     this.#state = starting === undefined ? 'stopped' : 'stopping';
     this.#stopAsked.cancel();
+    this.startup.stop();
     // A start that failed has left nothing to stop, and its caller has the reason.
     await Promise.allSettled([starting]);
     const parts = this.#parts;

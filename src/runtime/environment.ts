@@ -13,6 +13,7 @@ import type { StartPlacement } from './placement/start-placement.js';
 import type { StartRegistry } from './registry/start-registry.js';
 import type { StartStreams } from './streams/start-streams.js';
 import type { NodeStorage } from '../spi/storage.js';
+import type { StartResources } from './resources/start-resources.js';
 
 /** Everything that a node takes from its machine. `createNode()` passes the real one, the simulator a simulated one. */
 export interface NodeEnvironment {
@@ -49,6 +50,7 @@ export interface NodeEnvironment {
 /** Modules that are loaded already. */
 export interface LoadedModules {
   readonly startRegistry: StartRegistry;
+  readonly startResources: StartResources;
   readonly startStreams: StartStreams;
   readonly startPlacement: StartPlacement;
 }

@@ -87,6 +87,7 @@ export class GatewayOnNode implements NodeGateway {
     checkRunning(this.#node);
     this.#forget = this.#node.parts.onStop('gateway', () => this.stop());
     try {
+      await this.#node.startup.whenReady();
       this.#open = await openGateway(this.#node, this.#options);
       // It may have been stopped while it was loading.
       if (this.#stopping === undefined) await this.#open.start();

@@ -108,6 +108,7 @@ class BrokerOnNode implements MqttBroker {
     checkRunning(this.#node);
     this.#forget = this.#node.parts.onStop('mqtt broker', () => this.stop());
     try {
+      await this.#node.startup.whenReady();
       this.#open = await openBroker(this.#node, this.#options, this.#listen);
       // It may have been stopped while it was loading.
       if (this.#stopping === undefined) await this.#open.start();

@@ -44,7 +44,7 @@ export async function startRules(
   checkRunning(node);
   const runner = new RuleRunner({ bus, clock, logger }, rules, options);
   await runner.start();
-  const metrics = new CounterMetrics(parts, () => runner.stats().map((stats) => toReading(stats)));
+  const metrics = new CounterMetrics(parts, () => runner.stats().map((stats) => ruleToReading(stats)));
   const stop = async (): Promise<void> => {
     forget();
     await runner.stop();
@@ -56,7 +56,8 @@ export async function startRules(
   return { names: rules.map((rule) => rule.name), stats: () => runner.stats(), stop: stopOnce };
 }
 
-function toReading({ name, counters }: RuleStats): CounterReading {
+/** The counters of a rule as a metric. */
+export function ruleToReading({ name, counters }: RuleStats): CounterReading {
   const help = 'What a rule did at this node, by event';
   return { name: 'scalebus_rule_events_total', help, labels: { rule: name }, events: { ...counters } };
 }

@@ -1,3 +1,5 @@
+import type { Unlisten } from '../core/listeners.js';
+
 /** What an account may do. Topics are patterns; services and streams are names, and `*` stands for every one. */
 export interface Rights {
   /** Topics on which it may publish events. */
@@ -17,7 +19,13 @@ export interface Rights {
 }
 
 /** Says who may do what. Everything that lets in others than members asks it. */
-export interface Access {
+export interface Access extends FixedAccess {
+  /** Reports each account that is added, changed or removed. Its open connections MUST then be closed or checked again. */
+  listen(listener: (account: string) => void): Unlisten;
+}
+
+/** The answers about a set of accounts. */
+export interface FixedAccess {
   /** The names of all accounts. */
   readonly accounts: ReadonlySet<string>;
   /** The secret that an account proves; `undefined` for an unknown account. */

@@ -35,3 +35,4 @@ export { simScenarios } from './sim-scenarios.js';
 export { type DiskFaults, SimDisk } from './storage/sim-disk.js';
 export { Simulator, type SimulatorOptions } from './simulator.js';
 export { SimHost, type SimHostOptions, type StallPhase } from './simulator-host.js';
+export { checkResourceKind, type ResourceKindFixture } from './conformance/resource-kind.js';

@@ -24,6 +24,7 @@ import { SimNetwork } from './sim-network.js';
 import { Simulator } from './simulator.js';
 import type { SimDisk } from './storage/sim-disk.js';
 import { SimFiles } from './storage/sim-files.js';
+import { startResources } from '../runtime/resources/start-resources.js';
 
 /** Port of each simulated node. Each machine has its own address. */
 const simPort = 7700;
@@ -159,7 +160,7 @@ export class SimCluster {
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
       processFacts: simulatedFacts(name),
-      modules: { startRegistry, startStreams, startPlacement },
+      modules: { startRegistry, startResources, startStreams, startPlacement },
       compressor: deflateAtOnce,
       ...(given.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, given) }),
     };

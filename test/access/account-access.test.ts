@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
 import { type Accounts, resolveAccess, type Roles } from '../../src/runtime/options/account-options.js';
-import type { Access } from '../../src/spi/access.js';
+import type { FixedAccess } from '../../src/spi/access.js';
 
 const key = 'the secret of hall 1';
 const hash = (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest();
-const accessOf = (accounts: Accounts, roles: Roles = {}): Access => resolveAccess(accounts, roles, { hash });
+const accessOf = (accounts: Accounts, roles: Roles = {}): FixedAccess => resolveAccess(accounts, roles, { hash });
 
 describe('the access of accounts', () => {
   it('allows what the account and its roles say, and nothing else', () => {

@@ -1,7 +1,7 @@
 import { AccountAccess, type KnownAccount, noRights } from '../../access/account-access.js';
 import { isNodeName } from '../../core/ids.js';
 import { checkObject, checkOptionNames, optionError } from '../../core/option-checks.js';
-import type { Access, Rights } from '../../spi/access.js';
+import type { FixedAccess, Rights } from '../../spi/access.js';
 import { resolveKey } from './node-key.js';
 import { checkTexts } from './option-kinds.js';
 
@@ -49,7 +49,7 @@ const roleNames: ReadonlySet<string> = new Set(rightNames);
 const accountNames: ReadonlySet<string> = new Set([...rightNames, 'key', 'roles', 'prefix']);
 
 /** Checks the options `accounts` and `roles`, and says what each account may do. */
-export function resolveAccess(accounts: Accounts = {}, roles: Roles = {}, sources: KeySources): Access {
+export function resolveAccess(accounts: Accounts = {}, roles: Roles = {}, sources: KeySources): FixedAccess {
   checkObject('accounts', "give an object of names and keys, such as { edge1: 'a long secret text' }", accounts);
   checkObject('roles', "give an object of names and rights, such as { hall: { publish: ['/device/**'] } }", roles);
   for (const [name, role] of Object.entries(roles)) checkRights(`roles.${name}`, role, roleNames);

@@ -8,7 +8,7 @@ import { memberMetadataBytesMax } from '../../core/limits.js';
 import type { GivenLogger } from '../../core/logger.js';
 import { checkFlag, withoutUndefined } from '../../core/option-checks.js';
 import { textToBytes } from '../../core/text.js';
-import type { Access } from '../../spi/access.js';
+import { LiveAccess } from '../../access/live-access.js';
 import type { Metrics } from '../../spi/metrics.js';
 import type { RegistryProvider } from '../../spi/registry-backend.js';
 import type { NodeStorage } from '../../spi/storage.js';
@@ -20,6 +20,7 @@ import { type EdgeOptions, type ResolvedEdgeOptions, resolveEdge } from './edge-
 import { resolveKey } from './node-key.js';
 import { checkTags } from './node-tags.js';
 import { type RegistryOptions, type ResolvedRegistryOptions, resolveRegistry } from './registry-options.js';
+import { checkResourceOptions, type ResourceOptions } from '../resources/resource-options.js';
 
 /** Options of `createNode`. All are optional: two processes on one machine find each other without any. */
 export interface NodeOptions {
@@ -106,6 +107,8 @@ export interface NodeOptions {
    * `RegistryProvider` is another store. @defaultValue the voters that other members announce
    */
   readonly registry?: boolean | RegistryOptions | RegistryProvider;
+  /** What the documents of `scalebus apply` may use on this node. @defaultValue no code, and only the built-in steps */
+  readonly resources?: ResourceOptions;
   /** Bytes of the program that other nodes can read. At most 64 KiB. @defaultValue none */
   readonly metadata?: Uint8Array;
   /**
@@ -174,7 +177,8 @@ export interface ResolvedNodeOptions {
   readonly authenticate: RsocketAuthenticator | undefined;
   readonly engine: EngineName;
   readonly tags: Readonly<Record<string, string>>;
-  readonly access: Access;
+  readonly access: LiveAccess;
+  readonly resources: ResourceOptions;
   readonly edge: ResolvedEdgeOptions | undefined;
   readonly registry: ResolvedRegistryOptions;
   readonly metadata: Uint8Array | undefined;
@@ -233,7 +237,8 @@ export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): 
     authenticate: options.authenticate,
     engine: checkEngine(given.engine),
     tags: checkTags(options.tags ?? {}),
-    access: resolveAccess(options.accounts, options.roles, sources),
+    access: new LiveAccess(resolveAccess(options.accounts, options.roles, sources)),
+    resources: checkResourceOptions(options.resources),
     edge: resolveEdge(options.edge, name, sources),
     registry: resolveRegistry(options.registry),
     metadata: checkMetadata(options.metadata),

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { decodeTextFile } from '../../core/text-file.js';
-import { repairYaml } from '../../rule/yaml-text.js';
+import { repairYaml } from '../../core/yaml-text.js';
 import { type RegistryOptions, resolveRegistry } from '../options/registry-options.js';
 
 /**

@@ -78,7 +78,7 @@ export async function startStreams(deps: StreamsDeps): Promise<RunningStreams> {
   await streams.start();
   const { local } = streams;
   if (local !== undefined) parts.rpc.register(streamContract, streamHandlers(local), { id: 'node' });
-  if (options.access.accounts.size > 0) serveEdges(deps, { streams, paths, offers });
+  followAccounts(deps, () => serveEdges(deps, { streams, paths, offers }));
   const { clock, logger, secrets } = environment;
   const shared = { self, directory, clock, logger, secrets, rpc: parts.rpc, membership: parts.membership };
   const copies =
@@ -103,6 +103,17 @@ export async function startStreams(deps: StreamsDeps): Promise<RunningStreams> {
     }
   };
   return { streams, stop };
+}
+
+/** Serves edges from the first account on. An edge whose account changes must connect again, so that it gets its new rights. */
+function followAccounts({ parts: { links }, options: { access } }: StreamsDeps, serve: () => void): void {
+  let isServing = access.accounts.size > 0;
+  if (isServing) serve();
+  access.listen((account) => {
+    if (!isServing) serve();
+    isServing = true;
+    for (const link of links.links()) if (link.peer.account === account) link.close('closed');
+  });
 }
 
 function serveEdges(

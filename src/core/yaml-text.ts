@@ -1,5 +1,3 @@
-import type { RulePlace } from './rule-fault.js';
-
 /**
  * Repairs white space that editors and web pages bring into a file and that the YAML parser does not accept: single carriage returns as line ends, and
  * non-breaking spaces in the indentation or behind the name of a field. Every character keeps its position.
@@ -11,9 +9,13 @@ export function repairYaml(text: string): string {
 }
 
 /** Finds the usual causes of YAML that cannot be parsed. The parser complains about their consequences, often in another line. */
-export function findYamlHabit(
-  text: string,
-): { readonly place: RulePlace; readonly expected: string; readonly found: string } | undefined {
+export function findYamlHabit(text: string):
+  | {
+      readonly place: { readonly line: number; readonly column: number };
+      readonly expected: string;
+      readonly found: string;
+    }
+  | undefined {
   for (const [index, line] of text.split('\n').entries()) {
     const tab = /^ *\t/.exec(line);
     if (tab !== null) {

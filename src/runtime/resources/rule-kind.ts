@@ -1,0 +1,39 @@
+import { must } from '../../core/assert.js';
+import { ClusterError } from '../../core/errors.js';
+import { compileRules, type RuleExtensions } from '../../rule/rule-compiler.js';
+import type { CompiledRule } from '../../rule/rule-reader.js';
+import { RuleRunner } from '../../rule/rule-runner.js';
+import type { ResourceDocument, ResourceKind } from '../../spi/resource-kind.js';
+import type { ClusterNode } from '../cluster-node.js';
+import { CounterMetrics } from '../counter-metrics.js';
+import { ruleToReading } from '../node-rules.js';
+
+/** The kind `rule`. Its fields are those of a rule file. */
+export function createRuleKind({ bus, parts }: ClusterNode, extensions: RuleExtensions): ResourceKind {
+  const { clock, logger } = parts;
+  const compiled = new WeakMap<ResourceDocument, CompiledRule>();
+  const compile = (document: ResourceDocument): CompiledRule => {
+    const source = { file: `rule/${document.name}`, text: document.source, otherFields: ['kind', 'nodes', 'needs'] };
+    const result = compileRules([source], clock, extensions);
+    if (result.kind === 'rules') return must(result.rules[0], 'the rule of a document');
+    const details = result.faults.map(({ line, column, expected, found }) => ({
+      line,
+      column,
+      message: `expected ${expected}, found ${found}`,
+    }));
+    throw new ClusterError('invalid-options', details.map(({ message }) => message).join('; '), { details });
+  };
+  const ruleOf = (document: ResourceDocument): CompiledRule => compiled.get(document) ?? compile(document);
+  return {
+    check: (document) => void compiled.set(document, compile(document)),
+    start: async (first) => {
+      const runner = new RuleRunner({ bus, clock, logger }, [ruleOf(first)]);
+      await runner.start();
+      const metrics = new CounterMetrics(parts, () => runner.stats().map((stats) => ruleToReading(stats)));
+      return {
+        update: (document) => runner.replace(ruleOf(document)),
+        stop: () => runner.stop().finally(() => metrics.stop()),
+      };
+    },
+  };
+}

@@ -1,0 +1,45 @@
+/** A file that a document names with `!file`. */
+export interface ResourceFile {
+  readonly base64: string;
+  /** Proves that the sender of a JavaScript file had the code key. */
+  readonly signature?: string;
+}
+
+/** One document, as its kind gets it. */
+export interface ResourceDocument {
+  readonly name: string;
+  /** All fields except `kind`, `name`, `nodes` and `needs`. A field with `!file` holds the text of the file, or its bytes if it is no text. */
+  readonly fields: Readonly<Record<string, unknown>>;
+  /** The same fields, with each value as it was typed: `0123` stays `'0123'`. A field with `!file` holds the name of the file. */
+  readonly texts: Readonly<Record<string, unknown>>;
+  /** The files of the document, by name. */
+  readonly files: ReadonlyMap<string, ResourceFile>;
+  /** The YAML of the document. */
+  readonly source: string;
+}
+
+/** A resource that runs on a node. A call never begins before the previous call has ended. */
+export interface RunningResource {
+  /** Takes a new version. If it throws, the old version SHOULD go on. Without this method, the resource is stopped and started. */
+  update?(document: ResourceDocument): void | Promise<void>;
+  /** `removed`: the document was deleted, or no longer selects this node. */
+  stop(reason: 'removed' | 'replaced' | 'node-stops'): void | Promise<void>;
+}
+
+/** Resources start in this order, and stop in the opposite order. */
+export type ResourceStage = 'settings' | 'storage' | 'work' | 'listener';
+
+/** How documents of one kind are checked and run. Each call has ten seconds. */
+export interface ResourceKind {
+  /** @defaultValue 'work' */
+  readonly stage?: ResourceStage;
+  /**
+   * Throws if the document is wrong, and MUST NOT change anything. It runs before the commit, and on each node before the start. The error is
+   * shown at the first field that its message names.
+   */
+  check(document: ResourceDocument): void | Promise<void>;
+  /** Resources that must exist and start first, such as `role/hall`. */
+  needs?(document: ResourceDocument): readonly string[];
+  /** After an error nothing may stay open: the start is tried again. The code `unavailable` means that it waits for something. */
+  start(document: ResourceDocument): RunningResource | Promise<RunningResource>;
+}

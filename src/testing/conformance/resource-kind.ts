@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import { must } from '../../core/assert.js';
+import { openDocument } from '../../registry/resources/open-document.js';
+import { readSources, refuseFaults } from '../../registry/resources/read-sources.js';
+import type { ResourceDocument, ResourceKind } from '../../spi/resource-kind.js';
+import type { TestRunner } from './suite.js';
+
+/** A kind, with the YAML of three documents that have the same name. */
+export interface ResourceKindFixture {
+  readonly kind: ResourceKind;
+  readonly first: string;
+  readonly second: string;
+  readonly wrong: string;
+  /** Finds out by its effects which document runs. */
+  running(): Promise<'first' | 'second' | undefined>;
+  close(): Promise<void>;
+}
+
+/** Tests that a kind must pass if its resources end with their documents. */
+export function checkResourceKind(runner: TestRunner, name: string, make: () => Promise<ResourceKindFixture>): void {
+  runner.describe(`${name} as a kind of resources`, () => {
+    for (const [title, check] of Object.entries(cases)) {
+      runner.it(title, async () => {
+        const fixture = await make();
+        try {
+          await check(fixture);
+        } finally {
+          await fixture.close();
+        }
+      });
+    }
+  });
+}
+
+const cases: Readonly<Record<string, (fixture: ResourceKindFixture) => Promise<void>>> = {
+  'checks documents without running them': async (fixture) => {
+    await fixture.kind.check(toDocument(fixture.first));
+    const wrong = toDocument(fixture.wrong);
+    await assert.rejects(async () => fixture.kind.check(wrong));
+    assert.equal(await fixture.running(), undefined);
+  },
+
+  'starts, changes, stops, and starts again': async (fixture) => {
+    const { kind } = fixture;
+    const [first, second] = [toDocument(fixture.first), toDocument(fixture.second)];
+    for (let round = 0; round < 2; round += 1) {
+      await kind.check(first);
+      let running = await kind.start(first);
+      await kind.check(second);
+      assert.equal(await fixture.running(), 'first');
+      if (running.update === undefined) {
+        await running.stop('replaced');
+        running = await kind.start(second);
+      } else await running.update(second);
+      assert.equal(await fixture.running(), 'second');
+      await running.stop('removed');
+      assert.equal(await fixture.running(), undefined);
+    }
+  },
+};
+
+function toDocument(text: string): ResourceDocument {
+  const { drafts, faults } = readSources([{ file: 'fixture', text }], () => '');
+  if (faults.length > 0) throw refuseFaults(faults);
+  return openDocument(must([...drafts.values()][0], 'a document').resource);
+}

@@ -1,0 +1,107 @@
+import assert from 'node:assert/strict';
+import { z } from 'zod';
+import { Plant } from './plant.js';
+
+describe('kinds of resources', () => {
+  it('rule: each event meets exactly one version while the rule changes', async () => {
+    const plant = await Plant.of({ a: {}, b: {}, c: {} });
+    const rule = (to: string, from = '/in'): string =>
+      `{ kind: rule, name: r, nodes: [b, c], from: ${from}, to: /out/${to} }`;
+    const { bus } = plant.node('a');
+    const seen: string[] = [];
+    bus.subscribe('/out/*', ({ topic, value }) => void seen.push(`${topic} ${String(value)}`));
+    await plant.apply(rule('old'));
+    for (let index = 0; index < 100; index += 1) {
+      bus.publish('/in', index);
+      if (index === 20) void plant.resources.apply([{ file: 'f', text: rule('new') }]);
+      await plant.pass(1);
+    }
+    await plant.pass(100);
+    assert.deepEqual([seen.length, seen[0], seen[99]], [100, '/out/old 0', '/out/new 99']);
+    await plant.apply(rule('new', '/other'));
+    for (const topic of ['/in', '/other']) bus.publish(topic, topic);
+    await plant.pass(100);
+    assert.deepEqual(seen.slice(100), ['/out/new /other']);
+  });
+
+  it('stream: has one home, and keeps its records through a change and a deletion', async () => {
+    const plant = await Plant.of({ a: {}, b: { data: 'data' }, c: { data: 'data' } });
+    const { bus, streams } = plant.node('a');
+    for (const topic of ['/one', '/two']) {
+      await plant.apply(`{ kind: stream, name: s, topics: [${topic}] }`);
+      for (const each of ['/one', '/two']) bus.publish(each, 1);
+      await plant.pass(1000);
+    }
+    await plant.done(plant.resources.delete(['stream/s']));
+    const topics: string[] = [];
+    const read = async (): Promise<void> => {
+      for await (const { topic } of (await streams.open('s')).read({ untilNow: true, onGap: () => undefined })) {
+        topics.push(topic);
+      }
+    };
+    await plant.settle(read());
+    assert.deepEqual(topics, ['/one', '/two']);
+  });
+
+  it('stream: fails with advice if no node has a data folder', async () => {
+    const plant = await Plant.of({ a: {} });
+    const [report] = await plant.try('{ kind: stream, name: s }');
+    assert.equal(report?.state, 'failed');
+    assert.match(report.resources[0]?.reason ?? '', /--data/);
+  });
+
+  it('account and role: a connected edge gains and loses its rights', async () => {
+    const plant = await Plant.of({ a: { key: 'the key of the cluster' } });
+    const key = '00123456789012345678';
+    const edge = await plant.settle(
+      plant.start('e', { data: 'data', label: 'e', seeds: [], edge: { hub: ['a:7700'], key } }),
+    );
+    const seen: string[] = [];
+    plant.node('a').bus.subscribe('/t/*', ({ topic }) => void seen.push(topic));
+    const arriving = async (): Promise<string[]> => {
+      await plant.pass(40_000);
+      for (const topic of ['/t/1', '/t/2']) edge.bus.publish(topic, 1);
+      await plant.pass(1000);
+      return seen.splice(0);
+    };
+    assert.deepEqual(await arriving(), []);
+    await plant.apply(
+      `{ kind: account, name: e, key: ${key}, roles: [r] }`,
+      '{ kind: role, name: r, publish: [/t/1] }',
+    );
+    assert.deepEqual(await arriving(), ['/t/1']);
+    await plant.apply('{ kind: role, name: r, publish: [/t/2] }');
+    assert.deepEqual(await arriving(), ['/t/2']);
+    await plant.done(plant.resources.delete(['account/e']));
+    assert.deepEqual(await arriving(), []);
+  });
+
+  it('account: does not replace an account of the options', async () => {
+    const plant = await Plant.of({ a: { accounts: { e: 'a very long secret text' } } });
+    await assert.rejects(
+      plant.commit('{ kind: account, name: e, key: another long secret text }'),
+      /options of the node/,
+    );
+  });
+
+  it('config: each watcher gets each value once, and the schema of another node refuses a wrong one', async () => {
+    const plant = await Plant.of({ a: {}, b: {} });
+    const limits = (max: string): string => `kind: config\nname: limits\nvalue:\n  max: ${max}`;
+    const schema = z.object({ max: z.number() });
+    const [first, second]: [unknown[], unknown[]] = [[], []];
+    await plant.apply(limits('1'));
+    const stop = plant.node('b').config.watch('limits', schema, (value) => first.push(value?.max));
+    await assert.rejects(plant.commit(limits('many')), /plant.yaml:4:3: max: /);
+    plant.node('b').config.watch('limits', schema, (value) => second.push(value?.max));
+    await plant.apply(limits('2'));
+    stop();
+    await plant.done(plant.resources.delete(['config/limits']));
+    assert.deepEqual(
+      [first, second],
+      [
+        [1, 2],
+        [1, 2, undefined],
+      ],
+    );
+  });
+});

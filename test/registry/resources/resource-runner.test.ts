@@ -1,0 +1,121 @@
+import assert from 'node:assert/strict';
+import { Plant, recordingKind } from './plant.js';
+
+describe('resources on their nodes', () => {
+  it('run where names or tags select them, and restart only for a change of their fields', async () => {
+    const plant = await Plant.of({ a: {}, b: { tags: { zone: '01' } } });
+    const calls = { a: [], b: [] };
+    for (const [name, own] of Object.entries(calls)) plant.node(name).resources.define('k', recordingKind(own));
+    await plant.apply('{ kind: k, name: x, pin: 0123, nodes: { zone: 01 } }');
+    assert.deepEqual(calls, { a: [], b: ['start x 0123'] });
+    await plant.apply('{ kind: k, name: x, pin: 0123 } # everywhere');
+    await plant.apply('{ kind: k, name: x, pin: 123, nodes: [a] }');
+    assert.deepEqual(calls, { a: ['start x 0123', 'replaced x', 'start x 123'], b: ['start x 0123', 'removed x'] });
+  });
+
+  it('start by stage and needs, and stop in the opposite order', async () => {
+    const plant = await Plant.of({ a: {} });
+    const calls: string[] = [];
+    for (const stage of ['listener', 'work', 'settings'] as const) {
+      plant.resources.define(stage, recordingKind(calls, { stage }));
+    }
+    await plant.apply(
+      '{ kind: listener, name: 4 }',
+      '{ kind: work, name: 3, needs: work/2 }',
+      '{ kind: work, name: 2 }',
+      '{ kind: settings, name: 1 }',
+    );
+    await assert.rejects(plant.settle(plant.resources.delete(['work/2'])), /work\/3 needs work\/2/);
+    await plant.settle(plant.stop('a'));
+    assert.equal(calls.map((call) => call.at(-1)).join(''), '12344321');
+  });
+
+  it('show failing, slow and silent nodes, which delay no other and catch up', async () => {
+    const plant = await Plant.of({ a: {}, b: {}, c: {}, d: {} });
+    const calls: string[] = [];
+    const running = { stop: (): void => undefined };
+    let isBroken = true;
+    let finish: (() => void) | undefined;
+    plant.resources.define('k', recordingKind(calls));
+    plant
+      .node('b')
+      .resources.define('k', recordingKind([], { start: () => (isBroken ? assert.fail('no disk') : running) }));
+    plant
+      .node('c')
+      .resources.define(
+        'k',
+        recordingKind([], { start: () => new Promise((resolve) => (finish = () => resolve(running))) }),
+      );
+    plant.network.machine('d').loop.pause(3000);
+    const start = plant.simulator.now();
+    await plant.commit('{ kind: k, name: x }');
+    await plant.until(() => calls.length > 0);
+    assert.ok(plant.simulator.now() - start < 50);
+    const reports = await plant.settle(plant.resources.wait(1, 500));
+    assert.deepEqual(
+      reports.map(({ state }) => state),
+      ['ready', 'failed', 'starting', 'unreachable'],
+    );
+    assert.deepEqual(reports[1]?.resources, [{ id: 'k/x', state: 'failed', reason: 'no disk' }]);
+    await plant.pass(10_000);
+    assert.match((await plant.settle(plant.resources.status()))[2]?.resources[0]?.reason ?? '', /not answered/);
+    isBroken = false;
+    finish?.();
+    await plant.pass(30_000);
+    await plant.apply('{ kind: k, name: x }');
+  });
+
+  it('hold a listener back until the parts of the node and its needs are ready', async () => {
+    const plant = await Plant.of({ a: {} });
+    const calls: string[] = [];
+    plant.resources.define('door', recordingKind(calls, { stage: 'listener' }));
+    plant.resources.define(
+      'k',
+      recordingKind([], { start: ({ fields }) => (fields['ok'] === true ? { stop: () => undefined } : assert.fail()) }),
+    );
+    const { startup } = plant.node('a');
+    startup.add('database', new Promise(() => undefined), 500);
+    const [report] = await plant.try(
+      '{ kind: door, name: free }',
+      '{ kind: door, name: strict, needs: k/x }',
+      '{ kind: k, name: x }',
+    );
+    assert.deepEqual(
+      report?.resources.slice(1).map(({ reason }) => reason),
+      ['it waits for database', 'it waits for k/x'],
+    );
+    await assert.rejects(startup.whenReady(), /database did not start: not ready after 500 ms/);
+    startup.add('database', Promise.resolve());
+    await plant.pass(100);
+    assert.deepEqual(calls, ['start free']);
+    await plant.apply('{ kind: k, name: x, ok: true }');
+    assert.deepEqual(calls, ['start free', 'start strict']);
+  });
+
+  it('run from the disk without the registry, but not if the registry answers', async () => {
+    const plant = await Plant.of({ a: {}, b: { data: 'data' } });
+    const calls: string[] = [];
+    const restartAfter = async (version: number): Promise<void> => {
+      await plant.pass(1000);
+      plant.failPower('b');
+      await plant.commit(`{ kind: k, name: x, v: ${version} }`);
+      const node = await plant.add('b', { data: 'data' });
+      node.resources.define('k', recordingKind(calls));
+      await plant.settle(node.startup.whenReady());
+    };
+    plant.resources.define('k', recordingKind([]));
+    await plant.apply('{ kind: k, name: x, v: 1 }');
+    await restartAfter(2);
+    plant.registry.cutOff('b');
+    await restartAfter(3);
+    assert.deepEqual(calls, ['start x 2', 'start x 2']);
+    assert.equal((await plant.settle(plant.node('b').resources.get()))[0]?.revision, 2);
+    plant.registry.reconnect('b');
+    await plant.until(() => calls.at(-1) === 'start x 3');
+  });
+
+  it('say what to add to a cluster without a registry', async () => {
+    const plant = await Plant.of({ a: { registry: false } });
+    await assert.rejects(plant.commit('{ kind: role, name: r }'), /--registry/);
+  });
+});
