@@ -1,6 +1,6 @@
 import { ClusterError } from '../../core/errors.js';
 import { checkFunction, checkInteger, optionError } from '../../core/option-checks.js';
-import { utf8Length } from '../../core/text.js';
+import { isWellFormed, utf8Length } from '../../core/text.js';
 import { keyBytesMax, roleNameBytesMax } from '../../protocol/placement/placement-wire.js';
 import type { PlacementRole } from '../../spi/placement.js';
 import { ownKeyMark } from './answer-memory.js';
@@ -10,7 +10,7 @@ import { areSlots, slotsMax } from './placement-rows.js';
 export function checkRole(role: PlacementRole): void {
   const { name, format = 1, slots = 1, copies = 2 } = role;
   const nameBytes = utf8Length(name);
-  if (nameBytes === 0 || nameBytes > roleNameBytesMax) {
+  if (nameBytes === 0 || !isWellFormed(name) || nameBytes > roleNameBytesMax) {
     throw optionError('name', `give 1 to ${roleNameBytesMax} bytes of UTF-8`, name);
   }
   checkInteger('format', format, 1, formatMax);
@@ -27,10 +27,10 @@ export function checkRole(role: PlacementRole): void {
 export function checkKey(key: string): void {
   // A UTF-16 unit has at most three bytes of UTF-8.
   const isShort = key.length * 3 <= keyBytesMax || utf8Length(key) <= keyBytesMax;
-  if (key.length > 0 && isShort && !key.startsWith(ownKeyMark)) return;
+  if (key.length > 0 && isShort && isWellFormed(key) && !key.startsWith(ownKeyMark)) return;
   throw new ClusterError(
     'invalid-value',
-    `a key has 1 to ${keyBytesMax} bytes of UTF-8, and begins with no zero character`,
+    `a key has 1 to ${keyBytesMax} bytes of valid UTF-8, and does not begin with a zero character`,
   );
 }
 

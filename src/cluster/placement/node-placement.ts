@@ -67,7 +67,12 @@ export class NodePlacement implements Placement {
     this.#tickedAt = clock.now();
     this.#present = new PresentNodes(deps);
     this.#machine = new PlacementMachine(
-      links.self,
+      {
+        name: this.#self,
+        get epoch() {
+          return membership.self.epoch;
+        },
+      },
       {
         sendNode: (node, message) => this.#channels.sendNode(node, message),
         sendSlot: (node, role, message) => this.#channels.sendSlot(node, role, message),
@@ -150,6 +155,7 @@ export class NodePlacement implements Placement {
     });
     if (this.#homes.size === 0) this.#present.joined(clock.now());
     this.#machine.view.isReady = this.#present.isReady(clock.now());
+    view.strict = role.strict === true;
     this.#homes.set(name, home);
     table.set(nodeRow, nodeRowValue(true));
     home.nodesChanged();
@@ -241,12 +247,18 @@ export class NodePlacement implements Placement {
     const epoch = this.#present.epochOf(from.name);
     // Messages of an earlier or later life are not for what this node knows now. They are repeated.
     const isKnown = epoch === from.epoch;
+    let lastRole = '';
+    let isMisfit = false;
     return readItem(item, {
       node: (message) => {
         if (isKnown) this.#machine.receiveNode(from.name, message, now);
       },
       slot: (role, message) => {
-        if (isKnown || epoch === undefined) this.#machine.receiveSlot(from.name, role, message, now);
+        if (role !== lastRole) {
+          isMisfit = this.#homes.has(role) && this.#views.get(role)?.misfits.has(from.name) === true;
+        }
+        lastRole = role;
+        if (!isMisfit && (isKnown || epoch === undefined)) this.#machine.receiveSlot(from.name, role, message, now);
       },
     });
   }
@@ -285,6 +297,7 @@ export class NodePlacement implements Placement {
     const value = change.kind === 'set' ? change.value : undefined;
     if (key.part === undefined) {
       view.setNode(node.name, value);
+      if (view.misfits.size > 0) this.#warn(key.role, 'misfit');
       if (value === undefined) this.#machine.roles.get(key.role)?.nodeGone(node.name, this.#deps.clock.now());
       this.#homes.get(key.role)?.nodesChanged();
     } else view.setOwned(node.name, key.part, value);
@@ -339,5 +352,7 @@ const warnEveryMs = 60_000;
 const warnings: Readonly<Record<string, string>> = {
   partial:
     'some keys go on without their records, because no node that had them is here: they are merged if one returns',
+  misfit:
+    'nodes differ in the slots of a role or in `strict`, so its keys cannot move: stop the nodes with the wrong definition',
   'no-holder': 'some strict keys have stopped, because no node that has their records is here: start the missing nodes',
 };

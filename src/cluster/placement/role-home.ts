@@ -244,7 +244,7 @@ export class RoleHome implements PlacedRole {
       counts.owned += 1;
       if (ownership.isPartial) counts.partial += 1;
       if (!isComplete(context, ownership)) counts.incomplete += 1;
-      if (context.ranking.orderOf(index)[0]?.name !== context.self) counts.moving += 1;
+      if (context.ranking.firstOf(index) !== context.self) counts.moving += 1;
     }
     return { role: this.name, slots: this.slots, ...counts };
   }

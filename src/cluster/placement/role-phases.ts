@@ -11,6 +11,8 @@ export class RolePhases {
   readonly #view: RoleView;
   readonly #logger: Logger;
   readonly #joinedAt: MonotonicMs;
+  /** No node served the role when this one joined. */
+  #isFirst: boolean;
   readonly #members: Set<string>;
   /** Since when this node could own slots. */
   #servingSince: MonotonicMs | undefined;
@@ -22,6 +24,7 @@ export class RolePhases {
     this.#logger = logger;
     this.#joinedAt = context.now;
     this.#members = new Set(members);
+    this.#isFirst = !this.#areOthersSettled;
     context.isRestoring = members.length > 0;
   }
 
@@ -30,13 +33,14 @@ export class RolePhases {
     const { ledger, limits } = this.#context;
     if (this.#context.isRestoring) this.#checkRestored(now);
     if (phase === 'leaving') return phase;
+    if (phase === 'settled') this.#isFirst = false;
     if (ledger !== undefined && ledger.session === undefined) {
       this.#servingSince = undefined;
       return 'new';
     }
     if (phase === 'settled' || !this.#context.mayOwn) return phase;
     this.#servingSince ??= now;
-    return this.#areOthersSettled && now - this.#servingSince < limits.settledMs ? 'new' : 'settled';
+    return !this.#isFirst && this.#areOthersSettled && now - this.#servingSince < limits.settledMs ? 'new' : 'settled';
   }
 
   /** The nodes to wait for after a restart. A node that is gone stays among them until the others have replaced it. */

@@ -11,6 +11,10 @@ export class RoleView {
   readonly directory: OwnerDirectory;
   /** The other nodes that have joined the role with the same number of slots. */
   readonly nodes: Map<string, RoleRow> = new Map();
+  /** Nodes that define the role in another way. They joined at the same moment as this one, or in a partition. */
+  readonly misfits: Set<string> = new Set();
+  /** Known once this node has joined. */
+  strict: boolean | undefined;
 
   constructor(name: string, slots: number) {
     this.name = name;
@@ -30,12 +34,17 @@ export class RoleView {
 
   setNode(node: string, value: Uint8Array | undefined): void {
     const row = value === undefined ? undefined : readRoleRow(value);
-    if (row?.slots === this.slots) this.nodes.set(node, row);
-    else this.nodes.delete(node);
+    if (row?.slots === this.slots && row.strict === (this.strict ?? row.strict)) {
+      this.nodes.set(node, row);
+      this.misfits.delete(node);
+      return;
+    }
+    this.remove(node);
+    if (value !== undefined) this.misfits.add(node);
   }
 
   setOwned(node: string, part: number, value: Uint8Array | undefined): void {
-    this.directory.set(node, part * slotsPerRow, readCounters(value));
+    if (!this.misfits.has(node)) this.directory.set(node, part * slotsPerRow, readCounters(value));
   }
 
   /** The order in which the other nodes should own a slot. */
@@ -49,6 +58,7 @@ export class RoleView {
 
   remove(node: string): void {
     this.nodes.delete(node);
+    this.misfits.delete(node);
     this.directory.remove(node);
   }
 }

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { KeyChange } from '../../protocol/placement/placement-messages.js';
 import { valueBytesMax } from '../../protocol/placement/placement-wire.js';
@@ -93,7 +93,7 @@ export class SlotChanges {
   }
 
   /** Applies the changes that calls have made to a slot. */
-  apply(slot: number): void {
+  apply(slot: number, now?: MonotonicMs): void {
     const pending = this.#pending[slot];
     if (pending === undefined) return;
     this.#pending[slot] = undefined;
@@ -109,7 +109,7 @@ export class SlotChanges {
       }
     }
     const done = (copies?: number): void => answer(pending, copies);
-    if (changes.length > 0) this.#machine.write(slot, changes, done, this.#clock.now());
+    if (changes.length > 0) this.#machine.write(slot, changes, done, now ?? this.#clock.now());
     else if (this.#machine.whenConfirmed(slot, done)) done(1);
   }
 
@@ -124,7 +124,8 @@ export class SlotChanges {
   #applyAll(): void {
     const slots = this.#slots;
     this.#slots = [];
-    for (const slot of slots) this.apply(slot);
+    const now = this.#clock.now();
+    for (const slot of slots) this.apply(slot, now);
   }
 }
 

@@ -3,7 +3,7 @@ import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-sta
 
 /** Decides which changes of an owned slot are confirmed, and calls those who wait for them. */
 export function confirmChanges(context: RoleContext, ownership: Ownership): void {
-  const { strict, waiting } = ownership;
+  const { strict } = ownership;
   const isSingle = isAlone(context, ownership);
   let number = ownership.stored;
   if (strict !== undefined) number = Math.min(number, heldByAll(context, ownership, strict));
@@ -12,10 +12,14 @@ export function confirmChanges(context: RoleContext, ownership: Ownership): void
   if (number <= ownership.confirmed) return;
   ownership.confirmed = number;
   ownership.progressAt = context.now;
+  answerWaiting(ownership, isSingle ? 1 : 2);
+}
+
+function answerWaiting({ waiting, confirmed }: Ownership, copies: number): void {
   let count = 0;
-  while (count < waiting.length && (waiting[count]?.number ?? 0) <= number) count += 1;
-  if (count === 1) waiting.shift()?.done(isSingle ? 1 : 2);
-  else for (const { done } of waiting.splice(0, count)) done(isSingle ? 1 : 2);
+  while (count < waiting.length && (waiting[count]?.number ?? 0) <= confirmed) count += 1;
+  if (count === 1 && waiting.length === 1) waiting.pop()?.done(copies);
+  else for (const { done } of waiting.splice(0, count)) done(copies);
 }
 
 /** Confirms the changes so far when the owner's own disk has them. */
@@ -59,6 +63,7 @@ function isAlone({ settings, ranking, self }: RoleContext, { followers }: Owners
 }
 
 function heldByOne({ followers }: Ownership): number {
+  if (followers.only?.isRetiring === false) return followers.only.held;
   let number = -1;
   for (const { held, isRetiring } of followers.values()) if (!isRetiring && held > number) number = held;
   return number;

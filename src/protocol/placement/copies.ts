@@ -28,13 +28,10 @@ export class Copies {
 
   /** Sends changes that were just applied. */
   change(slot: SlotState, ownership: Ownership, changes: readonly KeyChange[], done: WaitingChange['done']): void {
-    const { effects, now } = this.#context;
-    const from = slot.contents.number - changes.length + 1;
-    for (const follower of ownership.followers.values()) {
-      if (follower.phase === 'live') follower.owesSince ??= now;
-      else if (follower.phase !== 'loading') continue;
-      effects.send(follower.node, { kind: 'change', slot: slot.index, attempt: follower.attempt, from, changes });
-    }
+    const { followers } = ownership;
+    if (followers.only === undefined) {
+      for (const follower of followers.values()) this.#sendChanges(slot, follower, changes);
+    } else this.#sendChanges(slot, followers.only, changes);
     this.wait(slot, ownership, done);
     confirmWhenStored(this.#context, slot, ownership);
   }
@@ -81,7 +78,7 @@ export class Copies {
       isRetiring: false,
       transfer: undefined,
     };
-    ownership.followers.set(node, follower);
+    ownership.followers.set(follower);
     ownership.quietSince = undefined;
     this.#greet(slot, ownership, follower);
     return follower;
@@ -120,6 +117,19 @@ export class Copies {
     follower.held = Math.max(follower.held, message.number);
     follower.owesSince = follower.held < slot.contents.number ? this.#context.now : undefined;
     confirmChanges(this.#context, ownership);
+  }
+
+  #sendChanges({ index, contents }: SlotState, follower: Follower, changes: readonly KeyChange[]): void {
+    if (follower.phase === 'live') follower.owesSince ??= Math.floor(this.#context.now);
+    else if (follower.phase !== 'loading') return;
+    const from = contents.number - changes.length + 1;
+    this.#context.effects.send(follower.node, {
+      kind: 'change',
+      slot: index,
+      attempt: follower.attempt,
+      from,
+      changes,
+    });
   }
 
   #onOffer(slot: SlotState, ownership: Ownership, from: string, history: History): void {

@@ -14,7 +14,7 @@ export function listHolders(
 ): void {
   const { strict, followers, term } = ownership;
   if (strict === undefined || strict.proposed !== undefined || ownership.stored < 0) return;
-  const copies = [...followers.values()].filter((one) => !one.isRetiring && hasAll(ownership, one));
+  const copies = followers.values().filter((one) => !one.isRetiring && hasAll(ownership, one));
   const holders = [context.self, ...copies.map(({ node }) => node)];
   const { entry } = strict;
   const isSame = holders.length === entry.holders.length && holders.every((node) => entry.holders.includes(node));

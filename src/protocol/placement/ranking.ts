@@ -15,18 +15,33 @@ export interface Candidate {
 export class Ranking {
   readonly #candidates: readonly (Candidate & { readonly hash: number })[];
   readonly #orders = new Map<number, readonly Candidate[]>();
+  readonly #firsts = new Map<number, string | undefined>();
 
   constructor(candidates: readonly Candidate[]) {
-    this.#candidates = candidates.map((one) => ({ ...one, hash: hashText(one.name) }));
+    // The name decides between equal scores.
+    this.#candidates = candidates
+      .toSorted((left, right) => (left.name < right.name ? -1 : 1))
+      .map((one) => ({ name: one.name, host: one.host, isSettled: one.isSettled, hash: hashText(one.name) }));
   }
 
   get size(): number {
     return this.#candidates.length;
   }
 
-  /** The node that should own a slot. */
+  /** The node that should own a slot. Each node needs it for every slot, so it does not sort. */
   firstOf(slot: number): string | undefined {
-    return this.orderOf(slot)[0]?.name;
+    let first = this.#firsts.get(slot);
+    if (first !== undefined) return first;
+    const slotHash = hashText(`slot ${slot}`);
+    let best = Number.NEGATIVE_INFINITY;
+    for (const one of this.#candidates) {
+      const score = scoreOf(slotHash, one);
+      if (score <= best) continue;
+      best = score;
+      first = one.name;
+    }
+    this.#firsts.set(slot, first);
+    return first;
   }
 
   has(node: string): boolean {
@@ -42,11 +57,8 @@ export class Ranking {
     const known = this.#orders.get(slot);
     if (known !== undefined) return known;
     const slotHash = hashText(`slot ${slot}`);
-    const scored = this.#candidates.map((one) => ({ one, score: addHash(slotHash, one.hash) }));
-    scored.sort((left, right) => {
-      const bySettled = Number(right.one.isSettled) - Number(left.one.isSettled);
-      return bySettled || right.score - left.score || (left.one.name < right.one.name ? -1 : 1);
-    });
+    const scored = this.#candidates.map((one) => ({ one, score: scoreOf(slotHash, one) }));
+    scored.sort((left, right) => right.score - left.score);
     const order = scored.map(({ one }) => one);
     this.#orders.set(slot, order);
     return order;
@@ -63,4 +75,8 @@ export class Ranking {
     const others = order.filter(({ name }) => name !== owner);
     return [...others.filter((one) => one.host !== host), ...others.filter((one) => one.host === host)];
   }
+}
+
+function scoreOf(slotHash: number, { hash, isSettled }: Candidate & { readonly hash: number }): number {
+  return addHash(slotHash, hash) + (isSettled ? 2 ** 32 : 0);
 }

@@ -6,18 +6,17 @@ export interface StoredRecord extends Version {
   readonly value: Uint8Array;
 }
 
-/** A record whose value lies in a block of `RecordMemory`. */
+/** A record whose value lies in a block of `RecordMemory`. A change reuses the object, which spares the garbage collector. */
 export class PackedRecord implements StoredRecord {
-  readonly term: Term;
-  readonly number: number;
-  readonly length: number;
+  term: Term;
+  number: number;
+  length: number = 0;
   block: Uint8Array = emptyBytes;
   start: number = 0;
 
-  constructor(term: Term, number: number, length: number) {
+  constructor(term: Term, number: number) {
     this.term = term;
     this.number = number;
-    this.length = length;
   }
 
   get value(): Uint8Array {
@@ -51,13 +50,20 @@ export class RecordMemory {
 
   /** Copies the value. */
   keep(key: string, term: Term, number: number, value: Uint8Array): PackedRecord {
-    const record = new PackedRecord(term, number, value.length);
+    const record = new PackedRecord(term, number);
+    this.fill(key, record, value);
+    return record;
+  }
+
+  /** Gives a record a copy of another value. */
+  fill(key: string, record: PackedRecord, value: Uint8Array): void {
+    record.length = value.length;
+    record.start = 0;
     if (value.length >= sharedBytesMin && this.#isShared?.(key) === true) record.block = this.#share(key, value);
     else if (value.length > packedBytesMax) record.block = new Uint8Array(value);
     else this.#place(record, value);
     this.#placedBytes += value.length;
     this.#recentBytes += value.length;
-    return record;
   }
 
   /** Does one step of the compaction, if it is needed. Returns true if more steps must follow. */

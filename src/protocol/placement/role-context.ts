@@ -13,6 +13,7 @@ import type { StrictLedger } from './strict-ledger.js';
 
 /** What the state machine of a role asks of its driver. */
 export interface RoleEffects {
+  /** The driver MUST encode the message at once: its records can change afterwards. */
   send(node: string, message: SlotMessage): void;
   /** This node owns the slot, with all of its records. */
   loaded(slot: number): void;

@@ -249,7 +249,9 @@ export class RoleMachine {
 
   /** True if another node has a later term, or if the session in which a strict slot was taken is over. */
   #isReplaced({ index }: SlotState, { term, strict }: Ownership): boolean {
-    const { directory, self } = this.context;
+    const { directory, self, view } = this.context;
+    // Others accept the promise of an old owner only from the epoch that its claim names.
+    if (strict !== undefined && term.epoch !== view.self.epoch) return true;
     if (strict !== undefined && strict.entry.session !== this.#session) {
       return strict.entry.session !== this.context.ledger?.session;
     }

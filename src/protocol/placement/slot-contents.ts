@@ -42,8 +42,15 @@ export class SlotContents {
   /** Applies the next change of the current term; without a value the record is deleted. The value is copied. */
   change(key: string, value: Uint8Array | undefined, memory: RecordMemory): void {
     this.#number += 1;
-    this.bytes += (value?.length ?? 0) - (this.records.get(key)?.length ?? 0);
+    const term = must(this.#term, 'a term');
+    const record = this.records.get(key);
+    this.bytes += (value?.length ?? 0) - (record?.length ?? 0);
     if (value === undefined) this.records.delete(key);
-    else this.records.set(key, memory.keep(key, must(this.#term, 'a term'), this.#number, value));
+    else if (record === undefined) this.records.set(key, memory.keep(key, term, this.#number, value));
+    else {
+      record.term = term;
+      record.number = this.#number;
+      memory.fill(key, record, value);
+    }
   }
 }

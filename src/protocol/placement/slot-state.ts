@@ -79,7 +79,7 @@ export class Ownership {
   /** What each node had at the beginning. The owner has all of it. */
   readonly taken: ReadonlyMap<string, History>;
   readonly strict: StrictOwnership | undefined;
-  readonly followers: Map<string, Follower> = new Map();
+  readonly followers: Followers = new Followers();
   /** Changes and answers that wait for a confirmation, in order. */
   readonly waiting: WaitingChange[] = [];
   /** The last confirmed change. 0 stands for the records that the term began with. */
@@ -103,6 +103,43 @@ export class Ownership {
     this.taken = start.taken;
     this.strict = start.entry === undefined ? undefined : { entry: start.entry, proposed: undefined };
     this.progressAt = now;
+  }
+}
+
+/** The followers of a slot by name. Nearly always there is one, and each change looks it up three times: a `Map` is slower. */
+export class Followers {
+  /** Set if there is exactly one. */
+  only: Follower | undefined;
+  #all: readonly Follower[] = [];
+
+  get size(): number {
+    return this.only === undefined ? this.#all.length : 1;
+  }
+
+  values(): readonly Follower[] {
+    return this.#all;
+  }
+
+  get(node: string): Follower | undefined {
+    return this.only?.node === node ? this.only : this.#all.find((one) => one.node === node);
+  }
+
+  has(node: string): boolean {
+    return this.get(node) !== undefined;
+  }
+
+  /** Adds a follower, or replaces the one of the same node. */
+  set(follower: Follower): void {
+    this.#replace(this.#all.filter(({ node }) => node !== follower.node).concat(follower));
+  }
+
+  delete(node: string): void {
+    if (this.has(node)) this.#replace(this.#all.filter((one) => one.node !== node));
+  }
+
+  #replace(all: readonly Follower[]): void {
+    this.#all = all;
+    this.only = all.length === 1 ? all[0] : undefined;
   }
 }
 
@@ -141,8 +178,8 @@ export interface Follower {
   phase: 'greeted' | 'queued' | 'loading' | 'live';
   /** The last change that it has. */
   held: number;
-  /** Since when it owes an answer; `undefined` if it owes none. */
-  owesSince: MonotonicMs | undefined;
+  /** Since when it owes an answer; `undefined` if it owes none. Whole milliseconds need no allocation for each change. */
+  owesSince: number | undefined;
   /** It answers too late, so another node keeps a copy too. */
   isSilent: boolean;
   /** Another node replaces it. What it holds confirms nothing more. */

@@ -179,7 +179,9 @@ export class Takeovers {
   #isFree(entry: LedgerEntry | undefined): boolean {
     const { ledger, view } = this.#context;
     if (entry === undefined || ledger?.isAlive(entry.session) !== true) return true;
-    return entry.term.node === view.self.name && entry.term.epoch === view.self.epoch;
+    return (
+      entry.session === ledger.session || (entry.term.node === view.self.name && entry.term.epoch === view.self.epoch)
+    );
   }
 
   /** In a strict role, promises count only if the old owner gave one too, or if they were given after the end of its session. */

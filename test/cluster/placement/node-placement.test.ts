@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];
@@ -62,12 +63,29 @@ describe('placement on whole nodes', () => {
     }
   });
 
+  it('serves nothing and warns while two nodes differ in the number of slots', async () => {
+    const nodes = new PlacedNodes(4, ['a', 'b']);
+    const warnings: string[] = [];
+    await nodes.start('a', {
+      joins: false,
+      logger: { ...silentLogger, warn: (text: string) => void warnings.push(text) },
+    });
+    await nodes.start('b', { joins: false });
+    nodes.join('a');
+    nodes.placement('b').join({ name: 'words', slots: 8, handle: ({ body }) => ({ answer: body }) });
+    await assert.rejects(nodes.call('a', 'k', 'w'), { code: 'unavailable' });
+    assert.match(warnings.join(), /nodes differ in the slots/);
+    await nodes.stop('b');
+    assert.equal(await nodes.call('a', 'k', 'w'), 'w');
+  });
+
   it('says when there is no role, no owner and no time', async () => {
     const nodes = new PlacedNodes(5, ['a']);
     await nodes.start('a');
     await assert.rejects(nodes.call('a', 'k', 'w', { timeoutMs: 50 }), { code: 'unavailable' });
     await assert.rejects(nodes.call('a', 'k', 'w', { role: 'other' }), { code: 'not-found' });
     await assert.rejects(nodes.call('a', '', 'w'), { code: 'invalid-value' });
+    await assert.rejects(nodes.call('a', 'half \uD83D', 'w'), { code: 'invalid-value' });
     assert.throws(() => nodes.join('a'), { code: 'in-use' });
     assert.equal(await nodes.call('a', 'k', 'w'), 'w');
   });

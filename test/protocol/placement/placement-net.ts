@@ -3,6 +3,7 @@ import { bytesToText, textToBytes } from '../../../src/core/text.js';
 import type { Random } from '../../../src/core/random.js';
 import { OwnerDirectory } from '../../../src/protocol/placement/owner-directory.js';
 import { PlacementMachine, tickMs } from '../../../src/protocol/placement/placement-machine.js';
+import type { SlotMessage } from '../../../src/protocol/placement/placement-messages.js';
 import type { PlacementEvent } from '../../../src/protocol/placement/role-context.js';
 import type { RoleMachine } from '../../../src/protocol/placement/role-machine.js';
 import { Simulator } from '../../../src/testing/simulator.js';
@@ -183,8 +184,10 @@ export class NetNode {
         net.carry(this, to, (target) => {
           if (target.view.has(self.name)) target.machine.receiveNode(self.name, message, simulator.now());
         }),
-      sendSlot: (to: string, role: string, message: Parameters<PlacementMachine['receiveSlot']>[2]): void =>
-        net.carry(this, to, (target) => target.machine.receiveSlot(self.name, role, message, simulator.now())),
+      sendSlot: (to: string, role: string, message: Parameters<PlacementMachine['receiveSlot']>[2]): void => {
+        const sent = toSent(message);
+        net.carry(this, to, (target) => target.machine.receiveSlot(self.name, role, sent, simulator.now()));
+      },
     };
     this.machine = new PlacementMachine(self, effects, simulator.now(), 32_000_000);
     this.role = this.machine.createRole(
@@ -333,6 +336,15 @@ export class NetNode {
       this.#net.carry(this, other.name, (target) => target.role.context.directory.set(this.name, 0, counters));
     }
   }
+}
+
+/** The records of a message as they are now. */
+function toSent(message: SlotMessage): SlotMessage {
+  if (message.kind !== 'records') return message;
+  return {
+    ...message,
+    records: message.records.map(([key, { term, number, value }]) => [key, { term, number, value }]),
+  };
 }
 
 function joinLists(lists: readonly Uint8Array[]): Uint8Array {

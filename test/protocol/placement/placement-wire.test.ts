@@ -44,7 +44,7 @@ function drawMessages(random: Random): readonly SlotMessage[] {
   const [slot, attempt, index, number] = [draw(), draw(), draw(), draw()];
   const term = { counter: draw(), node: `n${draw()}`, epoch: draw() * 1000 };
   const history = new History([{ term, last: draw() }]);
-  const key = `\uFEFFä😀${draw()}`.repeat(1 + random.below(12));
+  const key = `${slot % 2 === 0 ? '\uFEFFä😀' : 'key'}${draw()}`.repeat(1 + random.below(20));
   const value = Uint8Array.from({ length: random.below(200) }, draw);
   const records = [[key, { term, number, value }]] as const;
   return [
