@@ -7,19 +7,39 @@ export type Schedule = (cluster: PlacedCluster, clients: PlacementClients) => Pr
 /** Each schedule aims at rules of `docs/internals/placement.md`. */
 export const schedules: Readonly<Record<string, Schedule>> = {
   /** An answer must show only what the copy has. The node may be back before it is missed. */
-  async kill(cluster) {
+  async kill(cluster, clients) {
+    const { faults } = cluster.sim.network;
     const name = cluster.pick();
-    cluster.kill(name, cluster.random.below(3) === 0 ? 'power' : 'reset');
+    const isSilent = cluster.random.below(2) === 0;
+    if (isSilent) {
+      // Its last changes never leave the machine.
+      faults.isolate(name);
+      for (let round = 0; round < 3; round += 1) {
+        clients.call(12);
+        await cluster.pass(50);
+      }
+    }
+    cluster.kill(name, isSilent ? 'power' : 'reset');
+    faults.heal();
     await cluster.pass(2000);
     if (cluster.nodes.size < 2 || cluster.random.below(2) === 0) await cluster.start(name);
   },
 
   /** A newcomer whose only seed dies must not open empty slots. */
-  async seedDies(cluster) {
+  async seedDies(cluster, clients) {
+    const { faults } = cluster.sim.network;
+    const { spare } = cluster;
     const seed = cluster.pick();
-    await join(cluster, [seed]);
+    if (spare === undefined) return;
+    // It knows the other members, but may not reach them yet.
+    if (cluster.random.below(2) === 0) for (const name of cluster.names) if (name !== seed) faults.cut(name, spare);
+    await cluster.start(spare, [seed]);
     await cluster.pass(5);
-    cluster.kill(seed, 'reset');
+    if (cluster.random.below(2) === 0) cluster.kill(seed, 'reset');
+    else await cluster.stop(seed);
+    clients.call(10);
+    await cluster.pass(1500);
+    faults.heal();
   },
 
   /** A resumed owner must not answer with the lease of a node that joined meanwhile. */
@@ -70,7 +90,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     for (const [index, name] of cluster.names.entries()) parts[(first + index) % partCount]?.push(name);
     cluster.allowSplit();
     faults.partition(...parts);
-    for (const name of parts.slice(1).flat()) cluster.registry.cutOff(name);
+    if (cluster.random.below(4) > 0) for (const name of parts.slice(1).flat()) cluster.registry.cutOff(name);
     const isApart = (): boolean =>
       parts.every((part) => part.every((name) => cluster.sim.node(name).members().length === part.length));
     const seconds = cluster.random.below(3) === 0 ? cluster.random.below(8) : 60;
