@@ -192,6 +192,16 @@ export type {
   RegistryProvider,
   RegistryWrite,
 } from './spi/registry-backend.js';
+export type {
+  DefinedJob,
+  JobHandler,
+  JobOptions,
+  JobRun,
+  Jobs,
+  JobStart,
+  JobStatus,
+  JobWaitOptions,
+} from './spi/jobs.js';
 export type { RegistryOptions } from './runtime/options/registry-options.js';
 export { TokenFence } from './registry/client/token-fence.js';
 export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from './spi/rpc.js';

@@ -1,6 +1,7 @@
 import type { Observable } from 'rxjs';
 import type { EventBus } from '../bus/event-bus.js';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
+import type { Jobs } from '../spi/jobs.js';
 import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/membership.js';
 import type { Registry } from '../spi/registry.js';
 import type { Streams } from '../spi/streams.js';
@@ -29,6 +30,8 @@ export interface ClusterNode {
    * `not-started` before `start` has resolved.
    */
   readonly streams: Streams;
+  /** Work that runs on one node, by a schedule or once for each id. It needs the registry. */
+  readonly jobs: Jobs;
   /** Keys that all nodes agree on, with locks, elections and a service directory. Some node needs the option `registry`. */
   readonly registry: Registry;
   /** Documents that change the running cluster. They need a registry. */

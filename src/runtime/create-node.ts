@@ -7,6 +7,7 @@ import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import { CancelSource } from '../core/cancel.js';
 import { createMsgpackCodec } from '../codec/msgpack-codec.js';
 import { ClusterError, withoutCode } from '../core/errors.js';
+import type { Jobs } from '../spi/jobs.js';
 import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/membership.js';
 import type { Placement } from '../spi/placement.js';
 import type { Registry } from '../spi/registry.js';
@@ -17,6 +18,7 @@ import type { ClusterNode, NodeState } from './cluster-node.js';
 import type { NodeEnvironment, OpenStorage } from './environment.js';
 import type { RunningPlacement } from './placement/start-placement.js';
 import { awaitFirstSession } from './registry/first-session.js';
+import { LazyJobs } from './registry/lazy-jobs.js';
 import { LazyRegistry, type RunningRegistry } from './registry/lazy-registry.js';
 import { LazyStreams } from './streams/lazy-streams.js';
 import { serveGuests } from './guest-service.js';
@@ -58,6 +60,7 @@ class AssembledNode implements ClusterNode {
   /** Cancelled by `stop()`, so that a start which still waits for other nodes ends. */
   readonly #stopAsked = new CancelSource();
   readonly #modules: NodeModules;
+  readonly #jobs: LazyJobs;
   #state: NodeState = 'idle';
   #parts: RunningParts | undefined;
   #meter: TopicMeter | undefined;
@@ -75,6 +78,7 @@ class AssembledNode implements ClusterNode {
   constructor(environment: NodeEnvironment, options: ResolvedNodeOptions) {
     this.#environment = environment;
     this.#options = options;
+    this.#jobs = new LazyJobs(environment, options, this.#registry);
     this.#modules = new NodeModules(environment.clock);
     this.startup = new NodeStartup(environment);
     this.resources = new LazyResources(async () => {
@@ -116,6 +120,11 @@ class AssembledNode implements ClusterNode {
 
   get rpc(): RpcManager {
     return this.#running().rpc;
+  }
+
+  get jobs(): Jobs {
+    this.#running();
+    return this.#jobs;
   }
 
   get cluster(): ClusterWatch {
@@ -311,6 +320,8 @@ class AssembledNode implements ClusterNode {
     const steps = new StopSteps(this.#environment.logger);
     try {
       this.#meter?.stop();
+      // First, because running jobs may use every module.
+      await steps.step('jobs', () => this.#jobs.stop());
       await this.#modules.stop(steps);
       if (parts !== undefined) await stopParts(parts, this.#options.drainMs, this.#environment.logger, this.#endReason);
     } finally {

@@ -3,6 +3,7 @@ import type { Clock } from '../core/clock.js';
 import type { WireVersions } from '../core/limits.js';
 import type { Logger } from '../core/logger.js';
 import type { Random } from '../core/random.js';
+import type { NodeJobs } from '../registry/jobs/node-jobs.js';
 import type { Compressor } from '../spi/compressor.js';
 import type { Connections } from '../spi/connections.js';
 import type { Datagrams } from '../spi/datagrams.js';
@@ -49,6 +50,7 @@ export interface NodeEnvironment {
 
 /** Modules that are loaded already. */
 export interface LoadedModules {
+  readonly NodeJobs: typeof NodeJobs;
   readonly startRegistry: StartRegistry;
   readonly startResources: StartResources;
   readonly startStreams: StartStreams;

@@ -4,6 +4,7 @@ import { ClusterError } from '../core/errors.js';
 import type { WireVersions } from '../core/limits.js';
 import { completeLogger, silentLogger } from '../core/logger.js';
 import type { Random } from '../core/random.js';
+import { NodeJobs } from '../registry/jobs/node-jobs.js';
 import type { ClusterNode } from '../runtime/cluster-node.js';
 import { createNodeIn } from '../runtime/create-node.js';
 import { startPlacement } from '../runtime/placement/start-placement.js';
@@ -160,7 +161,7 @@ export class SimCluster {
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
       processFacts: simulatedFacts(name),
-      modules: { startRegistry, startResources, startStreams, startPlacement },
+      modules: { NodeJobs, startRegistry, startResources, startStreams, startPlacement },
       compressor: deflateAtOnce,
       ...(given.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, given) }),
     };

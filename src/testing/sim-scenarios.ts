@@ -4,6 +4,7 @@ import { eventScenario } from './event-scenario.js';
 import { membershipScenario } from './membership/membership-scenario.js';
 import { nodeScenario } from './node-scenario.js';
 import { placementScenario } from './placement/placement-scenario.js';
+import { jobScenario } from './registry/job-scenario.js';
 import { raftScenario } from './registry/raft-scenario.js';
 import { runRpcSeed } from './rpc/rpc-seed.js';
 import type { SimScenario } from './sim-scenario.js';
@@ -33,6 +34,7 @@ export const simScenarios: readonly SimScenario[] = [
   streamScenario,
   copiesScenario,
   edgeScenario,
+  jobScenario,
   placementScenario,
   raftScenario,
 ];

@@ -1,0 +1,23 @@
+import { ClusterError } from './errors.js';
+import { findJsonFault } from './json-data.js';
+import { describeGiven } from './option-checks.js';
+import { isWellFormed, utf8Length } from './text.js';
+
+/** Throws `invalid-value` unless a name or key of a program stays the same when it is stored. */
+export function checkName(what: string, name: unknown, bytesMax: number): void {
+  if (typeof name === 'string' && name !== '' && utf8Length(name) <= bytesMax && isWellFormed(name)) return;
+  throw new ClusterError('invalid-value', `${what}: give a text of 1 to ${bytesMax} bytes, not ${describeGiven(name)}`);
+}
+
+/** Returns a value as JSON. Throws `invalid-value` if JSON would change it, and `too-large`. */
+export function checkJson(what: string, value: unknown, bytesMax: number): string {
+  const fault = findJsonFault(value);
+  if (fault !== undefined) {
+    const place = fault.path === '' ? '' : ` (at ${fault.path})`;
+    throw new ClusterError('invalid-value', `${what} must be JSON: ${fault.why}${place}`);
+  }
+  const text = JSON.stringify(value);
+  const bytes = utf8Length(text);
+  if (bytes > bytesMax) throw new ClusterError('too-large', `${what} has ${bytes} bytes; the limit is ${bytesMax}`);
+  return text;
+}
