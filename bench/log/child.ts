@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { LayoutDecoder } from '../../src/codec/layout-decoder.js';
 import { createMsgpackCodec } from '../../src/codec/msgpack-codec.js';
 import type { BenchLog } from '../contender.js';
 import type { Actor, Roles } from '../harness/agent.js';
@@ -85,7 +86,7 @@ async function read(log: BenchLog, values: Values, count: number): Promise<LogRe
   return { records: count, seconds: (performance.now() - startedAt) / 1000, cpuUs: user + system };
 }
 
-/** Values as bytes, and the check of what comes back. Device events are encoded as lanes of the bus do it, and decoded when read. */
+/** Values as bytes, and the check of what comes back. Device events are encoded as streams do it, and decoded when read. */
 class Values {
   readonly check: (bytes: Uint8Array, start: number, end: number) => void;
   readonly #pool: readonly Uint8Array[];
@@ -99,10 +100,8 @@ class Values {
       return;
     }
     const codec = createMsgpackCodec({ codeGeneration: true, compiledShapes: true });
-    const encoder = codec.createEncoder(new Set(codec.capabilities));
-    this.#pool = Array.from({ length: poolSize }, (_, index) => encoder.encode(iotEvent(index)).slice());
-    const decoder = codec.createDecoder();
-    for (let index = 0; index < encoder.definitionCount; index += 1) decoder.define(encoder.definition(index));
+    this.#pool = Array.from({ length: poolSize }, (_, index) => codec.encode(iotEvent(index)).slice());
+    const decoder = new LayoutDecoder(codec, true);
     this.check = (bytes, start, end) => {
       const { productId } = decoder.decode(bytes, start, end) as { readonly productId: string };
       if (!productId.startsWith('pump')) throw new Error('a wrong event');

@@ -66,6 +66,18 @@ const cases: readonly NodeCase[] = [
     },
   },
   {
+    name: 'stream iot, append, 2 copies',
+    payload: 'iot',
+    concurrency: 8192,
+    goals: {},
+    once: async (crew) => {
+      const { info } = await startNode(crew);
+      const { agent } = await startNode(crew, { more: { seeds: [info.address] } });
+      await agent.ask('appendCopied', 30_000, deadlineMs);
+      return toRound(await agent.ask<StreamResult>('appendCopied', 150_000, deadlineMs));
+    },
+  },
+  {
     name: 'edge to hub, backlog of 1M',
     payload: 'iot',
     concurrency: 1,

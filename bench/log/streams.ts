@@ -22,7 +22,11 @@ interface Stream {
     info(): Promise<{ readonly position: number }>;
   };
   /** How far a hub has the records. */
-  info(): Promise<{ readonly bytes?: number; readonly upstream?: readonly { readonly position: number }[] }>;
+  info(): Promise<{
+    readonly copy?: string;
+    readonly bytes?: number;
+    readonly upstream?: readonly { readonly position: number }[];
+  }>;
 }
 interface Node {
   readonly address: string;
@@ -75,6 +79,12 @@ export const roles: Roles = {
           await define(stream, definition);
         },
         append: async (count: number) => append(await define('readings', { sync: 'never' }), count),
+        appendCopied: async (count: number) => {
+          const stream = await define('copied', { copies: 2 });
+          const result = await append(stream, count);
+          if ((await stream.info()).copy === undefined) throw new Error('the stream has no copy');
+          return result;
+        },
         read: async () => read(await define('readings', { sync: 'never' })),
         consume: async (count: number) => consume(await define('readings', { sync: 'never' }), count),
         sent: async () => (await (await define('readings', { sync: 'never' })).info()).upstream?.[0]?.position ?? 1,

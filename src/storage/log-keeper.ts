@@ -8,7 +8,7 @@ export class LogKeeper {
   readonly #log: LogContext;
   readonly #files: SegmentFiles;
   readonly #retention: LogRetention;
-  readonly #holds = new Set<Hold>();
+  #holds: Set<Hold> | undefined;
   #first: number;
   #isFull = false;
 
@@ -30,6 +30,7 @@ export class LogKeeper {
   }
 
   hold(from: number): LogHold {
+    this.#holds ??= new Set();
     const hold = new Hold(from, this.#holds);
     this.#holds.add(hold);
     return hold;
@@ -69,7 +70,7 @@ export class LogKeeper {
   /** The first sequence that a hold needs; infinity without one. */
   get heldFrom(): number {
     let from = Number.POSITIVE_INFINITY;
-    for (const hold of this.#holds) from = Math.min(from, hold.from);
+    for (const hold of this.#holds ?? []) from = Math.min(from, hold.from);
     return from;
   }
 

@@ -6,11 +6,10 @@ import { bytesToText, isWellFormed, textToBytes } from '../core/text.js';
  * everything but lower-case letters, digits, `.`, `_` and `-` is written as `%` and two digits.
  */
 export function logFolderName(name: string): string {
-  let folder = '';
-  for (const byte of textToBytes(name)) {
-    const isPlain = plainBytes.has(byte) && !(folder === '' && byte === dot);
-    folder += isPlain ? String.fromCharCode(byte) : `%${byte.toString(16).padStart(2, '0')}`;
-  }
+  const folder = Array.from(textToBytes(name), (byte, index) => {
+    const isPlain = plainBytes.has(byte) && !(index === 0 && byte === dot);
+    return isPlain ? String.fromCharCode(byte) : `%${byte.toString(16).padStart(2, '0')}`;
+  }).join('');
   if (folder === '' || folder.length > nameLengthMax || !isWellFormed(name)) {
     throw new ClusterError(
       'invalid-options',

@@ -25,7 +25,8 @@ export function resolveLogOptions(given: LogOptions): ResolvedLogOptions {
   checkRetention(options.retention);
   const { fileBytes = segmentBytesOf(options.retention) } = given;
   checkInteger('fileBytes', fileBytes, segmentBytesMin, 0x4000_0000);
-  return { ...options, segmentBytes: fileBytes, waitingBytesMax };
+  const { durability, syncIntervalMs, retention, damage, priority } = options;
+  return { durability, syncIntervalMs, retention, damage, priority, segmentBytes: fileBytes, waitingBytesMax };
 }
 
 /** Files are deleted whole: with eight of them, a log exceeds its limit by an eighth. */

@@ -40,7 +40,7 @@ export class SegmentFiles {
   #segments: Segment[];
   /** Files whose records are replaced by a later life, until that one is safe. */
   #replaced: readonly SegmentFile[];
-  readonly #writable = new Map<string, Promise<OpenFile>>();
+  #writable: Map<string, Promise<OpenFile>> | undefined;
   #removing: Promise<void> = Promise.resolve();
   /** Whether the name of the log's folder survives a power failure: the process that made it may not have come to that. */
   #isFolderSafe = false;
@@ -104,7 +104,7 @@ export class SegmentFiles {
    */
   create(name: string, isDraft: boolean): Promise<OpenFile> {
     const created = this.#create(isDraft ? `${name}${draftEnding}` : name);
-    this.#writable.set(name, created);
+    (this.#writable ??= new Map()).set(name, created);
     return created;
   }
 
@@ -120,15 +120,15 @@ export class SegmentFiles {
 
   /** The file for writing; it stays open until `close`, because a file that is opened later may not hear of a failed write. */
   writable(name: string): Promise<OpenFile> {
-    const known = this.#writable.get(name);
+    const known = this.#writable?.get(name);
     if (known !== undefined) return known;
     const opened = this.#files.open(`${this.folder}/${name}`, 'write');
-    this.#writable.set(name, opened);
+    (this.#writable ??= new Map()).set(name, opened);
     return opened;
   }
 
   isOpen(name: string): boolean {
-    return this.#writable.has(name);
+    return this.#writable?.has(name) === true;
   }
 
   /** Frees the memory that quick seeking needs; it is built again while reading. */
@@ -138,15 +138,15 @@ export class SegmentFiles {
 
   /** Closes a file that is not written any more. */
   async close(name: string): Promise<void> {
-    const opened = this.#writable.get(name);
-    this.#writable.delete(name);
+    const opened = this.#writable?.get(name);
+    this.#writable?.delete(name);
     // A file that could not be opened was reported when it was to be written.
     const file = await opened?.catch(() => undefined);
     await file?.close();
   }
 
   async closeAll(): Promise<void> {
-    for (const name of this.#writable.keys()) await this.close(name);
+    for (const name of this.#writable?.keys() ?? []) await this.close(name);
     await this.#removing;
   }
 

@@ -22,11 +22,11 @@ export class SegmentLog implements Log, ReadableLog {
   readonly loss: LogLoss | undefined;
   readonly #log: LogContext;
   readonly #writer: LogWriter;
-  readonly #disk: LogDisk;
+  #usedDisk: LogDisk | undefined;
   readonly #keeper: LogKeeper;
   readonly #waiters: LogWaiters;
   readonly #onClosed: () => void;
-  readonly #readers = new Set<SegmentLogReader>();
+  #readers: Set<SegmentLogReader> | undefined;
   #moreWaits: (() => void)[] = [];
   #readyWaits: (() => void)[] = [];
   #isTurnPlanned = false;
@@ -45,11 +45,21 @@ export class SegmentLog implements Log, ReadableLog {
     this.#log = log;
     this.#onClosed = onClosed;
     const { durability, segmentBytes, waitingBytesMax } = options;
-    const start = { ...opened, id: this.id, durability, segmentBytes, waitingBytesMax };
+    const { next, life, term, timeMs, segment } = opened;
+    const start = { id: this.id, next, life, term, timeMs, segment, durability, segmentBytes, waitingBytesMax };
     this.#writer = new LogWriter(start, shared.pool, shared.checksum);
     this.#waiters = new LogWaiters(this.#writer, durability);
     this.#keeper = new LogKeeper(log, opened.first);
-    this.#disk = new LogDisk(log, {
+  }
+
+  get #disk(): LogDisk {
+    this.#usedDisk ??= this.#createDisk();
+    return this.#usedDisk;
+  }
+
+  /** Only a log that is written needs it. */
+  #createDisk(): LogDisk {
+    return new LogDisk(this.#log, {
       wrote: () => this.#writer.wrote(this.#disk),
       writeFailed: (fault) => this.#writer.writeFailed(fault, this.#disk),
       synced: () => this.#writer.synced(this.#disk),
@@ -126,7 +136,7 @@ export class SegmentLog implements Log, ReadableLog {
   read(from: number): LogReader {
     if (this.#closing !== undefined) throw stoppedError(this.name);
     const reader = new SegmentLogReader(this, from);
-    this.#readers.add(reader);
+    (this.#readers ??= new Set()).add(reader);
     return reader;
   }
 
@@ -185,7 +195,7 @@ export class SegmentLog implements Log, ReadableLog {
     const segment = await cutLog(this.#resting(), from, this.#log);
     this.#writer.restart(segment);
     this.#keeper.restart(from, isAhead);
-    for (const reader of this.#readers) reader.rewind(from);
+    for (const reader of this.#readers ?? []) reader.rewind(from);
   }
 
   close(): Promise<void> {
@@ -207,7 +217,7 @@ export class SegmentLog implements Log, ReadableLog {
     // A log that promises no sync gets one from time to time, so that it need not be searched far after a power failure.
     if (wasUsed && this.#restCount % syncEveryRests === 0 && syncedNext < next) this.#writer.requestSync(this.#disk);
     if (wasUsed || !isIdle || segment === undefined || this.#closing !== undefined) return;
-    if (this.#readers.size === 0) this.files.forgetIndexes();
+    if (this.#readers === undefined) this.files.forgetIndexes();
     if (syncedNext < next) {
       this.#writer.requestSync(this.#disk);
       return;
@@ -227,7 +237,8 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   forget(reader: SegmentLogReader): void {
-    this.#readers.delete(reader);
+    this.#readers?.delete(reader);
+    if (this.#readers?.size === 0) this.#readers = undefined;
     // It may wait for more.
     this.#wakeReaders();
   }
@@ -299,7 +310,7 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   async #close(): Promise<void> {
-    for (const reader of this.#readers) reader.close();
+    for (const reader of this.#readers ?? []) reader.close();
     this.#endTurn();
     const { next, syncedNext } = this.#writer;
     try {

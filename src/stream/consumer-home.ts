@@ -6,7 +6,7 @@ import { bytesToConsumerState, consumerStateToBytes } from '../protocol/stream/c
 import type { Log, RecordBatch } from '../spi/log.js';
 import type { StateTable } from '../spi/state-store.js';
 import type { ConsumerInfo } from '../spi/streams.js';
-import { ConsumerReader } from './consumer-reader.js';
+import { ConsumerReader, type OpenRecord, recordsToBatch } from './consumer-reader.js';
 import type { Reading } from './limited-series.js';
 import { findRecordTime } from './record-time.js';
 import type { StreamState } from './stream-context.js';
@@ -171,7 +171,7 @@ export class ConsumerHome {
     const isKnown = this.#oldest.sequence === position && this.#oldest.timeMs > 0;
     if (isKnown || position >= log.end || this.#isStopped) return;
     const record = this.#reader.records.get(position);
-    this.#oldest = { sequence: position, timeMs: record?.timeMs ?? 0 };
+    this.#oldest = { sequence: position, timeMs: record?.batch.timeMs ?? 0 };
     if (record !== undefined) return;
     try {
       const timeMs = (await findRecordTime(log, position)) ?? 0;
@@ -255,7 +255,7 @@ export class ConsumerHome {
     const record = this.#reader.records.get(sequence);
     if (record === undefined || !this.#isRunning()) return;
     try {
-      await this.#parts.bury(record, { attempt, reason });
+      await this.#parts.bury(recordsToBatch(record, record), { attempt, reason });
       if (this.#isRunning()) await this.settle([{ kind: 'done', sequence }]);
     } catch (error) {
       const { logger, clock, stream } = this.#parts;
@@ -294,7 +294,7 @@ export class ConsumerHome {
 /** One program that takes events, with what it gets at the end of the turn. */
 interface Member {
   readonly sink: MemberSink;
-  records: RecordBatch[];
+  records: OpenRecord[];
   attempts: number[];
 }
 
@@ -303,7 +303,20 @@ function flush(member: Member, next: number): void {
   if (records.length === 0) return;
   member.records = [];
   member.attempts = [];
-  member.sink.deliver({ chunk: { batches: records, next }, attempts });
+  member.sink.deliver({ chunk: { batches: joinNeighbours(records), next }, attempts });
+}
+
+function joinNeighbours(records: readonly OpenRecord[]): readonly RecordBatch[] {
+  const batches: RecordBatch[] = [];
+  let first: OpenRecord | undefined;
+  records.forEach((record, index) => {
+    first ??= record;
+    const next = records[index + 1];
+    if (next?.batch === record.batch && next.start === record.end) return;
+    batches.push(recordsToBatch(first, record));
+    first = undefined;
+  });
+  return batches;
 }
 
 const buryAgainMs = 5000;

@@ -7,13 +7,39 @@ import type { TopicFilter } from './topic-filter.js';
 /** Bytes that a consumer takes from the disk at once. */
 const readBytes = 256 * 1024;
 
+/** Reads that open records may keep in memory. Older records get their own bytes. */
+const readsKept = 8;
+
+/** Where the record of an open event lies in a batch. */
+export interface OpenRecord {
+  readonly sequence: number;
+  readonly batch: RecordBatch;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** The records from `first` to `last`, which are neighbours in one batch, without a copy. */
+export function recordsToBatch({ sequence: first, batch, start }: OpenRecord, last: OpenRecord): RecordBatch {
+  const next = last.sequence + 1;
+  const { life, timeMs } = batch;
+  return {
+    kind: 'records',
+    first,
+    next,
+    count: next - first,
+    life,
+    timeMs,
+    body: batch.body.subarray(start, last.end),
+  };
+}
+
 /**
- * Offers the events of a log to a consumer, as many as it wants, and keeps the bytes of those that are not finished. Of the rest it holds one
- * read at most.
+ * Offers the events of a log to a consumer, as many as it wants, and keeps the bytes of those that are not finished. Of the rest it holds a few
+ * reads at most.
  */
 export class ConsumerReader {
-  /** The record of each open event, as a batch of one. */
-  readonly records: Map<number, RecordBatch> = new Map();
+  /** The record of each open event, the oldest first. */
+  readonly records: Map<number, OpenRecord> = new Map();
   readonly #log: Log;
   readonly #filter: TopicFilter | undefined;
   readonly #onGap: (gap: GapBatch) => void;
@@ -25,6 +51,8 @@ export class ConsumerReader {
   readonly #reopened: Map<number, number>;
   #reader: LogReader | undefined;
   readonly #readAt: number;
+  /** Where the last reads began. */
+  readonly #readStarts: number[] = [];
   #batches: LogBatch[] = [];
   #batch: RecordBatch | undefined;
 
@@ -68,6 +96,7 @@ export class ConsumerReader {
   /** Reads more, and waits until there is more. Returns false after `close`. */
   async load(): Promise<boolean> {
     this.#reader ??= this.#log.read(this.#readAt);
+    if (this.#readStarts.push(this.#reader.position) > readsKept) this.#releaseRead();
     const batches = await this.#reader.next(readBytes);
     this.#batches = [...batches];
     return batches.length > 0;
@@ -75,6 +104,17 @@ export class ConsumerReader {
 
   close(): void {
     this.#reader?.close();
+  }
+
+  #releaseRead(): void {
+    const from = this.#readStarts.shift() ?? 0;
+    for (const [sequence, record] of this.records) {
+      if (sequence >= (this.#readStarts[0] ?? 0)) return;
+      if (sequence < from) continue;
+      const part = recordsToBatch(record, record);
+      const body = new Uint8Array(part.body);
+      this.records.set(sequence, { sequence, batch: { ...part, body }, start: 0, end: body.length });
+    }
   }
 
   #openBatch(machine: ConsumerMachine): boolean {
@@ -96,14 +136,12 @@ export class ConsumerReader {
     const { sequence, valueEnd } = cursor;
     const attempt = this.#reopened.get(sequence);
     if (sequence < this.#resumeAt && attempt === undefined) return;
-    this.#reopened.delete(sequence);
+    if (attempt !== undefined) this.#reopened.delete(sequence);
     if (sequence < machine.readPosition && attempt === undefined) return;
     if (this.#filter !== undefined && !this.#filter.matches(cursor.topic, sequence)) return;
     const head = this.#heads.read(cursor.bytes, cursor.headersStart, cursor.valueStart);
     if (head === undefined || head.missed !== undefined) return;
-    // A copy: a part of the batch would keep the whole of it in memory.
-    const body = batch.body.slice(cursor.recordStart, valueEnd);
-    this.records.set(sequence, { ...batch, first: sequence, next: sequence + 1, count: 1, body });
+    this.records.set(sequence, { sequence, batch, start: cursor.recordStart, end: valueEnd });
     machine.offer(sequence, head.key ?? cursor.topic, attempt);
   }
 }

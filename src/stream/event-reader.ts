@@ -1,20 +1,23 @@
 import { ClusterError } from '../core/errors.js';
 import { RecordCursor } from '../protocol/log/record-cursor.js';
 import { type RecordHead, RecordHeadReader } from '../protocol/stream/record-head.js';
-import type { Codec } from '../spi/codec.js';
+import type { LaneDecoder } from '../spi/codec.js';
 import type { LogBatch } from '../spi/log.js';
 import type { StreamEvent, StreamGap } from '../spi/streams.js';
 
 const noCaptures: Readonly<Record<string, string>> = Object.freeze({});
 
+/** Decodes the values of records. */
+export type ValueDecoder = Pick<LaneDecoder, 'decode'>;
+
 /** Makes events of records. One reader for each reading: it remembers what repeats. */
 export class EventReader {
-  readonly #codec: Codec;
+  readonly #decoder: ValueDecoder;
   readonly #heads = new RecordHeadReader();
   readonly #cursor = new RecordCursor();
 
-  constructor(codec: Codec) {
-    this.#codec = codec;
+  constructor(decoder: ValueDecoder) {
+    this.#decoder = decoder;
   }
 
   /** Passes the events and the gaps of a batch on, in order. */
@@ -29,28 +32,34 @@ export class EventReader {
       const { sequence } = cursor;
       const head = this.#heads.read(cursor.bytes, cursor.headersStart, cursor.valueStart);
       if (head === undefined) onGap({ from: sequence, to: sequence + 1, reason: 'damaged' });
-      else if (head.missed === undefined) onEvent(this.#toEvent(head, cursor.value));
+      else if (head.missed === undefined) onEvent(this.#toEvent(head));
       else onGap({ from: sequence, to: sequence, reason: 'not-recorded', ...head.missed });
     }
   }
 
-  #toEvent(head: RecordHead, bytes: Uint8Array): StreamEvent {
+  #toEvent(head: RecordHead): StreamEvent {
     const { topic, sequence, timeMs } = this.#cursor;
-    const value = this.#decode(bytes, sequence);
+    const value = this.#decode();
     const { source, headers, id, key, edge } = head;
-    const event = { topic, value, headers, source, captures: noCaptures, sequence, timeMs };
-    if (id === undefined && key === undefined && edge === undefined) return event;
-    return {
-      ...event,
-      ...(id === undefined ? undefined : { id }),
-      ...(key === undefined ? undefined : { key }),
-      ...(edge === undefined ? undefined : { edge }),
+    const event: { -readonly [Name in keyof StreamEvent]: StreamEvent[Name] } = {
+      topic,
+      value,
+      headers,
+      source,
+      captures: noCaptures,
+      sequence,
+      timeMs,
     };
+    if (id !== undefined) event.id = id;
+    if (key !== undefined) event.key = key;
+    if (edge !== undefined) event.edge = edge;
+    return event;
   }
 
-  #decode(bytes: Uint8Array, sequence: number): unknown {
+  #decode(): unknown {
+    const { bytes, valueStart, valueEnd, sequence } = this.#cursor;
     try {
-      return this.#codec.decode(bytes);
+      return this.#decoder.decode(bytes, valueStart, valueEnd);
     } catch (cause) {
       throw new ClusterError('invalid-value', `record ${sequence} cannot be decoded`, { cause });
     }

@@ -20,6 +20,8 @@ import { StreamRecorder } from './stream-recorder.js';
 /** Where events go that a consumer could not handle. */
 export type BuryIn = (stream: string, record: NewRecord, source: StreamDefinition) => Promise<void>;
 
+const noConsumers: ReadonlyMap<string, ConsumerHome> = new Map();
+
 /** The reason of a dead letter must fit into a header. */
 const reasonLengthMax = 1000;
 
@@ -29,12 +31,11 @@ export class HostedStream implements MeteredStream {
   readonly #parts: LocalStreamsParts;
   readonly #bury: BuryIn;
   readonly #state: StreamState;
-  readonly #positions: StateTable;
   readonly #settings: StateTable;
   /** Made by the first use, so that an idle stream stays small. */
   #usedOrigins: Origins | undefined;
   #endError: ClusterError | undefined;
-  readonly #consumers = new Map<string, ConsumerHome>();
+  #usedConsumers: Map<string, ConsumerHome> | undefined;
   readonly #recorder: StreamRecorder | undefined;
   readonly #counts = new StreamCounts();
   /** What the stream had when this node opened it. */
@@ -46,7 +47,6 @@ export class HostedStream implements MeteredStream {
     this.#parts = parts;
     this.#bury = bury;
     this.#state = home.copied?.state ?? parts.store;
-    this.#positions = this.#state.table(`positions/${home.name}`);
     this.#settings = this.#state.table(`consumers/${home.name}`);
     const origins = this.#state.table(`origins/${home.name}`);
     if (origins.size > 0) this.#usedOrigins = new Origins(home, origins);
@@ -59,6 +59,14 @@ export class HostedStream implements MeteredStream {
 
   get definition(): StreamDefinition {
     return this.home.definition;
+  }
+
+  get #consumers(): ReadonlyMap<string, ConsumerHome> {
+    return this.#usedConsumers ?? noConsumers;
+  }
+
+  get #positions(): StateTable {
+    return this.#state.table(`positions/${this.home.name}`);
   }
 
   get #origins(): Origins {
@@ -168,7 +176,7 @@ export class HostedStream implements MeteredStream {
 
   async removeConsumer(name: string): Promise<void> {
     this.findConsumer(name).stop(new ClusterError('not-found', `consumer ${name} was removed`));
-    this.#consumers.delete(name);
+    this.#usedConsumers?.delete(name);
     this.#positions.delete(name);
     this.#settings.delete(name);
     this.#trim();
@@ -258,7 +266,7 @@ export class HostedStream implements MeteredStream {
       counts: this.#counts,
       onPosition: () => this.#trim(),
     });
-    this.#consumers.set(name, consumer);
+    (this.#usedConsumers ??= new Map()).set(name, consumer);
     return consumer;
   }
 

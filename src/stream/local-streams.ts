@@ -245,7 +245,7 @@ export class LocalStreams implements StreamHost {
     });
   }
 
-  async appendOne(name: string, record: NewRecord): Promise<AppendReceipt> {
+  appendOne(name: string, record: NewRecord): Promise<AppendReceipt> {
     return this.#find(name).home.append(record);
   }
 

@@ -48,7 +48,7 @@ export class MemberSession {
     this.#request = request;
     this.#parts = parts;
     this.#user = user;
-    this.#reader = new EventReader(parts.codec);
+    this.#reader = new EventReader(parts.decoder);
     void this.#join();
   }
 
@@ -121,16 +121,12 @@ export class MemberSession {
 
   #deliver({ chunk, attempts }: Deliveries): void {
     let index = 0;
-    for (const batch of chunk.batches) {
-      const attempt = attempts[index] ?? 1;
-      index += 1;
+    const onEvent = (event: StreamEvent): void => {
       this.#credit -= 1;
-      this.#reader.read(
-        batch,
-        (event) => this.#user.event(event, attempt),
-        // The home passes only records on that it could read.
-        () => undefined,
-      );
-    }
+      index += 1;
+      this.#user.event(event, attempts[index - 1] ?? 1);
+    };
+    // The home passes only records on that it could read, so there is no gap.
+    for (const batch of chunk.batches) this.#reader.read(batch, onEvent, () => undefined);
   }
 }

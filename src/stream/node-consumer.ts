@@ -9,6 +9,7 @@ import type {
   StreamEvent,
 } from '../spi/streams.js';
 import { ConsumedEvent } from './consumed-event.js';
+import { ConsumerHandler } from './consumer-handler.js';
 import { MemberSession } from './member-session.js';
 import type { NodeStreamParts } from './stream-context.js';
 import { toStartPoint } from './start-point.js';
@@ -29,31 +30,8 @@ export class NodeConsumer implements StreamConsumer {
   handle(handle: (event: StreamEvent) => unknown, { concurrencyMax = 64 }: HandleOptions = {}): () => Promise<void> {
     checkFunction('the handler of a consumer', handle);
     checkInteger('concurrencyMax', concurrencyMax, 1, 100_000);
-    const running = new Set<Promise<void>>();
-    const { logger } = this.#parts;
-    const fields = { stream: this.#request.stream, consumer: this.name };
-    let isStopping = false;
-    const session = new MemberSession(this.#request, this.#parts, {
-      event: (event, attempt) => {
-        if (isStopping) {
-          // For another member, or for the next start. If this is not said, leaving says it.
-          session.settle({ kind: 'later', sequence: event.sequence, delayMs: 0 }).catch(() => undefined);
-          return;
-        }
-        const work = this.#work(handle, new ConsumedEvent(event, attempt, session)).finally(() => {
-          running.delete(work);
-          session.request(1);
-        });
-        running.add(work);
-      },
-      ended: (error) => logger.error('a consumer of a stream ended', { ...fields, error }),
-    });
-    session.request(concurrencyMax);
-    return async () => {
-      isStopping = true;
-      await Promise.allSettled(running);
-      session.stop();
-    };
+    const handler = new ConsumerHandler(this.#request, this.#parts, handle, concurrencyMax);
+    return () => handler.stop();
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Delivery, undefined> {
@@ -79,25 +57,6 @@ export class NodeConsumer implements StreamConsumer {
 
   #host(): StreamHost {
     return this.#parts.hostOf(this.#request.stream);
-  }
-
-  async #work(handle: (event: StreamEvent) => unknown, event: ConsumedEvent): Promise<void> {
-    const { logger } = this.#parts;
-    const fields = { stream: this.#request.stream, consumer: this.name, sequence: event.sequence };
-    let failure: unknown;
-    let isDone = false;
-    try {
-      await handle(event);
-      isDone = true;
-    } catch (error) {
-      failure = error;
-    }
-    if (!isDone) logger.warn('a handler of a stream failed; the event comes again', { ...fields, error: failure });
-    try {
-      await (isDone ? event.done() : event.later());
-    } catch (error) {
-      logger.info('an event was not acknowledged and comes again', { ...fields, error });
-    }
   }
 }
 

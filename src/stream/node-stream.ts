@@ -26,16 +26,16 @@ import type { NewRecord } from './stream-host.js';
 export class NodeStream implements EventStream {
   readonly name: string;
   readonly #parts: NodeStreamParts;
-  readonly #line: AppendLine;
+  #line: AppendLine | undefined;
 
   constructor(name: string, parts: NodeStreamParts) {
     this.name = name;
     this.#parts = parts;
-    this.#line = new AppendLine(name, parts);
   }
 
   append(value: unknown, options: AppendOptions = {}): Promise<AppendReceipt> {
     try {
+      this.#line ??= new AppendLine(this.name, this.#parts);
       return this.#line.append(this.#toRecord(value, options));
     } catch (error) {
       return Promise.reject(ClusterError.from(error, 'invalid-value'));
@@ -52,7 +52,7 @@ export class NodeStream implements EventStream {
     };
     return new Reading({
       open: () => new PendingSource(async () => this.#parts.hostOf(this.name).read(request)),
-      newReader: () => new EventReader(this.#parts.codec),
+      newReader: () => new EventReader(this.#parts.decoder),
       onGap:
         onGap ??
         ((gap) => this.#parts.logger.warn('a reader of a stream misses events', { stream: this.name, ...gap })),

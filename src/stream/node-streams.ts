@@ -27,6 +27,7 @@ export interface NodeStreamsParts {
   /** Rejects when a stream would collect its own records. */
   readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
   readonly codec: Codec;
+  readonly decoder: NodeStreamParts['decoder'];
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -52,9 +53,18 @@ export class NodeStreams implements Streams {
 
   constructor(parts: NodeStreamsParts) {
     this.#parts = parts;
-    const { self, edge, codec, clock, logger } = parts;
+    const { self, edge, codec, decoder, clock, logger } = parts;
     const hasCopies = (stream: string): boolean => this.definitionOf(stream)?.copies === 2;
-    this.#streamParts = { self, edge, codec, clock, logger, hasCopies, hostOf: (stream) => this.#hostOf(stream) };
+    this.#streamParts = {
+      self,
+      edge,
+      codec,
+      decoder,
+      clock,
+      logger,
+      hasCopies,
+      hostOf: (stream) => this.#hostOf(stream),
+    };
   }
 
   /** Opens the streams that live here, and tells the others. */

@@ -6,6 +6,7 @@ import type { Log, Logs } from '../spi/log.js';
 import type { Metrics } from '../spi/metrics.js';
 import type { StateStore } from '../spi/state-store.js';
 import type { StreamDefinition } from '../spi/streams.js';
+import type { ValueDecoder } from './event-reader.js';
 import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
@@ -38,6 +39,7 @@ export interface NodeStreamParts {
   readonly codec: Codec;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly decoder: ValueDecoder;
   /** The home of a stream. Throws `unavailable` while it is away. */
   readonly hostOf: (stream: string) => StreamHost;
   /** True for a stream whose home can change. */

@@ -55,7 +55,13 @@ describe('streams of one node', () => {
       bus,
       directory,
     });
-    streams = new NodeStreams({ ...shared, directory, local, findHost: () => undefined });
+    streams = new NodeStreams({
+      decoder: createMsgpackCodec().createDecoder(),
+      ...shared,
+      directory,
+      local,
+      findHost: () => undefined,
+    });
     await streams.start();
   }
 

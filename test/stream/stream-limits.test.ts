@@ -51,6 +51,18 @@ describe('a stream at its limits', () => {
     assert.equal((await cluster.settle(dead.info())).next, 4);
   });
 
+  it('delivers an event again long after it was read', async () => {
+    const stream = await define();
+    const values = Array.from({ length: 40 }, (_, index) => `${index}`.padEnd(100_000));
+    await cluster.settle(Promise.all(values.map((value, index) => stream.append(value, { key: `${index}` }))));
+    const seen: unknown[] = [];
+    stream.consumer('worker', { retryMs: 5000 }).handle(({ value }) => {
+      if (seen.push(value) === 2) throw new Error('not now');
+    });
+    await cluster.until(() => seen.length === 41);
+    assert.deepEqual(seen, [...values, values[1]]);
+  });
+
   it('ends its readers with an error when the home stops, and no other node takes its place', async () => {
     const ended = assert.rejects(lastValueFrom((await define()).read().toObservable()), { code: 'unavailable' });
     await cluster.pass(100);

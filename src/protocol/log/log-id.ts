@@ -9,7 +9,6 @@ export function hexInto(hex: string, target: Uint8Array, at: number): void {
 
 /** Returns two digits for each byte. */
 export function bytesToHex(bytes: Uint8Array, start: number, end: number): string {
-  let hex = '';
-  for (let index = start; index < end; index += 1) hex += (bytes[index] ?? 0).toString(16).padStart(2, '0');
-  return hex;
+  // Joined, because a text that grows piece by piece keeps all its pieces.
+  return Array.from(bytes.subarray(start, end), (byte) => byte.toString(16).padStart(2, '0')).join('');
 }

@@ -1,5 +1,5 @@
 import { emptyBytes } from '../../core/bytes.js';
-import { bytesToText } from '../../core/text.js';
+import { bytesToText, sliceToText } from '../../core/text.js';
 import type { RecordBatch } from '../../spi/log.js';
 import { recordHeadBytes, removedMark, writeRemoved } from './record-writer.js';
 
@@ -16,7 +16,6 @@ export class RecordCursor {
   /** Also where the headers end. */
   valueStart = 0;
   valueEnd = 0;
-  readonly #texts: TextTable = new TextTable();
   #view: DataView = new DataView(new ArrayBuffer(0));
   #baseMs = 0;
   #left = 0;
@@ -64,7 +63,7 @@ export class RecordCursor {
 
   /** The record's topic. Topics that repeat are one text. */
   get topic(): string {
-    return this.#texts.get(this.bytes, this.#topicStart, this.headersStart);
+    return topicTexts.get(this.bytes, this.#view, this.#topicStart, this.headersStart);
   }
 
   /** A view of the record's value. */
@@ -158,30 +157,46 @@ export function removedRecords(count: number): Uint8Array {
   return bytes;
 }
 
-/** Texts that were read lately, found by their bytes: decoding a topic takes five times as long as finding it here. */
-class TextTable {
-  readonly #texts: string[] = [];
+/** A text with its UTF-8 as numbers of four bytes. The last number overlaps the one before it. */
+interface KnownText {
+  readonly text: string;
+  readonly lengthBytes: number;
+  readonly words: readonly number[];
+}
 
-  get(bytes: Uint8Array, start: number, end: number): string {
-    let hash = end - start;
-    for (let index = start; index < end; index += 1) hash = Math.imul(hash ^ (bytes[index] ?? 0), 0x01000193);
-    const slot = (hash ^ (hash >>> 15)) & (textSlots - 1);
-    const known = this.#texts[slot];
-    if (known !== undefined && isSame(known, bytes, start, end)) return known;
+/** Texts that were read lately, found by their bytes: that is several times faster than decoding them. */
+class TextTable {
+  #known: (KnownText | undefined)[] | undefined;
+
+  get(bytes: Uint8Array, view: DataView, start: number, end: number): string {
+    const lengthBytes = end - start;
+    if (lengthBytes < 4 || lengthBytes > keptBytesMax) return sliceToText(bytes, start, end);
+    let hash = lengthBytes;
+    for (let at = start; at < end; at += 4) hash = Math.imul(hash ^ (hash >>> 15) ^ wordAt(view, at, end), 0x2c1b3c6d);
+    const slot = hash >>> (32 - slotBits);
+    this.#known ??= Array.from({ length: 2 ** slotBits }, () => undefined);
+    const known = this.#known[slot];
+    if (known?.lengthBytes === lengthBytes && isSame(known.words, view, start, end)) return known.text;
     const text = bytesToText(bytes.subarray(start, end));
-    this.#texts[slot] = text;
+    const words: number[] = [];
+    for (let at = start; at < end; at += 4) words.push(wordAt(view, at, end));
+    this.#known[slot] = { text, lengthBytes, words };
     return text;
   }
 }
 
-const textSlots = 1024;
+const slotBits = 14;
+const keptBytesMax = 128;
+/** All cursors share it. */
+const topicTexts = new TextTable();
 
-/** True only for ASCII; other texts are decoded each time. */
-function isSame(text: string, bytes: Uint8Array, start: number, end: number): boolean {
-  if (text.length !== end - start) return false;
-  for (let index = 0; index < text.length; index += 1) {
-    const unit = text.charCodeAt(index);
-    if (unit > 0x7f || unit !== bytes[start + index]) return false;
+function wordAt(view: DataView, at: number, end: number): number {
+  return view.getInt32(Math.min(at, end - 4), true);
+}
+
+function isSame(words: readonly number[], view: DataView, start: number, end: number): boolean {
+  for (let index = 0; index < words.length; index += 1) {
+    if (words[index] !== wordAt(view, start + index * 4, end)) return false;
   }
   return true;
 }

@@ -1,4 +1,6 @@
 import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
+import { canGenerate } from '../../codec/generate.js';
+import { LayoutDecoder } from '../../codec/layout-decoder.js';
 import { ClusterError } from '../../core/errors.js';
 import type { FeedingStream } from '../../edge/source-path.js';
 import type { Access } from '../../spi/access.js';
@@ -42,6 +44,7 @@ export interface StreamsDeps {
   };
   readonly options: {
     readonly access: Access;
+    readonly codeGeneration: boolean;
     readonly edge: ResolvedEdgeOptions | undefined;
   };
   readonly environment: EdgeEnvironment;
@@ -191,6 +194,7 @@ function createStreams(
     return host;
   };
   const checkSources = (stream: string, definition: StreamDefinition): Promise<void> => paths.check(stream, definition);
-  const streams = new NodeStreams({ ...shared, local, findHost, checkSources });
+  const decoder = new LayoutDecoder(codec, options.codeGeneration && canGenerate());
+  const streams = new NodeStreams({ ...shared, decoder, local, findHost, checkSources });
   return streams;
 }

@@ -9,7 +9,8 @@ export interface TableOwner {
 /** One table of a store. Reading is its own work; changes go through the store. */
 export class MemoryTable implements StateTable {
   readonly name: string;
-  readonly values: Map<string, StoredValue> = new Map();
+  /** Made by the first change: many tables stay empty. */
+  #values: Map<string, StoredValue> | undefined;
   readonly #owner: TableOwner;
 
   constructor(name: string, owner: TableOwner) {
@@ -17,21 +18,26 @@ export class MemoryTable implements StateTable {
     this.#owner = owner;
   }
 
+  get values(): Map<string, StoredValue> {
+    this.#values ??= new Map();
+    return this.#values;
+  }
+
   get size(): number {
-    return this.values.size;
+    return this.#values?.size ?? 0;
   }
 
   get(key: string): Uint8Array | undefined {
-    const stored = this.values.get(key);
+    const stored = this.#values?.get(key);
     return stored === undefined ? undefined : toView(stored);
   }
 
   has(key: string): boolean {
-    return this.values.has(key);
+    return this.#values?.has(key) === true;
   }
 
   *entries(): Iterable<readonly [key: string, value: Uint8Array]> {
-    for (const [key, stored] of this.values) yield [key, toView(stored)];
+    for (const [key, stored] of this.#values ?? []) yield [key, toView(stored)];
   }
 
   put(key: string, value: Uint8Array): void {
@@ -39,7 +45,7 @@ export class MemoryTable implements StateTable {
   }
 
   delete(key: string): void {
-    if (this.values.has(key)) this.#owner.change(this.name, key, undefined);
+    if (this.has(key)) this.#owner.change(this.name, key, undefined);
   }
 }
 
