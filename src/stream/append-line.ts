@@ -38,8 +38,8 @@ export class AppendLine {
 
   append(record: NewRecord): Promise<AppendReceipt> {
     this.#hasCopies ??= this.#parts.hasCopies(this.#stream);
-    const host = this.#hasCopies ? undefined : this.#parts.hostOf(this.#stream);
-    if (host?.appendOne !== undefined && !this.#isSending) return host.appendOne(this.#stream, record);
+    const host = this.#hasCopies || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
+    if (host?.appendOne !== undefined) return host.appendOne(this.#stream, record);
     if (this.#waiting.length >= waitingMax) {
       return Promise.reject(new ClusterError('overloaded', `${waitingMax} records wait for stream ${this.#stream}`));
     }

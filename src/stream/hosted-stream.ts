@@ -89,7 +89,8 @@ export class HostedStream implements MeteredStream {
       throw new ClusterError('not-found', `stream ${this.home.name} was removed and defined again`);
     }
     const { log, newest, copied } = this.home;
-    const source = new LogSource(log, request, { newest, counts: this.#counts, endError: () => this.#endError });
+    const syncs = request.log !== undefined && (this.definition.sync ?? 'always') !== 'always';
+    const source = new LogSource(log, request, { syncs, newest, counts: this.#counts, endError: () => this.#endError });
     // With a deadline: the records up to now may wait for a copy that does not come.
     if (copied !== undefined && request.untilNow) await log.stored();
     return source;

@@ -30,6 +30,11 @@ export interface SourceParts {
   /** For streams that keep only the newest records of each topic. */
   readonly newest?: NewestPerTopic | undefined;
   readonly counts?: StreamCounts;
+  /**
+   * Syncs the log before each chunk, for readers that copy it. After a power failure, the sequence of a lost record goes to another one, which the
+   * copy would take for a repetition.
+   */
+  readonly syncs?: boolean;
   /** Says why the log was closed. Without it the source ends as if it had read everything. */
   readonly endError?: () => Error | undefined;
 }
@@ -41,12 +46,14 @@ export class LogSource implements ChunkSource {
   readonly #filter: TopicFilter | undefined;
   #reader: LogReader | undefined;
   readonly #endAt: number;
+  readonly #syncs: boolean;
   #isClosed = false;
   readonly #endError: SourceParts['endError'];
   readonly #counts: StreamCounts | undefined;
 
   /** Throws `invalid-topic`. */
-  constructor(log: Log, request: ReadRequest, { newest, counts, endError }: SourceParts = {}) {
+  constructor(log: Log, request: ReadRequest, { newest, counts, endError, syncs = false }: SourceParts = {}) {
+    this.#syncs = syncs;
     this.#endError = endError;
     this.#counts = counts;
     this.#log = log;
@@ -65,7 +72,9 @@ export class LogSource implements ChunkSource {
       this.#counts?.addRead(chosen);
       // A reader of rare topics passes many chunks without a match; it hears nothing until there is one.
       const isNews = chosen.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
-      if (isNews) return { batches: chosen, next: reader.position };
+      if (!isNews) continue;
+      if (this.#syncs) await this.#log.stored('synced');
+      return { batches: chosen, next: reader.position };
     }
   }
 

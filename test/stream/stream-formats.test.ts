@@ -71,3 +71,19 @@ describe('streams that an earlier release wrote', () => {
     );
   });
 });
+
+describe('a stream with copies that an earlier release wrote', () => {
+  it('goes on with its records', async () => {
+    const disk = makeFolder();
+    cpSync('test/fixtures/stream-copies-format-1', disk.path, { recursive: true });
+    const node = createNode({ name: 'writer', port: 0, seeds: [], data: disk.path, logger: false });
+    try {
+      await node.start();
+      const orders = await node.streams.open('orders');
+      assert.deepEqual(await orders.append('boiler', { id: 'first' }), { sequence: 1, repeated: true, copies: 1 });
+    } finally {
+      await node.stop();
+      disk.remove();
+    }
+  });
+});

@@ -63,6 +63,20 @@ describe('a stream at its limits', () => {
     assert.deepEqual(seen, [...values, values[1]]);
   });
 
+  it('gives another stream only records that survive a power failure', async () => {
+    await define({ sync: 'never' });
+    const all = await cluster.settle(cluster.node('b').streams.define('all', { sources: [{ stream: 'jobs' }] }));
+    for (let round = 0; round < 4; round += 1) {
+      const stream = await define({ sync: 'never' });
+      await cluster.pass(11_000);
+      for (const value of [1, 2, 3]) await cluster.settle(stream.append(value));
+      await cluster.pass(200);
+      cluster.failPower('a');
+      await cluster.settle(cluster.start('a', { data: 'data' }));
+    }
+    assert.equal((await cluster.settle(all.info())).next, 13);
+  });
+
   it('ends its readers with an error when the home stops, and no other node takes its place', async () => {
     const ended = assert.rejects(lastValueFrom((await define()).read().toObservable()), { code: 'unavailable' });
     await cluster.pass(100);

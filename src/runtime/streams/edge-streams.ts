@@ -122,13 +122,11 @@ class SentStream implements EdgeStream {
     const start = { kind: 'sequence', sequence: from } as const;
     const { name, isSynced } = this.#parts;
     const request = { stream: name, from: start, patterns: topics, untilNow: false, tellsProgress: true };
-    const source = new LogSource(this.#log, request);
+    const source = new LogSource(this.#log, request, { syncs: !isSynced });
     return {
       next: async () => {
         const chunk = await source.next();
         if (chunk === undefined) return undefined;
-        // A power failure must not take what the hub has: its sequence would be given to another record, which the hub would take for a repetition.
-        if (!isSynced) await this.#log.stored('synced');
         return { bytes: chunkToBytes(chunk), next: chunk.next, lost: countLost(chunk) };
       },
       close: () => source.close(),

@@ -43,7 +43,9 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     for (const [stream, bytes] of store.table(heldTable).entries()) this.#add(bytesToHeldRow(stream, bytes));
     this.#unlisten = directory.listen((stream) => void this.#holders.get(stream)?.look());
     directory.offerData(true);
-    await Promise.all(Array.from(this.#holders.values(), (holder) => holder.look()));
+    // A strict stream needs the registry, whose majority may be waiting for this node to start.
+    const holders = [...this.#holders.values()].filter(({ row }) => row.definition.strict !== true);
+    await Promise.all(holders.map((holder) => holder.look()));
   }
 
   async stop(): Promise<void> {

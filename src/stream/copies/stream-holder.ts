@@ -246,7 +246,7 @@ export class StreamHolder {
     if (home !== undefined) this.#parts.directory.withdraw(this.row.stream);
   }
 
-  /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home. */
+  /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home, or if the files here were deleted. */
   async #align(home: string): Promise<HomeStatus | undefined> {
     const status = await this.#ask(home);
     if (status.kind === 'removed') await this.#delete(true);
@@ -259,6 +259,11 @@ export class StreamHolder {
     const isSynced = (this.row.definition.sync ?? 'always') === 'always';
     const isUnconfirmed = this.#strict !== undefined || (isSynced && isTailUnconfirmed(history, status));
     if (!isUnconfirmed) await this.#handIn(home, status, fork);
+    // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
+    if (isUnconfirmed && this.row.definition.retention?.eventsPerTopic !== undefined) {
+      await this.#delete(false);
+      return undefined;
+    }
     await this.#held.cut(fork);
     const fields = { stream: this.row.stream, home, from: fork, records: history.next - fork };
     if (isUnconfirmed) this.#parts.logger.info('records that never got a receipt were taken back', fields);
