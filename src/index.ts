@@ -85,15 +85,22 @@ export type { MembersEvent } from './runtime/members-stream.js';
 export { createGateway, type CreateComponent, type NodeGateway, type NodeGatewayOptions } from './runtime/gateway.js';
 export { createConsole, type ConsoleAccount, type ConsoleOptions, type NodeConsole } from './runtime/console.js';
 export type { ConsoleLogin, ConsoleUser } from './console/request-guard.js';
-export { createMqttBroker, type MqttBroker, type MqttBrokerOptions } from './runtime/mqtt-broker.js';
+export { createMqttBroker, type MqttBroker } from './runtime/mqtt-broker.js';
+export type { MqttBrokerOptions } from './runtime/broker/mqtt-broker-options.js';
 export type {
   BrokerAdmission,
   BrokerAuthenticate,
   BrokerAuthExchange,
   BrokerAuthMethod,
   BrokerAuthStep,
+  BrokerGrant,
+  BrokerLoginAnswer,
   BrokerRights,
 } from './broker/access.js';
+export type { DenyRule, DenyTarget } from './broker/access/deny-list.js';
+export type { DenyReport } from './runtime/broker/shared-deny-list.js';
+export type { MqttListener, MqttTls } from './runtime/broker/listener-options.js';
+export type { MqttLogin } from './runtime/broker/login-options.js';
 export type { BrokerCounters } from './broker/broker-counters.js';
 export type { BrokerLimits } from './broker/broker-options.js';
 export { createMqttGateway, type MqttGateway, type MqttGatewayOptions } from './runtime/mqtt-gateway.js';

@@ -119,7 +119,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
   // Types only: interfaces of streams name Observable.
   spi: [{ name: /^rxjs$/, dynamic: true }],
   codec: [{ name: /^msgpackr$/ }],
-  transport: [{ name: /^node:(net|tls|dgram)$/ }, { name: /^ws$/ }],
+  transport: [{ name: /^node:(net|tls|dgram|http|stream)$/ }, { name: /^ws$/ }],
   'cluster/link': [
     {
       name: /^rsocket-(core|tcp-client|tcp-server|flowable)(\/|$)/,
@@ -147,7 +147,12 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     { name: /^(node:(net|tls|https?|stream\/consumers)|yaml)$/ },
     { name: /^(mysql2\/promise|pg)$/, dynamic: true },
   ],
-  runtime: [node, ...rxjs],
+  runtime: [
+    node,
+    ...rxjs,
+    { name: /^(jose|bcryptjs)$/, files: /\/broker\// },
+    { name: /^(pg|mysql2\/promise)$/, dynamic: true },
+  ],
   cli: [node, { name: /^(commander|yaml|log-update|picocolors)$/ }],
   testing: [node, ...rxjs],
   // NestJS has loaded all of RxJS already.

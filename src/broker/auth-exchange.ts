@@ -29,7 +29,7 @@ export class AuthExchange {
     return this.#state === 'over';
   }
 
-  /** Gives the data of CONNECT, or of an AUTH that begins anew, to the program. */
+  /** Gives the data of CONNECT, or of an AUTH that begins a new exchange, to the program. */
   async begin(data: Uint8Array | undefined): Promise<void> {
     await this.#ask(data);
   }

@@ -1,20 +1,22 @@
-import type { MonotonicMs } from '../core/clock.js';
+import { after, type CancelTimer, type MonotonicMs } from '../core/clock.js';
 import type { Delivery } from '../protocol/mqtt/delivery.js';
 import type { AcknowledgePacket, ConnectPacket, Properties, ReasonPacket } from '../protocol/mqtt/packets.js';
 import { readPacket } from '../protocol/mqtt/read-packet.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
-import type { SessionLink } from '../protocol/mqtt/session.js';
+import { packetIdMax, type SessionLink } from '../protocol/mqtt/session.js';
 import { OutgoingAliases } from '../protocol/mqtt/topic-aliases.js';
 import { pingresp, writeAcknowledgement, writeReason } from '../protocol/mqtt/write-packet.js';
 import { writePublish } from '../protocol/mqtt/write-publish.js';
 import type { PacketConnection, PacketHandlers } from '../spi/packet-owner.js';
-import type { BrokerRights } from './access.js';
+import type { BrokerGrant, BrokerRights } from './access.js';
 import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import { type ClientTerms, expiryToMs } from './client-terms.js';
 import { IncomingMessages } from './incoming-messages.js';
 import { SubscriptionRequests } from './subscription-requests.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
+import { RateLimit } from './access/rate-limit.js';
+import { DeviceView } from './devices/device-view.js';
 
 /** What an admitted client needs. */
 export interface BrokerClientDeps {
@@ -22,7 +24,7 @@ export interface BrokerClientDeps {
   readonly connection: PacketConnection;
   readonly connect: ConnectPacket;
   readonly terms: ClientTerms;
-  readonly rights: BrokerRights;
+  readonly rights: BrokerGrant;
   readonly clientId: string;
 }
 
@@ -34,8 +36,14 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   readonly level: number;
   readonly receiveMax: number;
   readonly connectedAt: MonotonicMs;
+  readonly #rights: BrokerRights;
   readonly #deps: BrokerClientDeps;
   readonly #aliases: OutgoingAliases | undefined;
+  readonly #device: DeviceView | undefined;
+  readonly #rate: RateLimit | undefined;
+  /** Set while the client waits, because it sent more than its rate. */
+  #cancelPause: CancelTimer | undefined;
+  #cancelExpiry: CancelTimer | undefined;
   #entry: SessionEntry | undefined;
   #incoming: IncomingMessages | undefined;
   #requests: SubscriptionRequests | undefined;
@@ -43,7 +51,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #isOver = false;
 
   constructor(deps: BrokerClientDeps) {
-    const { context, connect, connection, terms, clientId } = deps;
+    const { context, connect, connection, terms, clientId, rights } = deps;
     this.#deps = deps;
     this.clientId = clientId;
     this.user = connect.user;
@@ -52,6 +60,12 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.receiveMax = terms.receiveMax;
     this.connectedAt = context.clock.now();
     this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax) : undefined;
+    const device = context.devices && new DeviceView(this, rights, context.devices);
+    this.#device = device;
+    this.#rights = device === undefined ? rights : { ...rights, mayRead: (topic) => device.mayRead(topic) };
+    const { packetsPerSecondMax: packets = context.limits.packetsPerSecondMax } = rights;
+    const { bytesPerSecondMax: bytes = context.limits.bytesPerSecondMax } = rights;
+    this.#rate = packets + bytes > 0 ? new RateLimit(packets, bytes) : undefined;
   }
 
   get isFull(): boolean {
@@ -67,20 +81,58 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       context,
       entry,
       session,
-      proceed: () => this.#deps.connection.proceed(),
-      close: (code: number, why: string) => this.close(code, why),
       terms,
-      rights,
+      rights: this.#rights,
+      device: this.#device,
+      proceed: () => this.#proceed(),
+      isOpen: () => !this.#isOver,
+      close: (code: number, why: string) => this.close(code, why),
       send: (packet: Uint8Array) => this.#send(packet),
       violate: (code: number, why: string) => this.#violate(code, why),
     };
     this.#incoming = new IncomingMessages(shared);
-    this.#requests = new SubscriptionRequests({ ...shared, isOpen: () => !this.#isOver });
+    this.#requests = new SubscriptionRequests(shared);
     session.attach(this, context.clock.now());
     context.onClient('connected', this);
+    // A client that finds its session does not subscribe again.
+    for (const { text, qos } of session.subscriptions.values()) this.#device?.onSubscribe(text, qos);
+    // The list may have changed while the session was opened.
+    if (context.gate.denyList.denies(this)) this.close(codes.notAuthorized, 'it is on the deny list');
+    this.#expireAt(rights.untilMs);
   }
 
   onPacket(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
+    const answer = this.#carryOut(bytes);
+    const type = (bytes[0] ?? 0) >> 4;
+    // The types 4 to 7 are acknowledgements: a client does not choose how many of them it sends.
+    if (this.#rate === undefined || answer === 'stop' || (type >= 4 && type <= 7)) return answer;
+    const { clock, counters } = this.#deps.context;
+    const waitMs = this.#rate.take(bytes.length, clock.now());
+    if (waitMs === 0) return answer;
+    counters.throttled += 1;
+    this.#cancelPause = clock.setTimer(after(clock.now(), waitMs), () => {
+      this.#cancelPause = undefined;
+      this.#proceed();
+    });
+    return 'wait';
+  }
+
+  #proceed(): void {
+    if (this.#cancelPause === undefined && this.#incoming?.isFull !== true && this.#requests?.isWaiting !== true)
+      this.#deps.connection.proceed();
+  }
+
+  #expireAt(untilMs: number | undefined): void {
+    this.#cancelExpiry?.();
+    if (untilMs === undefined || this.#isOver) return;
+    const { clock } = this.#deps.context;
+    const leftMs = untilMs - clock.wallMs();
+    if (leftMs <= 0) return this.close(codes.connectTime, 'its login has expired');
+    // The wall clock can be set, so it is read again every hour.
+    this.#cancelExpiry = clock.setTimer(after(clock.now(), Math.min(leftMs, 3_600_000)), () => this.#expireAt(untilMs));
+  }
+
+  #carryOut(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
     const { terms } = this.#deps;
     const packet = readPacket(bytes, terms.level);
     if (typeof packet === 'string') {
@@ -105,7 +157,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   onSilence(): void {
-    this.#end({ code: codes.keepAlive, why: 'it sent nothing for too long', how: 'destroy' });
+    this.#end({ code: codes.keepAlive, why: 'it sent nothing for too long', how: this.isFull ? 'destroy' : 'end' });
   }
 
   onDrain(): void {
@@ -118,7 +170,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   mayRead(topic: string): boolean {
-    return this.#deps.rights.mayRead?.(topic) !== false;
+    return this.#rights.mayRead?.(topic) !== false;
   }
 
   /** Disconnects the client with a reason. */
@@ -175,6 +227,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const now = this.#deps.context.clock.now();
     if (session === undefined) return 'more';
     if (kind === 'pubrel') this.#incoming?.onPubrel(packetId);
+    else if (kind === 'puback' && packetId > packetIdMax) this.#device?.onPuback(packetId, code);
     else if (kind === 'puback') session.onPuback(packetId, code, now);
     else if (kind === 'pubcomp') session.onPubcomp(packetId, now);
     else if (!session.onPubrec(packetId, code, now) && code < 0x80) {
@@ -200,7 +253,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     }
     const { remote, certificate } = connection;
     const { user, password } = connect;
-    const ask = context.beginExchange(method, { clientId, user, password, remote, certificate });
+    const ask = context.gate.beginExchange(method, { clientId, user, password, remote, certificate });
     if (ask === undefined) return this.#violate(codes.authMethod, 'its authentication method is not known any more');
     this.#exchange = new AuthExchange({
       method,
@@ -208,8 +261,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       send: (answer) => this.#send(answer),
       onEnd: (outcome) => {
         const data = outcome.data === undefined ? {} : { authData: outcome.data };
-        if (outcome.kind === 'admitted') this.#send(writeReason('auth', 0, { authMethod: method, ...data }));
-        else this.close(codes.notAuthorized, 'it did not authenticate again');
+        if (outcome.kind === 'admitted' && (outcome.user ?? user) === user) {
+          this.#send(writeReason('auth', 0, { authMethod: method, ...data }));
+          this.#expireAt(outcome.untilMs);
+        } else this.close(codes.notAuthorized, 'it did not authenticate again');
       },
     });
     void this.#exchange.begin(packet.properties.authData);
@@ -260,6 +315,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();
     this.#requests?.end();
+    this.#cancelPause?.();
+    this.#cancelExpiry?.();
+    this.#device?.end(code, dropsWill, this.#deps.connect.will);
     context.onClient('disconnected', this);
     if (this.#entry !== undefined) context.leaveSession(this.#entry, why, !dropsWill);
   }

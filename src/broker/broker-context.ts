@@ -2,9 +2,8 @@ import type { Clock, MonotonicMs } from '../core/clock.js';
 import type { LimitedLog } from '../core/limited-log.js';
 import type { Message } from '../protocol/mqtt/message.js';
 import type { Properties } from '../protocol/mqtt/packets.js';
-import type { ConnectAttempt } from '../spi/device.js';
-import type { BrokerAdmission } from './access.js';
-import type { AskStep } from './auth-exchange.js';
+import type { ClientGate } from './access/client-gate.js';
+import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './broker-options.js';
 import type { OnOpened, SessionWish } from './broker-sessions.js';
@@ -19,9 +18,9 @@ export interface BrokerContext {
   /** Largest packet that clients may send. */
   readonly packetBytesMax: number;
   /** Says who a client is and what it may do. */
-  readonly authenticate: (attempt: ConnectAttempt) => BrokerAdmission | Promise<BrokerAdmission>;
-  /** Begins an exchange of enhanced authentication; `undefined` for an unknown method. */
-  readonly beginExchange: (method: string, attempt: ConnectAttempt) => AskStep | undefined;
+  readonly gate: ClientGate;
+  /** The device gateway on the same listeners, if there is one. */
+  readonly devices?: BrokerDevices | undefined;
   /** A client id for a client without one. */
   readonly drawClientId: () => string;
   /** Gives a client its session, now or later. */

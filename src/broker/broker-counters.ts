@@ -18,6 +18,14 @@ export interface BrokerCounters {
   connected: number;
   /** Clients that were refused. */
   refused: number;
+  /** Clients that were disconnected by the deny list, or because their account or rights changed. */
+  revoked: number;
+  /** Connections that had to wait, because their client connects in a loop. */
+  connectsDelayed: number;
+  /** Times that a client had to wait, because it sent more than its rate. */
+  throttled: number;
+  /** Filters that were refused. */
+  filtersRefused: number;
   /** Clients that were disconnected because another one came with their client id. */
   takenOver: number;
   /** Clients that were disconnected because they broke a rule of MQTT. */
@@ -73,6 +81,10 @@ export function createBrokerCounters(): BrokerCounters {
     retained: 0,
     connected: 0,
     refused: 0,
+    revoked: 0,
+    connectsDelayed: 0,
+    throttled: 0,
+    filtersRefused: 0,
     takenOver: 0,
     violations: 0,
     messagesIn: 0,

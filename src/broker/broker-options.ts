@@ -28,6 +28,12 @@ export interface BrokerLimits {
   readonly keepAliveMaxMs?: number;
   /** Longest silence of a client without keep-alive, in milliseconds. @defaultValue 3600000 */
   readonly idleMs?: number;
+  /** Packets that a client may send in a second, without acknowledgements. A faster client is read more slowly. @defaultValue 0: no limit */
+  readonly packetsPerSecondMax?: number;
+  /** The same for bytes. @defaultValue 0: no limit */
+  readonly bytesPerSecondMax?: number;
+  /** Connections of one client id from one host in a minute. Further ones wait up to 3 s; 0 turns this off. @defaultValue 30 */
+  readonly connectsPerMinuteMax?: number;
   /** Time between two updates of the topics below `$SYS`, in milliseconds; 0 publishes none. @defaultValue 10000 */
   readonly sysPeriodMs?: number;
   /** Longest time that a message waits in the queue of a persistent session, in milliseconds. @defaultValue 604800000: seven days */
@@ -49,7 +55,7 @@ export interface ResolvedBrokerLimits extends Required<BrokerLimits>, SessionLim
 export function resolveBrokerLimits(given: BrokerLimits): ResolvedBrokerLimits {
   const resolved = { ...defaults, ...withoutUndefined(given) };
   for (const [name, value] of Object.entries(resolved)) {
-    const least = name === 'sysPeriodMs' || name === 'topicAliasMax' || name === 'sessionExpiryMaxMs' ? 0 : 1;
+    const least = mayBeZero.has(name) ? 0 : 1;
     if (typeof value === 'number') {
       checkInteger(`option ${name}`, value, least, mostOf[name] ?? Number.MAX_SAFE_INTEGER);
     }
@@ -72,6 +78,9 @@ const defaults: Required<BrokerLimits> = {
   topicAliasMax: 32,
   keepAliveMaxMs: 65_535_000,
   idleMs: 3_600_000,
+  packetsPerSecondMax: 0,
+  bytesPerSecondMax: 0,
+  connectsPerMinuteMax: 30,
   sysPeriodMs: 10_000,
   queueAgeMaxMs: 604_800_000,
   sessionCopies: 2,
@@ -88,3 +97,12 @@ const mostOf: Readonly<Record<string, number>> = {
   slots: 16_384,
   moveClientsMs: 10_000,
 };
+
+const mayBeZero: ReadonlySet<string> = new Set([
+  'sysPeriodMs',
+  'topicAliasMax',
+  'sessionExpiryMaxMs',
+  'packetsPerSecondMax',
+  'bytesPerSecondMax',
+  'connectsPerMinuteMax',
+]);

@@ -5,14 +5,12 @@ import type { Logger } from '../core/logger.js';
 import type { Random } from '../core/random.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
 import type { BusApi } from '../spi/bus.js';
-import type { ConnectAttempt } from '../spi/device.js';
 import type { PacketConnection, PacketHandlers, PacketOwner } from '../spi/packet-owner.js';
 import type { Placement } from '../spi/placement.js';
-import type { BrokerAdmission, BrokerAuthenticate, BrokerAuthExchange, BrokerAuthMethod } from './access.js';
-import { askAccess, askExchange } from './ask-access.js';
-import type { AskStep } from './auth-exchange.js';
+import type { ClientGate } from './access/client-gate.js';
+import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
-import { type BrokerCounters, createBrokerCounters } from './broker-counters.js';
+import type { BrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './broker-options.js';
 import { ClientHandshake } from './client-handshake.js';
 import { SysTopics } from './sys-topics.js';
@@ -32,17 +30,17 @@ export interface BrokerDeps {
   readonly limits: ResolvedBrokerLimits;
   /** Largest packet that clients may send. */
   readonly packetBytesMax: number;
-  /** Without it, every client may do everything. */
-  readonly authenticate?: BrokerAuthenticate | undefined;
-  /** Methods of enhanced authentication by name. */
-  readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>> | undefined;
+  readonly counters: BrokerCounters;
+  readonly gate: ClientGate;
+  /** The device gateway on the same listeners, if there is one. */
+  readonly devices?: BrokerDevices | undefined;
   /** Whether no other node is in the cluster. */
   readonly isAlone: () => boolean;
 }
 
 /** An MQTT broker whose topics are topics of the bus. It takes clients from listeners. */
 export class Broker implements PacketOwner {
-  readonly counters: BrokerCounters = createBrokerCounters();
+  readonly counters: BrokerCounters;
   readonly admin: BrokerAdmin;
   readonly #deps: BrokerDeps;
   readonly #context: BrokerContext;
@@ -53,6 +51,7 @@ export class Broker implements PacketOwner {
 
   constructor(deps: BrokerDeps) {
     this.#deps = deps;
+    this.counters = deps.counters;
     const { clock, limits, logger } = deps;
     const log = new LimitedLog(logger, clock);
     this.#parts = startBrokerParts({ ...deps, log, counters: this.counters });
@@ -118,8 +117,8 @@ export class Broker implements PacketOwner {
       limits,
       counters: this.counters,
       packetBytesMax,
-      authenticate: (attempt) => this.#authenticate(attempt),
-      beginExchange: (method, attempt) => this.#beginExchange(method, attempt),
+      gate: this.#deps.gate,
+      devices: this.#deps.devices,
       drawClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
       openSession: (client, wish, onOpened) => this.#openSession(client, wish, onOpened),
       leaveSession: (entry, reason, keepsWill) => sessions.leave(entry, reason, keepsWill),
@@ -128,24 +127,9 @@ export class Broker implements PacketOwner {
     };
   }
 
-  #authenticate(attempt: ConnectAttempt): BrokerAdmission | Promise<BrokerAdmission> {
-    const { authenticate, logger } = this.#deps;
-    return authenticate === undefined ? everything : askAccess(authenticate, attempt, logger);
-  }
-
-  #beginExchange(name: string, attempt: ConnectAttempt): AskStep | undefined {
-    const { authMethods = {}, logger } = this.#deps;
-    const method = Object.hasOwn(authMethods, name) ? authMethods[name] : undefined;
-    if (method === undefined) return undefined;
-    let exchange: BrokerAuthExchange | undefined;
-    // The method itself may throw as well.
-    const next: BrokerAuthExchange = (data) => (exchange ??= method(attempt))(data);
-    return (data) => askExchange(next, data, attempt, logger);
-  }
-
   #openSession(...[client, wish, onOpened]: Parameters<BrokerContext['openSession']>): void {
     const { cluster, sessions } = this.#parts;
-    const account = this.#deps.authenticate === undefined ? undefined : (wish.user ?? '');
+    const account = this.#deps.gate.verifiesUsers ? (wish.user ?? '') : undefined;
     if (this.#stopping !== undefined || !cluster.isReady) onOpened(codes.unavailable);
     else if (cluster.outbox.isFull) onOpened(codes.busy);
     else sessions.open(client, wish, account, onOpened);
@@ -157,5 +141,3 @@ export class Broker implements PacketOwner {
     this.counters.clients = this.#clients.size;
   }
 }
-
-const everything: BrokerAdmission = { kind: 'admitted' };

@@ -10,11 +10,13 @@ import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
 import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
+import { mayPublishOn } from './incoming-messages.js';
 
 /** A connection from its CONNECT to its CONNACK. Afterwards it passes everything on to the client. */
 export class ClientHandshake implements PacketHandlers {
   readonly #context: BrokerContext;
   readonly #connection: PacketConnection;
+  #clientId = '';
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
 
@@ -56,7 +58,7 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #judge(connect: ConnectPacket): void {
-    const { clientId, user, password, will } = connect;
+    const { user, password, will } = connect;
     const fault =
       findConnectFault(connect) ?? (will === undefined || isPayloadAsSaid(will) ? undefined : codes.payloadInvalid);
     if (fault !== undefined) {
@@ -64,18 +66,25 @@ export class ClientHandshake implements PacketHandlers {
       return;
     }
     const { remote, certificate } = this.#connection;
-    const attempt = { clientId, user, password, remote, certificate };
+    // Rights can name the client id, so it is drawn first.
+    this.#clientId = connect.clientId === '' ? this.#context.drawClientId() : connect.clientId;
+    const attempt = { clientId: this.#clientId, user, password, remote, certificate };
+    this.#context.gate.pace(attempt, () => this.#authenticate(connect, attempt));
+  }
+
+  #authenticate(connect: ConnectPacket, attempt: ConnectAttempt): void {
+    if (this.#connection.closed) return;
     if (connect.properties.authMethod !== undefined) {
       this.#exchangeAuth(connect, attempt, connect.properties.authMethod);
       return;
     }
-    const answer = this.#context.authenticate(attempt);
+    const answer = this.#context.gate.authenticate(attempt);
     if (answer instanceof Promise) void answer.then((later) => this.#obey(connect, later));
     else this.#obey(connect, answer);
   }
 
   #exchangeAuth(connect: ConnectPacket, attempt: ConnectAttempt, method: string): void {
-    const ask = this.#context.beginExchange(method, attempt);
+    const ask = this.#context.gate.beginExchange(method, attempt);
     if (ask === undefined) {
       this.#refuse(connect, codes.authMethod, 'the broker does not know its authentication method');
       return;
@@ -110,7 +119,9 @@ export class ClientHandshake implements PacketHandlers {
     // It may have gone while somebody was asked: then it must not take the session of a connected client.
     if (this.#connection.closed) return;
     if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
-    else this.#admit(connect, admission, told);
+    else if (connect.will !== undefined && !mayPublishOn(connect.will.topic, admission)) {
+      this.#refuse(connect, codes.notAuthorized, 'it may not publish on the topic of its will');
+    } else this.#admit(admission.user === undefined ? connect : { ...connect, user: admission.user }, admission, told);
   }
 
   #admit(connect: ConnectPacket, rights: BrokerAdmission & { readonly kind: 'admitted' }, told: Properties): void {
@@ -119,8 +130,8 @@ export class ClientHandshake implements PacketHandlers {
     const { limits, packetBytesMax } = context;
     const { level } = connect;
     const terms = findTerms(connect, limits);
-    const drawn = connect.clientId === '' ? context.drawClientId() : undefined;
-    const clientId = drawn ?? connect.clientId;
+    const clientId = this.#clientId;
+    const drawn = connect.clientId === '' ? clientId : undefined;
     const offer = { limits, packetBytesMax, assignedClientId: drawn };
     const properties = level === 5 ? { ...connackProperties(connect, terms, offer), ...told } : noProperties;
     const size = writeConnack(level, { sessionPresent: true, code: 0, properties })?.length ?? 0;

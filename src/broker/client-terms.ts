@@ -3,6 +3,8 @@ import { codes } from '../protocol/mqtt/reason-codes.js';
 import { findReasonText } from '../protocol/mqtt/reason-texts.js';
 import { findTopicFault } from '../protocol/mqtt/topic-filter.js';
 import type { ResolvedBrokerLimits } from './broker-options.js';
+import { findBusTopic } from './topic-map.js';
+import { variableLength } from '../protocol/mqtt/write-packet.js';
 
 /** What a client and the broker agreed on for one connection. */
 export interface ClientTerms {
@@ -59,8 +61,12 @@ export function findConnectFault({ level, clientId, cleanStart, will }: ConnectP
   if (clientId.length > clientIdLengthMax) return codes.clientIdInvalid;
   // Before MQTT 5, a client without an id cannot have a stored session (3.1.1, 3.1.3.1); MQTT 3.1 wants an id.
   if (clientId === '' && (level === 3 || (level === 4 && !cleanStart))) return codes.clientIdInvalid;
-  if (will !== undefined && findTopicFault(will.topic) !== undefined) return codes.topicInvalid;
+  if (will !== undefined && !isWillUsable(will)) return codes.topicInvalid;
   return undefined;
+}
+
+function isWillUsable({ topic, properties: { responseTopic = topic } }: NonNullable<ConnectPacket['will']>): boolean {
+  return (findTopicFault(topic) ?? findTopicFault(responseTopic)) === undefined && findBusTopic(topic) !== undefined;
 }
 
 /** Longest client id. MQTT asks servers to accept 23 characters. */
@@ -80,16 +86,14 @@ export function connackProperties(
   const askedMs = expiryToMs(properties.sessionExpiry ?? 0);
   return {
     receiveMax: limits.inFlightMax,
-    packetBytesMax: packetBytesMax + packetHeaderBytes,
+    // The Maximum Packet Size of MQTT includes the header; the limit of the listener does not.
+    packetBytesMax: packetBytesMax + 1 + variableLength(packetBytesMax),
     ...(limits.topicAliasMax === 0 ? {} : { topicAliasMax: limits.topicAliasMax }),
     ...(terms.expiryMs === askedMs ? {} : { sessionExpiry: Math.floor(terms.expiryMs / 1000) }),
     ...(terms.keepAliveMs === keepAlive * 1000 ? {} : { serverKeepAlive: terms.keepAliveMs / 1000 }),
     ...(assignedClientId === undefined ? {} : { assignedClientId }),
   };
 }
-
-/** The Maximum Packet Size of MQTT includes the header; the limit of the listener does not. */
-const packetHeaderBytes = 5;
 
 /** Writes an answer with the reason of its first refusal, if the client wants reasons and takes a packet of that size (3.4.2.2.2). */
 export function withReason(

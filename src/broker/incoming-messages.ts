@@ -13,17 +13,21 @@ import type { BrokerContext } from './broker-context.js';
 import { type ClientTerms, withReason } from './client-terms.js';
 import type { Outcome } from './cluster/outcome.js';
 import type { SessionEntry } from './session-entry.js';
+import type { DeviceView } from './devices/device-view.js';
+import type { MessageOutcome } from '../spi/device.js';
+import { findReasonText } from '../protocol/mqtt/reason-texts.js';
 
 /** What the parts of a client share. */
 export interface ClientPartDeps {
   readonly context: BrokerContext;
   readonly session: ClientSession;
   readonly entry: SessionEntry;
-  /** Reads on after `wait`. */
-  readonly proceed: () => void;
-  readonly close: (code: number, why: string) => void;
   readonly terms: ClientTerms;
   readonly rights: BrokerRights;
+  readonly device: DeviceView | undefined;
+  /** Reads on after `wait`, unless there is another reason to wait. */
+  readonly proceed: () => void;
+  readonly close: (code: number, why: string) => void;
   readonly send: (packet: Uint8Array) => void;
   /** Disconnects the client, because it broke a rule. */
   readonly violate: (code: number, why: string) => 'stop';
@@ -38,12 +42,19 @@ export class IncomingMessages {
   readonly #aliases: IncomingAliases;
   /** QoS 2 messages of this connection that count for the client's quota (MQTT 5, 4.9). */
   #open = 0;
-  /** Answers that wait for their outcome or for an earlier answer: they keep the order of the messages (4.6). */
-  readonly #later: LateAnswer[] = [];
+  /** Acknowledgements leave in the order of their messages (4.6), also when a later message is stored first. */
+  #pending: PendingAnswer[] | undefined;
+  /** A QoS 0 message waits for room. */
+  #isHeld = false;
 
   constructor(deps: ClientPartDeps) {
     this.#deps = deps;
     this.#aliases = new IncomingAliases(deps.terms.level === 5 ? deps.context.limits.topicAliasMax : 0);
+  }
+
+  /** Nothing more may be read now. Common clients ignore their quota at QoS 1, so they are read more slowly instead. */
+  get isFull(): boolean {
+    return this.#isHeld || (this.#pending?.length ?? 0) > this.#deps.context.limits.inFlightMax;
   }
 
   onPublish(packet: PublishPacket): 'more' | 'wait' | 'stop' {
@@ -64,7 +75,22 @@ export class IncomingMessages {
     context.counters.messagesIn += 1;
     const refusal = this.#findRefusal(packet, topic);
     if (refusal !== undefined) return this.#refuse(packet, refusal, topic);
-    return this.#answer(qos, packetId, this.#deps.entry.publish(this.#toMessage(packet, topic), packetId));
+    const outcome = this.#publish(this.#toMessage(packet, topic), packetId);
+    if (typeof outcome === 'number')
+      return outcome < 0x80 ? this.#answer(qos, packetId, outcome) : this.#refuse(packet, outcome, topic);
+    void this.#answerLater({ qos, packetId, code: undefined }, outcome, topic);
+    return this.isFull ? 'wait' : 'more';
+  }
+
+  /** The message of a device goes to the gateway, and also to the subscribers of its topic. */
+  #publish(message: Message, packetId: number): Outcome {
+    const { entry, device, terms } = this.#deps;
+    const decoded = device?.onMessage(message) ?? 'topic-invalid';
+    if (decoded === 'topic-invalid') return entry.publish(message, packetId);
+    if (decoded === 'not-authorized') return codes.notAuthorized;
+    const published = entry.publish(message, packetId);
+    if (typeof decoded === 'string' && typeof published === 'number') return joinOutcomes(decoded, published, terms);
+    return Promise.all([decoded, published]).then(([outcome, code]) => joinOutcomes(outcome, code, terms));
   }
 
   onPubrel(packetId: number): void {
@@ -107,17 +133,13 @@ export class IncomingMessages {
   /** Finds why the message cannot be accepted. */
   #findRefusal(packet: PublishPacket, topic: string): number | undefined {
     if (findTopicFault(topic) !== undefined) return codes.topicInvalid;
-    const { mayPublish } = this.#deps.rights;
-    if (topic.startsWith('$SYS/') || topic.startsWith('$share/') || topic.startsWith('$queue/')) {
-      return codes.notAuthorized;
-    }
-    if (mayPublish !== undefined && !mayPublish(topic)) return codes.notAuthorized;
+    if (!mayPublishOn(topic, this.#deps.rights)) return codes.notAuthorized;
     const { responseTopic } = packet.properties;
     if (responseTopic !== undefined && findTopicFault(responseTopic) !== undefined) return codes.topicInvalid;
     return isPayloadAsSaid(packet) ? undefined : codes.payloadInvalid;
   }
 
-  #refuse({ qos, packetId }: PublishPacket, code: number, topic: string): 'more' | 'wait' | 'stop' {
+  #refuse({ qos, packetId }: PublishPacket, code: number, topic: string): 'more' | 'wait' {
     this.#report(topic, code);
     return this.#answer(qos, packetId, code);
   }
@@ -125,7 +147,11 @@ export class IncomingMessages {
   #report(topic: string, code: number): void {
     const { context, session } = this.#deps;
     context.counters.messagesRefused += 1;
-    const fields = { clientId: session.clientId, topic: topic.slice(0, 200), code: `0x${code.toString(16)}` };
+    const fields = {
+      clientId: session.clientId,
+      topic: topic.slice(0, 200),
+      reason: findReasonText(code) ?? `0x${code.toString(16)}`,
+    };
     context.log.warn('a message of an MQTT client was refused', fields);
   }
 
@@ -144,40 +170,40 @@ export class IncomingMessages {
     });
   }
 
-  #answer(qos: Qos, packetId: number, outcome: Outcome): 'more' | 'wait' | 'stop' {
-    const { terms, context } = this.#deps;
-    if (typeof outcome === 'number' && (qos === 0 || this.#later.length === 0)) {
-      return this.#acknowledge(qos, packetId, outcome);
-    }
-    if (this.#later.push({ qos, packetId, outcome }) === 1) void this.#answerLater();
-    // Common clients ignore their quota at QoS 1, so they are read more slowly instead.
-    return this.#later.length >= context.limits.inFlightMax + (terms.level === 5 ? 1 : 0) ? 'wait' : 'more';
-  }
-
-  async #answerLater(): Promise<void> {
-    for (let next = this.#later[0]; next !== undefined; next = this.#later[0]) {
-      if (this.#acknowledge(next.qos, next.packetId, await next.outcome) === 'stop') return;
-      // Still in the list, so that messages which are read now start no second loop.
-      this.#deps.proceed();
-      this.#later.shift();
+  async #answerLater(answer: PendingAnswer, outcome: Promise<number>, topic: string): Promise<void> {
+    const pending = (this.#pending ??= []);
+    if (answer.qos === 0) this.#isHeld = true;
+    else pending.push(answer);
+    answer.code = await outcome;
+    if (answer.qos === 0) this.#isHeld = false;
+    if (answer.code >= 0x80) this.#report(topic, answer.code);
+    for (let first = pending[0]; first?.code !== undefined; first = pending[0]) {
+      pending.shift();
+      this.#acknowledge(first.qos, first.packetId, first.code);
     }
     this.#deps.proceed();
   }
 
-  #acknowledge(qos: Qos, packetId: number, code: number): 'more' | 'stop' {
-    if (code === codes.busy) {
-      this.#deps.close(code, 'its message could not be stored; it must send it again');
-      return 'stop';
-    }
+  #answer(qos: Qos, packetId: number, code: number): 'more' | 'wait' {
     if (qos === 0) return 'more';
-    const { terms, session, send } = this.#deps;
+    if (this.#pending === undefined || this.#pending.length === 0) this.#acknowledge(qos, packetId, code);
+    else this.#pending.push({ qos, packetId, code });
+    return this.isFull ? 'wait' : 'more';
+  }
+
+  #acknowledge(qos: Qos, packetId: number, code: number): void {
+    const { terms, session, send, close } = this.#deps;
+    if (code === codes.busy) {
+      // Without an acknowledgement the client sends the message again.
+      close(code, 'its message could not be stored; it must send it again');
+      return;
+    }
     // Only MQTT 5 has reasons.
     const known = terms.level === 5 ? code : 0;
     // After a refusal the client sends no PUBREL (4.3.3).
     if (qos === 2 && known >= 0x80 && session.closeIncoming(packetId)) this.#close();
     const kind = qos === 1 ? 'puback' : 'pubrec';
-    send(withReason(terms, [known], (reason) => writeAcknowledgement(kind, packetId, known, reason)));
-    return 'more';
+    send(known < 0x80 ? writeAcknowledgement(kind, packetId, known) : writeRefusal(terms, kind, packetId, known));
   }
 
   /** Messages of an earlier connection were not counted here. */
@@ -186,10 +212,30 @@ export class IncomingMessages {
   }
 }
 
-interface LateAnswer {
+interface PendingAnswer {
   readonly qos: Qos;
   readonly packetId: number;
-  readonly outcome: Outcome;
+  /** `undefined` until the message is stored. */
+  code: number | undefined;
+}
+
+/** Says whether a client may use a topic for a message or a will. */
+export function mayPublishOn(topic: string, { mayPublish }: BrokerRights): boolean {
+  if (topic.charCodeAt(0) === 0x24 && /^\$(?:SYS|share|queue)\//.test(topic)) return false;
+  return mayPublish === undefined || mayPublish(topic);
+}
+
+function writeRefusal(terms: ClientTerms, kind: 'puback' | 'pubrec', packetId: number, code: number): Uint8Array {
+  return withReason(terms, [code], (reason) => writeAcknowledgement(kind, packetId, code, reason));
+}
+
+/** One reason code for what the gateway and the broker did with a message. */
+function joinOutcomes(outcome: MessageOutcome, code: number, { level }: ClientTerms): number {
+  if (outcome === 'retry') return codes.busy;
+  if (outcome === 'overloaded') return level === 5 ? codes.quota : codes.busy;
+  if (code !== codes.noSubscribers) return code;
+  if (outcome === 'payload-invalid') return codes.payloadInvalid;
+  return outcome === 'taken' ? codes.success : code;
 }
 
 /** The properties that subscribers get; `undefined` if there are none. */

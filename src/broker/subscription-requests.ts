@@ -9,6 +9,8 @@ import { RetainedSender } from './retained-sender.js';
 
 /** Carries out SUBSCRIBE and UNSUBSCRIBE of one client, and sends it the retained messages in pieces. */
 export class SubscriptionRequests {
+  /** A request has no answer yet, so the next packet must wait. */
+  isWaiting = false;
   readonly #deps: ClientPartDeps & { readonly isOpen: () => boolean };
   #retained: RetainedSender | undefined;
 
@@ -28,6 +30,7 @@ export class SubscriptionRequests {
         return violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
       }
       if (typeof subscription === 'number') {
+        this.#deps.context.counters.filtersRefused += 1;
         granted.push(subscription);
         continue;
       }
@@ -36,6 +39,7 @@ export class SubscriptionRequests {
       if (wait !== undefined) waits.push(wait);
       news.push({ subscription, wanted, isNew });
       granted.push(subscription.qos);
+      this.#deps.device?.onSubscribe(subscription.text, subscription.qos);
     }
     return this.#finish(waits, () => {
       send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
@@ -46,7 +50,10 @@ export class SubscriptionRequests {
   unsubscribe({ packetId, filters }: UnsubscribePacket): 'more' | 'wait' {
     const { entry, session, send, terms } = this.#deps;
     const answers = filters.map((text) => (session.subscriptions.has(text) ? 0 : codes.noSubscription));
-    for (const text of filters) this.#retained?.delete(text);
+    for (const text of filters) {
+      this.#retained?.delete(text);
+      this.#deps.device?.onUnsubscribe(text);
+    }
     const waits = filters.map((text) => entry.unsubscribe(text)).filter((wait) => wait !== undefined);
     return this.#finish(waits, () => send(writeUnsuback(terms.level, packetId, answers)));
   }
@@ -69,7 +76,9 @@ export class SubscriptionRequests {
   }
 
   async #finishLater(waits: readonly Promise<unknown>[], answer: () => void): Promise<void> {
+    this.isWaiting = true;
     await Promise.all(waits);
+    this.isWaiting = false;
     if (!this.#deps.isOpen()) return;
     answer();
     this.#deps.proceed();

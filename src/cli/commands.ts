@@ -27,6 +27,7 @@ import { showTop } from './top-command.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from './terminal.js';
 import { addResourceCommands } from './resource-commands.js';
+import { addDenyCommands } from './deny-commands.js';
 
 /** The command line: takes arguments and returns the exit code. */
 export interface Program {
@@ -100,6 +101,7 @@ function buildCommands(context: CommandContext): Command {
   };
   addStreamCommands(program, parts);
   addResourceCommands(program, parts);
+  addDenyCommands(program.command('client').description('manage the clients of the MQTT broker'), parts);
   return program;
 }
 
@@ -124,8 +126,12 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     .option('--insecure', 'listen beyond loopback without a key, and let in every device')
     .option('--http <HOST:PORT>', 'show the cluster to browsers, probes and Prometheus on this address')
     .option('--http-user <NAME=PASSWORD>', 'user of --http; SCALEBUS_HTTP_USERS is safer; can be repeated', gather)
-    .option('--mqtt <HOST:PORT>', 'address for MQTT devices')
-    .option('--mqtt-broker <HOST:PORT>', 'run an MQTT broker on this address')
+    .option(
+      '--mqtt <HOST:PORT>',
+      'run an MQTT broker for clients and devices; also ws://, mqtts://, wss:// or unix:, separated by commas',
+    )
+    .option('--mqtt-passwords <FILE>', 'password file of the broker, in the format of mosquitto')
+    .option('--mqtt-acl <FILE>', 'ACL file of the broker, in the format of mosquitto')
     .option('--rule <FILE>', 'rule file to run; can be repeated', gather)
     .option(
       '--load <FILE>',

@@ -23,7 +23,9 @@ const configKeys = {
   hubKey: 'text',
   insecure: 'switch',
   mqtt: 'text',
-  mqttBroker: 'text',
+  mqttPasswords: 'text',
+  mqttAcl: 'text',
+  mqttBroker: 'tree',
   http: 'text',
   httpUsers: 'pairs',
   rules: 'texts',
@@ -77,13 +79,18 @@ export class ConfigFile {
 
   /** Paths of other files. Relative ones begin at the folder of the config file. */
   findFiles(key: KeysOf<'texts'>): readonly string[] | undefined {
-    return this.findTexts(key)?.map((file) => resolve(dirname(this.#path), file));
+    return this.findTexts(key)?.map((file) => this.toPath(file));
   }
 
   /** Path of a folder or file. A relative one begins at the folder of the config file. */
   findFile(key: TextKey): string | undefined {
     const file = this.findText(key);
-    return file === undefined ? undefined : resolve(dirname(this.#path), file);
+    return file === undefined ? undefined : this.toPath(file);
+  }
+
+  /** A path that begins at the folder of the config file. */
+  toPath(file: string): string {
+    return resolve(dirname(this.#path), file);
   }
 
   /** Names with a text for each. */

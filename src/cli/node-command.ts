@@ -4,7 +4,6 @@ import type { ClusterNode } from '../runtime/cluster-node.js';
 import { createNode } from '../runtime/create-node.js';
 import { createConsole } from '../runtime/console.js';
 import { createMqttBroker } from '../runtime/mqtt-broker.js';
-import { createMqttGateway } from '../runtime/mqtt-gateway.js';
 import type { NodeOptions } from '../runtime/options/node-options.js';
 import { checkRules, startRules } from '../runtime/node-rules.js';
 import { lan } from '../runtime/options/node-profiles.js';
@@ -65,7 +64,7 @@ async function startNode(node: ClusterNode, signal: AbortSignal): Promise<boolea
 
 async function startModules(
   node: ClusterNode,
-  { rules: files, http, httpUsers, mqtt, mqttBroker, insecure }: NodeConfig,
+  { rules: files, http, httpUsers, mqtt }: NodeConfig,
   { extensions, say }: { readonly extensions: NodeExtensions; readonly say: Say },
 ): Promise<void> {
   await extensions.start(node);
@@ -79,20 +78,14 @@ async function startModules(
     say('http', { url: httpConsole.url });
   }
   if (rules !== undefined) say('rules', { names: (await rules).names });
-  if (mqttBroker !== undefined) {
-    const broker = createMqttBroker(node, { listen: addressToText(mqttBroker), insecure });
-    await broker.start();
-    say('mqtt-broker', { address: broker.address });
-  }
   if (mqtt === undefined) return;
   const { protocol } = extensions;
-  const gateway = createMqttGateway(node, {
-    listen: addressToText(mqtt),
-    insecure,
-    ...(protocol === undefined ? {} : { protocol }),
-  });
-  await gateway.start();
-  say('mqtt', { address: gateway.address });
+  const { devices = true } = mqtt;
+  const gateway =
+    protocol === undefined || devices === false ? devices : { ...(devices === true ? {} : devices), protocol };
+  const broker = createMqttBroker(node, { ...mqtt, devices: gateway });
+  await broker.start();
+  for (const url of broker.urls) say('mqtt', { address: url.replace('mqtt://', '') });
 }
 
 function toNodeOptions(config: NodeConfig): NodeOptions {

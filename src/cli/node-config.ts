@@ -1,7 +1,9 @@
-import { findAddress, isLoopbackHost, type Address } from '../core/address.js';
+import { findAddress, type Address } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import { ConfigFile, type TextKey, type TextTree } from './config-file.js';
 import { readPairs, readSecretPairs } from './read-pairs.js';
+import { resolveMqttConfig } from './mqtt-config.js';
+import type { MqttBrokerOptions } from '../runtime/broker/mqtt-broker-options.js';
 
 /** What `scalebus node` runs, after flags, environment and config file are merged. */
 export interface NodeConfig {
@@ -20,10 +22,8 @@ export interface NodeConfig {
   /** Set for an edge. */
   readonly edge: EdgeConfig | undefined;
   readonly insecure: boolean;
-  /** Where devices connect. */
-  readonly mqtt: Address | undefined;
-  /** Where clients of the MQTT broker connect. */
-  readonly mqttBroker: Address | undefined;
+  /** The MQTT broker, with the gateway for devices. */
+  readonly mqtt: MqttBrokerOptions | undefined;
   /** Where the console listens. */
   readonly http: Address | undefined;
   /** Users of the console with their passwords. */
@@ -58,7 +58,8 @@ export interface NodeFlags {
   readonly hubKey?: string;
   readonly insecure?: boolean;
   readonly mqtt?: string;
-  readonly mqttBroker?: string;
+  readonly mqttPasswords?: string;
+  readonly mqttAcl?: string;
   readonly http?: string;
   readonly httpUser?: readonly string[];
   readonly rule?: readonly string[];
@@ -86,8 +87,7 @@ export function resolveNodeConfig(flags: NodeFlags, env: Environment): NodeConfi
     data: flags.data ?? readVariable(env, 'SCALEBUS_DATA') ?? file?.findFile('data'),
     edge: findEdge(flags, env, file),
     insecure,
-    mqtt: checkMqtt(find('mqtt'), insecure, 'createMqttGateway'),
-    mqttBroker: checkMqtt(find('mqttBroker'), insecure, 'createMqttBroker'),
+    mqtt: findMqtt({ flags, env, file }, insecure),
     http: toAddress(find('http')),
     ...resolveLists(flags, env, file),
     ...resolveAccounts(flags, env, file),
@@ -196,15 +196,12 @@ function checkKey(key: Given | undefined): string | undefined {
   throw new ClusterError('invalid-options', `${key.from} has ${length} characters; expected at least 16`);
 }
 
-/** Checked before the node starts. The command line has no accounts for MQTT clients, so every client would be let in. */
-function checkMqtt(mqtt: Given | undefined, insecure: boolean, create: string): Address | undefined {
-  const address = toAddress(mqtt);
-  if (mqtt === undefined || address === undefined || insecure || isLoopbackHost(address.host)) return address;
-  throw new ClusterError(
-    'insecure-address',
-    `${mqtt.from} is ${JSON.stringify(mqtt.value)}, which other machines can reach, and every client would be let in: give a loopback ` +
-      `address, or --insecure for a closed network, or write a program that gives ${create} an authenticate hook`,
-  );
+function findMqtt(sources: Sources, insecure: boolean): MqttBrokerOptions | undefined {
+  const { flags, env, file } = sources;
+  const passwords =
+    flags.mqttPasswords ?? readVariable(env, 'SCALEBUS_MQTT_PASSWORDS') ?? file?.findFile('mqttPasswords');
+  const aclFile = flags.mqttAcl ?? readVariable(env, 'SCALEBUS_MQTT_ACL') ?? file?.findFile('mqttAcl');
+  return resolveMqttConfig({ listen: findText('mqtt', sources), passwords, aclFile, insecure, file });
 }
 
 function toAddress(text: Given | undefined): Address | undefined {

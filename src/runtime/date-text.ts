@@ -8,3 +8,8 @@ export function textToTime(text: string): number | undefined {
   const timeMs = Date.parse(text);
   return Number.isNaN(timeMs) ? undefined : timeMs;
 }
+
+/** The time after a delay, in milliseconds since 1970. */
+export function timeFromNow(delayMs: number): number {
+  return Date.now() + delayMs;
+}

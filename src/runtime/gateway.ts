@@ -113,7 +113,7 @@ interface OpenGateway {
 }
 
 /** Only nodes with a gateway load its modules. */
-async function openGateway(node: ClusterNode, options: NodeGatewayOptions): Promise<OpenGateway> {
+export async function openGateway(node: ClusterNode, options: NodeGatewayOptions): Promise<OpenGateway> {
   const [{ DeviceGateway: Gateway }, { JsonProtocol }, { SessionTable }] = await Promise.all([
     import('../device/gateway/device-gateway.js'),
     import('../device/gateway/json-protocol.js'),
@@ -153,10 +153,15 @@ function showGateway(parts: NodeParts, component: NetworkComponent, gateway: Dev
     const { counters, network } = gateway.stats();
     const { devices, commandsPending, ...events } = counters;
     const { connections = 0, clients = 0, ...networkEvents } = network;
-    return [
+    const own = [
       { name: 'scalebus_gateway_events_total', help: 'What a gateway did, by event', labels, events },
       { name: 'scalebus_gateway_devices', help: 'Devices that are connected', labels, value: devices },
       { name: 'scalebus_gateway_commands_pending', help: 'Commands without a reply', labels, value: commandsPending },
+    ];
+    // A broker shows its listeners itself.
+    if (component.isShared === true) return own;
+    return [
+      ...own,
       { name: 'scalebus_network_events_total', help: 'What a listener did, by event', labels, events: networkEvents },
       { name: 'scalebus_network_connections', help: 'Open connections of devices', labels, value: connections },
       { name: 'scalebus_network_clients', help: 'Clients that are connected', labels, value: clients },

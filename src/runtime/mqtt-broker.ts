@@ -1,54 +1,36 @@
-import { type Address, addressToText, isLoopbackHost } from '../core/address.js';
-import { ClusterError } from '../core/errors.js';
-import type { Unlisten } from '../core/listeners.js';
-import type { BrokerAuthenticate, BrokerAuthMethod } from '../broker/access.js';
-import type { Broker } from '../broker/broker.js';
+import type { DenyRule, DenyTarget } from '../broker/access/deny-list.js';
 import { type BrokerCounters, createBrokerCounters } from '../broker/broker-counters.js';
-import { type BrokerLimits, resolveBrokerLimits } from '../broker/broker-options.js';
-import type { MqttServer } from '../network/mqtt/mqtt-server.js';
+import { addressToText } from '../core/address.js';
+import { ClusterError } from '../core/errors.js';
+import { type BrokerSettings, resolveBrokerSettings } from './broker/broker-settings.js';
+import type { MqttBrokerOptions } from './broker/mqtt-broker-options.js';
+import type { OpenBroker } from './broker/open-broker.js';
+import type { DenyReport } from './broker/shared-deny-list.js';
 import type { ClusterNode } from './cluster-node.js';
-import { CounterMetrics } from './counter-metrics.js';
-import { toMqttAddress } from './mqtt-gateway.js';
-import { checkMqttBrokerOptions } from './options/option-kinds.js';
 import { checkRunning } from './running-node.js';
+import { UndoStack } from './undo-stack.js';
 
-/** How a node runs an MQTT broker. */
-export interface MqttBrokerOptions extends BrokerLimits {
-  /** `host:port` to listen on. Port 0 takes any free port. @defaultValue 127.0.0.1:1883 */
-  readonly listen?: string;
-  /**
-   * Decides which clients may connect and what each of them may do. Without this hook every client may do everything, so the broker then accepts only
-   * loopback addresses, unless `insecure` is true.
-   */
-  readonly authenticate?: BrokerAuthenticate;
-  /** Methods of enhanced authentication for MQTT 5 clients, by name, such as `SCRAM-SHA-256`. @defaultValue none */
-  readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>>;
-  /** Allows a broker without `authenticate` on addresses that other machines can reach. @defaultValue false */
-  readonly insecure?: boolean;
-  /** Open connections of the broker. Further ones are closed at once. @defaultValue 100000 */
-  readonly clientsMax?: number;
-  /** Connections in their CONNECT phase; four times as many can wait. @defaultValue 4096 */
-  readonly connectingMax?: number;
-  /** Longest time for CONNECT and authentication, in milliseconds. @defaultValue 10000 */
-  readonly connectTimeoutMs?: number;
-  /** Largest accepted packet, in bytes. @defaultValue 1048576 */
-  readonly packetBytesMax?: number;
-  /** Largest accepted CONNECT packet, in bytes: the memory that a client can use before authentication. @defaultValue 65536 */
-  readonly connectBytesMax?: number;
-  /** Bytes that can wait to be sent to a client. Above it, its QoS 0 messages are dropped and the others wait. @defaultValue 1048576 */
-  readonly bufferedBytesMax?: number;
-}
 
 /** The MQTT broker of one node. */
 export interface MqttBroker {
-  /** `host:port` that clients connect to. */
+  /** `host:port` of the first listener. */
   readonly address: string;
+  /** The URL of each listener, after the start. */
+  readonly urls: readonly string[];
   /** Starts to listen. Rejects with `address-in-use`. */
   start(): Promise<void>;
   /** Disconnects every client and stops listening. Idempotent. When the node stops, it stops its broker first. */
   stop(): Promise<void>;
   /** The counters of the broker as they are now. */
   stats(): Readonly<BrokerCounters>;
+  /** Disconnects clients and refuses them on all nodes. Rejects with `invalid-options`. */
+  deny(rule: DenyRule): Promise<DenyReport>;
+  /** Removes an entry of the deny list. Rejects with `invalid-options` if there is none. */
+  allow(target: DenyTarget): Promise<DenyReport>;
+  /** The deny list. */
+  denied(): readonly DenyRule[];
+  /** Reads certificates, password files and the ACL file now. Without this call a change counts after about two seconds. */
+  reload(): Promise<void>;
 }
 
 /**
@@ -62,29 +44,30 @@ export interface MqttBroker {
  */
 export function createMqttBroker(node: ClusterNode, options: MqttBrokerOptions = {}): MqttBroker {
   checkRunning(node);
-  checkMqttBrokerOptions(options);
-  return new BrokerOnNode(node, options);
+  return new BrokerOnNode(node, resolveBrokerSettings(options));
 }
 
 class BrokerOnNode implements MqttBroker {
   readonly #node: ClusterNode;
-  readonly #options: MqttBrokerOptions;
-  readonly #listen: Address;
+  readonly #settings: BrokerSettings;
+  readonly #counters = createBrokerCounters();
+  readonly #undo = new UndoStack();
   #open: OpenBroker | undefined;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
-  #forget: Unlisten | undefined;
 
-  constructor(node: ClusterNode, options: MqttBrokerOptions) {
+  constructor(node: ClusterNode, settings: BrokerSettings) {
     this.#node = node;
-    this.#options = options;
-    this.#listen = toMqttAddress(options.listen ?? '127.0.0.1:1883');
-    checkReach(this.#listen, options);
-    resolveBrokerLimits(limitsOf(options));
+    this.#settings = settings;
   }
 
   get address(): string {
-    return addressToText(this.#open?.server.local ?? this.#listen);
+    const { scheme, address } = this.#open?.listeners[0] ?? this.#settings.listeners[0];
+    return scheme === 'unix' ? address.host : addressToText(address);
+  }
+
+  get urls(): readonly string[] {
+    return this.#open?.listeners.map(({ url }) => url) ?? [];
   }
 
   start(): Promise<void> {
@@ -98,23 +81,52 @@ class BrokerOnNode implements MqttBroker {
   }
 
   stats(): Readonly<BrokerCounters> {
-    return { ...(this.#open?.broker.counters ?? createBrokerCounters()) };
+    return { ...this.#counters };
+  }
+
+  async deny(rule: DenyRule): Promise<DenyReport> {
+    return this.#running().denials.deny(rule);
+  }
+
+  async allow(target: DenyTarget): Promise<DenyReport> {
+    return this.#running().denials.allow(target);
+  }
+
+  denied(): readonly DenyRule[] {
+    return this.#running().gate.denyList.rules;
+  }
+
+  async reload(): Promise<void> {
+    await this.#running().files.reload();
+  }
+
+  #running(): OpenBroker {
+    if (this.#stopping !== undefined) throw new ClusterError('stopped', 'the broker has stopped');
+    if (this.#open === undefined)
+      throw new ClusterError('not-started', 'the broker does not run yet; await start() first');
+    return this.#open;
   }
 
   async #start(): Promise<void> {
-    checkRunning(this.#node);
+    const node = this.#node;
+    checkRunning(node);
     // Placement first, so that the node stops it after the broker.
-    await this.#node.parts.placement();
-    checkRunning(this.#node);
-    this.#forget = this.#node.parts.onStop('mqtt broker', () => this.stop());
+    await node.parts.placement();
+    checkRunning(node);
+    const report = (error: unknown): void =>
+      node.parts.logger.error('a part of the MQTT broker failed to stop', { error });
+    const onStop = (stop: () => void | Promise<void>): void =>
+      this.#undo.push(() => Promise.resolve().then(stop).catch(report));
+    onStop(node.parts.onStop('mqtt broker', () => this.stop()));
     try {
-      await this.#node.startup.whenReady();
-      this.#open = await openBroker(this.#node, this.#options, this.#listen);
+      await node.startup.whenReady();
+      // Only nodes with a broker load its modules.
+      const { openBroker } = await import('./broker/open-broker.js');
       // It may have been stopped while it was loading.
-      if (this.#stopping === undefined) await this.#open.start();
+      if (this.#stopping !== undefined) return;
+      this.#open = await openBroker({ node, settings: this.#settings, counters: this.#counters, onStop });
     } catch (error) {
-      this.#forget();
-      await this.#open?.stop();
+      await this.#undo.run();
       throw error;
     }
   }
@@ -122,119 +134,6 @@ class BrokerOnNode implements MqttBroker {
   async #stop(): Promise<void> {
     // If the start failed, its caller has got the error.
     await Promise.allSettled([this.#starting]);
-    this.#forget?.();
-    await this.#open?.stop();
+    await this.#undo.run();
   }
-}
-
-interface OpenBroker {
-  readonly broker: Broker;
-  readonly server: MqttServer;
-  start(): Promise<void>;
-  stop(): Promise<void>;
-}
-
-/** Only nodes with a broker load its modules. */
-async function openBroker(node: ClusterNode, options: MqttBrokerOptions, listen: Address): Promise<OpenBroker> {
-  const [{ Broker: OwnBroker }, { MqttServer: Server }, { serveBroker }] = await Promise.all([
-    import('../broker/broker.js'),
-    import('../network/mqtt/mqtt-server.js'),
-    import('./broker/broker-service.js'),
-  ]);
-  const { clock, random, logger, deviceConnections: connections } = node.parts;
-  const limits = resolveBrokerLimits(limitsOf(options));
-  const { packetBytesMax = 1_048_576, bufferedBytesMax = 1_048_576, connectBytesMax = 65_536 } = options;
-  const { clientsMax = 100_000, connectingMax = 4096, connectTimeoutMs = 10_000 } = options;
-  let isAlone = node.members().length <= 1;
-  const members = node.members$.subscribe(() => {
-    isAlone = node.members().length <= 1;
-  });
-  const broker = new OwnBroker({
-    bus: node.bus,
-    placement: await node.parts.placement(),
-    links: node.parts.links(),
-    clock,
-    random: random.fork('broker'),
-    logger,
-    limits,
-    packetBytesMax,
-    authenticate: options.authenticate,
-    authMethods: options.authMethods,
-    isAlone: () => isAlone,
-  });
-  const server = new Server(
-    { connections, clock, random: random.fork('mqtt'), logger },
-    // The address was checked with the options of the broker.
-    {
-      listen,
-      insecure: true,
-      clientsMax,
-      connectingMax,
-      connectTimeoutMs,
-      packetBytesMax,
-      bufferedBytesMax,
-      connectBytesMax,
-    },
-  );
-  const metrics = showBroker(node, broker, server);
-  const service = serveBroker(node, broker);
-  return {
-    broker,
-    server,
-    start: async () => {
-      await broker.whenReady();
-      await server.servePackets(broker);
-      service.advertise(addressToText(server.local));
-    },
-    stop: async () => {
-      await broker.stop();
-      service.stop();
-      await server.stop();
-      members.unsubscribe();
-      metrics.stop();
-    },
-  };
-}
-
-function showBroker({ parts }: ClusterNode, broker: Broker, server: MqttServer): CounterMetrics {
-  const labels = { transport: 'mqtt', address: addressToText(server.local) };
-  return new CounterMetrics(parts, () => {
-    const { clients, sessions, subscriptions, retained, retainedBytes, sessionsAway, ...events } = broker.counters;
-    const { connections, clients: admitted, ...networkEvents } = server.counters;
-    return [
-      { name: 'scalebus_mqtt_events_total', help: 'What the MQTT broker did, by event', labels: {}, events },
-      { name: 'scalebus_mqtt_clients', help: 'Connected clients of the MQTT broker', labels: {}, value: clients },
-      { name: 'scalebus_mqtt_sessions', help: 'Sessions, also without a client', labels: {}, value: sessions },
-      { name: 'scalebus_mqtt_subscriptions', help: 'Subscriptions of clients', labels: {}, value: subscriptions },
-      { name: 'scalebus_mqtt_retained', help: 'Retained messages', labels: {}, value: retained },
-      { name: 'scalebus_mqtt_retained_bytes', help: 'Bytes of retained messages', labels: {}, value: retainedBytes },
-      { name: 'scalebus_mqtt_sessions_away', help: 'Sessions without a client', labels: {}, value: sessionsAway },
-      { name: 'scalebus_network_events_total', help: 'What a listener did, by event', labels, events: networkEvents },
-      { name: 'scalebus_network_connections', help: 'Open connections of devices', labels, value: connections },
-      { name: 'scalebus_network_clients', help: 'Clients that are connected', labels, value: admitted },
-    ];
-  });
-}
-
-function checkReach(listen: Address, { authenticate, insecure = false }: MqttBrokerOptions): void {
-  if (authenticate !== undefined || insecure || isLoopbackHost(listen.host)) return;
-  const why = `option listen is ${addressToText(listen)}, which other machines can reach, and every client could do everything; give authenticate, or insecure: true`;
-  throw new ClusterError('insecure-address', why);
-}
-
-function limitsOf(options: MqttBrokerOptions): BrokerLimits {
-  const {
-    listen: _listen,
-    authenticate: _authenticate,
-    authMethods: _authMethods,
-    insecure: _insecure,
-    clientsMax: _clientsMax,
-    connectingMax: _connectingMax,
-    connectTimeoutMs: _connectTimeoutMs,
-    packetBytesMax: _packetBytesMax,
-    connectBytesMax: _connectBytesMax,
-    bufferedBytesMax: _bufferedBytesMax,
-    ...limits
-  } = options;
-  return limits;
 }

@@ -10,6 +10,8 @@ export interface NetworkComponent {
   readonly kind: string;
   /** The address that it listens on. Before the start: the address that was asked for. */
   readonly local: Address;
+  /** The clients also use topics that belong to no device, as on a broker. Such messages and filters are then no faults. */
+  readonly isShared?: boolean;
   /**
    * Starts to listen and calls `accept` for each admitted client. `accept` MUST call `client.listen` before it returns and MUST NOT throw.
    * Rejects with `address-in-use`, `unavailable` or `insecure-address`; nothing stays open then.
@@ -81,8 +83,8 @@ export interface DeviceClientHandlers {
    * a promise delays the acknowledgement. After `retry` the component closes the connection, so that the device sends the message again.
    */
   onMessage(message: TransportMessage): MessageOutcome | Promise<MessageOutcome>;
-  /** The client subscribes to a topic filter of its transport. It gets messages only for granted filters. */
-  onSubscribe(filter: string): SubscribeOutcome;
+  /** The client subscribes to a topic filter of its transport. It gets messages only for granted filters. With `takesOver: false` another client keeps the device. */
+  onSubscribe(filter: string, options?: { readonly takesOver: boolean }): SubscribeOutcome;
   /** The client unsubscribes from a granted filter. */
   onUnsubscribe(filter: string): void;
   /** The connection has ended. Called exactly once, as the last event. A will, if it is due, comes before as a message. */

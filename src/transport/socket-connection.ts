@@ -1,4 +1,4 @@
-import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { after, type CancelTimer, type Clock } from '../core/clock.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers, PeerCertificate } from '../spi/connections.js';
 import type { AwakeLoop } from './awake-loop.js';
@@ -8,7 +8,7 @@ import { findSystemCode } from './transport-errors.js';
 
 /** What a connection over a Node socket needs. */
 export interface SocketConnectionDeps {
-  readonly socket: Socket;
+  readonly socket: Duplex;
   readonly clock: Clock;
   readonly lingerMs: number;
   /** Shared with the other connections of its kind. */
@@ -34,7 +34,7 @@ export interface SocketConnectionDeps {
 export class SocketConnection implements Connection {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
-  readonly #socket: Socket;
+  readonly #socket: Duplex;
   readonly #clock: Clock;
   readonly #lingerMs: number;
   readonly #reading: ReadingShare;

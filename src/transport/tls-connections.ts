@@ -188,7 +188,8 @@ function isSocket(value: unknown): value is Socket {
   return typeof value === 'object' && value !== null && 'resetAndDestroy' in value && 'destroyed' in value;
 }
 
-function toCertificate(socket: TLSSocket): PeerCertificate {
+/** The certificate of the other side. */
+export function toCertificate(socket: TLSSocket): PeerCertificate {
   // Without a certificate of the other side, Node returns an empty object.
   const certificate: Partial<NodeCertificate> = socket.getPeerCertificate();
   const names = new Set<string>();

@@ -15,3 +15,9 @@ export const readingMsMax: number = 25;
 
 /** Bytes that a paused connection still reads, so that it notices an end behind them. */
 export const pausedBytesMax: number = 64 * 1024;
+
+/**
+ * Devices are many and send small messages, so their buffers are small. The time for reading in a turn is short, because each turn also
+ * accepts only one new connection.
+ */
+export const deviceReading = { receiveBytesMax: 16_384, readingMsMax: 2 } as const;

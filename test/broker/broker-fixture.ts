@@ -11,6 +11,8 @@ import { Simulator } from '../../src/testing/simulator.js';
 import { SinglePlacement } from '../../src/testing/single-placement.js';
 import { MemoryNetwork } from '../../src/transport/memory-network.js';
 import { connectPacket, RawClient } from '../network/mqtt/mqtt-fixture.js';
+import { ClientGate } from '../../src/broker/access/client-gate.js';
+import { createBrokerCounters } from '../../src/broker/broker-counters.js';
 
 /** What a test can choose. */
 export interface BrokerFixtureOptions extends BrokerLimits {
@@ -30,6 +32,7 @@ export class BrokerFixture {
   constructor({ authenticate, authMethods, packetBytesMax = 100_000, ...limits }: BrokerFixtureOptions = {}) {
     const { simulator, bus } = this;
     const shared = { clock: simulator, random: simulator.random, logger: silentLogger };
+    const counters = createBrokerCounters();
     this.broker = new Broker({
       ...shared,
       bus,
@@ -37,8 +40,14 @@ export class BrokerFixture {
       links: { self: { name: 'a', epoch: 1 }, findLink: () => undefined, serve: () => () => undefined },
       limits: resolveBrokerLimits({ sysPeriodMs: 0, slots: 4, ...limits }),
       packetBytesMax,
-      authenticate,
-      authMethods,
+      counters,
+      gate: new ClientGate({
+        ...shared,
+        ...limits,
+        counters,
+        authMethods,
+        logins: authenticate === undefined ? [] : [authenticate],
+      }),
       isAlone: () => true,
     });
     const { connections } = this.#network.host('127.0.0.1');

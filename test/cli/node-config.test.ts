@@ -28,7 +28,6 @@ describe('node configuration', () => {
       mqtt: undefined,
       http: undefined,
       httpUsers: {},
-      mqttBroker: undefined,
       rules: [],
       load: [],
     });
@@ -48,7 +47,9 @@ describe('node configuration', () => {
       accounts: { ship: 0123456789012345, hall1: { key: the secret of hall 1, roles: [hall] } }
       insecure: true
       mqtt: '[::1]:1883'
-      mqttBroker: 127.0.0.1:1884
+      mqttPasswords: /etc/passwords
+      mqttAcl: /etc/acl
+      mqttBroker: { queueMax: 5, devices: false, logins: [{ kind: jwt, secret: 0123 }] }
       http: 127.0.0.1:7780
       httpUsers: { anna: 0123 }
       rules: [rules/climate.yaml, /etc/rule.yaml]
@@ -67,8 +68,17 @@ describe('node configuration', () => {
       edge: undefined,
       tags: { zone: 'a', floor: '02' },
       insecure: true,
-      mqtt: { host: '::1', port: 1883 },
-      mqttBroker: { host: '127.0.0.1', port: 1884 },
+      mqtt: {
+        listen: ['[::1]:1883'],
+        insecure: true,
+        devices: false,
+        queueMax: 5,
+        aclFile: '/etc/acl',
+        logins: [
+          { kind: 'password-file', file: '/etc/passwords' },
+          { kind: 'jwt', secret: '0123' },
+        ],
+      },
       http: { host: '127.0.0.1', port: 7780 },
       httpUsers: { anna: '0123' },
       rules: [join(folder, 'rules/climate.yaml'), '/etc/rule.yaml'],
@@ -98,8 +108,8 @@ describe('node configuration', () => {
     );
     assert.deepEqual([fromEnv.seeds, fromEnv.rules], [['env:1', 'env:2'], ['env.yaml']]);
     assert.deepEqual(
-      [fromEnv.listen, fromEnv.mqtt, fromEnv.advertise],
-      [{ host: 'env', port: 1 }, { host: '127.0.0.2', port: 2 }, 'env:3'],
+      [fromEnv.listen, fromEnv.mqtt?.listen, fromEnv.advertise],
+      [{ host: 'env', port: 1 }, ['127.0.0.2:2'], 'env:3'],
     );
     const flags = { config, name: 'flag', seed: ['flag:1'], rule: [], insecure: true, listen: 'flag:9' };
     const fromFlags = resolveNodeConfig(flags, env);
@@ -229,10 +239,10 @@ describe('node configuration', () => {
       () => resolveNodeConfig({ mqtt: '10.0.0.1:1883', key: 'a key of some length' }, {}),
       refused('--mqtt'),
     );
-    assert.deepEqual(resolveNodeConfig({ config, insecure: true }, {}).mqtt, { host: '10.0.0.1', port: 1883 });
-    assert.equal(resolveNodeConfig({ mqtt: 'localhost:1883' }, {}).mqtt?.host, 'localhost');
-    assert.throws(() => resolveNodeConfig({ mqttBroker: '10.0.0.1:1883' }, {}), refused('--mqtt-broker'));
-    assert.equal(resolveNodeConfig({}, { SCALEBUS_MQTT_BROKER: 'localhost:1883' }).mqttBroker?.host, 'localhost');
+    assert.deepEqual(resolveNodeConfig({ config, insecure: true }, {}).mqtt?.listen, ['10.0.0.1:1883']);
+    assert.equal(resolveNodeConfig({ mqtt: 'localhost:1883' }, {}).mqtt?.devices, true);
+    const { mqtt } = resolveNodeConfig({ mqtt: '10.0.0.1:1883, ws://10.0.0.1' }, { SCALEBUS_MQTT_PASSWORDS: 'users' });
+    assert.deepEqual(mqtt?.listen, ['10.0.0.1:1883', 'ws://10.0.0.1']);
   });
 
   it('names the flag or variable that is wrong', () => {

@@ -35,6 +35,7 @@ const shellWords: ReadonlySet<string> = new Set([
 const foreign: ReadonlySet<string> = new Set([
   'git',
   'curl',
+  'mosquitto_passwd',
   'mosquitto_pub',
   'mosquitto_sub',
   'openssl',
@@ -71,7 +72,7 @@ describe('commands of the documents', () => {
   });
 });
 
-/** `mqttBroker` is SCALEBUS_MQTT_BROKER. */
+/** `mqttAcl` is SCALEBUS_MQTT_ACL. */
 function variableOf(key: string): string {
   return `SCALEBUS_${key.replaceAll(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase()}`;
 }

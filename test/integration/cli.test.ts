@@ -34,8 +34,6 @@ describe('the command line, as processes', function commandLine() {
       label,
       '--mqtt',
       '127.0.0.1:0',
-      '--mqtt-broker',
-      '127.0.0.1:0',
     );
     [, at.gateway = ''] = await gateway.until(/^node gateway (\S+)$/m);
     mqttUrl = `mqtt://${(await gateway.until(/^mqtt (\S+)$/m))[1] ?? ''}`;
@@ -119,14 +117,27 @@ describe('the command line, as processes', function commandLine() {
     await client.endAsync();
   });
 
-  it('node --mqtt-broker: its clients and the bus see the same messages', async () => {
-    const [, address = ''] = await gateway.until(/^mqtt-broker (\S+)$/m);
+  it('node --mqtt: its clients and the bus see the same messages', async () => {
+    const [, address = ''] = await gateway.until(/^mqtt (\S+)$/m);
     const client = await mqtt.connectAsync(`mqtt://${address}`);
     const got = new Promise((resolve) => client.once('message', (_topic, payload) => resolve(payload.toString())));
     await client.subscribeAsync('room/+');
     await guest(at.rules, 'pub', '/mqtt/room/kitchen', 'warm');
     assert.equal(await got, 'warm');
     await client.endAsync();
+  });
+
+  it('client deny, denied and allow: reach the broker through any node', async () => {
+    const connect = (): Promise<mqtt.MqttClient> =>
+      mqtt.connectAsync(mqttUrl, { clientId: 'loud', reconnectPeriod: 0 });
+    const client = await connect();
+    const denied = await guest(at.rules, 'client', 'deny', 'loud', '--for', '2h', '--reason', 'floods');
+    assert.equal(denied.code, 0, denied.errors);
+    await eventually('the client is disconnected', () => !client.connected);
+    await assert.rejects(connect(), /Not authorized/);
+    assert.match((await guest(at.rules, 'client', 'denied')).out.join(), /^client "loud" until 2\S+: floods$/);
+    await guest(at.rules, 'client', 'allow', 'loud');
+    await (await connect()).endAsync();
   });
 
   it('node --load: adds the module of the guide', async () => {

@@ -86,7 +86,7 @@ describe('options of gateways and rules', () => {
     const ofBroker = new Set(known(() => createMqttBroker(node, { none: 1 } as object)));
     const brokerNames = [
       ...membersOf('src/broker/broker-options.ts', 'BrokerLimits'),
-      ...membersOf('src/runtime/mqtt-broker.ts', 'MqttBrokerOptions'),
+      ...membersOf('src/runtime/broker/mqtt-broker-options.ts', 'MqttBrokerOptions'),
     ];
     assert.ok(brokerNames.length > 15);
     assert.deepEqual(

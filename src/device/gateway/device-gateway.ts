@@ -147,26 +147,30 @@ export class DeviceGateway implements Startable {
     this.#devices.add(client);
     client.listen({
       onMessage: (message) => this.#onMessage(client, message),
-      onSubscribe: (filter) => this.#onSubscribe(client, filter),
+      onSubscribe: (filter, options) => this.#onSubscribe(client, filter, options?.takesOver ?? true),
       // Filters of one device may overlap, so its session ends with the connection and not with a filter.
       onUnsubscribe: () => undefined,
       onClosed: (end) => this.#devices.remove(client, end),
     });
   }
 
-  #onSubscribe(client: DeviceClient, filter: string): SubscribeOutcome {
+  #onSubscribe(client: DeviceClient, filter: string, takesOver: boolean): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
     if (device === undefined || !client.allows(device)) {
-      this.#counters.filtersRefused += 1;
+      if (device !== undefined || this.#deps.component.isShared !== true) this.#counters.filtersRefused += 1;
       return 'not-authorized';
     }
+    if (!takesOver && this.#deps.sessions.find(device) !== undefined) return 'granted';
     const session = this.#deps.sessions.open(device, client);
     return session !== undefined && this.#devices.find(session) !== undefined ? 'granted' : 'overloaded';
   }
 
   #onMessage(client: DeviceClient, message: TransportMessage): MessageOutcome | Promise<MessageOutcome> {
     const decoded = this.#protocol.decode(message, client);
-    if ('fault' in decoded) return this.#refuse(client, message.topic, decoded.fault, decoded.why);
+    if ('fault' in decoded) {
+      const isOtherTopic = decoded.fault === 'topic-invalid' && this.#deps.component.isShared === true;
+      return isOtherTopic ? decoded.fault : this.#refuse(client, message.topic, decoded.fault, decoded.why);
+    }
     const { device } = decoded;
     const session = this.#sessionFor(client, device);
     if (typeof session === 'string') {

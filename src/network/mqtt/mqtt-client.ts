@@ -238,7 +238,10 @@ export class MqttClient implements DeviceClient, ChannelOwner {
 
   #warn(text: string, fields: Readonly<Record<string, string>>): void {
     const { log, options } = this.#deps;
-    const sizeMax = fields['reason'] === 'too-large' ? { packetBytesMax: options.packetBytesMax } : {};
+    const sizeMax =
+      fields['reason'] === 'too-large'
+        ? { packetBytesMax: options.packetBytesMax, todo: 'send less, or raise packetBytesMax' }
+        : {};
     log.warn(text, { clientId: this.clientId, remote: this.remote, ...fields, ...sizeMax });
   }
 

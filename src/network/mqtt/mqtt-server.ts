@@ -21,7 +21,7 @@ import { PacketPort } from './packet-port.js';
 
 /** What an MQTT listener needs. */
 export interface MqttDeps {
-  readonly connections: Connections;
+  readonly connections: Pick<Connections, 'listen'>;
   readonly clock: Clock;
   /** Draws client ids for clients without one. */
   readonly random: Random;

@@ -32,6 +32,7 @@ export const codes = {
   administrative: 0x98,
   payloadInvalid: 0x99,
   useAnotherServer: 0x9c,
+  connectTime: 0xa0,
 } as const;
 
 /** The return code of CONNACK in MQTT 3.1.1 (3.2.2.3) for a reason code of MQTT 5; `undefined` if the connection is only closed. */

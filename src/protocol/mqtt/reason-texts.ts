@@ -1,7 +1,7 @@
 import { codes } from './reason-codes.js';
 import { topicCharactersMax, topicLevelsMax } from './topic-filter.js';
 
-/** What a refused client is told beside the reason code: enough to find the fault without the log of the broker. */
+/** What a refused client gets beside the reason code: enough to find the fault without the log of the broker. */
 export function findReasonText(code: number): string | undefined {
   return texts.get(code);
 }
@@ -14,6 +14,9 @@ const texts: ReadonlyMap<number, string> = new Map([
     `a topic has at most ${topicLevelsMax} levels and ${topicCharactersMax} characters, and no wildcards`,
   ],
   [codes.quota, 'a limit of the broker is reached'],
-  [codes.payloadInvalid, 'the payload is not the UTF-8 text that its properties announce'],
+  [
+    codes.payloadInvalid,
+    'the payload is not the UTF-8 text that its properties announce, or not a valid message of a device',
+  ],
   [codes.tooLarge, 'the message is too large'],
 ]);

@@ -385,4 +385,4 @@ export class Session {
 }
 
 /** Higher packet identifiers are free for messages that a connection sends outside its session. */
-const packetIdMax = 0xfeff;
+export const packetIdMax = 0xfeff;

@@ -20,6 +20,7 @@ import { hostTagPrefix } from '../options/node-tags.js';
 import { protectMetrics } from '../safe-metrics.js';
 import { ProcessMetrics } from './process-metrics.js';
 import { findPublicHost, hostSources } from './public-host.js';
+import { deviceReading } from '../../transport/transport-defaults.js';
 
 /** The environment of this process: real sockets, time and random numbers. */
 export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeOptions): NodeEnvironment {
@@ -62,12 +63,6 @@ function chooseStorage(
     },
   };
 }
-
-/**
- * Devices are many and send small messages, so their buffers are small. The time for reading in a turn is short, because each turn also
- * accepts only one new connection.
- */
-const deviceReading = { receiveBytesMax: 16_384, readingMsMax: 2 };
 
 function createConnections(
   parts: { readonly clock: Clock; readonly metrics: Metrics; readonly logger: Logger },

@@ -46,7 +46,8 @@ export function checkRuleOptions(options: object): void {
   checkKinds(options, ruleKinds, 'startRules');
 }
 
-function checkKinds(options: object, kinds: Kinds, of: string): void {
+/** Checks the names of options and the value of each. `of` says whose options they are. */
+export function checkKinds(options: object, kinds: Kinds, of: string): void {
   checkOptionNames(options, new Set(Object.keys(kinds)), of);
   for (const [name, check] of Object.entries(kinds)) {
     const value: unknown = Reflect.get(options, name);
@@ -65,8 +66,9 @@ export function checkBytes(option: string, value: unknown): void {
 }
 
 /** Checks by the names of options. Each throws an error that says what to give. */
-type Kinds = Readonly<Record<string, Check>>;
-type Check = (option: string, value: unknown) => void;
+export type Kinds = Readonly<Record<string, Check>>;
+/** Throws `invalid-options` for a wrong value. */
+export type Check = (option: string, value: unknown) => void;
 
 const text: Check = kindOf('give a text', isText);
 const number: Check = kindOf('give a whole number', (value) => typeof value === 'number');
@@ -119,10 +121,12 @@ const optionKinds: Kinds = {
   metrics: withMethods('metrics: counter, gauge and histogram', ['counter', 'gauge', 'histogram']),
 };
 
-const count: Check = (option, value) => checkInteger(option, value, 1, Number.MAX_SAFE_INTEGER);
+/** A whole number from 1. */
+export const count: Check = (option, value) => checkInteger(option, value, 1, Number.MAX_SAFE_INTEGER);
 const acknowledgements: ReadonlySet<string> = new Set(['accepted', 'written', 'delivered', 'handled']);
 
-const sharedGatewayKinds: Kinds = {
+/** The options of every gateway. */
+export const sharedGatewayKinds: Kinds = {
   protocol: withMethods('a device protocol with name, decode, findCommandTarget and encode', [
     'decode',
     'encode',
@@ -177,7 +181,20 @@ const consoleKinds: Kinds = {
 
 /** The options of `createMqttBroker`. A test compares them with `MqttBrokerOptions`. */
 const mqttBrokerKinds: Kinds = {
-  listen: kindOf("give host:port, such as '127.0.0.1:1883'", isText),
+  listen: kindOf(
+    "give host:port, such as '127.0.0.1:1883', or a list of listeners",
+    (value) => isText(value) || typeof value === 'object',
+  ),
+  tls: secretOf('{ cert, key }'),
+  logins: secretOf("a list, such as [{ kind: 'accounts' }]", Array.isArray),
+  aclFile: text,
+  devices: kindOf(
+    'give true, false or options of the gateway',
+    (value) => typeof value === 'boolean' || hasAll(value, []),
+  ),
+  packetsPerSecondMax: number,
+  bytesPerSecondMax: number,
+  connectsPerMinuteMax: number,
   authenticate: checkFunction,
   authMethods: tableOf('functions', (value) => typeof value === 'function'),
   insecure: checkFlag,

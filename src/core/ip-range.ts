@@ -1,0 +1,44 @@
+import { findAddress } from './address.js';
+
+/** Addresses with the same first bits. IPv4 addresses count as IPv6 addresses in `::ffff:0:0/96`. */
+export interface IpRange {
+  /** The bits that all addresses share. */
+  readonly prefix: bigint;
+  /** How many bits follow them. */
+  readonly freeBits: bigint;
+}
+
+/** Reads an address, or a range such as `10.0.0.0/8` or `fd00::/16`. */
+export function findIpRange(text: string): IpRange | undefined {
+  const [, host = '', bits] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+  const ip = findIp(host);
+  const free = bits === undefined ? 0 : (host.includes(':') ? 128 : 32) - Number(bits);
+  return ip === undefined || free < 0 ? undefined : { prefix: ip >> BigInt(free), freeBits: BigInt(free) };
+}
+
+/** The IP address in `host:port` as a number; `undefined` for a Unix socket. */
+export function findRemoteIp(remote: string): bigint | undefined {
+  return findIp(findAddress(remote)?.host.split('%')[0] ?? '');
+}
+
+/** Says whether an address belongs to a range. */
+export function isInRange(ip: bigint | undefined, { prefix, freeBits }: IpRange): boolean {
+  return ip !== undefined && ip >> freeBits === prefix;
+}
+
+function findIp(host: string): bigint | undefined {
+  const octets = /^(?:::ffff:)?(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/i.exec(host)?.slice(1).map(Number);
+  if (octets === undefined) return findIpv6(host);
+  return octets.some((octet) => octet > 255)
+    ? undefined
+    : octets.reduce((ip, octet) => (ip << 8n) | BigInt(octet), 0xffffn);
+}
+
+function findIpv6(host: string): bigint | undefined {
+  const [head = [], tail, more] = host.split('::').map((part) => (part === '' ? [] : part.split(':')));
+  const zeros = tail === undefined ? 0 : Math.max(1, 8 - head.length - tail.length);
+  const groups = [...head, ...Array.from({ length: zeros }, () => '0'), ...(tail ?? [])];
+  if (more !== undefined || groups.length !== 8 || !groups.every((group) => /^[\da-f]{1,4}$/i.test(group)))
+    return undefined;
+  return groups.reduce((ip, group) => (ip << 16n) | BigInt(`0x${group}`), 0n);
+}

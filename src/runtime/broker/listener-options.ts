@@ -1,0 +1,93 @@
+import { resolve } from 'node:path';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../../core/address.js';
+import { findIpRange, type IpRange } from '../../core/ip-range.js';
+import { optionError } from '../../core/option-checks.js';
+
+/** One address on which a broker accepts clients. */
+export interface MqttListener {
+  /** `host:port`, `mqtt://`, `mqtts://`, `ws://` or `wss://` with host and port, or `unix:PATH`. */
+  readonly url: string;
+  /** `host:port` by which clients reach this listener, if that differs. Nodes that stop send their clients there. */
+  readonly advertise?: string;
+  /** @defaultValue the option `tls` of the broker */
+  readonly tls?: MqttTls;
+  /** Addresses or ranges of load balancers. Only they may connect, and they must send a PROXY header. */
+  readonly proxyProtocol?: readonly string[];
+  /** Origins of pages that may use this WebSocket listener. @defaultValue every page; without logins, pages of this machine */
+  readonly origins?: readonly string[];
+}
+
+/** Certificates as PEM texts, or as paths of files. Files are read again when they change. */
+export interface MqttTls {
+  readonly cert: string;
+  readonly key: string;
+  /** The authorities of the certificates of clients. With it, clients are asked for a certificate. */
+  readonly ca?: string;
+  /** Certificates of clients that are revoked. */
+  readonly crl?: string;
+  /** Refuses clients without a certificate of `ca`. @defaultValue true, if there is a `ca` */
+  readonly mutual?: boolean;
+}
+
+/** A listener whose options are checked. */
+export interface ResolvedListener {
+  readonly scheme: string;
+  readonly address: Address;
+  readonly path: string | undefined;
+  readonly advertise: string | undefined;
+  readonly tls: MqttTls | undefined;
+  readonly proxies: readonly IpRange[] | undefined;
+  readonly origins: readonly string[] | undefined;
+}
+
+const defaultPorts: Readonly<Record<string, number>> = { mqtt: 1883, mqtts: 8883, ws: 8083, wss: 8084 };
+
+/** Throws `invalid-options`. */
+export function resolveListener(listener: MqttListener, sharedTls: MqttTls | undefined): ResolvedListener {
+  const { url, advertise, origins, proxyProtocol, tls = sharedTls } = listener;
+  const place = findListenerPlace(url);
+  if (place === undefined) throw optionError('option listen', `give ${listenerForms}`, url);
+  const isSecure = place.scheme === 'mqtts' || place.scheme === 'wss';
+  if (isSecure && tls === undefined) throw optionError('option tls', `give cert and key for ${url}`, undefined);
+  if (!isSecure && listener.tls !== undefined)
+    throw optionError('option listen', 'give mqtts:// or wss:// with tls', url);
+  if (advertise !== undefined && findAddress(advertise) === undefined)
+    throw optionError('option advertise', 'give host:port', advertise);
+  return { ...place, advertise, origins, tls: isSecure ? tls : undefined, proxies: proxyProtocol?.map(toRange) };
+}
+
+/** What errors say about the forms of an address. */
+export const listenerForms = 'HOST:PORT, a URL with mqtt://, mqtts://, ws:// or wss://, or unix:PATH';
+
+/** Takes the address of a listener apart; `undefined` if it is not valid. */
+export function findListenerPlace(url: string): Pick<ResolvedListener, 'scheme' | 'address' | 'path'> | undefined {
+  const [, file] = /^unix:(?:\/\/)?(.+)$/.exec(url) ?? [];
+  if (file !== undefined) return { scheme: 'unix', address: { host: resolve(file), port: 0 }, path: undefined };
+  const [, scheme, host = '', path] = /^(?:(mqtts?|wss?):\/\/)?([^/]+)(?:\/|(\/.+))?$/.exec(url) ?? [];
+  const address = findAddress(host, defaultPorts[scheme ?? '']);
+  if (address === undefined || (path !== undefined && scheme?.startsWith('ws') !== true)) return undefined;
+  return { scheme: scheme ?? 'mqtt', address, path };
+}
+
+/** The URL of a listener that has this address. */
+export function listenerToUrl({ scheme, path = '' }: ResolvedListener, address: Address): string {
+  return scheme === 'unix' ? `unix:${address.host}` : `${scheme}://${addressToText(address)}${path}`;
+}
+
+/** Says whether a listener asks its clients for a certificate. */
+export function clientCertificates(tls: MqttTls | undefined): 'none' | 'optional' | 'required' {
+  if (tls?.ca === undefined) return 'none';
+  return tls.mutual === false ? 'optional' : 'required';
+}
+
+/** Says whether strangers on other machines can send a CONNECT. */
+export function isExposed({ scheme, address, proxies, tls }: ResolvedListener): boolean {
+  if (clientCertificates(tls) === 'required') return false;
+  return proxies !== undefined || (scheme !== 'unix' && !isLoopbackHost(address.host));
+}
+
+function toRange(text: string): IpRange {
+  const range = findIpRange(text);
+  if (range !== undefined) return range;
+  throw optionError('option proxyProtocol', 'give IP addresses, or ranges such as 10.0.0.0/8', text);
+}

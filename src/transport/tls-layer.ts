@@ -1,0 +1,46 @@
+import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
+import type { Arrival, Layer, LayerExit } from './layered-listener.js';
+import { toCertificate } from './tls-connections.js';
+import { findSystemCode } from './transport-errors.js';
+
+/** TLS for clients, with certificates that can be replaced. Unlike links, it accepts TLS 1.2, because many devices have nothing newer. */
+export class TlsLayer {
+  readonly #server: Server;
+  /** By the stream below the TLS socket. */
+  readonly #waiting = new WeakMap<object, { readonly arrival: Arrival; readonly exit: LayerExit }>();
+
+  /** `clients` says whether clients present a certificate. */
+  constructor(clients: 'none' | 'optional' | 'required') {
+    this.#server = createServer({ requestCert: clients !== 'none', rejectUnauthorized: false }, (socket) => {
+      const waiting = this.#take(socket);
+      socket.on('error', () => socket.destroy());
+      if (clients === 'required' && !socket.authorized) {
+        waiting?.exit.refuse(`it has no valid certificate of tls.ca: ${String(socket.authorizationError)}`);
+      } else waiting?.exit.pass({ ...waiting.arrival, stream: socket, certificate: toCertificate(socket) });
+    });
+    this.#server.on('tlsClientError', (error, socket) => {
+      const code = findSystemCode(error) ?? error.message;
+      // Probes of load balancers connect and close.
+      if (code !== 'ECONNRESET') this.#take(socket)?.exit.refuse(`TLS failed: ${code}`);
+      socket.destroy();
+    });
+  }
+
+  /** Uses these certificates for new connections. Throws, and keeps the earlier ones, if they cannot be used. */
+  use(certificates: SecureContextOptions): void {
+    this.#server.setSecureContext({ minVersion: 'TLSv1.2', ...certificates });
+  }
+
+  readonly layer: Layer = (arrival, exit) => {
+    this.#waiting.set(arrival.stream, { arrival, exit });
+    this.#server.emit('connection', arrival.stream);
+  };
+
+  #take(socket: TLSSocket): { readonly arrival: Arrival; readonly exit: LayerExit } | undefined {
+    const below: unknown = Reflect.get(socket, '_parent');
+    if (typeof below !== 'object' || below === null) return undefined;
+    const waiting = this.#waiting.get(below);
+    this.#waiting.delete(below);
+    return waiting;
+  }
+}

@@ -1,0 +1,66 @@
+import { createServer, type IncomingMessage } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
+import type { Arrival, Layer, LayerExit } from './layered-listener.js';
+
+/** Which WebSocket clients are accepted. */
+export interface WebSocketLayerOptions {
+  /** The subprotocols of this side, the preferred one first. */
+  readonly protocols: readonly string[];
+  /** `undefined` accepts every path. */
+  readonly path: string | undefined;
+  /** Says whether a page of this origin may connect. */
+  readonly allowsOrigin: (origin: string) => boolean;
+  readonly frameBytesMax: number;
+}
+
+/** Carries a stream of bytes in binary WebSocket frames. The borders of frames mean nothing. */
+export function createWebSocketLayer(options: WebSocketLayerOptions): Layer {
+  const waiting = new WeakMap<Duplex, { readonly arrival: Arrival; readonly exit: LayerExit }>();
+  const refuse = (stream: Duplex, status: string, reason: string): void => {
+    const answer = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n${reason}\n`;
+    stream.end(answer, () => waiting.get(stream)?.exit.refuse(reason));
+  };
+  const upgrades = new WebSocketServer({
+    noServer: true,
+    clientTracking: false,
+    maxPayload: options.frameBytesMax,
+    handleProtocols: (offered) => options.protocols.find((name) => offered.has(name)) ?? false,
+  });
+  upgrades.on('wsClientError', (error, stream) => refuse(stream, '400 Bad Request', error.message));
+  const http = createServer((_request, response) => {
+    response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('connect with WebSocket\n');
+  });
+  http.on('clientError', (error, stream) => {
+    if (stream.writable) refuse(stream, '400 Bad Request', `this listener expects WebSocket: ${error.message}`);
+    else stream.destroy();
+  });
+  http.on('upgrade', (request, stream, head) => {
+    const fault = findFault(request, options);
+    if (fault !== undefined) return refuse(stream, '403 Forbidden', fault);
+    upgrades.handleUpgrade(request, stream, head, (socket) => {
+      const found = waiting.get(stream);
+      waiting.delete(stream);
+      found?.exit.pass({ ...found.arrival, stream: toStream(socket) });
+    });
+  });
+  return (arrival, exit) => {
+    waiting.set(arrival.stream, { arrival, exit });
+    http.emit('connection', arrival.stream);
+    arrival.stream.resume();
+  };
+}
+
+function findFault({ url = '', headers }: IncomingMessage, options: WebSocketLayerOptions): string | undefined {
+  if (options.path !== undefined && url.split('?')[0] !== options.path) return `the path must be ${options.path}`;
+  if (headers.origin === undefined || options.allowsOrigin(headers.origin)) return undefined;
+  return 'the origin of the page is not in the option origins';
+}
+
+function toStream(socket: WebSocket): Duplex {
+  const stream = createWebSocketStream(socket);
+  socket.prependListener('message', (_data: unknown, isBinary: boolean) => {
+    if (!isBinary) stream.pause().destroy(new Error('a text frame'));
+  });
+  return stream;
+}
