@@ -262,6 +262,7 @@ class AssembledNode implements ClusterNode {
       environment,
       exposeStacks,
       transferBytesPerSecond,
+      startup: this.startup,
       state: this.#storage?.state,
       registry: () => this.#registry,
     });

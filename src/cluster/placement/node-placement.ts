@@ -12,6 +12,7 @@ import type { Links } from '../../spi/links.js';
 import type { Membership } from '../../spi/membership.js';
 import type { KeyCall, KeyPlacement, PlacedRole, Placement, PlacementRole, RoleInfo } from '../../spi/placement.js';
 import type { Registry } from '../../spi/registry.js';
+import type { Startup } from '../../spi/startup.js';
 import type { StateStore } from '../../spi/state-store.js';
 import type { SharedTable, TableChange } from '../../spi/tables.js';
 import { acceptCall, type ArrivingCallsDeps } from './arriving-calls.js';
@@ -33,6 +34,7 @@ export interface NodePlacementDeps {
   readonly logger: Logger;
   readonly exposeStacks: boolean;
   readonly transferBytesPerSecond: number;
+  readonly startup: Pick<Startup, 'add'>;
   /** Missing without a data folder. */
   readonly state: StateStore | undefined;
   /** Called only for strict roles. */
@@ -159,6 +161,8 @@ export class NodePlacement implements Placement {
     this.#homes.set(name, home);
     table.set(nodeRow, nodeRowValue(true));
     home.nodesChanged();
+    // A role that needs a second node or the registry must not keep the first node of a cluster from becoming ready.
+    if (!view.strict && role.confirmAlone !== false) this.#deps.startup.add(`placement of ${name}`, home.ready);
     return home;
   }
 
@@ -179,11 +183,6 @@ export class NodePlacement implements Placement {
     const ranked = (home ?? view)?.rankedFor(slot) ?? [];
     const owner = home?.owns(key) === true ? this.#self : view?.directory.ownerOf(slot)?.node;
     return { role, slot, owner, copy: home?.copyOf(slot), ranked, state: stateOf(owner, ranked) };
-  }
-
-  /** Why placement is not ready; `undefined` if it is. */
-  findObstacle(): string | undefined {
-    return Array.from(this.#homes.values(), (home) => home.findObstacle()).find((text) => text !== undefined);
   }
 
   info(): readonly RoleInfo[] {

@@ -50,6 +50,9 @@ export interface RoleHomeDeps {
 export class RoleHome implements PlacedRole {
   readonly name: string;
   readonly slots: number;
+  /** Resolves when each slot has an owner and those of this node have their copies, or when the role is left. */
+  readonly ready: Promise<void>;
+  #whenReady: (() => void) | undefined;
   readonly #definition: PlacementRole;
   readonly #deps: RoleHomeDeps;
   readonly #machine: RoleMachine;
@@ -73,6 +76,9 @@ export class RoleHome implements PlacedRole {
     this.#deps = deps;
     this.name = definition.name;
     this.slots = view.slots;
+    this.ready = new Promise((resolve) => {
+      this.#whenReady = resolve;
+    });
     const { copies = 2, format = 1, strict = false, stored = true } = definition;
     this.#callbacks = new RoleCallbacks(definition, logger);
     if (stored && state !== undefined) this.#store = new RoleStore(definition, this.slots, { state, clock, logger });
@@ -208,21 +214,10 @@ export class RoleHome implements PlacedRole {
       this.#changes.flushUnconfirmed();
       this.#store?.setFacts(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
     }
+    if (this.#whenReady !== undefined && this.#phases.isReady) this.#markReady();
     this.#calls.checkAll();
     this.#sweep.tick(now);
     this.#checkLeft();
-  }
-
-  /** Why the role is not ready; `undefined` if each slot has an owner, and those of this node have their copies. */
-  findObstacle(): string | undefined {
-    const { slots, directory, isRestoring } = this.#machine.context;
-    if (isRestoring) return `${this.name} waits for the nodes that its data folder names`;
-    const unowned = slots.filter(
-      ({ index, ownership, givenTo }) => (ownership ?? givenTo ?? directory.ownerOf(index)) === undefined,
-    );
-    if (unowned.length > 0) return `${unowned.length} slots of ${this.name} have no owner`;
-    const { incomplete } = this.countSlots();
-    return incomplete > 0 ? `${incomplete} slots of ${this.name} have no complete copy` : undefined;
   }
 
   info(): RoleInfo {
@@ -277,7 +272,13 @@ export class RoleHome implements PlacedRole {
     this.#store?.close();
     this.#ledger?.close();
     this.#calls.end();
+    this.#markReady();
     this.#whenLeft?.();
+  }
+
+  #markReady(): void {
+    this.#whenReady?.();
+    this.#whenReady = undefined;
   }
 
   #settings(): RoleSettings {

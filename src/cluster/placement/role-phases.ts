@@ -54,17 +54,22 @@ export class RolePhases {
     return [...this.#members];
   }
 
+  /** True if each slot has an owner, and those of this node have their copies. */
+  get isReady(): boolean {
+    const context = this.#context;
+    return context.slots.every(({ index, ownership }) =>
+      ownership === undefined ? context.directory.ownerOf(index) !== undefined : isComplete(context, ownership),
+    );
+  }
+
   get #areOthersSettled(): boolean {
     return [...this.#view.nodes.values()].some(({ phase }) => phase === 'settled');
   }
 
   get #isWhole(): boolean {
-    const context = this.#context;
-    return context.slots.every(({ index, ownership }) => {
-      if (ownership === undefined) return context.directory.ownerOf(index) !== undefined;
-      // Nodes that did not come after a restart are not awaited a second time.
-      return (!ownership.isPartial || context.missesMembers) && isComplete(context, ownership);
-    });
+    const { slots, missesMembers } = this.#context;
+    // Nodes that did not come after a restart are not awaited a second time.
+    return this.isReady && (missesMembers || !slots.some(({ ownership }) => ownership?.isPartial === true));
   }
 
   #checkRestored(now: MonotonicMs): void {

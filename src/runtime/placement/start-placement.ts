@@ -11,7 +11,7 @@ import { CounterMetrics, type CounterReading } from '../counter-metrics.js';
 /** What placement takes from its node. */
 export interface PlacementDeps extends Pick<
   NodePlacementDeps,
-  'exposeStacks' | 'state' | 'transferBytesPerSecond' | 'registry'
+  'exposeStacks' | 'state' | 'startup' | 'transferBytesPerSecond' | 'registry'
 > {
   readonly parts: {
     readonly links: Links;
@@ -24,8 +24,6 @@ export interface PlacementDeps extends Pick<
 /** The placement of a running node. */
 export interface RunningPlacement {
   readonly placement: Placement;
-  /** Why placement is not ready; `undefined` if it is. */
-  findObstacle(): string | undefined;
   /** Hands over what this node owns. */
   stop(): Promise<void>;
   /** Ends calls too. It comes last, because services of a stopping node may still call the owners of keys. */
@@ -45,7 +43,7 @@ export function startPlacement({ parts, environment, ...others }: PlacementDeps)
     placement.close();
     metrics.stop();
   };
-  return { placement, close, stop: () => placement.stop(), findObstacle: () => placement.findObstacle() };
+  return { placement, close, stop: () => placement.stop() };
 }
 
 function readMetrics(placement: NodePlacement): readonly CounterReading[] {

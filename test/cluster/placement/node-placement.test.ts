@@ -79,6 +79,16 @@ describe('placement on whole nodes', () => {
     assert.equal(await nodes.call('a', 'k', 'w'), 'w');
   });
 
+  it('is ready when all slots have owners and copies', async () => {
+    const nodes = new PlacedNodes(6, ['a', 'b']);
+    for (const name of ['a', 'b']) await nodes.start(name);
+    const { startup } = nodes.cluster.node('a');
+    assert.equal(startup.parts().find(({ name }) => name === 'placement of words')?.state, 'starting');
+    await nodes.cluster.settle(startup.whenReady());
+    assert.ok(nodes.info('a').owned + nodes.info('b').owned > 0);
+    assert.equal(nodes.info('a').incomplete, 0);
+  });
+
   it('says when there is no role, no owner and no time', async () => {
     const nodes = new PlacedNodes(5, ['a']);
     await nodes.start('a');
