@@ -6,7 +6,8 @@ import { connectGuest, type GuestOptions } from '../runtime/connect-guest.js';
 import type { GuestNode } from '../runtime/guest-node.js';
 import { defaultPort } from '../runtime/options/node-profiles.js';
 import { addStreamCommands, type StreamCommandParts } from './add-stream-commands.js';
-import { exitCodeOf, exitCodes } from './exit-code.js';
+import { addRegistryCommands } from './add-registry-commands.js';
+import { CommandFailure, exitCodeOf, exitCodes } from './exit-code.js';
 import {
   callOne,
   explainTopic,
@@ -56,6 +57,7 @@ export function createProgram(terminal: Terminal, connect: ConnectGuest = connec
       } catch (error) {
         if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.done : exitCodes.usage;
         if (terminal.signal.aborted) return exitCodes.interrupted;
+        if (error instanceof CommandFailure) return error.exitCode;
         terminal.note(describeError(error, args.includes('--json')));
         return exitCodeOf(error);
       }
@@ -100,6 +102,7 @@ function buildCommands(context: CommandContext): Command {
     note: (text) => terminal.note(text),
   };
   addStreamCommands(program, parts);
+  addRegistryCommands(program, parts);
   addResourceCommands(program, parts);
   addDenyCommands(program.command('client').description('manage the clients of the MQTT broker'), parts);
   return program;
@@ -119,6 +122,8 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     .option('--data <DIR>', 'folder for what must survive a restart')
     .option('--tag <NAME=VALUE>', 'text that other nodes see and can select by; can be repeated', gather)
     .option('--account <NAME=KEY>', 'account of an edge that may send records to this cluster; can be repeated', gather)
+    .option('--registry [VOTERS]', 'HOST:PORT of 1, 3 or 5 voters, separated by commas; alone: be the only voter')
+    .option('--registry-accept-damage', 'let the only voter start with the readable part of damaged data')
     .option('--edge', 'run as an edge: keep records and send them to a hub')
     .option('--hub <HOST:PORT>', 'nodes of the hub, separated by commas')
     .option('--hub-account <NAME>', 'account at the hub; the name of this node by default')

@@ -18,6 +18,7 @@ const configKeys = {
   tags: 'pairs',
   accounts: 'tree',
   roles: 'tree',
+  registry: 'tree',
   hub: 'texts',
   hubAccount: 'text',
   hubKey: 'text',

@@ -17,6 +17,17 @@ export const exitCodes = {
   interrupted: 130,
 } as const;
 
+/** A program that the command has run ended with this exit code. The program has said why. */
+export class CommandFailure extends Error {
+  readonly exitCode: number;
+
+  constructor(exitCode: number) {
+    super(`the command ended with exit code ${exitCode}`);
+    this.name = 'CommandFailure';
+    this.exitCode = exitCode;
+  }
+}
+
 /** The exit code for the error that ended a command. */
 export function exitCodeOf(error: unknown): number {
   return error instanceof ClusterError ? (byCode[error.code] ?? exitCodes.failed) : exitCodes.failed;
@@ -32,6 +43,7 @@ const byCode: Partial<Record<ErrorCode, number>> = {
   'not-found': exitCodes.unserved,
   'deadline-exceeded': exitCodes.deadline,
   unavailable: exitCodes.unreachable,
+  'quorum-lost': exitCodes.unreachable,
   'link-lost': exitCodes.unreachable,
   'address-in-use': exitCodes.unreachable,
   'name-taken': exitCodes.unreachable,

@@ -35,6 +35,12 @@ export async function runNode(config: NodeConfig, terminal: Terminal, json: bool
     const ended = watchMembers(node, say);
     await startModules(node, config, { extensions, say });
     if ((await Promise.race([whenAborted(terminal.signal), ended])) === 'replaced') {
+      if (config.registry?.onLost === 'stop' && node.registry.state === 'lost') {
+        throw new ClusterError(
+          'quorum-lost',
+          `node ${node.name} stopped, because its session with the registry was lost`,
+        );
+      }
       throw new ClusterError(
         'name-taken',
         `node ${node.name} stopped, because another node of the same name has started`,
@@ -100,6 +106,7 @@ function toNodeOptions(config: NodeConfig): NodeOptions {
     ...(key === undefined ? {} : { key }),
     ...(label === undefined ? {} : { label }),
     ...(data === undefined ? {} : { data }),
+    ...(config.registry === undefined ? {} : { registry: config.registry }),
     ...(edge === undefined ? {} : { edge }),
     tags,
     ...toAccounts(config),

@@ -1,9 +1,11 @@
 import { findAddress, type Address } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
+import type { RegistryOptions } from '../runtime/options/registry-options.js';
 import { ConfigFile, type TextKey, type TextTree } from './config-file.js';
 import { readPairs, readSecretPairs } from './read-pairs.js';
 import { resolveMqttConfig } from './mqtt-config.js';
 import type { MqttBrokerOptions } from '../runtime/broker/mqtt-broker-options.js';
+import { toRegistryOptions } from './registry-config.js';
 
 /** What `scalebus node` runs, after flags, environment and config file are merged. */
 export interface NodeConfig {
@@ -19,6 +21,7 @@ export interface NodeConfig {
   /** Accounts of edges with their keys and rights, and the roles of accounts. `createNode` checks them. */
   readonly accounts: TextTree;
   readonly roles: TextTree;
+  readonly registry?: RegistryOptions;
   /** Set for an edge. */
   readonly edge: EdgeConfig | undefined;
   readonly insecure: boolean;
@@ -52,6 +55,8 @@ export interface NodeFlags {
   readonly data?: string;
   readonly tag?: readonly string[];
   readonly account?: readonly string[];
+  readonly registry?: string | true;
+  readonly registryAcceptDamage?: boolean;
   readonly edge?: boolean;
   readonly hub?: string;
   readonly hubAccount?: string;
@@ -89,6 +94,7 @@ export function resolveNodeConfig(flags: NodeFlags, env: Environment): NodeConfi
     insecure,
     mqtt: findMqtt({ flags, env, file }, insecure),
     http: toAddress(find('http')),
+    ...findRegistry({ flags, env, file }),
     ...resolveLists(flags, env, file),
     ...resolveAccounts(flags, env, file),
   };
@@ -122,6 +128,12 @@ function resolveLists(
     rules: findFiles(flags.rule, 'rules'),
     load: findFiles(flags.load, 'load'),
   };
+}
+
+function findRegistry({ flags, env, file }: Sources): Pick<NodeConfig, 'registry'> {
+  const voters = flags.registry?.toString() ?? readVariable(env, 'SCALEBUS_REGISTRY');
+  const registry = toRegistryOptions(voters, file?.findTree('registry'), flags.registryAcceptDamage === true);
+  return registry === undefined ? {} : { registry };
 }
 
 /** An edge needs a hub and the key of its account there. */

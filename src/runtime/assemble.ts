@@ -46,6 +46,8 @@ export interface RunningParts {
   readonly streamTable: SharedTable;
   /** Who owns which keys. Open from the start too: a node that joins must know who takes part. */
   readonly placementTable: SharedTable;
+  /** Where the voters of the registry are. */
+  readonly registryTable: SharedTable;
   readonly rpc: NodeRpc;
   readonly bus: ClusterBus;
 }
@@ -91,6 +93,7 @@ export async function startParts(
     const foreignCodecs = [jsonCodec, createPlainMsgpackCodec()];
     const tags = { ...environment.hostTags, ...options.tags };
     const streamTable = tables.open('streams');
+    const registryTable = tables.open('registry');
     const placementTable = tables.open('placement');
     placementTable.set(nodeRow, nodeRowValue(false));
     const rpc = new NodeRpc({ ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, tags }, options.rpc);
@@ -106,7 +109,7 @@ export async function startParts(
     undo.push(() => bus.stop());
     await tables.start();
     undo.push(() => tables.stop());
-    return { ports, address, membership, links, tables, streamTable, placementTable, rpc, bus };
+    return { ports, address, membership, links, tables, streamTable, placementTable, registryTable, rpc, bus };
   } catch (error) {
     await undo.run();
     throw error;

@@ -202,11 +202,10 @@ class AssembledNode implements ClusterNode {
       // The first module stops last: the others may hold locks.
       this.#modules.add('registry', () => this.#registry.stop());
       await whenSettled(parts, clock, this.#stopAsked);
-      if (this.#options.registry.isGiven) {
-        await this.#registry.load();
-        await awaitFirstSession(this.#registry, this.#options.registry, this.#environment, this.#stopAsked);
-        this.#registry.markPresent();
-      }
+      const { registry } = this.#options;
+      const wasVoter = (this.#storage?.state.table('registry').size ?? 0) > 0;
+      await this.#registry.attach(parts, this.#environment.logger, registry.isGiven || wasVoter);
+      if (registry.isGiven) await awaitFirstSession(this.#registry, registry, this.#environment, this.#stopAsked);
       // Streams that live here record as soon as the node is back, and edges may call at once.
       const { access, edge } = this.#options;
       if (this.#storage !== undefined || access.accounts.size > 0 || edge !== undefined) await this.#loadStreams();
@@ -279,7 +278,7 @@ class AssembledNode implements ClusterNode {
       environment.logger.error(`this node stops: ${reason}`, { node: this.name });
       this.#stopFor(reason);
     };
-    return startRegistry({ parts, options: this.#options, environment, stopNode });
+    return startRegistry({ parts, options: this.#options, environment, storage: this.#storage, stopNode });
   }
 
   /** Closes what a failed start had opened. The caller gets the reason of the start; an error in here is logged. */

@@ -180,7 +180,7 @@ export class SimCluster {
 }
 
 /** Real keyed hashes, with random bytes from the seed. */
-function seededSecrets(random: Random): Secrets {
+export function seededSecrets(random: Random): Secrets {
   const real = new NodeSecrets();
   return {
     randomBytes: (length) => Uint8Array.from({ length }, () => random.below(256)),

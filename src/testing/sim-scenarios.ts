@@ -6,6 +6,7 @@ import { nodeScenario } from './node-scenario.js';
 import { placementScenario } from './placement/placement-scenario.js';
 import { jobScenario } from './registry/job-scenario.js';
 import { raftScenario } from './registry/raft-scenario.js';
+import { registryScenario } from './registry/registry-scenario.js';
 import { runRpcSeed } from './rpc/rpc-seed.js';
 import type { SimScenario } from './sim-scenario.js';
 import { copiesScenario } from './stream/copies-scenario.js';
@@ -37,6 +38,7 @@ export const simScenarios: readonly SimScenario[] = [
   jobScenario,
   placementScenario,
   raftScenario,
+  registryScenario,
 ];
 
 /**

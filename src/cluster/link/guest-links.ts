@@ -8,6 +8,7 @@ import type { ExchangeRequest, Link, LinkEvent, Links, StreamAcceptor, StreamKin
 import type { Metrics } from '../../spi/metrics.js';
 import type { Secrets } from '../../spi/secrets.js';
 import { Dial, type DialDeps, type DialOutcome } from './dial.js';
+import { DirectLinks } from './direct-links.js';
 import { Exchanger } from './exchanger.js';
 import { StreamDrain } from './stream-drain.js';
 import { LinkHub, refuse } from './link-hub.js';
@@ -29,6 +30,7 @@ export interface GuestLinksDeps {
 /** Implements `Links` for a process that is no member: it dials nodes and accepts no connections. */
 export class GuestLinks implements Links {
   readonly self: NodeId;
+  readonly direct: DirectLinks;
   readonly #options: LinkOptions;
   readonly #hub: LinkHub;
   readonly #dialDeps: DialDeps;
@@ -51,6 +53,7 @@ export class GuestLinks implements Links {
     const self = { ...deps.self, role: 'guest', address: '' } as const;
     const hello = { self, secrets: deps.secrets, options };
     this.#dialDeps = { hub: this.#hub, clock: deps.clock, connections: deps.connections, hello };
+    this.direct = new DirectLinks(this.#dialDeps);
     this.#exchanger = new Exchanger(this.#dialDeps, options);
     this.#drain = new StreamDrain(deps.clock, (kinds) => this.#hub.streamCount(kinds) === 0);
   }
@@ -108,6 +111,7 @@ export class GuestLinks implements Links {
     this.#dials.clear();
     if (drainMs > 0) await this.#drain.wait(drainMs, ['rpc', 'bus']);
     this.#exchanger.stop();
+    this.direct.stop();
     for (const link of this.#hub.connections) link.close('left');
     await this.#drain.ended(() => this.#hub.connections.size === 0);
   }

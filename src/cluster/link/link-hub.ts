@@ -57,9 +57,9 @@ export class LinkHub implements LinkOwner {
     return this.#all;
   }
 
-  /** Links that are up. */
+  /** Links that are up, without exchanges and direct links. */
   links(): readonly RsocketLink[] {
-    return [...this.#all].filter((link) => link.up);
+    return [...this.#all].filter((link) => link.up && this.#byName.get(link.peer.name) === link);
   }
 
   findLink(name: string): RsocketLink | undefined {

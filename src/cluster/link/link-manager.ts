@@ -22,6 +22,7 @@ import type { LinkEvidence, Member, MemberEvent, Membership } from '../../spi/me
 import type { Metrics } from '../../spi/metrics.js';
 import type { Secrets } from '../../spi/secrets.js';
 import type { DialDeps, DialOutcome } from './dial.js';
+import { DirectLinks } from './direct-links.js';
 import { Exchanger } from './exchanger.js';
 import { type EpochMemory, type HelloDeps, type HelloRefusal, type Introduction } from './hello-dialer.js';
 import { StreamDrain } from './stream-drain.js';
@@ -53,6 +54,7 @@ export interface LinkManagerDeps {
 export class LinkManager implements Links {
   /** This node. Its epoch may change while it runs: see `Membership.learnOwnEpoch`. */
   readonly self: Introduction;
+  readonly direct: DirectLinks;
   readonly #deps: LinkManagerDeps;
   readonly #options: LinkOptions;
   readonly #hub: LinkHub;
@@ -85,6 +87,7 @@ export class LinkManager implements Links {
     this.#hub = new LinkHub({ ...deps, self: deps.self }, options, this.#events());
     this.#hello = { self: this.self, secrets: deps.secrets, options, epochs: this.#epochs() };
     this.#dialDeps = { hub: this.#hub, clock: deps.clock, connections: deps.connections, hello: this.#hello };
+    this.direct = new DirectLinks(this.#dialDeps);
     this.#exchanger = new Exchanger(this.#dialDeps, options);
     this.#faults = new LinkFaults(deps.clock, deps.logger);
     const { clock, membership } = deps;
@@ -129,6 +132,7 @@ export class LinkManager implements Links {
     this.#dialers.clear();
     if (drainMs > 0) await this.drained(drainMs);
     this.#exchanger.stop();
+    this.direct.stop();
     for (const link of this.#hub.connections) link.close(link.up ? 'left' : 'stopped');
     await this.#drain.ended(() => this.#hub.connections.size === 0);
   }

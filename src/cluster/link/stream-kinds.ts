@@ -8,6 +8,7 @@ export const kindBytes: Readonly<Record<StreamKind, number>> = {
   swim: 4,
   placement: 5,
   mqtt: 6,
+  registry: 7,
 };
 
 /** The kind byte of hello. Nothing else is accepted before hello has ended. */
@@ -25,4 +26,13 @@ export const compositeMime = 'message/x.rsocket.composite-metadata.v0';
 /** Data MIME type of SETUP between nodes; each kind defines its own format. */
 export const bytesMime = 'application/octet-stream';
 
-const kinds: readonly (StreamKind | undefined)[] = [undefined, 'rpc', 'bus', 'table', 'swim', 'placement', 'mqtt'];
+const kinds: readonly (StreamKind | undefined)[] = [
+  undefined,
+  'rpc',
+  'bus',
+  'table',
+  'swim',
+  'placement',
+  'mqtt',
+  'registry',
+];

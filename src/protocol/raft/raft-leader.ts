@@ -68,7 +68,7 @@ export class RaftLeader {
   tick(now: MonotonicMs): void {
     if (now >= this.#quorumAt) {
       this.#quorumAt = after(now, this.#context.rules.electionMs);
-      if (!this.#hearsMajority(now)) {
+      if (this.majorityHeardAt(now) < now - this.#context.rules.electionMs) {
         this.#context.stepDown(now);
         return;
       }
@@ -98,7 +98,7 @@ export class RaftLeader {
   /** Hands the leadership to the voter that has most of the log. Returns false if there is no other voter. */
   transfer(now: MonotonicMs): boolean {
     const voters = this.#context.log.voters.flatMap(({ id }) => this.#peers.get(id) ?? []);
-    const best = voters.toSorted((left, right) => right.match - left.match)[0];
+    const best = voters.toSorted((left, right) => right.match - left.match || right.round - left.round)[0];
     if (best === undefined) return false;
     this.#transfer = { to: best.id, untilMs: after(now, this.#context.rules.electionMs) };
     this.#finishTransfer(best);
@@ -191,9 +191,9 @@ export class RaftLeader {
     return peer;
   }
 
-  #hearsMajority(now: MonotonicMs): boolean {
-    const since = now - this.#context.rules.electionMs;
-    return this.#majority((peer) => (peer.heardAt >= since ? 1 : 0), 1) === 1;
+  /** When a majority last answered. */
+  majorityHeardAt(now: MonotonicMs): number {
+    return this.#majority((peer) => peer.heardAt, now);
   }
 
   #beat(now: MonotonicMs): void {

@@ -101,9 +101,25 @@ export class RaftMachine {
     return this.#leading?.isReady === true;
   }
 
+  /** The leader is handing over, and takes no proposals. */
+  get isTransferring(): boolean {
+    return this.#leading?.isTransferring === true;
+  }
+
   /** When `tick` has something to do. */
   get wakeAt(): MonotonicMs {
     return this.#leading?.wakeAt ?? this.#electionAt;
+  }
+
+  /** Only while this voter leads. */
+  findMajorityHeardAt(now: MonotonicMs): number | undefined {
+    return this.#leading?.majorityHeardAt(now);
+  }
+
+  /** After a restart: applies the entries that were known to be committed. The only voter waits for no other leader. */
+  resume(commit: number, now: MonotonicMs): void {
+    this.#journal.commitTo(commit);
+    if (this.#log.voters.length === 1) this.#askVoters(now);
   }
 
   tick(now: MonotonicMs): void {

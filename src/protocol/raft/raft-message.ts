@@ -97,9 +97,11 @@ const kinds = ['vote', 'vote-answer', 'append', 'append-answer', 'snapshot', 'sn
 /** Longest id of a voter. */
 export const voterIdBytesMax = 64;
 
-/** Encodes a message for another voter. */
-export function encodeRaftMessage({ from, to, message }: RaftEnvelope): Uint8Array {
-  const writer = new ByteWriter();
+/** Encodes a message for another voter, behind what the writer has already. */
+export function encodeRaftMessage(
+  { from, to, message }: RaftEnvelope,
+  writer: ByteWriter = new ByteWriter(),
+): Uint8Array {
   writer.u8(kinds.indexOf(message.kind));
   writer.text(from);
   writer.text(to);

@@ -1,12 +1,19 @@
 import type { Observable } from 'rxjs';
 import { defer } from 'rxjs/internal/observable/defer';
 import { mergeMap } from 'rxjs/internal/operators/mergeMap';
+import { emptyBytes } from '../../core/bytes.js';
 import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { ignoringSink } from '../../spi/ignoring-sink.js';
+import { type Links, type StreamAcceptor, streamErrorCodes } from '../../spi/links.js';
+import type { SharedTable } from '../../spi/tables.js';
 import type { Registry, RegistryState } from '../../spi/registry.js';
 
 /** The registry of a running node. */
 export interface RunningRegistry {
   readonly registry: Registry;
+  /** Takes the channels of voters and clients. A node with another back end has none. */
+  readonly accept: StreamAcceptor | undefined;
   stop(): Promise<void>;
 }
 
@@ -49,7 +56,27 @@ export class LazyRegistry implements Registry {
     else this.#waiting.push(listener);
   }
 
-  markPresent(): void {
+  /** Waits for voters to appear, and for questions of other nodes. With `isNeeded` it loads the module now. */
+  async attach(
+    { links, registryTable: table }: { readonly links: Links; readonly registryTable: SharedTable },
+    logger: Logger,
+    isNeeded: boolean,
+  ): Promise<void> {
+    if (isNeeded) await this.load();
+    links.serve('registry', (incoming) => {
+      if (this.#running?.accept !== undefined) return this.#running.accept(incoming);
+      // The other side dials again.
+      incoming.stream.fail(streamErrorCodes.rejected, emptyBytes);
+      this.load().catch((error: unknown) =>
+        logger.debug('the registry could not be loaded for another node', { error }),
+      );
+      return ignoringSink;
+    });
+    table.listen(({ kind }) => (kind === 'set' ? this.#markPresent() : undefined));
+    if (isNeeded || table.nodes().some((node) => table.rowsOf(node).size > 0)) this.#markPresent();
+  }
+
+  #markPresent(): void {
     const waiting = this.#waiting ?? [];
     this.#waiting = undefined;
     for (const listener of waiting) listener();

@@ -1,27 +1,16 @@
 import { findAddress } from '../../core/address.js';
 import { must } from '../../core/assert.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
 import { RegistryClient } from '../../registry/client/registry-client.js';
 import type { OwnFacts } from '../../registry/client/service-directory.js';
 import { repeat } from '../../registry/client/waiting.js';
-import type { Metrics } from '../../spi/metrics.js';
 import type { ProcessFacts, Registry, RegistryState } from '../../spi/registry.js';
 import { readProcessFacts } from '../nodejs/process-facts.js';
-import type { ResolvedNodeOptions } from '../options/node-options.js';
 import type { RunningRegistry } from './lazy-registry.js';
+import { type EmbeddedDeps, startEmbedded } from './start-embedded.js';
 
 /** What the registry takes from its node. */
-export interface RegistryDeps {
-  readonly parts: { readonly address: string };
-  readonly options: ResolvedNodeOptions;
-  readonly environment: {
-    readonly clock: Clock;
-    readonly logger: Logger;
-    readonly metrics: Metrics;
-    readonly processFacts?: ProcessFacts;
-  };
+export interface RegistryDeps extends EmbeddedDeps {
+  readonly environment: EmbeddedDeps['environment'] & { readonly processFacts?: ProcessFacts };
   readonly stopNode: (reason: string) => void;
 }
 
@@ -33,13 +22,26 @@ export async function startRegistry(deps: RegistryDeps): Promise<RunningRegistry
   const { options, environment } = deps;
   const { clock, logger } = environment;
   const { backend, timeoutMs, sessionMs, heartbeatMs, register } = options.registry;
-  if (backend === undefined) throw new ClusterError('not-found', 'this node has no registry: give the option registry');
+  const embedded = backend === undefined ? await startEmbedded(deps) : undefined;
+  const provider = must(backend ?? embedded, 'a back end');
   const context = { nodeName: options.name, clock, logger, timeoutMs };
   const describe = (): OwnFacts => describeNode(deps);
-  const registry = new RegistryClient(await backend.connect(context), { ...context, sessionMs, heartbeatMs, describe });
+  const registry = new RegistryClient(await provider.connect(context), {
+    ...context,
+    sessionMs,
+    heartbeatMs,
+    describe,
+  });
   registry.state$.subscribe((state) => reportState(deps, state));
   if (register !== undefined) registerNode(deps, registry, register);
-  return { registry, stop: () => registry.close() };
+  const stop = async (): Promise<void> => {
+    try {
+      await registry.close();
+    } finally {
+      await embedded?.stop();
+    }
+  };
+  return { registry, accept: embedded?.accept, stop };
 }
 
 function describeNode({ parts, options, environment }: RegistryDeps): OwnFacts {

@@ -1,0 +1,44 @@
+import { after, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { decodeAnswers, type VoterStatus } from '../../protocol/registry/answers.js';
+import { encodeQueries } from '../../protocol/registry/requests.js';
+import type { DialChannel } from './channel.js';
+
+const answerMs = 3000;
+const redialMs = 100;
+
+/** Asks the node at an address one question, over a channel of its own. Resolves with the status, or with the reason why there is none. */
+export function askStatus(
+  { clock, dial }: { readonly clock: Clock; readonly dial: DialChannel },
+  address: string,
+  type: 'status' | 'enlist' = 'status',
+): Promise<VoterStatus | ClusterError> {
+  return new Promise((resolve) => {
+    let endAttempt: (() => void) | undefined;
+    const end = (result: VoterStatus | ClusterError): void => {
+      cancel();
+      endAttempt?.();
+      resolve(result);
+    };
+    const cancel = clock.setTimer(after(clock.now(), answerMs), () => {
+      end(new ClusterError('unavailable', `the node at ${address} does not answer questions about the registry`));
+    });
+    const attempt = (): void => {
+      const channel = dial(address, {
+        message: (bytes) => {
+          const [answer] = decodeAnswers(bytes) ?? [];
+          if (answer?.type === 'status') end(answer.status);
+          else if (answer?.type === 'error') end(new ClusterError(answer.code, answer.message));
+        },
+        closed: (error) => {
+          // A node closes channels until it has loaded the module of the registry.
+          if (error === undefined) endAttempt = clock.setTimer(after(clock.now(), redialMs), attempt);
+          else end(error);
+        },
+      });
+      endAttempt = () => channel.close();
+      channel.send(encodeQueries([{ type, id: 0, subject: '', revision: 0 }]));
+    };
+    attempt();
+  });
+}

@@ -1,0 +1,126 @@
+import { GuestLinks } from '../../cluster/link/guest-links.js';
+import { resolveLinkOptions } from '../../cluster/link/link-options.js';
+import { after } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { waitMaxMs } from '../../core/limits.js';
+import type { VoterStatus } from '../../protocol/registry/answers.js';
+import { RegistryClient } from '../../registry/client/registry-client.js';
+import { askStatus } from '../../registry/embedded/ask-status.js';
+import { EmbeddedBackend } from '../../registry/embedded/embedded-backend.js';
+import { dialOverLinks } from '../../registry/embedded/link-channel.js';
+import { noRegistryError } from '../../registry/embedded/voter-calls.js';
+import type { NodeEnvironment } from '../environment.js';
+import { createNodeEnvironment, createOptionSources } from '../nodejs/node-environment.js';
+import { readProcessFacts } from '../nodejs/process-facts.js';
+import { resolveNodeOptions } from '../options/node-options.js';
+import { createRegistryId } from './start-embedded.js';
+
+/** The embedded registry for a process that is no member, such as the command line. */
+export interface RegistryGuest {
+  readonly registry: RegistryClient;
+  /** What each voter says about itself, by address. It needs no majority. */
+  voters(): Promise<ReadonlyMap<string, VoterStatus | ClusterError>>;
+  changeVoters(change: 'add' | 'remove', address: string): Promise<void>;
+  stop(): Promise<void>;
+}
+
+/** Where and how `connectRegistry` connects. */
+export interface RegistryGuestOptions {
+  /** Any node. It says where the voters are. */
+  readonly address: string;
+  readonly key: string | undefined;
+  readonly timeoutMs: number;
+  readonly sessionMs: number;
+}
+
+/** Links of a guest to the voters. */
+export class VoterLinks {
+  readonly name: string;
+  readonly clock: NodeEnvironment['clock'];
+  readonly dial: ReturnType<typeof dialOverLinks>;
+  readonly #links: GuestLinks;
+  readonly #secrets: NodeEnvironment['secrets'];
+
+  constructor(
+    environment: Pick<NodeEnvironment, 'clock' | 'secrets' | 'connections' | 'logger' | 'metrics'>,
+    key?: Uint8Array,
+  ) {
+    this.name = `guest-${createRegistryId(environment.secrets)}`;
+    this.clock = environment.clock;
+    this.#secrets = environment.secrets;
+    const self = { name: this.name, epoch: Math.floor(this.clock.wallMs()) };
+    this.#links = new GuestLinks(
+      { ...environment, self },
+      resolveLinkOptions({ keys: key === undefined ? [] : [key] }),
+    );
+    this.dial = dialOverLinks(this.clock, (address) => this.#links.direct.dial(address));
+  }
+
+  createBackend(voters: readonly string[], timeoutMs: number): EmbeddedBackend {
+    const { clock, dial } = this;
+    return new EmbeddedBackend({
+      clock,
+      dial,
+      voters: () => voters,
+      client: createRegistryId(this.#secrets),
+      timeoutMs,
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.#links.stop();
+  }
+}
+
+/** Rejects with `not-found` if the node knows no voters. */
+export async function connectRegistry({
+  address,
+  key,
+  timeoutMs,
+  sessionMs,
+}: RegistryGuestOptions): Promise<RegistryGuest> {
+  const options = resolveNodeOptions({ key, registry: { sessionMs } }, createOptionSources());
+  const environment = createNodeEnvironment({}, options);
+  const { clock, callClock = clock, logger } = environment;
+  const links = new VoterLinks(environment, options.key);
+  // The process must not end while it has no connection to any voter.
+  const releaseProcess = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
+  const first = await askStatus(links, address);
+  if (first instanceof ClusterError || first.voters.length === 0) {
+    await links.stop().finally(releaseProcess);
+    throw first instanceof ClusterError ? first : noRegistryError();
+  }
+  const backend = links.createBackend(first.voters, timeoutMs);
+  const facts = readProcessFacts('');
+  const nodeName = `${facts.hostName}-${facts.pid}`;
+  const registry = new RegistryClient(backend, {
+    ...options.registry,
+    nodeName,
+    clock,
+    logger,
+    timeoutMs,
+    describe: () => ({ ...facts, node: nodeName, host: '', port: 0 }),
+  });
+  return {
+    registry,
+    voters: () => askVoters(links, first.voters),
+    changeVoters: (change, voter) => backend.changeVoters(change, voter),
+    stop: async () => {
+      await registry.close();
+      await links.stop().finally(releaseProcess);
+    },
+  };
+}
+
+/** The list of the voter with the longest log counts. */
+async function askVoters(links: VoterLinks, known: readonly string[]): ReturnType<RegistryGuest['voters']> {
+  const answers = new Map<string, VoterStatus | ClusterError>();
+  const ask = async (address: string): Promise<readonly [string, VoterStatus | ClusterError]> => {
+    const answer = answers.get(address) ?? (await askStatus(links, address));
+    answers.set(address, answer);
+    return [address, answer];
+  };
+  const statuses = (await Promise.all(known.map(ask))).flatMap(([, one]) => (one instanceof ClusterError ? [] : one));
+  const [newest] = statuses.toSorted((left, right) => right.index - left.index);
+  return new Map(await Promise.all((newest?.voters ?? known).toSorted().map(ask)));
+}
