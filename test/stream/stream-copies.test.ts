@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { call, defineService } from '../../src/cluster/rpc/contract.js';
 import type { EventStream, StreamDefinition } from '../../src/spi/streams.js';
 import { MemoryRegistry } from '../../src/testing/registry/memory-registry.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
@@ -62,6 +63,24 @@ describe('a stream with copies', () => {
     assert.deepEqual(seen, ['one']);
     await cluster.until(() => seen.length === 3);
     reading.unsubscribe();
+  });
+
+  it('is not held to the deadline of a call whose handler began the work', async () => {
+    await begin(['a', 'b']);
+    const { rpc, streams } = cluster.node('b');
+    const stream = await cluster.settle(streams.open('jobs'));
+    const shop = defineService('shop', { version: '1.0.0', methods: { order: call<void>() } });
+    let later: Promise<unknown> = Promise.resolve();
+    rpc.register(shop, {
+      order: () => {
+        later = (async () => {
+          for (let order = 0; order < 50; order += 1) await stream.append(order);
+        })();
+      },
+    });
+    await cluster.settle(rpc.client(shop).order(undefined, { timeoutMs: 20 }));
+    await cluster.settle(later);
+    assert.equal((await values('a')).length, 50);
   });
 
   it('fails no append during a rolling restart', async () => {

@@ -39,6 +39,12 @@ export class CallScope {
     return this.#isWatched ? (this.#storage.getStore() ?? this.#running) : undefined;
   }
 
+  /** The call from which a new call to a service inherits. */
+  outerOf(service: string): CallContext | undefined {
+    const call = this.current();
+    return call === undefined || isBackgroundService(service) ? undefined : call;
+  }
+
   /** From now on `current` may be used. */
   watch(): void {
     this.#isWatched = true;
@@ -85,7 +91,7 @@ export class CallScope {
   }
 
   #enter(call: CallContext, work: Handler, input: unknown): unknown {
-    if (!this.#inheriting) return work(input, call);
+    if (!this.#inheriting || (this.#isWatched && isBackgroundService(call.service))) return work(input, call);
     const outer = this.#running;
     this.#running = call;
     try {
@@ -94,6 +100,14 @@ export class CallScope {
       this.#running = outer;
     }
   }
+}
+
+/**
+ * True for the services of streams and edges. Their work outlives the call that started it, and serves many callers at once. So they neither
+ * inherit a deadline nor pass one on.
+ */
+export function isBackgroundService(service: string): boolean {
+  return service.startsWith('scalebus.stream') || service.startsWith('scalebus.edge');
 }
 
 /** The global in which version 1 of the API stores the registered SDK, for all copies of the API in a process. */

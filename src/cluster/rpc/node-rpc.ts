@@ -14,7 +14,7 @@ import type { Membership } from '../../spi/membership.js';
 import type { Metrics } from '../../spi/metrics.js';
 import type { InstanceEvent, ServiceInstance } from '../../spi/rpc.js';
 import type { Tables } from '../../spi/tables.js';
-import { CallScope } from './call-scope.js';
+import { CallScope, isBackgroundService } from './call-scope.js';
 import type { ActiveCall } from './calling/call-line.js';
 import { checkClientOptions, checkContract, checkService, checkWaitOptions } from './calling/call-options.js';
 import type { CallingContext, CallRoutes } from './calling/calling-context.js';
@@ -188,7 +188,7 @@ export class NodeRpc implements RpcManager, Startable {
   ): ServiceClient<Methods> {
     checkContract(contract);
     checkClientOptions(options);
-    this.#scope.watch();
+    if (!isBackgroundService(contract.description.name)) this.#scope.watch();
     return this.#clients.client(contract, options);
   }
 
@@ -199,7 +199,7 @@ export class NodeRpc implements RpcManager, Startable {
     options: CallOptions = {},
   ): Promise<readonly CallAllResult<MethodOutput<Methods[Name]>>[]> {
     checkContract(contract);
-    this.#scope.watch();
+    if (!isBackgroundService(contract.description.name)) this.#scope.watch();
     const results = await callAll(this.#clients, contract, { method, input, options });
     // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the contract has the types; the serving side checks values with its schemas
     return results as readonly CallAllResult<MethodOutput<Methods[Name]>>[];

@@ -80,7 +80,7 @@ export interface CallPlan {
 
 /** Plans a call, with what it inherits. Returns an error when the call cannot begin. */
 export function planCall(method: ClientMethod, options: CallOptions, defaultMs: number): CallPlan | ClusterError {
-  const outer = method.shared.scope.current();
+  const outer = method.shared.scope.outerOf(method.service);
   if (outer === undefined && defaultMs === method.timeoutMs && isPlainCall(method, options)) {
     return planOf(method, options);
   }
