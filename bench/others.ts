@@ -38,6 +38,13 @@ export const others: readonly Other[] = [
       ]
     : []),
   {
+    name: 'mqtt-sessions',
+    summary: 'three MQTT brokers: messages across nodes, session moves, one million retained messages',
+    smoke: false,
+    ownArguments: true,
+    run: (_options, args) => runProgram('bench/mqtt-sessions/main.ts', args),
+  },
+  {
     name: 'report',
     summary: 'rewrites bench/README.md and its plots, with the cases that bench/results has newer and as fully',
     smoke: false,

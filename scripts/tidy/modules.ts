@@ -156,7 +156,8 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     { name: /^(pg|mysql2\/promise)$/, dynamic: true },
   ],
   cli: [node, { name: /^(commander|yaml|log-update|picocolors)$/ }],
-  testing: [node, ...rxjs],
+  // Simulated MQTT clients do not share their packet code with the broker.
+  testing: [node, ...rxjs, { name: /^mqtt-packet$/ }],
   // NestJS has loaded all of RxJS already.
   'clients/nestjs': [{ name: /^(@nestjs\/(common|core|microservices)|rxjs|node:crypto)$/ }],
 };

@@ -58,7 +58,7 @@ export function startBrokerParts(
   const onDropped = (): void => countDropped(counters, 'not-connected');
   const shared = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, onDropped });
   const routes = new MessageRoutes({ clock, log, counters, cluster, busRoutes, shared, events });
-  // Before the first job, which waits for the same promise.
+  // Before that, the members of shared subscriptions may be unknown.
   void cluster.ready.then(() => busRoutes.start());
   cluster.start();
   return { cluster, busRoutes, sessions, retained };

@@ -8,7 +8,7 @@ import { findRecipient, findTopicFault } from '../protocol/mqtt/topic-filter.js'
 import type { BusApi, BusEvent, BusSubscription, PublishOptions, Receipt } from '../spi/bus.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { Outcome } from './cluster/outcome.js';
-import { eventToMessage, messageToOptions, withMessageId } from './event-message.js';
+import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from './event-message.js';
 import { Interest } from './interest.js';
 import { findBusTopic, findMqttTopic } from './topic-map.js';
 
@@ -32,15 +32,12 @@ export class BusRoutes {
   readonly #deps: BusRoutesDeps;
   readonly #router = new Router();
   readonly #interest: Interest;
-  /** Messages of clients whose events the bus delivers later, by their payloads. */
-  readonly #delayed = new WeakMap<object, Message>();
   /** The ids of the last messages of jobs, in two generations. */
   #ids = [new Set<string>(), new Set<string>()] as const;
   #intake: BusSubscription | undefined;
   /** The message of a client that is being published now. Its event needs no conversion. */
   #current: Message | undefined;
   #currentTopic = '';
-  #isCurrentSeen = false;
   /** Clients that got the current message, minus the subscriptions of the broker itself that got it. */
   #reached = 0;
 
@@ -52,8 +49,8 @@ export class BusRoutes {
   /** Begins to take the messages of programs. A node with a broker always chooses its own. */
   start(): void {
     this.#intake = this.#deps.bus.subscribe('/mqtt/**', (event) => this.#onIntake(event), {
-      id: 'mqtt-intake',
-      group: { name: 'mqtt-intake', strategy: 'local-first' },
+      id: intakeGroup,
+      group: { name: intakeGroup, strategy: 'local-first' },
     });
   }
 
@@ -66,20 +63,18 @@ export class BusRoutes {
   /** Publishes a message. A message that may be published again has an id. */
   publish(message: Message, id: string | undefined): Outcome {
     const busTopic = findBusTopic(message.topic);
-    const found = messageToOptions(message, this.#deps.clock.now());
+    const options = messageToOptions(message, this.#deps.clock.now());
     if (busTopic === undefined) return codes.topicInvalid;
-    if (found === undefined) return codes.quota;
-    const options = found === 'none' ? undefined : found;
+    if (options === undefined) return codes.quota;
     this.#current = message;
     this.#currentTopic = busTopic;
-    this.#isCurrentSeen = false;
     this.#reached = 0;
     try {
       return this.#send(busTopic, message, id === undefined ? options : withMessageId(options, id, message.publisher));
     } catch (error) {
       return toCode(error);
     } finally {
-      this.#endCurrent(message);
+      this.#current = undefined;
     }
   }
 
@@ -105,12 +100,7 @@ export class BusRoutes {
     this.#intake?.stop();
   }
 
-  #endCurrent(message: Message): void {
-    this.#current = undefined;
-    if (!this.#isCurrentSeen) this.#delayed.set(message.payload, message);
-  }
-
-  #send(busTopic: string, message: Message, options: PublishOptions | undefined): Outcome {
+  #send(busTopic: string, message: Message, options: PublishOptions): Outcome {
     const { bus, isAlone, counters } = this.#deps;
     if (message.qos === 0 || isAlone()) return judge(bus.publish(busTopic, message.payload, options), this.#reached);
     const confirmed = bus.publishConfirmed(busTopic, message.payload, options);
@@ -133,23 +123,14 @@ export class BusRoutes {
   }
 
   #onIntake(event: BusEvent): void {
-    const own = this.#findOwn(event);
-    if (own === undefined) {
-      const message = this.#toMessage(event);
-      if (message !== undefined) this.#deps.onProgramMessage(message);
-    } else if (own === this.#current) {
-      this.#isCurrentSeen = true;
-      // The receipt counts it as a subscription and as a group.
-      this.#reached -= 2;
-    }
+    const message = this.#toMessage(event);
+    if (message !== undefined) this.#deps.onProgramMessage(message);
   }
 
-  /** The message, if this broker has published the event. */
+  /** The message, if this broker is publishing the event now. */
   #findOwn({ value, topic }: BusEvent): Message | undefined {
     const current = this.#current;
-    if (current !== undefined && value === current.payload && topic === this.#currentTopic) return current;
-    const delayed = value instanceof Uint8Array ? this.#delayed.get(value) : undefined;
-    return delayed !== undefined && findBusTopic(delayed.topic) === topic ? delayed : undefined;
+    return value === current?.payload && topic === this.#currentTopic ? current : undefined;
   }
 
   #toMessage(event: BusEvent): Message | undefined {

@@ -6,41 +6,37 @@ import { Message } from '../protocol/mqtt/message.js';
 import type { MessageProperties, Qos, UserProperty } from '../protocol/mqtt/packets.js';
 import type { BusEvent, PublishOptions } from '../spi/bus.js';
 
-/**
- * The options of the event that carries a message, or `undefined` if its properties exceed the limits of headers. A message at QoS 0 without properties has
- * none, which is the fast way through the bus.
- */
-export function messageToOptions(message: Message, now: MonotonicMs): PublishOptions | 'none' | undefined {
+/** The group by which one broker takes each message of a program. Messages of clients leave it out: their own broker has them. */
+export const intakeGroup = 'mqtt-intake';
+const exceptGroups = [intakeGroup];
+
+/** The options of the event that carries a message, or `undefined` if its properties exceed the limits of headers. */
+export function messageToOptions(message: Message, now: MonotonicMs): PublishOptions | undefined {
   const { qos, retain, properties, expiresAt } = message;
   if (properties === undefined && expiresAt === undefined) {
-    if (qos === 0 && !retain) return 'none';
     return sharedOptions[qos + (retain ? 3 : 0)];
   }
   const headers = { ...sharedOptions[qos + (retain ? 3 : 0)]?.headers, ...propertiesToHeaders(properties ?? {}) };
   if (!isWithinLimits(headers)) return undefined;
-  if (expiresAt === undefined) return { headers };
+  if (expiresAt === undefined) return { headers, exceptGroups };
   const ttlMs = Math.min(waitMaxMs, Math.max(0, Math.round(expiresAt - now)));
-  return { headers: { ...headers, 'mqtt-expiry-ms': String(ttlMs) }, ttlMs };
+  return { headers: { ...headers, 'mqtt-expiry-ms': String(ttlMs) }, ttlMs, exceptGroups };
 }
 
 /** The options for a message that any node may publish, also a second time: a will, or a QoS 2 message of a stored session. */
-export function withMessageId(
-  options: PublishOptions | undefined,
-  id: string,
-  publisher: string,
-): PublishOptions | undefined {
-  const headers = { ...options?.headers, 'mqtt-id': id, 'mqtt-publisher': publisher };
+export function withMessageId(options: PublishOptions, id: string, publisher: string): PublishOptions {
+  const headers = { ...options.headers, 'mqtt-id': id, 'mqtt-publisher': publisher };
   return isWithinLimits(headers) ? { ...options, headers } : options;
 }
 
 /** By quality of service, without and with the retain flag. */
 const sharedOptions: readonly PublishOptions[] = [
-  { headers: {} },
-  { headers: { 'mqtt-qos': '1' } },
-  { headers: { 'mqtt-qos': '2' } },
-  { headers: { 'mqtt-retain': '1' } },
-  { headers: { 'mqtt-qos': '1', 'mqtt-retain': '1' } },
-  { headers: { 'mqtt-qos': '2', 'mqtt-retain': '1' } },
+  { exceptGroups },
+  { headers: { 'mqtt-qos': '1' }, exceptGroups },
+  { headers: { 'mqtt-qos': '2' }, exceptGroups },
+  { headers: { 'mqtt-retain': '1' }, exceptGroups },
+  { headers: { 'mqtt-qos': '1', 'mqtt-retain': '1' }, exceptGroups },
+  { headers: { 'mqtt-qos': '2', 'mqtt-retain': '1' }, exceptGroups },
 ];
 
 function propertiesToHeaders(properties: MessageProperties): Record<string, string> {
@@ -72,14 +68,16 @@ function isWithinLimits(headers: Readonly<Record<string, string>>): boolean {
 
 /** The message of an event that a program or another node published. */
 export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs): Message {
-  const { headers } = event;
+  const { headers, value } = event;
+  const qos = textToQos(headers['mqtt-qos']);
   const expiry = Number(headers['mqtt-expiry-ms'] ?? Number.NaN);
   return new Message({
     topic,
-    payload: valueToPayload(event.value),
-    qos: textToQos(headers['mqtt-qos']),
+    // Nobody keeps a message at QoS 0, so its bytes need no copy.
+    payload: qos === 0 && value instanceof Uint8Array ? value : valueToPayload(value),
+    qos,
     retain: headers['mqtt-retain'] === '1',
-    properties: headersToProperties(headers),
+    properties: hasProperties(headers) ? headersToProperties(headers) : undefined,
     expiresAt: expiry >= 0 ? after(now, Math.min(expiry, expiryMaxMs)) : undefined,
     publisher: headers['mqtt-publisher'] ?? '',
   });
@@ -99,6 +97,11 @@ export function valueToPayload(value: unknown): Uint8Array {
 function textToQos(text: string | undefined): Qos {
   if (text === '1') return 1;
   return text === '2' ? 2 : 0;
+}
+
+function hasProperties(headers: Readonly<Record<string, string>>): boolean {
+  for (const name in headers) if (name !== 'mqtt-qos' && name !== 'mqtt-retain') return true;
+  return false;
 }
 
 function headersToProperties(headers: Readonly<Record<string, string>>): MessageProperties | undefined {

@@ -1,4 +1,4 @@
-import type { Clock } from '../core/clock.js';
+import { after, type Clock } from '../core/clock.js';
 import { Delivery } from '../protocol/mqtt/delivery.js';
 import type { Message } from '../protocol/mqtt/message.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
@@ -46,6 +46,7 @@ export class SessionEntry implements OfConnection {
   readonly #deps: SessionDeps;
   readonly #opening: OpenCommand;
   readonly #client: SessionClient;
+  #hasEnded = false;
 
   constructor(
     deps: SessionDeps,
@@ -121,10 +122,8 @@ export class SessionEntry implements OfConnection {
     }
     session.givenCount += 1;
     const command = { kind: 'give', clientId, terms, message: cluster.toBytes(message), job: undefined } as const;
-    cluster.outbox.post([cluster.slotOf(clientId)], command, () => {
-      session.givenCount -= 1;
-      this.#client.onDrain();
-    });
+    cluster.outbox.post([cluster.slotOf(clientId)], command);
+    if (session.givenCount === 1) clock.afterTurn(() => void this.#awaitSpace(session));
   }
 
   /** The slot has lost its record. A clean session is recorded again; a stored one must begin again, so that its client notices. */
@@ -142,12 +141,29 @@ export class SessionEntry implements OfConnection {
   /** The connection has ended. */
   end(): void {
     const { session } = this;
+    this.#hasEnded = true;
     session.detach();
     for (const subscription of session.subscriptions.values()) this.#remove(subscription);
     if (session instanceof RemoteSession) return;
     for (const { shared = '', message } of session.takeShared(() => true)) {
       this.#deps.share(shared, message, [this.clientId]);
     }
+  }
+
+  /** Given messages count against the client until its queue is short. The slot may take them much faster than it can send them. */
+  async #awaitSpace(session: RemoteSession): Promise<void> {
+    const { cluster, clock, limits } = this.#deps;
+    const { clientId } = this;
+    const count = session.givenCount;
+    const answer = await cluster.ask(clientId, { kind: 'list', clientId });
+    if (this.#hasEnded) return;
+    if (answer.kind !== 'clients' || (answer.clients[0]?.queued ?? 0) > limits.queueMax / 4) {
+      clock.setTimer(after(clock.now(), spaceCheckMs), () => void this.#awaitSpace(session));
+      return;
+    }
+    session.givenCount -= count;
+    if (session.givenCount > 0) void this.#awaitSpace(session);
+    this.#client.onDrain();
   }
 
   #add(subscription: Subscription): Promise<void> | undefined {
@@ -188,3 +204,5 @@ export class SessionEntry implements OfConnection {
     });
   }
 }
+
+const spaceCheckMs = 100;

@@ -52,7 +52,7 @@ export interface Outlet {
 /** The other nodes that subscribed to a topic. */
 export interface Route {
   readonly empty: boolean;
-  /** True when all subscriptions are outside groups and share their node's lane. */
+  /** True when all subscriptions outside groups share their node's lane. */
   readonly isPlain: boolean;
   /** What `publish` returns when all nodes of a plain route accept the event and nobody here subscribed. */
   readonly receipt: Receipt;

@@ -60,10 +60,12 @@ export class Publisher {
     const found = this.#delivery.find(topic);
     const recipients = found.match.own;
     const route = this.#outlet?.find(found.topic);
-    if (route !== undefined && route.isPlain && recipients.groups.length === 0 && options === noOptions) {
+    const hasGroups = isElecting(recipients.groups, route, options);
+    const leaves = route !== undefined && !route.empty && (!route.isPlain || route.receipt.nodes > 0);
+    if (leaves && route.isPlain && !hasGroups && isBare(options)) {
       return this.#publishPlain(found.topic, { recipients, route }, value);
     }
-    if ((route !== undefined && !route.empty) || recipients.groups.length > 0) {
+    if (leaves || hasGroups) {
       return this.#publishWide({ topic: found.topic, broadcast: false, recipients, route, options }, value);
     }
     // The fast path: only subscriptions of this node outside groups, or nobody.
@@ -237,7 +239,7 @@ export class Publisher {
   #elect(wide: WideEvent, except: ReadonlySet<string> | undefined): Election {
     const { recipients, route } = wide;
     const theirs = route?.groups ?? noGroups;
-    if (recipients.groups.length === 0 && theirs.length === 0) return noElection;
+    if (!isElecting(recipients.groups, route, wide.options)) return noElection;
     const choice = { key: wide.options.key ?? wide.topic, except };
     const chosen: Subscriber[] = [];
     const byNode = new Map<string, string[]>();
@@ -402,4 +404,22 @@ const nothingRegrouped: Regrouped = { sent: noSend, isLocal: false, done: undefi
 
 function without(names: Iterable<string>, except: readonly string[] | undefined): Iterable<string> {
   return except === undefined ? names : [...names].filter((name) => !except.includes(name));
+}
+
+/** Whether the event has a group to choose a member of. */
+function isElecting(
+  own: readonly RecipientGroup[],
+  route: Route | undefined,
+  { exceptGroups }: PublishOptions,
+): boolean {
+  const theirs = route?.groups ?? noGroups;
+  if (exceptGroups === undefined) return own.length + theirs.length > 0;
+  for (const { name } of own) if (!exceptGroups.includes(name)) return true;
+  for (const { name } of theirs) if (!exceptGroups.includes(name)) return true;
+  return false;
+}
+
+/** Whether nothing travels with the event. */
+function isBare(options: PublishOptions): boolean {
+  return options === noOptions || (options.headers ?? options.key ?? options.ttlMs) === undefined;
 }

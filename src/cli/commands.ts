@@ -6,6 +6,7 @@ import { connectGuest, type GuestOptions } from '../runtime/connect-guest.js';
 import type { GuestNode } from '../runtime/guest-node.js';
 import { defaultPort } from '../runtime/options/node-profiles.js';
 import { addStreamCommands, type StreamCommandParts } from './add-stream-commands.js';
+import { addBrokerCommands } from './broker-commands.js';
 import { addRegistryCommands } from './add-registry-commands.js';
 import { CommandFailure, exitCodeOf, exitCodes } from './exit-code.js';
 import {
@@ -28,7 +29,6 @@ import { showTop } from './top-command.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from './terminal.js';
 import { addResourceCommands } from './resource-commands.js';
-import { addDenyCommands } from './deny-commands.js';
 
 /** The command line: takes arguments and returns the exit code. */
 export interface Program {
@@ -104,7 +104,7 @@ function buildCommands(context: CommandContext): Command {
   addStreamCommands(program, parts);
   addRegistryCommands(program, parts);
   addResourceCommands(program, parts);
-  addDenyCommands(program.command('client').description('manage the clients of the MQTT broker'), parts);
+  addBrokerCommands(program, parts);
   return program;
 }
 

@@ -1,3 +1,4 @@
+import { sessionsScenario } from './broker/sessions-scenario.js';
 import { busScenario } from './bus/bus-scenario.js';
 import { edgeScenario } from './edge/edge-scenario.js';
 import { eventScenario } from './event-scenario.js';
@@ -36,6 +37,7 @@ export const simScenarios: readonly SimScenario[] = [
   copiesScenario,
   edgeScenario,
   jobScenario,
+  sessionsScenario,
   placementScenario,
   raftScenario,
   registryScenario,

@@ -178,6 +178,7 @@ export class BrokerCluster {
       limits,
       counters,
       subscribers: new FilterTree(),
+      writtenBytes: 0,
       nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#count += 1) }),
       isBroker: (node) => this.peers.isBroker(node),
       hasConnectedMember: (shared, except) =>

@@ -83,10 +83,13 @@ export class BrokerPeers {
 /** A request ends with the message that reaches this size. */
 export const requestBytes = 1_048_576;
 
+/** What a command or a notice counts without its message. */
+export const itemBytes = 256;
+
 /** What a command or a notice counts for the limits. */
 export function sizeOf(item: { readonly kind: string; readonly message?: Uint8Array | undefined }): number {
   // A page of retained messages is large in the reply.
-  return (item.kind === 'read' ? 32_768 : 256) + (item.message?.length ?? 0);
+  return (item.kind === 'read' ? 32_768 : itemBytes) + (item.message?.length ?? 0);
 }
 
 const replyMsMax = 5000;

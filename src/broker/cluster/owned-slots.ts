@@ -7,7 +7,7 @@ import type { CommandsRequest, PeerReply, SlotRoute } from '../../protocol/mqtt/
 import { slotFormat } from '../../protocol/mqtt/slot/layout.js';
 import { type JobRecord, keyMarks, mergeRecords } from '../../protocol/mqtt/slot/records.js';
 import type { SlotHost } from '../../protocol/mqtt/slot/slot-host.js';
-import type { SlotEffects } from '../../protocol/mqtt/slot/slot-journal.js';
+import { changesToWrites, type SlotEffects } from '../../protocol/mqtt/slot/slot-journal.js';
 import type { PlacedRole, Placement } from '../../spi/placement.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../broker-options.js';
@@ -147,11 +147,13 @@ export class OwnedSlots {
     const earlier = owned.route;
     if (effects === undefined && route === earlier) return;
     owned.route = route;
-    const changes = Array.from(effects?.changes ?? [], ([key, value]) => ({ key, value }));
-    const writing = this.role.writeSlot(owned.index, changes).then(
-      ({ copies }) => {
+    const changes = effects?.changes ?? new Map<string, Uint8Array>();
+    const writes = changesToWrites(changes).map((write) => this.role.writeSlot(owned.index, write));
+    const writing = Promise.all(writes).then(
+      (receipts) => {
+        const copies = receipts.at(-1)?.copies ?? 1;
         if (owned.writing === writing) owned.writing = undefined;
-        if (changes.length > 0 && copies < this.#deps.limits.sessionCopies) this.#deps.counters.storedOnOneNode += 1;
+        if (changes.size > 0 && copies < this.#deps.limits.sessionCopies) this.#deps.counters.storedOnOneNode += 1;
         if (route !== earlier) void this.#announce(owned, route, earlier === undefined);
         if (effects !== undefined) this.#carryOut(owned, effects);
         return true;

@@ -1,7 +1,7 @@
 import type { Clock } from '../../core/clock.js';
 import { codes } from '../../protocol/mqtt/reason-codes.js';
 import { type Answer, type Command, done, type NumberedCommand } from '../../protocol/mqtt/slot/commands.js';
-import { type BrokerPeers, requestBytes, sizeOf } from './broker-peers.js';
+import { type BrokerPeers, itemBytes, requestBytes, sizeOf } from './broker-peers.js';
 
 /** What the outbox needs. */
 export interface SlotOutboxDeps {
@@ -10,12 +10,14 @@ export interface SlotOutboxDeps {
   /** Names this run of the broker. */
   readonly source: string;
   readonly findOwner: (slot: number) => string | undefined;
-  readonly counters: { slotRetries: number; slotTimeouts: number };
+  readonly counters: { slotRetries: number; slotTimeouts: number; messagesRefused: number };
 }
 
 interface Posted extends NumberedCommand {
   readonly deadlineAt: number;
   slotsLeft: number;
+  /** The last list that has taken it: cheaper than a set, for a command in hundreds of queues. */
+  listedIn: object | undefined;
   answer: Answer | undefined;
   onAnswer: ((answer: Answer) => void) | undefined;
 }
@@ -67,6 +69,11 @@ export class SlotOutbox {
       return;
     }
     const isPatient = command.kind === 'check' || ('job' in command && command.job !== undefined);
+    if (!isPatient && sizeOf(command) > messageBytesMax) {
+      this.#deps.counters.messagesRefused += 1;
+      onAnswer?.(done(codes.quota));
+      return;
+    }
     const deadlineAt = isPatient ? Number.POSITIVE_INFINITY : this.#deps.clock.now() + answerMsMax;
     this.#number += 1;
     this.#bytes += sizeOf(command);
@@ -76,6 +83,7 @@ export class SlotOutbox {
       command,
       deadlineAt,
       slotsLeft: slots.length,
+      listedIn: undefined,
       answer: undefined,
       onAnswer,
     };
@@ -104,7 +112,8 @@ export class SlotOutbox {
     for (const queue of this.#queues.values()) {
       this.#plan(queue);
       for (const posted of queue.posted) {
-        if (posted.deadlineAt > now || posted.onAnswer === undefined) continue;
+        if (posted.deadlineAt === Number.POSITIVE_INFINITY || posted.onAnswer === undefined) continue;
+        if (posted.deadlineAt > now) break;
         this.#deps.counters.slotTimeouts += 1;
         answer(posted, done(codes.busy));
       }
@@ -145,8 +154,8 @@ export class SlotOutbox {
   async #send(owner: string, queues: readonly SlotQueue[]): Promise<void> {
     const { peers, source, counters } = this.#deps;
     const commands = firstCommands(queues);
-    const last = commands.at(-1)?.number ?? 0;
     const reply = await peers.ask(owner, { kind: 'commands', source, slots: queues.map(({ slot }) => slot), commands });
+    const last = commands[(reply?.answers.length ?? 0) - 1]?.number ?? 0;
     const confirmed = new Set(reply?.confirmed);
     if (confirmed.size < queues.length) counters.slotRetries += 1;
     for (const queue of queues) {
@@ -172,11 +181,16 @@ export class SlotOutbox {
 
 /** The oldest commands of these slots that fit into one request. */
 function firstCommands(queues: readonly SlotQueue[]): Posted[] {
-  const all = new Set<Posted>();
-  for (const queue of queues) for (const posted of queue.posted) all.add(posted);
+  const all: Posted[] = [];
+  for (const queue of queues) {
+    for (const posted of queue.posted.slice(0, requestBytes / itemBytes)) {
+      if (posted.listedIn !== queues) all.push(posted);
+      posted.listedIn = queues;
+    }
+  }
   const commands: Posted[] = [];
   let size = 0;
-  for (const posted of [...all].toSorted((left, right) => left.number - right.number)) {
+  for (const posted of all.toSorted((left, right) => left.number - right.number)) {
     commands.push(posted);
     size += sizeOf(posted.command);
     if (size >= requestBytes) break;
@@ -203,6 +217,8 @@ export function answerToCode(value: Answer): number {
   return value.kind === 'done' ? value.code : codes.success;
 }
 
+/** A message must fit into one write of its slot. */
+const messageBytesMax = 8 * 1024 * 1024;
 const waitingBytesMax = 128 * 1024 * 1024;
 /** Longer than a node needs to find out that it is cut off. */
 const answerMsMax = 60_000;

@@ -261,7 +261,7 @@ function buildRoute(wants: readonly PeerInterest[], topic: string | undefined): 
   if (peers.size + lanes.length + groups.size === 0) return emptyRoute;
   return {
     empty: false,
-    isPlain: lanes.length + groups.size === 0,
+    isPlain: lanes.length === 0,
     receipt: Object.freeze({ local: 0, nodes: peers.size, groups: 0, dropped: 0 }),
     number: 0,
     peers: [...peers],

@@ -64,6 +64,8 @@ export class RemoteSession implements ClientSession {
 
   /** A packet from the slot. A new owner repeats all that is in flight. */
   onSend(notice: SendNotice, message: Message | undefined): void {
+    // Packets were lost while the owner took this node for dead. All come again after the next check.
+    if (notice.previous > this.#lastPlace) return;
     if (notice.place > this.#lastPlace) {
       this.#lastPlace = notice.place;
       this.#held.push({ notice, message });

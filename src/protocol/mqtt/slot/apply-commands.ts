@@ -4,21 +4,21 @@ import { lesserQos } from '../router.js';
 import type { Session } from '../session.js';
 import { matchesFilter } from '../topic-filter.js';
 import type { BrokerSlot } from './broker-slot.js';
-import { type Answer, type CarriedMessage, type CommandsRequest, done } from './commands.js';
+import { type Answer, type CarriedMessage, type CommandsRequest, done, type NumberedCommand } from './commands.js';
 import type { DeliveryTerms, Serial } from './records.js';
 import type { SlotHost, StoredSubscriber } from './slot-host.js';
 import { serialToText } from './slot-journal.js';
 import { filterToPrefix } from './slot-retained.js';
 import { bytesToMessage } from './stored-message.js';
 
-/** Carries out the request of a node in those of its slots that this node serves. Returns one answer for each command. */
+/** Carries out the request of a node in those of its slots that this node serves. Returns one answer for each command. After much work it stops early, and the sender repeats the rest. */
 export function applyCommands(
   { source, commands }: CommandsRequest,
   node: string,
   slots: ReadonlyMap<number, BrokerSlot>,
   host: SlotHost,
 ): Answer[] {
-  const answers = commands.map(({ number, slot, command }): Answer => {
+  const apply = ({ number, slot, command }: NumberedCommand): Answer => {
     if (command.kind === 'publish') return done(publish(command, { source, number }, slots, host));
     if (command.kind !== 'probe') return slots.get(slot)?.apply(command, { source, number }, node) ?? done(codes.busy);
     const prefix = filterToPrefix(command.filter);
@@ -27,11 +27,17 @@ export function applyCommands(
       kind: 'slots',
       slots: candidates.filter(({ retained }) => retained.mayHave(prefix)).map(({ journal }) => journal.slot),
     };
-  });
-  const last = { source, number: commands.at(-1)?.number ?? 0 };
+  };
+  const answers: Answer[] = [];
+  const endBytes = host.writtenBytes + workBytes;
+  for (const command of commands) if (host.writtenBytes < endBytes) answers.push(apply(command));
+  const last = { source, number: commands[answers.length - 1]?.number ?? 0 };
   for (const { journal } of slots.values()) if (journal.hasEffects) journal.see(last);
   return answers;
 }
+
+/** One message can change thousands of sessions. This limit keeps the event loop free and the writes small. */
+const workBytes = 1_048_576;
 
 function publish(
   { message: bytes, job }: CarriedMessage,

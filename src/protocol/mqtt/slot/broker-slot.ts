@@ -153,8 +153,10 @@ export class BrokerSlot {
   }
 
   #list(only: string | undefined): readonly ClientSummary[] {
-    return [...this.clients.all.values()]
-      .filter(({ clientId, record }) => hasSession(record) && (only ?? clientId) === clientId)
+    const { all } = this.clients;
+    return (only === undefined ? [...all.values()] : [all.get(only)])
+      .filter((client) => client !== undefined)
+      .filter(({ record }) => hasSession(record))
       .map(({ clientId, record, session }) => ({
         clientId,
         connection: record.connection,

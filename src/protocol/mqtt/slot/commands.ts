@@ -124,6 +124,8 @@ export interface SendNotice {
   readonly connection: string;
   /** Grows with each message of the session, so that a repeated notice is recognised. */
   readonly place: number;
+  /** The highest place that was sent before; 0 if the slot begins again with the oldest message in flight. */
+  readonly previous: number;
   readonly packetId: number;
   readonly dup: boolean;
   readonly terms: DeliveryTerms;
@@ -174,7 +176,7 @@ export type PeerRequest =
   | NoticesRequest
   | { readonly kind: 'describe'; readonly clients: readonly ClientSummary[] };
 
-/** The slots that have confirmed their commands, and one answer for each command. */
+/** The slots that have confirmed their commands, and the answers. Commands behind the last answer have not run. */
 export interface PeerReply {
   readonly confirmed: readonly number[];
   readonly answers: readonly Answer[];

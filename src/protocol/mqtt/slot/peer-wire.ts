@@ -78,7 +78,15 @@ const answer = kinds<Answer>({
 });
 
 const notice = kinds<Notice>({
-  send: { connection: text, place: whole, packetId: whole, dup: flag, terms, message: optional(bytes) },
+  send: {
+    connection: text,
+    place: whole,
+    previous: whole,
+    packetId: whole,
+    dup: flag,
+    terms,
+    message: optional(bytes),
+  },
   direct: { connection: text, terms, message: bytes, tried: list(text) },
   disconnect: { connection: text, why: oneOf('taken-over', 'kicked', 'lost') },
   route: { route },

@@ -37,6 +37,8 @@ export interface SlotHost {
   readonly counters: SlotCounters;
   /** One tree for all slots, so that a message is matched once. */
   readonly subscribers: FilterTree<StoredSubscriber>;
+  /** Bytes of all changes so far. */
+  writtenBytes: number;
   nameJob(slot: number): Serial;
   /** Whether the node is known to run a broker. */
   isBroker(node: string): boolean;

@@ -61,6 +61,7 @@ export class SlotJournal {
   }
 
   write(key: string, value: Uint8Array | undefined): void {
+    this.host.writtenBytes += key.length + (value?.length ?? 0);
     this.#open().changes.set(key, value);
   }
 
@@ -126,6 +127,40 @@ export class SlotJournal {
   }
 }
 
+/** A change of one record. */
+export interface SlotChange {
+  readonly key: string;
+  readonly value: Uint8Array | undefined;
+}
+
+/**
+ * The changes as one write, or as several if they are too large for one, such as when hundreds of full queues end together. Then the new records come first,
+ * so that a failure between two writes can repeat a message but not lose it.
+ */
+export function changesToWrites(changes: SlotEffects['changes']): SlotChange[][] {
+  const all = Array.from(changes, ([key, value]) => ({ key, value }));
+  if (all.reduce((sum, change) => sum + sizeOf(change), 0) <= writeBytesMax) return [all];
+  const writes: SlotChange[][] = [];
+  let size = Number.POSITIVE_INFINITY;
+  for (const change of all.toSorted((left, right) => Number(isLate(left)) - Number(isLate(right)))) {
+    size += sizeOf(change);
+    if (size > writeBytesMax) {
+      writes.push([]);
+      size = sizeOf(change);
+    }
+    writes.at(-1)?.push(change);
+  }
+  return writes;
+}
+
+function sizeOf({ key, value }: SlotChange): number {
+  return 64 + key.length * 3 + (value?.length ?? 0);
+}
+
+function isLate({ key, value }: SlotChange): boolean {
+  return value === undefined || key.startsWith(keyMarks.progress);
+}
+
 /** The id of the message that a command or a job carries. */
 export function serialToText({ source, number }: Serial): string {
   return `${source}:${number.toString(36)}`;
@@ -135,3 +170,4 @@ export function serialToText({ source, number }: Serial): string {
 const progressMs = 3_600_000;
 const jobsMax = 65_536;
 const jobBytesMax = 64 * 1024 * 1024;
+const writeBytesMax = 14 * 1024 * 1024;

@@ -84,9 +84,11 @@ export class SlotQueues implements SessionKeeper {
   attach({ session, record }: SlotClient): void {
     if (session === undefined || !record.isStored) return;
     const { id: connection, node, receiveMax } = record.connection;
+    let previous = 0;
     const send = (terms: Delivery, dup: boolean, message: Uint8Array | undefined): true => {
       const { place, packetId } = terms;
-      this.#journal.notify(node, { kind: 'send', connection, place, packetId, dup, terms, message });
+      this.#journal.notify(node, { kind: 'send', connection, place, previous, packetId, dup, terms, message });
+      previous = Math.max(previous, place);
       return true;
     };
     this.dropOld(session);

@@ -11,6 +11,7 @@ export class SlotRoutes {
   readonly #groups = new Map<string, SharedGroup>();
   readonly #groupTree = new FilterTree<SharedGroup>();
   readonly #slotsOfTopic = new Map<string, readonly number[]>();
+  #doubtedList: readonly number[] | undefined;
   #filterCount = 0;
 
   /** Slots of which a route has come. */
@@ -23,11 +24,13 @@ export class SlotRoutes {
     const known = this.#routes.get(slot);
     if (known !== undefined) this.#routes.set(slot, { ...known, stamp: 0 });
     this.#doubted.add(slot);
+    this.#doubtedList = undefined;
     this.#slotsOfTopic.clear();
   }
 
   trust(slot: number): void {
     this.#doubted.delete(slot);
+    this.#doubtedList = undefined;
     this.#slotsOfTopic.clear();
   }
 
@@ -51,7 +54,7 @@ export class SlotRoutes {
 
   /** The slots that may have a stored subscription for a topic. */
   findSlots(topic: string): readonly number[] {
-    if (this.#filterCount === 0 && this.#doubted.size === 0) return none;
+    if (this.#filterCount === 0) return (this.#doubtedList ??= [...this.#doubted]);
     return this.#slotsOfTopic.get(topic) ?? this.#matchSlots(topic);
   }
 
@@ -65,7 +68,9 @@ export class SlotRoutes {
   }
 
   #matchSlots(topic: string): readonly number[] {
-    const slots = [...new Set([...this.#doubted, ...collect(this.#slots, `/${topic}`)])];
+    const doubted = (this.#doubtedList ??= [...this.#doubted]);
+    const matching = new Set(collect(this.#slots, `/${topic}`).filter((slot) => !this.#doubted.has(slot)));
+    const slots = matching.size === 0 ? doubted : [...doubted, ...matching];
     if (this.#slotsOfTopic.size >= knownTopicsMax) this.#slotsOfTopic.clear();
     this.#slotsOfTopic.set(topic, slots);
     return slots;

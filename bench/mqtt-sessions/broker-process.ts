@@ -1,0 +1,34 @@
+/** One node with a broker. It sends its state when it listens, and after each message of its parent. */
+import { createMqttBroker, createNode } from '../../src/index.js';
+
+/** What the parent learns. */
+export interface BrokerState {
+  readonly seed: string;
+  readonly port: number;
+  readonly cpuUs: number;
+  readonly rssBytes: number;
+  /** It owns slots, and each of them is in its place and has a copy. */
+  readonly isCalm: boolean;
+}
+
+const [seed = '', data = ''] = process.argv.slice(2);
+const node = createNode({ port: 0, seeds: seed === '' ? [] : [seed], ...(data === '' ? {} : { data }) });
+await node.start();
+const broker = createMqttBroker(node, { listen: '127.0.0.1:0' });
+await broker.start();
+const placement = await node.parts.placement();
+
+function report(): void {
+  const { user, system } = process.cpuUsage();
+  process.send?.({
+    seed: node.address,
+    port: Number(broker.address.split(':')[1]),
+    cpuUs: user + system,
+    rssBytes: process.memoryUsage.rss(),
+    isCalm: placement.info().every(({ owned, incomplete, moving }) => owned > 0 && incomplete + moving === 0),
+  } satisfies BrokerState);
+}
+
+process.on('message', report);
+process.on('disconnect', () => process.exit());
+report();
