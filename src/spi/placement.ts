@@ -137,9 +137,11 @@ export interface KeyCall {
   readonly timeoutMs?: number;
   /**
    * Sends the call again if its answer was lost. The handler then may run more than once, but a change of the record counts once: the record keeps
-   * the answers of its last 16 such calls. @defaultValue false: at most once
+   * up to 4,096 answers that their callers may not have yet. @defaultValue false: at most once
    */
   readonly repeat?: boolean;
+  /** Such calls of this node to one key reach the handler in the order in which they were made, also while the key moves. @defaultValue false */
+  readonly ordered?: boolean;
   readonly cancel?: CancelToken;
 }
 
@@ -159,6 +161,10 @@ export interface CallResult {
   readonly answer: Uint8Array;
   /** Changes the record of the key together with the answer. Without it the record stays. */
   readonly change?: RecordChange;
+  /** Changes other records in the slot of the call, all or none. Their keys are not hashed: read them with `records`. */
+  readonly others?: readonly (RecordChange & { readonly key: string })[];
+  /** Called when the changes are confirmed. It MUST NOT throw, or call placement. */
+  readonly confirmed?: () => void;
 }
 
 /** The new value of a record; `undefined` deletes it. */

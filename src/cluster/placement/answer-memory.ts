@@ -1,107 +1,133 @@
 /**
  * Answers of calls that may be repeated, so that a change counts once. They are a record of their own beside the record that was changed: both
- * are written, copied and moved together.
+ * are written, copied and moved together. An answer stays until its caller has it, or until a minute after the deadline of its call.
  *
- *     answers     for each, the oldest first: text id, block answer
+ *     answers     for each, the oldest first: text caller, varint number, varint wall time of its end, block answer
  */
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { valueBytesMax } from '../../protocol/placement/placement-wire.js';
 import type { RoleMachine } from '../../protocol/placement/role-machine.js';
 import type { RecordChange, RecordSide } from '../../spi/placement.js';
+import type { CallId } from './arrived-call.js';
 
 /** Keys that begin with this character belong to placement itself. */
 export const ownKeyMark = '\u0000';
+const answersMark = `${ownKeyMark}answers `;
 
 /** The key of the answers for a record. */
 export function answersKey(key: string): string {
-  return `${ownKeyMark}answers ${key}`;
+  return answersMark + key;
 }
 
-/** Answers that were stored for a record, with one more. */
-export class AnswersChange implements RecordChange {
-  readonly #answers: (readonly [id: string, answer: Uint8Array])[];
+interface KeptAnswer {
+  readonly caller: string;
+  readonly number: number;
+  readonly untilMs: number;
+  readonly answer: Uint8Array;
+}
 
-  constructor(stored: Uint8Array | undefined) {
+/** Answers that were stored for a record, with those of this turn. */
+export class AnswersChange implements RecordChange {
+  readonly #answers: KeptAnswer[];
+  readonly #wallMs: number;
+  readonly #oldestOpen = new Map<string, number>();
+
+  constructor(stored: Uint8Array | undefined, wallMs: number) {
     this.#answers = readAnswers(stored);
+    this.#wallMs = wallMs;
   }
 
   get value(): Uint8Array {
-    return writeAnswers(this.#answers);
+    const isNeeded = ({ caller, number, untilMs }: KeptAnswer): boolean =>
+      untilMs > this.#wallMs && number >= (this.#oldestOpen.get(caller) ?? 0);
+    return writeAnswers(this.#answers.filter(isNeeded));
   }
 
-  add(id: string, answer: Uint8Array): void {
-    this.#answers.push([id, answer]);
+  add({ caller, number, oldestOpen }: CallId, answer: Uint8Array, remainingMs: number): void {
+    this.#oldestOpen.set(caller, oldestOpen);
+    this.#answers.push({ caller, number, answer, untilMs: Math.ceil(this.#wallMs + remainingMs + keptMs) });
     if (this.#answers.length > answersMax) this.#answers.shift();
   }
 
-  find(id: string): Uint8Array | undefined {
-    return this.#answers.find(([one]) => one === id)?.[1];
+  find({ caller, number }: CallId): Uint8Array | undefined {
+    return this.#answers.find((kept) => kept.number === number && kept.caller === caller)?.answer;
   }
 }
 
 /** Joins the answers of both sides of a partition. */
 export function mergeAnswers(sides: readonly RecordSide[]): Uint8Array {
-  const all = new Map(sides.toReversed().flatMap(({ value }) => readAnswers(value)));
-  return writeAnswers([...all].slice(-answersMax));
+  const all = sides.toReversed().flatMap(({ value }) => readAnswers(value));
+  const distinct = new Map(all.map((kept) => [`${kept.caller} ${kept.number}`, kept]));
+  return writeAnswers([...distinct.values()].slice(-answersMax));
 }
 
-/** Deletes the answers of deleted records, when nobody can repeat their calls any more. */
+/** Deletes answers when nobody can repeat their calls any more. */
 export class AnswerSweep {
   readonly #machine: RoleMachine;
   readonly #clock: Clock;
-  readonly #due: { readonly slot: number; readonly key: string; readonly at: MonotonicMs }[] = [];
+  /** By the key of the answers, the earliest first. */
+  readonly #due = new Map<string, { readonly slot: number; readonly at: MonotonicMs }>();
 
   constructor(machine: RoleMachine, clock: Clock) {
     this.#machine = machine;
     this.#clock = clock;
   }
 
-  /** A record was deleted. */
-  deleted(slot: number, key: string): void {
-    const hasAnswers = this.#machine.context.slots[slot]?.contents.records.has(answersKey(key)) === true;
-    if (hasAnswers) this.#due.push({ slot, key, at: after(this.#clock.now(), keptMs) });
+  /** Answers were written under this key. */
+  written(slot: number, key: string): void {
+    if (!this.#due.has(key)) this.#due.set(key, { slot, at: after(this.#clock.now(), keptMs) });
   }
 
   /** This node owns a slot from now on. */
   loaded(slot: number): void {
-    const records = this.#machine.context.slots[slot]?.contents.records;
-    for (const key of records?.keys() ?? []) {
-      const of = key.startsWith(ownKeyMark) ? key.slice(answersKey('').length) : key;
-      if (records?.has(of) === false) this.deleted(slot, of);
-    }
+    const keys = this.#machine.context.slots[slot]?.contents.records.keys() ?? [];
+    for (const key of keys) if (key.startsWith(answersMark)) this.written(slot, key);
   }
 
   tick(now: MonotonicMs): void {
-    const count = this.#due.findIndex(({ at }) => at > now);
-    for (const { slot, key } of this.#due.splice(0, count === -1 ? this.#due.length : count)) {
+    for (const [key, { slot, at }] of this.#due) {
+      if (at > now) return;
+      this.#due.delete(key);
       const state = this.#machine.context.slots[slot];
-      const isStale = state?.contents.records.has(key) === false && state.contents.records.has(answersKey(key));
-      if (state?.ownership === undefined || !isStale) continue;
-      this.#machine.write(slot, [{ key: answersKey(key), value: undefined }], () => undefined, now);
+      if (state?.ownership === undefined) continue;
+      const wallMs = this.#clock.wallMs();
+      const isNeeded = readAnswers(state.contents.records.get(key)?.value).some(({ untilMs }) => untilMs > wallMs);
+      if (isNeeded || state.ownership.handover !== undefined) this.written(slot, key);
+      else this.#machine.write(slot, [{ key, value: undefined }], () => undefined, now);
     }
   }
 }
 
-function readAnswers(value: Uint8Array | undefined): (readonly [id: string, answer: Uint8Array])[] {
-  const answers: (readonly [string, Uint8Array])[] = [];
-  const reader = new ByteReader(value ?? new Uint8Array(0));
-  while (reader.remaining > 0 && reader.ok) answers.push([reader.text(idBytesMax), reader.block(valueBytesMax)]);
+function readAnswers(value: Uint8Array | undefined): KeptAnswer[] {
+  if (value === undefined) return [];
+  const answers: KeptAnswer[] = [];
+  const reader = new ByteReader(value);
+  while (reader.remaining > 0 && reader.ok) {
+    const caller = reader.text(callerBytesMax);
+    answers.push({ caller, number: reader.varint(), untilMs: reader.varint(), answer: reader.block(valueBytesMax) });
+  }
   return answers;
 }
 
-function writeAnswers(answers: readonly (readonly [id: string, answer: Uint8Array])[]): Uint8Array {
+/** Writes the newest answers that fit into a record. */
+function writeAnswers(answers: readonly KeptAnswer[]): Uint8Array {
+  let bytes = 0;
+  const lastDropped = answers.findLastIndex(({ answer }) => (bytes += answer.length + headBytesMax) > valueBytesMax);
   const writer = new ByteWriter();
-  for (const [id, answer] of answers) {
-    writer.text(id);
+  for (const { caller, number, untilMs, answer } of answers.slice(lastDropped + 1)) {
+    writer.text(caller);
+    writer.varint(number);
+    writer.varint(untilMs);
     writer.block(answer);
   }
-  return writer.take();
+  return writer.view();
 }
 
 /** Answers that are kept for each record. */
-const answersMax = 16;
-/** Longer than callers repeat a call. */
+const answersMax = 4096;
+/** Allows for clocks that differ. */
 const keptMs = 60_000;
-/** The name of a node and two numbers. */
-const idBytesMax = 128;
+/** The name of a node and its epoch. */
+const callerBytesMax = 128;
+const headBytesMax = callerBytesMax + 32;

@@ -1,13 +1,22 @@
 import type { MonotonicMs } from '../../core/clock.js';
 import type { ClusterError } from '../../core/errors.js';
 
+/** Names a call that its caller may send again. */
+export interface CallId {
+  /** The name and the epoch of its node. */
+  readonly caller: string;
+  readonly number: number;
+  /** The caller repeats no call with a lower number. */
+  readonly oldestOpen: number;
+}
+
 /** A call that has arrived at a node, and the way back to its caller. Exactly one of the last three methods is called, once. */
 export interface ArrivedCall {
   readonly key: string;
   readonly body: Uint8Array;
   readonly from: string;
   /** Names the call, if its caller may send it again. */
-  readonly id: string | undefined;
+  readonly id: CallId | undefined;
   readonly deadlineAt: MonotonicMs;
   /** True if nobody waits for the answer any more. */
   readonly isOver: boolean;

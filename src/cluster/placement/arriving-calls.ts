@@ -2,95 +2,113 @@ import { emptyBytes } from '../../core/bytes.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { type ErrorOrigin, writeErrorBody } from '../../core/error-body.js';
 import { ClusterError } from '../../core/errors.js';
+import type { NodeId } from '../../core/ids.js';
 import { ignoringSink } from '../../spi/ignoring-sink.js';
 import {
   type IncomingStream,
+  type Link,
+  type Links,
   type Stream,
   streamErrorCodes,
-  type StreamFault,
   type StreamSink,
 } from '../../spi/links.js';
-import type { PayloadView } from '../../core/payload-view.js';
+import type { ArrivedCall, CallId } from './arrived-call.js';
+import { findSizeFault, isRefusal } from './call-faults.js';
 import { callId, type CallHead, readCallHead, writeOwner } from './call-wire.js';
-import type { ArrivedCall } from './arrived-call.js';
+import { passOnCall } from './pass-on-call.js';
 
 /** What is needed to serve calls of other nodes. */
 export interface ArrivingCallsDeps {
   readonly clock: Clock;
+  readonly links: Links;
   readonly origin: ErrorOrigin;
   /** Runs a call. Returns false if this node does not have the role. */
   readonly serve: (role: string, call: ArrivedCall) => boolean;
 }
 
+/**
+ * For each link and caller, the newest series of which a call was sent back. The rest of that series must not run, because it would overtake
+ * that call. Older series are sent back too: this costs them a round trip, and saves a list.
+ */
+const refusedSeries = new WeakMap<Link, Map<string, number>>();
+
 /** Accepts a call of another node. */
-export function acceptCall(incoming: IncomingStream, { clock, origin, serve }: ArrivingCallsDeps): StreamSink {
-  const { stream, payload } = incoming;
+export function acceptCall({ stream, payload }: IncomingStream, deps: ArrivingCallsDeps): StreamSink {
   const head = stream.link.peer.role === 'peer' ? readCallHead(payload) : undefined;
   if (head === undefined) {
     const error = new ClusterError('rejected', 'this is no call of a node', { ran: false });
-    stream.fail(streamErrorCodes.invalid, writeErrorBody(error, origin));
+    stream.fail(streamErrorCodes.invalid, writeErrorBody(error, deps.origin));
     return ignoringSink;
   }
-  const body = payload.isOwned ? payload.data() : payload.data().slice();
-  const call = new RemoteCall({ stream, head, body, origin, deadlineAt: after(clock.now(), head.remainingMs) });
-  if (!serve(head.role, call)) call.moved(undefined);
+  const call = new RemoteCall(stream, head, payload.isOwned ? payload.data() : payload.data().slice(), deps);
+  call.begin();
   return call;
-}
-
-interface RemoteCallParts {
-  readonly stream: Stream;
-  readonly head: CallHead;
-  readonly body: Uint8Array;
-  readonly origin: ErrorOrigin;
-  readonly deadlineAt: MonotonicMs;
 }
 
 /** A call whose caller is on another node. */
 class RemoteCall implements ArrivedCall, StreamSink {
   isOver = false;
-  readonly #parts: RemoteCallParts;
+  readonly body: Uint8Array;
+  readonly deadlineAt: MonotonicMs;
+  readonly #stream: Stream;
+  readonly #head: CallHead;
+  readonly #deps: ArrivingCallsDeps;
+  #cancelPassed: (() => void) | undefined;
 
-  constructor(parts: RemoteCallParts) {
-    this.#parts = parts;
+  constructor(stream: Stream, head: CallHead, body: Uint8Array, deps: ArrivingCallsDeps) {
+    this.#stream = stream;
+    this.#head = head;
+    this.#deps = deps;
+    this.body = body;
+    this.deadlineAt = after(deps.clock.now(), head.remainingMs);
   }
 
   get key(): string {
-    return this.#parts.head.key;
-  }
-
-  get body(): Uint8Array {
-    return this.#parts.body;
+    return this.#head.key;
   }
 
   get from(): string {
-    return this.#parts.stream.link.peer.name;
+    return this.#caller.name;
   }
 
-  get id(): string | undefined {
-    return callId(this.#parts.stream.link.peer, this.#parts.head.number);
+  get id(): CallId | undefined {
+    return callId(this.#caller, this.#head.number, this.#head.oldestOpen);
   }
 
-  get deadlineAt(): MonotonicMs {
-    return this.#parts.deadlineAt;
+  begin(): void {
+    const { role, relay, follows, series } = this.#head;
+    const { links, serve, origin } = this.#deps;
+    const owner = relay?.owner ?? origin.node;
+    if (follows && series <= (refusedSeries.get(this.#stream.link)?.get(this.#life) ?? 0)) {
+      this.moved(undefined);
+      return;
+    }
+    const link = owner === origin.node ? undefined : links.findLink(owner);
+    if (link !== undefined) this.#cancelPassed = passOnCall(this, this.#head, link);
+    else if (owner !== origin.node || !serve(role, this)) this.moved(undefined);
   }
 
   answer(answer: Uint8Array): void {
+    const tooLarge = findSizeFault(this.#stream.link, answer.length, true);
     this.isOver = true;
-    this.#parts.stream.nextAndComplete(emptyBytes, answer);
+    if (tooLarge === undefined) this.#stream.nextAndComplete(emptyBytes, answer);
+    else this.fail(tooLarge, true);
   }
 
   moved(owner: string | undefined): void {
     this.isOver = true;
-    this.#parts.stream.nextAndComplete(writeOwner(owner), emptyBytes);
+    this.#refuseSeries();
+    this.#stream.nextAndComplete(writeOwner(owner), emptyBytes);
   }
 
   fail(error: ClusterError, ran: boolean): void {
     this.isOver = true;
+    if (isRefusal(error, ran) || error.code === 'link-lost') this.#refuseSeries();
     const code = ran ? streamErrorCodes.applicationError : streamErrorCodes.rejected;
-    this.#parts.stream.fail(code, writeErrorBody(error, this.#parts.origin));
+    this.#stream.fail(code, writeErrorBody(error, this.#deps.origin));
   }
 
-  onNext(_payload: PayloadView): void {
+  onNext(): void {
     // The request is all that a caller sends.
   }
 
@@ -98,8 +116,8 @@ class RemoteCall implements ArrivedCall, StreamSink {
     // As above.
   }
 
-  onFail(_fault: StreamFault): void {
-    this.isOver = true;
+  onFail(): void {
+    this.onCancel();
   }
 
   onCredit(): void {
@@ -108,5 +126,22 @@ class RemoteCall implements ArrivedCall, StreamSink {
 
   onCancel(): void {
     this.isOver = true;
+    this.#cancelPassed?.();
+  }
+
+  get #caller(): NodeId {
+    return this.#head.relay?.caller ?? this.#stream.link.peer;
+  }
+
+  /** Tells the callers of one link apart. */
+  get #life(): string {
+    const caller = this.#head.relay?.caller;
+    return caller === undefined ? '' : `${caller.name} ${caller.epoch}`;
+  }
+
+  #refuseSeries(): void {
+    const { link } = this.#stream;
+    const callers = refusedSeries.get(link) ?? new Map<string, number>();
+    refusedSeries.set(link, callers.set(this.#life, Math.max(this.#head.series, callers.get(this.#life) ?? 0)));
   }
 }

@@ -1,14 +1,16 @@
 /**
  * A call to the owner of a key is one RSocket request. Its data is what the handler gets.
  *
- *     request metadata     text role, text key, varint milliseconds that the caller waits, varint number: 0, or that of a call which may be repeated
- *     answer metadata      nothing: the data is the answer; or text owner: another node owns the key, empty if it is unknown
+ *     request metadata     text role, text key, varints remainingMs, number, oldestOpen, series, u8 follows;
+ *                          if another node passes it on: text owner, text caller, varint epoch of the caller
+ *     answer metadata      nothing: the data is the answer; or text owner: the call did not run and belongs there, empty if that is unknown
  */
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import type { NodeId } from '../../core/ids.js';
 import { nodeNameBytesMax } from '../../core/limits.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import { keyBytesMax, roleNameBytesMax } from '../../protocol/placement/placement-wire.js';
+import type { CallId } from './arrived-call.js';
 
 /** What is sent with the body of a call. */
 export interface CallHead {
@@ -17,15 +19,31 @@ export interface CallHead {
   readonly remainingMs: number;
   /** The number of a call that may be repeated; 0 for others. */
   readonly number: number;
+  /** The caller repeats no call with a lower number. */
+  readonly oldestOpen: number;
+  /** Ordered calls to a key that are on their way together form a series. A later series has a higher number. 0: not ordered. */
+  readonly series: number;
+  /** True unless the call is the first of its series. */
+  readonly follows: boolean;
+  /** Set if the caller has no link to the owner. */
+  readonly relay: { readonly owner: string; readonly caller: NodeId } | undefined;
 }
 
 /** The metadata of a request. */
-export function writeCallHead({ role, key, remainingMs, number }: CallHead): Uint8Array {
+export function writeCallHead(head: CallHead): Uint8Array {
   writer.reset();
-  writer.text(role);
-  writer.text(key);
-  writer.varint(Math.max(0, Math.ceil(remainingMs)));
-  writer.varint(number);
+  writer.text(head.role);
+  writer.text(head.key);
+  writer.varint(Math.max(0, Math.ceil(head.remainingMs)));
+  writer.varint(head.number);
+  writer.varint(head.oldestOpen);
+  writer.varint(head.series);
+  writer.u8(head.follows ? 1 : 0);
+  if (head.relay !== undefined) {
+    writer.text(head.relay.owner);
+    writer.text(head.relay.caller.name);
+    writer.varint(head.relay.caller.epoch);
+  }
   return writer.take();
 }
 
@@ -37,13 +55,22 @@ export function readCallHead({ bytes, metadataStart, metadataEnd }: PayloadView)
     key: reader.text(keyBytesMax),
     remainingMs: reader.varint(),
     number: reader.varint(),
+    oldestOpen: reader.varint(),
+    series: reader.varint(),
+    follows: reader.u8() === 1,
+    relay: reader.remaining === 0 ? undefined : readRelay(reader),
   };
   return reader.ok ? head : undefined;
 }
 
+function readRelay(reader: ByteReader): CallHead['relay'] {
+  const owner = reader.text(nodeNameBytesMax);
+  return { owner, caller: { name: reader.text(nodeNameBytesMax), epoch: reader.varint() } };
+}
+
 /** Names a call that may be repeated, the same for each attempt. */
-export function callId(caller: NodeId, number: number): string | undefined {
-  return number === 0 ? undefined : `${caller.name} ${caller.epoch} ${number}`;
+export function callId({ name, epoch }: NodeId, number: number, oldestOpen: number): CallId | undefined {
+  return number === 0 ? undefined : { caller: `${name} ${epoch}`, number, oldestOpen };
 }
 
 /** The metadata of an answer that names the owner. */

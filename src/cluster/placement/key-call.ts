@@ -1,43 +1,43 @@
 import { emptyBytes } from '../../core/bytes.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { readErrorBody } from '../../core/error-body.js';
 import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import type { WheelEntry } from '../../core/timer-wheel.js';
-import {
-  type Link,
-  type Stream,
-  streamErrorCodes,
-  type StreamFault,
-  type StreamRequest,
-  type StreamSink,
-} from '../../spi/links.js';
+import type { Link, Stream, StreamFault, StreamRequest, StreamSink } from '../../spi/links.js';
 import type { KeyCall as KeyCallRequest } from '../../spi/placement.js';
+import type { ArrivedCall, CallId } from './arrived-call.js';
+import { faultToError, findSizeFault, isRefusal } from './call-faults.js';
+import type { CallLine, LineCall } from './call-line.js';
 import { callId, readOwner, writeCallHead } from './call-wire.js';
-import type { ArrivedCall } from './arrived-call.js';
 
 /** Where a call goes: to this node, over a link, or nowhere for now. `no-role`: no node has the role. */
 export type CallTarget =
-  | { readonly kind: 'here'; readonly serve: (call: ArrivedCall) => void }
-  | { readonly kind: 'link'; readonly link: Link }
-  | { readonly kind: 'wait' | 'no-role' };
+  | { readonly kind: 'here'; readonly owner: string; readonly route: { serve(call: ArrivedCall): void } }
+  | { readonly kind: 'link'; readonly owner: string; readonly route: Link }
+  | { readonly kind: 'wait' }
+  | { readonly kind: 'no-role' };
 
 /** What a call needs of its node. */
 export interface KeyCallOwner {
   readonly self: NodeId;
   readonly clock: Clock;
+  readonly isStopped: boolean;
+  /** See `CallHead.oldestOpen`. */
+  readonly oldestOpen: number;
+  /** A number that is higher each time. */
+  nextSequence(): number;
   /** Finds the owner. `hint` is the node that another one named. */
   findTarget(call: KeyCallRequest, hint: string | undefined): CallTarget;
-  /** Calls `retry` when the owner may be known. Throws `overloaded` if too many calls wait. */
-  wait(call: KeyCall): void;
+  /** Resumes the line of the call when the owner may be known. Returns false if too many calls are open. */
+  wait(call: KeyCall): boolean;
   /** The call has ended. */
   ended(call: KeyCall): void;
 }
 
 /** One call to the owner of a key, wherever that is. It is the request, the receiver of its answer and its own deadline. */
-export class KeyCall implements ArrivedCall, StreamRequest, StreamSink, WheelEntry {
+export class KeyCall implements ArrivedCall, LineCall, StreamRequest, StreamSink, WheelEntry {
   readonly kind = 'placement';
   readonly interaction = 'response';
   readonly credit = 1;
@@ -45,6 +45,9 @@ export class KeyCall implements ArrivedCall, StreamRequest, StreamSink, WheelEnt
   readonly deadlineAt: MonotonicMs;
   /** See `CallHead.number`. */
   readonly number: number;
+  readonly sequence: number;
+  /** A call that is not ordered has a line of its own. */
+  readonly line: CallLine;
   isOver = false;
   metadata: Uint8Array = emptyBytes;
   wheelNext: WheelEntry | undefined = undefined;
@@ -61,13 +64,18 @@ export class KeyCall implements ArrivedCall, StreamRequest, StreamSink, WheelEnt
   #at: string | undefined;
   /** Set while the call is on its way or runs. */
   #mayRun = false;
+  /** Set when an earlier attempt may have run. */
+  #wasLost = false;
+  #hasWaited = false;
   /** How often the call was sent to a node that does not own the key. */
   #moves = 0;
 
-  constructor(owner: KeyCallOwner, request: KeyCallRequest, number: number) {
+  constructor(owner: KeyCallOwner, request: KeyCallRequest, number: number, line: CallLine) {
     this.#owner = owner;
     this.request = request;
     this.number = number;
+    this.line = line;
+    this.sequence = owner.nextSequence();
     this.#timeoutMs = request.timeoutMs ?? timeoutMsDefault;
     this.deadlineAt = after(owner.clock.now(), this.#timeoutMs);
   }
@@ -89,8 +97,8 @@ export class KeyCall implements ArrivedCall, StreamRequest, StreamSink, WheelEnt
     return this.#owner.self.name;
   }
 
-  get id(): string | undefined {
-    return callId(this.#owner.self, this.number);
+  get id(): CallId | undefined {
+    return callId(this.#owner.self, this.number, this.#owner.oldestOpen);
   }
 
   begin(): Promise<Uint8Array> {
@@ -101,52 +109,43 @@ export class KeyCall implements ArrivedCall, StreamRequest, StreamSink, WheelEnt
     this.#unlisten = this.request.cancel?.listen(() =>
       this.#end(new ClusterError('cancelled', 'the caller cancelled the call')),
     );
-    if (!this.isOver) this.retry();
+    if (!this.isOver) this.attempt(undefined);
     return promise;
   }
 
   /** Sends the call to the owner, as far as this node knows it. */
-  retry(hint?: string): void {
-    if (this.isOver) return;
-    const { request } = this;
+  attempt(hint: string | undefined): void {
+    const { request, line } = this;
     const target = this.#owner.findTarget(request, hint);
-    this.#mayRun = target.kind === 'link';
-    this.#at = undefined;
-    switch (target.kind) {
-      case 'here':
-        this.#at = this.#owner.self.name;
-        target.serve(this);
-        return;
-      case 'link':
-        this.#send(target.link);
-        return;
-      case 'no-role':
-        if (this.#waitedMs > noRoleMs) {
-          this.#end(new ClusterError('not-found', `no node has the role ${request.role}`, { ran: false }));
-          return;
-        }
-        this.#wait();
-        return;
-      case 'wait':
-        this.#wait();
+    if (target.kind === 'no-role' && !this.#wasLost && this.#timeoutMs - this.#remainingMs > noRoleMs) {
+      this.#end(new ClusterError('not-found', `no node has the role ${request.role}`, { ran: false }));
+      return;
     }
-  }
-
-  abandon(error: ClusterError): void {
-    this.#end(error);
+    if (target.kind === 'wait' || target.kind === 'no-role' || !this.#mayTake(target.route)) {
+      this.#wait();
+      return;
+    }
+    if (line.sent === 0 && request.ordered === true) line.series = this.#owner.nextSequence();
+    line.route = target.route;
+    line.sent += 1;
+    this.#at = target.owner;
+    if (target.kind === 'here') target.route.serve(this);
+    else this.#send(target.route, target.owner);
   }
 
   onDeadline(): void {
-    const { role, key } = this.request;
-    const text = `within ${this.#timeoutMs} ms`;
-    if (this.#mayRun) {
-      this.#end(
-        new ClusterError(
-          'deadline-exceeded',
-          `${this.#at ?? 'the owner'} did not answer for ${key} of ${role} ${text}`,
-        ),
-      );
-    } else this.#end(new ClusterError('unavailable', `${key} of ${role} had no owner ${text}`, { ran: false }));
+    if (this.#owner.isStopped) {
+      const ran = this.#mayRun || this.#wasLost ? {} : { ran: false };
+      this.#end(new ClusterError('stopped', `node ${this.from} was stopped`, ran));
+      return;
+    }
+    const what = `${this.key} of ${this.request.role}`;
+    const time = `within ${this.#timeoutMs} ms`;
+    this.#end(
+      this.#mayRun || this.#wasLost
+        ? new ClusterError('deadline-exceeded', `${this.#at ?? 'the owner'} did not answer for ${what} ${time}`)
+        : new ClusterError('unavailable', `${what} had no owner ${time}`, { ran: false }),
+    );
   }
 
   entered(): void {
@@ -158,25 +157,23 @@ export class KeyCall implements ArrivedCall, StreamRequest, StreamSink, WheelEnt
   }
 
   moved(owner: string | undefined): void {
-    const isNew = owner !== undefined && owner !== this.#at;
-    this.#stream = undefined;
-    this.#mayRun = false;
+    if (this.isOver) return;
     this.#moves += 1;
-    if (isNew && this.#moves % movesMax !== 0) this.retry(owner);
-    else this.#wait();
+    this.line.hint = owner;
+    this.#wait();
+    if (this.#moves < movesMax || (owner !== undefined && this.#moves % movesMax !== 0)) this.#resumeLine();
   }
 
   fail(error: ClusterError, ran: boolean): void {
+    if (this.isOver) return;
     this.#stream = undefined;
-    this.#mayRun = false;
-    // The owner gives the slot away. Its handler did not run.
-    if (!ran && (error.code === 'unavailable' || error.code === 'not-executed')) this.#wait();
-    else if (error.code === 'link-lost' && this.number > 0) this.#wait();
+    const isRepeated = error.code === 'link-lost' && this.number > 0;
+    this.#wasLost ||= isRepeated;
+    if (isRepeated || isRefusal(error, ran)) this.#wait();
     else this.#end(error);
   }
 
   onNext(payload: PayloadView): void {
-    if (this.isOver) return;
     if (payload.metadataLength > 0) this.moved(readOwner(payload));
     else this.answer(payload.isOwned ? payload.data() : payload.data().slice());
   }
@@ -186,15 +183,8 @@ export class KeyCall implements ArrivedCall, StreamRequest, StreamSink, WheelEnt
   }
 
   onFail(fault: StreamFault): void {
-    if (this.isOver) return;
-    const node = this.#at ?? '';
-    if (fault.kind === 'link') {
-      const code = fault.written ? 'link-lost' : 'not-executed';
-      this.fail(new ClusterError(code, `the link to ${node} ended (${fault.reason}) before the answer`), fault.written);
-      return;
-    }
-    const ran = fault.code !== streamErrorCodes.rejected;
-    this.fail(readErrorBody({ data: fault.data, node, ran, code: ran ? 'remote' : 'not-executed' }), ran);
+    const error = faultToError(fault, this.#at ?? '');
+    this.fail(error, error.ran !== false);
   }
 
   onCredit(): void {
@@ -205,29 +195,57 @@ export class KeyCall implements ArrivedCall, StreamRequest, StreamSink, WheelEnt
     // As above.
   }
 
-  get #waitedMs(): number {
-    return this.#owner.clock.now() - this.deadlineAt + this.#timeoutMs;
+  get #remainingMs(): number {
+    return this.#hasWaited ? this.deadlineAt - this.#owner.clock.now() : this.#timeoutMs;
   }
 
-  #send(link: Link): void {
-    const { role, key } = this.request;
-    this.#at = link.peer.name;
-    const remainingMs = this.deadlineAt - this.#owner.clock.now();
-    this.metadata = writeCallHead({ role, key, remainingMs, number: this.number });
+  /** False if the call could overtake an earlier one, or if the owner would have to keep too many answers. */
+  #mayTake(route: unknown): boolean {
+    const { line } = this;
+    if (line.hasWaiting) return false;
+    return line.sent === 0 || (line.route === route && (this.number === 0 || line.sent < repeatableMax));
+  }
+
+  #send(link: Link, owner: string): void {
+    const { request, line, number } = this;
+    this.metadata = writeCallHead({
+      role: request.role,
+      key: request.key,
+      remainingMs: this.#remainingMs,
+      number,
+      oldestOpen: number === 0 ? 0 : this.#owner.oldestOpen,
+      series: line.series,
+      follows: line.sent > 1,
+      relay: owner === link.peer.name ? undefined : { owner, caller: this.#owner.self },
+    });
+    const tooLarge = findSizeFault(link, this.metadata.length + request.body.length, false);
+    if (tooLarge !== undefined) {
+      this.#end(tooLarge);
+      return;
+    }
+    this.#mayRun = true;
     const stream = link.open(this, this);
-    if (typeof stream === 'string') {
-      this.#mayRun = false;
-      this.#wait();
-    } else this.#stream = stream;
+    if (typeof stream === 'string') this.#wait();
+    else this.#stream = stream;
   }
 
   #wait(): void {
-    if (this.isOver) return;
-    try {
-      this.#owner.wait(this);
-    } catch (error) {
-      this.#end(ClusterError.from(error, 'internal'));
+    if (this.#at !== undefined) this.line.sent -= 1;
+    this.#at = undefined;
+    this.#stream = undefined;
+    this.#mayRun = false;
+    this.#hasWaited = true;
+    if (this.#owner.wait(this)) {
+      this.line.hold(this);
+      return;
     }
+    const text = `too many calls wait for owners of role ${this.request.role}`;
+    this.#end(new ClusterError('overloaded', text, { ran: this.#wasLost }));
+  }
+
+  #resumeLine(): void {
+    const { line } = this;
+    if (line.sent === 0) this.#owner.clock.afterTurn(() => line.resume());
   }
 
   #end(error: ClusterError): void {
@@ -242,15 +260,20 @@ export class KeyCall implements ArrivedCall, StreamRequest, StreamSink, WheelEnt
     this.isOver = true;
     this.#unlisten?.();
     this.#owner.ended(this);
+    if (this.#at === undefined) return true;
+    this.line.sent -= 1;
+    if (this.line.hasWaiting) this.#resumeLine();
     return true;
   }
 }
 
 const timeoutMsDefault = 10_000;
-/** After so many nodes that do not own the key, the call waits for newer tables. */
+/** After this number of nodes that do not own the key, the call waits for newer tables. */
 const movesMax = 3;
 /** How long a call waits for a node with the role. */
 const noRoleMs = 1000;
+/** Calls to one key that may be repeated and are on their way together. */
+const repeatableMax = 256;
 
 function ignore(): void {
   // Replaced when the call begins.

@@ -1,10 +1,10 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import type { Clock, MonotonicMs } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
 import { TimerWheel } from '../../core/timer-wheel.js';
 import { keyToSlot } from '../../protocol/placement/key-slot.js';
-import type { Links } from '../../spi/links.js';
+import type { Link, Links } from '../../spi/links.js';
 import type { KeyCall as KeyCallRequest } from '../../spi/placement.js';
+import { CallLine } from './call-line.js';
 import { type CallTarget, KeyCall, type KeyCallOwner } from './key-call.js';
 import type { RoleHome } from './role-home.js';
 import type { RoleView } from './role-view.js';
@@ -21,11 +21,21 @@ export interface KeyCallerDeps {
 /** Makes calls to the owners of keys. While a key has no owner, its calls wait here. */
 export class KeyCaller implements KeyCallOwner {
   readonly clock: Clock;
+  oldestOpen = 1;
+  isStopped = false;
   readonly #deps: KeyCallerDeps;
   readonly #deadlines: TimerWheel;
-  readonly #waiting = new Map<string, Set<KeyCall>>();
+  readonly #waiting = new Map<string, Set<CallLine>>();
+  /** Lines of ordered calls, by role and key. */
+  readonly #lines = new Map<string, Map<string, CallLine>>();
+  /** Numbers of the open calls that may be repeated. */
+  readonly #repeatable = new Set<number>();
+  /** Since when owners have no link to this node. */
+  readonly #unlinked = new Map<string, MonotonicMs>();
+  readonly #whenIdle: (() => void)[] = [];
   readonly #checked = new Set<string>();
   #lastNumber = 0;
+  #lastSequence = 0;
 
   constructor(deps: KeyCallerDeps) {
     this.#deps = deps;
@@ -38,10 +48,22 @@ export class KeyCaller implements KeyCallOwner {
   }
 
   call(request: KeyCallRequest): Promise<Uint8Array> {
-    if (request.repeat === true) this.#lastNumber += 1;
-    const call = new KeyCall(this, request, request.repeat === true ? this.#lastNumber : 0);
+    const number = request.repeat === true ? (this.#lastNumber += 1) : 0;
+    if (number > 0) this.#repeatable.add(number);
+    const line = request.ordered === true ? this.#lineOf(request) : new CallLine();
+    line.open += 1;
+    const call = new KeyCall(this, request, number, line);
     this.#deadlines.set(call, call.deadlineAt);
     return call.begin();
+  }
+
+  /** Resolves when this node has no open call. */
+  async idle(): Promise<void> {
+    if (this.#deadlines.size > 0) await new Promise<void>((resolve) => void this.#whenIdle.push(resolve));
+  }
+
+  nextSequence(): number {
+    return (this.#lastSequence += 1);
   }
 
   /** Owners of a role may be known now. Its waiting calls are sent at the end of the turn. */
@@ -56,14 +78,17 @@ export class KeyCaller implements KeyCallOwner {
 
   /** Tries all waiting calls again. Called regularly. */
   checkAll(): void {
+    for (const [node, since] of this.#unlinked) {
+      const isOver = this.#deps.links.findLink(node) !== undefined || this.clock.now() - since > unlinkedMsMax;
+      if (isOver) this.#unlinked.delete(node);
+    }
     // Calls that must wait longer are added again.
     const roles = [...this.#waiting.keys()];
     for (const role of roles) this.#retry(role);
   }
 
   stop(): void {
-    const error = new ClusterError('stopped', `node ${this.self.name} was stopped`, { ran: false });
-    for (const calls of this.#waiting.values()) for (const call of calls) call.abandon(error);
+    this.isStopped = true;
     this.#deadlines.expireAll();
   }
 
@@ -72,40 +97,61 @@ export class KeyCaller implements KeyCallOwner {
     const home = findHome(role);
     const view = findView(role);
     if (view === undefined || (home === undefined && view.nodes.size === 0)) return { kind: 'no-role' };
-    const owner = hint ?? view.directory.ownerOf(keyToSlot(key, view.slots))?.node;
-    if (home !== undefined && (owner === undefined || owner === this.self.name || home.owns(key))) {
-      return { kind: 'here', serve: (call) => home.serve(call) };
-    }
-    const link = owner === undefined ? undefined : links.findLink(owner);
-    return link === undefined ? { kind: 'wait' } : { kind: 'link', link };
+    const self = this.self.name;
+    const owner = hint ?? view.directory.ownerOf(keyToSlot(key, view.slots))?.node ?? self;
+    if (home !== undefined && (owner === self || home.owns(key))) return { kind: 'here', owner: self, route: home };
+    const link = owner === self ? undefined : (links.findLink(owner) ?? this.#findRelay(owner, view));
+    return link === undefined ? { kind: 'wait' } : { kind: 'link', owner, route: link };
   }
 
-  wait(call: KeyCall): void {
-    const { role } = call.request;
-    let calls = this.#waiting.get(role);
-    if (calls === undefined) this.#waiting.set(role, (calls = new Set()));
-    if (calls.size >= waitingMax) {
-      throw new ClusterError('overloaded', `${waitingMax} calls wait for owners of role ${role} already`, {
-        ran: false,
-      });
-    }
-    calls.add(call);
+  wait({ request: { role }, line }: KeyCall): boolean {
+    if (this.#deadlines.size > openMax) return false;
+    this.#waiting.set(role, (this.#waiting.get(role) ?? new Set<CallLine>()).add(line));
+    return true;
   }
 
   ended(call: KeyCall): void {
+    const { request, line, number } = call;
     this.#deadlines.cancel(call);
-    const { role } = call.request;
-    const calls = this.#waiting.get(role);
-    if (calls?.delete(call) === true && calls.size === 0) this.#waiting.delete(role);
+    line.open -= 1;
+    if (line.open === 0 && request.ordered === true) this.#lines.get(request.role)?.delete(request.key);
+    if (number > 0) {
+      this.#repeatable.delete(number);
+      while (this.oldestOpen <= this.#lastNumber && !this.#repeatable.has(this.oldestOpen)) this.oldestOpen += 1;
+    }
+    if (this.#deadlines.size === 0) for (const resolve of this.#whenIdle.splice(0)) resolve();
+  }
+
+  #lineOf({ role, key }: KeyCallRequest): CallLine {
+    let lines = this.#lines.get(role);
+    if (lines === undefined) this.#lines.set(role, (lines = new Map()));
+    let line = lines.get(key);
+    if (line === undefined) lines.set(key, (line = new CallLine()));
+    return line;
+  }
+
+  /** A link to a node that can pass calls on. The nodes take turns, because one of them may have no link to the owner either. */
+  #findRelay(owner: string, view: RoleView): Link | undefined {
+    const now = this.clock.now();
+    const since = this.#unlinked.get(owner) ?? now;
+    this.#unlinked.set(owner, since);
+    const turn = Math.floor((now - since) / relayTurnMs);
+    // At first the owner has more likely failed. A call that was passed on to it would have an unknown result.
+    if (turn === 0) return undefined;
+    const links = [...view.nodes.keys()].flatMap((node) => this.#deps.links.findLink(node) ?? []);
+    return links[turn % links.length];
   }
 
   #retry(role: string): void {
-    const calls = this.#waiting.get(role);
-    if (calls === undefined) return;
+    const lines = this.#waiting.get(role);
+    if (lines === undefined) return;
     this.#waiting.delete(role);
-    for (const call of calls) call.retry();
+    for (const line of lines) line.resume();
   }
 }
 
-/** Most calls of one role that wait for an owner. */
-const waitingMax = 10_000;
+/** With more open calls, a call fails instead of waiting for an owner. */
+const openMax = 100_000;
+const relayTurnMs = 1000;
+/** After this time a missing link is forgotten, so that nodes which are gone take no memory. */
+const unlinkedMsMax = 600_000;

@@ -1,34 +1,37 @@
-import type { MonotonicMs } from '../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../core/clock.js';
 import type { ClusterError } from '../../core/errors.js';
 import type { RoleMachine } from '../../protocol/placement/role-machine.js';
-import { AnswersChange, answersKey } from './answer-memory.js';
-import type { ArrivedCall } from './arrived-call.js';
+import { AnswersChange, answersKey, AnswerSweep } from './answer-memory.js';
+import type { ArrivedCall, CallId } from './arrived-call.js';
 import type { SlotChanges } from './slot-changes.js';
 
-/** Calls that may be sent again: each of them runs once at a time, and one that has changed its record does not run again. */
+/** Calls that may be sent again: each of them runs once at a time, and a call that has changed its record does not run again. */
 export class RepeatedCalls {
+  readonly sweep: AnswerSweep;
+  readonly #clock: Clock;
   readonly #machine: RoleMachine;
   readonly #changes: SlotChanges;
   readonly #running = new Map<string, JoinedCall>();
 
-  constructor(machine: RoleMachine, changes: SlotChanges) {
+  constructor(machine: RoleMachine, changes: SlotChanges, clock: Clock) {
+ this.sweep = new AnswerSweep(machine, clock);
+this.#clock = clock;
     this.#machine = machine;
     this.#changes = changes;
   }
 
   /** Returns the call that must run now; `undefined` if the same one runs already, or has its answer. */
-  begin(slot: number, id: string, call: ArrivedCall): ArrivedCall | undefined {
-    const running = this.#running.get(id);
+  begin(slot: number, id: CallId, call: ArrivedCall): ArrivedCall | undefined {
+const name = `${id.caller} ${id.number}`;
+    const running = this.#running.get(name);
     if (running !== undefined) {
       running.callers.push(call);
       return undefined;
     }
-    this.#changes.flush(slot);
-    const stored = this.#stored(slot, call.key);
-    const answer = stored === undefined ? undefined : new AnswersChange(stored).find(id);
+    const answer = this.#answers(slot, answersKey(call.key)).find(id);
     if (answer === undefined) {
-      const joined = new JoinedCall(call, () => this.#running.delete(id));
-      this.#running.set(id, joined);
+      const joined = new JoinedCall(call, () => this.#running.delete(name));
+      this.#running.set(name, joined);
       return joined;
     }
     // The first run may not be confirmed yet. If the slot is lost before, the caller asks the next owner.
@@ -40,15 +43,20 @@ export class RepeatedCalls {
   }
 
   /** Keeps the answer of a call together with its change. */
-  keep(slot: number, { key, id }: { readonly key: string; readonly id: string }, answer: Uint8Array): void {
-    const pending = this.#changes.findPending(slot, answersKey(key));
-    const answers = pending instanceof AnswersChange ? pending : new AnswersChange(this.#stored(slot, key));
-    answers.add(id, answer);
-    this.#changes.add(slot, answersKey(key), answers, () => undefined);
+  keep(slot: number, call: ArrivedCall, answer: Uint8Array): void {
+    const { id } = call;
+    if (id === undefined) return;
+    const key = answersKey(call.key);
+    const answers = this.#answers(slot, key);
+    answers.add(id, answer, Math.max(0, call.deadlineAt - this.#clock.now()));
+    this.#changes.add(slot, key, answers, () => undefined);
+    this.sweep.written(slot, key);
   }
 
-  #stored(slot: number, key: string): Uint8Array | undefined {
-    return this.#machine.context.slots[slot]?.contents.records.get(answersKey(key))?.value;
+  #answers(slot: number, key: string): AnswersChange {
+    const pending = this.#changes.findPending(slot, key);
+    if (pending instanceof AnswersChange) return pending;
+    return new AnswersChange(this.#machine.context.slots[slot]?.contents.records.get(key)?.value, this.#clock.wallMs());
   }
 }
 
@@ -76,7 +84,7 @@ class JoinedCall implements ArrivedCall {
     return this.#first.from;
   }
 
-  get id(): string | undefined {
+  get id(): CallId | undefined {
     return this.#first.id;
   }
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { isThenable } from '../../core/thenable.js';
 import type { RoleMachine } from '../../protocol/placement/role-machine.js';
@@ -19,28 +19,31 @@ export interface SlotCallsParts {
 /** Calls to keys of one role on this node: runs them if it owns the slot, and holds them back while the slot moves. */
 export class SlotCalls {
   readonly #parts: SlotCallsParts;
-  readonly #running = new Map<number, number>();
+  readonly #running: Uint32Array;
   readonly #held = new Map<number, ArrivedCall[]>();
-  readonly #draining = new Set<number>();
+  /** For each slot that drains: since when, and after how long its held calls may run. */
+  readonly #draining = new Map<number, { readonly since: MonotonicMs; patienceMs: number }>();
   readonly #repeated: RepeatedCalls;
 
   constructor(parts: SlotCallsParts) {
     this.#parts = parts;
-    this.#repeated = new RepeatedCalls(parts.machine, parts.changes);
+    this.#repeated = new RepeatedCalls(parts.machine, parts.changes, parts.clock);
+this.#running = new Uint32Array(parts.machine.context.slots.length);
   }
 
   serve(slot: number, call: ArrivedCall): void {
     const state = this.#parts.machine.context.slots[slot];
     if (state === undefined) return;
     const now = this.#parts.clock.now();
-    if (state.ownership !== undefined && !this.#draining.has(slot) && this.#parts.machine.isServing(slot, now)) {
-      const next = call.id === undefined ? call : this.#repeated.begin(slot, call.id, call);
-      if (next !== undefined) this.#run(state, next);
+    const mayRun = !this.#draining.has(slot) && this.#parts.machine.isServing(slot, now);
+    if (!mayRun && this.#isComing(state)) {
+      this.#hold(slot, call);
       return;
     }
-    const { directory } = this.#parts.machine.context;
-    if (this.#isComing(state)) this.#hold(slot, call);
-    else call.moved(directory.ownerOf(slot)?.node);
+    // Calls that came earlier go first.
+    if (this.#held.size > 0) this.check(slot);
+    if (mayRun) this.#run(state, call, now);
+    else call.moved(this.#parts.machine.context.directory.ownerOf(slot)?.node);
   }
 
   /** Looks again at the calls that are held back for a slot. */
@@ -53,6 +56,9 @@ export class SlotCalls {
 
   /** Looks at all calls that are held back. Called regularly. */
   checkAll(): void {
+    const now = this.#parts.clock.now();
+    this.#repeated.sweep.tick(now);
+    this.#unblockDrains(now);
     // Calls that must wait longer are added again.
     const slots = [...this.#held.keys()];
     for (const slot of slots) this.check(slot);
@@ -67,7 +73,7 @@ export class SlotCalls {
 
   /** Holds new calls back, and tells the state machine when no call runs any more. */
   drain(slot: number): void {
-    this.#draining.add(slot);
+    this.#draining.set(slot, { since: this.#parts.clock.now(), patienceMs: drainPatienceMs });
     // Never inside a call of the state machine.
     this.#parts.clock.afterTurn(() => this.#checkDrained(slot));
   }
@@ -75,6 +81,7 @@ export class SlotCalls {
   /** Calls may run again, or the slot is lost. */
   resume(slot: number): void {
     this.#draining.delete(slot);
+    this.#repeated.sweep.loaded(slot);
     this.#parts.clock.afterTurn(() => this.check(slot));
   }
 
@@ -98,64 +105,92 @@ export class SlotCalls {
     held.push(call);
   }
 
-  #run(state: SlotState, call: ArrivedCall): void {
-    const { role, clock } = this.#parts;
+  /** A running call may wait for a call that is held back. So a slow drain lets the held calls run, each time after twice as long. */
+  #unblockDrains(now: MonotonicMs): void {
+    const { machine } = this.#parts;
+    for (const [slot, drain] of this.#draining) {
+      const state = machine.context.slots[slot];
+      const isSlow = this.#running[slot] !== 0 && now - drain.since > drain.patienceMs;
+      if (state === undefined || !isSlow || !machine.isServing(slot, now)) continue;
+      drain.patienceMs *= 2;
+      const held = this.#held.get(slot) ?? [];
+      this.#held.delete(slot);
+      for (const call of held) if (!call.isOver) this.#run(state, call, now);
+    }
+  }
+
+  #run(state: SlotState, arrived: ArrivedCall, now: MonotonicMs): void {
     const slot = state.index;
-    const { ownership } = state;
-    const { key, body, from } = call;
-    this.#running.set(slot, (this.#running.get(slot) ?? 0) + 1);
+    const { id, key, body, from } = arrived;
+    const call = id === undefined ? arrived : this.#repeated.begin(slot, id, arrived);
+    if (call === undefined) return;
+    call.entered?.();
+    let result: CallResult | Promise<CallResult>;
+    try {
+      result = this.#parts.role.handle({ key, slot, body, from, remainingMs: Math.max(0, call.deadlineAt - now) });
+    } catch (error) {
+      this.#fail(slot, call, error);
+      return;
+    }
+    if (isThenable(result)) this.#await(state, call, result);
+    else this.#confirm(slot, call, result);
+  }
+
+  #await(state: SlotState, call: ArrivedCall, running: Promise<CallResult>): void {
+    const { index: slot, ownership } = state;
+    this.#running[slot] = (this.#running[slot] ?? 0) + 1;
     const finish = (result: CallResult): void => {
       // A new owner may have changed the record since then.
       if (state.ownership === ownership) this.#confirm(slot, call, result);
-      else call.fail(lostError(key), true);
+      else call.fail(lostError(call.key), true);
       this.#ended(slot);
     };
-    const fail = (error: unknown): void => {
-      const fault = ClusterError.from(error, 'remote');
-      call.fail(fault, fault.ran !== false);
+    running.then(finish, (error: unknown) => {
+      this.#fail(slot, call, error);
       this.#ended(slot);
-    };
-    call.entered?.();
-    try {
-      const remainingMs = Math.max(0, call.deadlineAt - clock.now());
-      const result = role.handle({ key, slot, body, from, remainingMs });
-      if (isThenable(result)) result.then(finish, fail);
-      else finish(result);
-    } catch (error) {
-      fail(error);
-    }
+    });
   }
 
-  #confirm(slot: number, call: ArrivedCall, { answer, change }: CallResult): void {
+  /** An error such as "paid already" shows the record too, so it waits like an answer. */
+  #fail(slot: number, call: ArrivedCall, error: unknown): void {
+    const fault = ClusterError.from(error, 'remote');
+    const done = (copies: number | undefined): void => call.fail(copies === undefined ? lostError(call.key) : fault, true);
+    if (fault.ran === false) call.fail(fault, false);
+    else this.#parts.changes.whenConfirmed(slot, done);
+  }
+
+  #confirm(slot: number, call: ArrivedCall, { answer, change, others, confirmed }: CallResult): void {
+    const { changes } = this.#parts;
     const done = (copies: number | undefined, fault?: unknown): void => {
-      if (copies !== undefined) call.answer(answer);
-      else call.fail(fault === undefined ? lostError(call.key) : ClusterError.from(fault, 'remote'), true);
+      if (copies === undefined) {
+        call.fail(fault === undefined ? lostError(call.key) : ClusterError.from(fault, 'remote'), true);
+        return;
+      }
+      call.answer(answer);
+      confirmed?.();
     };
-    if (change === undefined) {
-      this.#parts.changes.whenConfirmed(slot, done);
-      return;
-    }
-    const { key, id } = call;
-    this.#parts.changes.add(slot, key, change, done);
-    if (id !== undefined) this.#repeated.keep(slot, { key, id }, answer);
+    if (others !== undefined) for (const other of others) changes.add(slot, other.key, other, () => undefined);
+    if (change !== undefined || others !== undefined) this.#repeated.keep(slot, call, answer);
+    if (change === undefined) changes.whenConfirmed(slot, done);
+    else changes.add(slot, call.key, change, done);
   }
 
   #ended(slot: number): void {
-    const count = (this.#running.get(slot) ?? 1) - 1;
-    if (count > 0) this.#running.set(slot, count);
-    else this.#running.delete(slot);
+    const count = (this.#running[slot] ?? 1) - 1;
+    this.#running[slot] = count;
     if (count === 0 && this.#draining.has(slot)) this.#parts.clock.afterTurn(() => this.#checkDrained(slot));
   }
 
   #checkDrained(slot: number): void {
-    if (!this.#draining.has(slot) || this.#running.has(slot)) return;
+    if (!this.#draining.has(slot) || this.#running[slot] !== 0) return;
     this.#parts.changes.flush(slot);
     this.#parts.machine.drained(slot, this.#parts.clock.now());
   }
 }
 
 /** Most calls that wait for one slot. */
-const heldMax = 1000;
+const heldMax = 10_000;
+const drainPatienceMs = 500;
 
 function lostError(key: string): ClusterError {
   return new ClusterError('link-lost', `another node owns ${key} now; the call may have changed it`);
