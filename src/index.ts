@@ -293,6 +293,21 @@ export type {
   RuleSteps,
   RuleValue,
 } from './spi/rule.js';
+export { defineObject } from './object/define-object.js';
+export type {
+  KeyedObject,
+  KeyedObjects,
+  NamedType,
+  NoMethods,
+  ObjectCallOptions,
+  ObjectClient,
+  ObjectDefinition,
+  ObjectMethods,
+  ObjectReads,
+  ObjectSchedule,
+  ObjectType,
+  ObjectView,
+} from './spi/objects.js';
 export { defineRuleStep } from './rule/define-rule-step.js';
 export type { RuleExtensions } from './rule/rule-compiler.js';
 export type { Cipher, Secrets } from './spi/secrets.js';

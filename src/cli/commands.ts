@@ -9,6 +9,7 @@ import { addStreamCommands, type StreamCommandParts } from './add-stream-command
 import { addBrokerCommands } from './broker-commands.js';
 import { addRegistryCommands } from './add-registry-commands.js';
 import { CommandFailure, exitCodeOf, exitCodes } from './exit-code.js';
+import { addObjectCommands } from './object-commands.js';
 import {
   callOne,
   explainTopic,
@@ -103,6 +104,7 @@ function buildCommands(context: CommandContext): Command {
   };
   addStreamCommands(program, parts);
   addRegistryCommands(program, parts);
+  addObjectCommands(program, parts);
   addResourceCommands(program, parts);
   addBrokerCommands(program, parts);
   return program;

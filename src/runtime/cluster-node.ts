@@ -3,6 +3,7 @@ import type { EventBus } from '../bus/event-bus.js';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import type { Jobs } from '../spi/jobs.js';
 import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/membership.js';
+import type { KeyedObjects } from '../spi/objects.js';
 import type { Registry } from '../spi/registry.js';
 import type { Streams } from '../spi/streams.js';
 import type { KeyRing } from './key-ring.js';
@@ -40,6 +41,8 @@ export interface ClusterNode {
   readonly config: ClusterConfig;
   /** What must be ready before this node accepts devices. */
   readonly startup: Startup;
+  /** Keyed objects: one object for each key, whose state survives the failure of its node. */
+  readonly objects: KeyedObjects;
   /** Typed calls between nodes. */
   readonly rpc: RpcManager;
   /** All members of the cluster, including this node. */

@@ -10,6 +10,7 @@ import { ClusterError, withoutCode } from '../core/errors.js';
 import type { Jobs } from '../spi/jobs.js';
 import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/membership.js';
 import type { Placement } from '../spi/placement.js';
+import type { KeyedObjects } from '../spi/objects.js';
 import type { Registry } from '../spi/registry.js';
 import type { Streams } from '../spi/streams.js';
 import type { NodeStreams } from '../stream/node-streams.js';
@@ -19,6 +20,7 @@ import type { NodeEnvironment, OpenStorage } from './environment.js';
 import type { RunningPlacement } from './placement/start-placement.js';
 import { awaitFirstSession } from './registry/first-session.js';
 import { LazyJobs } from './registry/lazy-jobs.js';
+import { LazyObjects } from './objects/lazy-objects.js';
 import { LazyRegistry, type RunningRegistry } from './registry/lazy-registry.js';
 import { LazyStreams } from './streams/lazy-streams.js';
 import { serveGuests } from './guest-service.js';
@@ -65,6 +67,10 @@ class AssembledNode implements ClusterNode {
   #parts: RunningParts | undefined;
   #meter: TopicMeter | undefined;
   #storage: OpenStorage | undefined;
+  readonly #objects = new LazyObjects(async () => {
+    const { startObjects } = this.#environment.modules ?? (await import('./objects/start-objects.js'));
+    return startObjects(this);
+  });
   readonly #streams = new LazyStreams(() => this.#loadStreams());
   readonly #registry = new LazyRegistry(() => this.#startRegistry());
   #loadingStreams: Promise<NodeStreams> | undefined;
@@ -116,6 +122,11 @@ class AssembledNode implements ClusterNode {
   get registry(): Registry {
     this.#running();
     return this.#registry;
+  }
+
+  get objects(): KeyedObjects {
+    this.#running();
+    return this.#objects;
   }
 
   get rpc(): RpcManager {

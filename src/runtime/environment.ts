@@ -10,6 +10,7 @@ import type { Datagrams } from '../spi/datagrams.js';
 import type { Metrics } from '../spi/metrics.js';
 import type { ProcessFacts } from '../spi/registry.js';
 import type { Cipher, Secrets } from '../spi/secrets.js';
+import type { StartObjects } from './objects/start-objects.js';
 import type { StartPlacement } from './placement/start-placement.js';
 import type { StartRegistry } from './registry/start-registry.js';
 import type { StartStreams } from './streams/start-streams.js';
@@ -54,6 +55,7 @@ export interface LoadedModules {
   readonly startRegistry: StartRegistry;
   readonly startResources: StartResources;
   readonly startStreams: StartStreams;
+  readonly startObjects: StartObjects;
   readonly startPlacement: StartPlacement;
 }
 

@@ -7,6 +7,7 @@ import type { Random } from '../core/random.js';
 import { NodeJobs } from '../registry/jobs/node-jobs.js';
 import type { ClusterNode } from '../runtime/cluster-node.js';
 import { createNodeIn } from '../runtime/create-node.js';
+import { startObjects } from '../runtime/objects/start-objects.js';
 import { startPlacement } from '../runtime/placement/start-placement.js';
 import { startRegistry } from '../runtime/registry/start-registry.js';
 import { startStreams } from '../runtime/streams/start-streams.js';
@@ -161,7 +162,7 @@ export class SimCluster {
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
       processFacts: simulatedFacts(name),
-      modules: { NodeJobs, startRegistry, startResources, startStreams, startPlacement },
+      modules: { NodeJobs, startObjects, startRegistry, startResources, startStreams, startPlacement },
       compressor: deflateAtOnce,
       ...(given.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, given) }),
     };

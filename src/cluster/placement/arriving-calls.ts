@@ -14,7 +14,7 @@ import {
 } from '../../spi/links.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
 import { findSizeFault, isRefusal } from './call-faults.js';
-import { callId, type CallHead, readCallHead, writeOwner } from './call-wire.js';
+import { callId, type CallHead, readCallHead, writeOwner, takeData } from './call-wire.js';
 import { passOnCall } from './pass-on-call.js';
 
 /** What is needed to serve calls of other nodes. */
@@ -40,7 +40,7 @@ export function acceptCall({ stream, payload }: IncomingStream, deps: ArrivingCa
     stream.fail(streamErrorCodes.invalid, writeErrorBody(error, deps.origin));
     return ignoringSink;
   }
-  const call = new RemoteCall(stream, head, payload.isOwned ? payload.data() : payload.data().slice(), deps);
+  const call = new RemoteCall(stream, head, takeData(payload), deps);
   call.begin();
   return call;
 }

@@ -5,6 +5,7 @@
  *                          if another node passes it on: text owner, text caller, varint epoch of the caller
  *     answer metadata      nothing: the data is the answer; or text owner: the call did not run and belongs there, empty if that is unknown
  */
+import { BytePool } from '../../core/byte-pool.js';
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import type { NodeId } from '../../core/ids.js';
 import { nodeNameBytesMax } from '../../core/limits.js';
@@ -86,4 +87,10 @@ export function readOwner({ bytes, metadataStart, metadataEnd }: PayloadView): s
   return owner === '' ? undefined : owner;
 }
 
+/** The data of a call or an answer, as bytes that never change. */
+export function takeData(payload: PayloadView): Uint8Array {
+  return payload.isOwned ? payload.data() : pool.copy(payload.bytes, payload.dataStart, payload.dataEnd);
+}
+
+const pool = new BytePool();
 const writer = new ByteWriter(256);

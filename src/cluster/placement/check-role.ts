@@ -1,7 +1,7 @@
 import { ClusterError } from '../../core/errors.js';
 import { checkFunction, checkInteger, optionError } from '../../core/option-checks.js';
 import { isWellFormed, utf8Length } from '../../core/text.js';
-import { keyBytesMax, roleNameBytesMax } from '../../protocol/placement/placement-wire.js';
+import { roleNameBytesMax } from '../../protocol/placement/placement-wire.js';
 import type { PlacementRole } from '../../spi/placement.js';
 import { ownKeyMark } from './answer-memory.js';
 import { areSlots, slotsMax } from './placement-rows.js';
@@ -35,3 +35,5 @@ export function checkKey(key: string): void {
 }
 
 const formatMax = 1_000_000;
+/** Below the limit of the wire, because the key of stored answers is a little longer. */
+const keyBytesMax = 4000;

@@ -10,7 +10,7 @@ import type { KeyCall as KeyCallRequest } from '../../spi/placement.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
 import { faultToError, findSizeFault, isRefusal } from './call-faults.js';
 import type { CallLine, LineCall } from './call-line.js';
-import { callId, readOwner, writeCallHead } from './call-wire.js';
+import { callId, readOwner, writeCallHead, takeData } from './call-wire.js';
 
 /** Where a call goes: to this node, over a link, or nowhere for now. `no-role`: no node has the role. */
 export type CallTarget =
@@ -175,7 +175,7 @@ export class KeyCall implements ArrivedCall, LineCall, StreamRequest, StreamSink
 
   onNext(payload: PayloadView): void {
     if (payload.metadataLength > 0) this.moved(readOwner(payload));
-    else this.answer(payload.isOwned ? payload.data() : payload.data().slice());
+    else this.answer(takeData(payload));
   }
 
   onComplete(): void {

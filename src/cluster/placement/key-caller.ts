@@ -32,7 +32,7 @@ export class KeyCaller implements KeyCallOwner {
   readonly #repeatable = new Set<number>();
   /** Since when owners have no link to this node. */
   readonly #unlinked = new Map<string, MonotonicMs>();
-  readonly #whenIdle: (() => void)[] = [];
+  #draining: { open: number; readonly upTo: number; readonly done: () => void } | undefined;
   readonly #checked = new Set<string>();
   #lastNumber = 0;
   #lastSequence = 0;
@@ -57,9 +57,10 @@ export class KeyCaller implements KeyCallOwner {
     return call.begin();
   }
 
-  /** Resolves when this node has no open call. */
-  async idle(): Promise<void> {
-    if (this.#deadlines.size > 0) await new Promise<void>((resolve) => void this.#whenIdle.push(resolve));
+  /** Calls `done` when the calls that are open now have ended. It is for the stop of the node, which asks once. */
+  drain(done: () => void): void {
+    if (this.#deadlines.size === 0) done();
+    else this.#draining = { open: this.#deadlines.size, upTo: this.#lastSequence, done };
   }
 
   nextSequence(): number {
@@ -119,7 +120,10 @@ export class KeyCaller implements KeyCallOwner {
       this.#repeatable.delete(number);
       while (this.oldestOpen <= this.#lastNumber && !this.#repeatable.has(this.oldestOpen)) this.oldestOpen += 1;
     }
-    if (this.#deadlines.size === 0) for (const resolve of this.#whenIdle.splice(0)) resolve();
+    const draining = this.#draining;
+    if (draining === undefined || call.sequence > draining.upTo) return;
+    draining.open -= 1;
+    if (draining.open === 0) draining.done();
   }
 
   #lineOf({ role, key }: KeyCallRequest): CallLine {

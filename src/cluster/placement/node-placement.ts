@@ -98,6 +98,7 @@ export class NodePlacement implements Placement {
     });
     const serving: ArrivingCallsDeps = {
       clock,
+      links,
       origin: { node: this.#self, exposeStacks },
       serve: (role, call) => {
         const home = this.#homes.get(role);
@@ -208,6 +209,10 @@ export class NodePlacement implements Placement {
     const stops: Unlisten[] = [];
     await new Promise<void>((resolve) => {
       stops.push(table.whenHeld(table.revision, resolve), clock.setTimer(after(clock.now(), leaseMs), resolve));
+    });
+    await new Promise<void>((resolve) => {
+      this.#caller.drain(resolve);
+      stops.push(clock.setTimer(after(clock.now(), ownCallsMs), resolve));
     });
     for (const stop of stops) stop();
   }
@@ -346,6 +351,8 @@ function stateOf(owner: string | undefined, ranked: readonly string[]): KeyPlace
   return (ranked[0] ?? owner) === owner ? 'placed' : 'moving';
 }
 
+/** How long a node that stops waits for the answers to its own calls. */
+const ownCallsMs = 2000;
 const slotsDefault = 4096;
 const warnEveryMs = 60_000;
 const warnings: Readonly<Record<string, string>> = {

@@ -2,7 +2,7 @@ import { ignoringSink } from '../../spi/ignoring-sink.js';
 import type { Link } from '../../spi/links.js';
 import type { ArrivedCall } from './arrived-call.js';
 import { faultToError, findSizeFault } from './call-faults.js';
-import { type CallHead, readOwner, writeCallHead } from './call-wire.js';
+import { type CallHead, readOwner, writeCallHead, takeData } from './call-wire.js';
 
 /** Sends a call to the owner, for a caller without a link to it. Returns what cancels the call. */
 export function passOnCall(call: ArrivedCall, head: CallHead, link: Link): (() => void) | undefined {
@@ -18,7 +18,7 @@ export function passOnCall(call: ArrivedCall, head: CallHead, link: Link): (() =
       ...ignoringSink,
       onNext: (payload) => {
         if (payload.metadataLength > 0) call.moved(readOwner(payload));
-        else call.answer(payload.isOwned ? payload.data() : payload.data().slice());
+        else call.answer(takeData(payload));
       },
       onFail: (fault) => {
         const error = faultToError(fault, link.peer.name);

@@ -14,15 +14,15 @@ export class RepeatedCalls {
   readonly #running = new Map<string, JoinedCall>();
 
   constructor(machine: RoleMachine, changes: SlotChanges, clock: Clock) {
- this.sweep = new AnswerSweep(machine, clock);
-this.#clock = clock;
+    this.sweep = new AnswerSweep(machine, clock);
+    this.#clock = clock;
     this.#machine = machine;
     this.#changes = changes;
   }
 
   /** Returns the call that must run now; `undefined` if the same one runs already, or has its answer. */
   begin(slot: number, id: CallId, call: ArrivedCall): ArrivedCall | undefined {
-const name = `${id.caller} ${id.number}`;
+    const name = `${id.caller} ${id.number}`;
     const running = this.#running.get(name);
     if (running !== undefined) {
       running.callers.push(call);

@@ -15,7 +15,7 @@ import type { SharedTable } from '../../spi/tables.js';
 import type { SlotContents } from '../../protocol/placement/slot-contents.js';
 import type { Registry } from '../../spi/registry.js';
 import type { StateStore } from '../../spi/state-store.js';
-import { AnswerSweep, ownKeyMark } from './answer-memory.js';
+import { ownKeyMark } from './answer-memory.js';
 import { checkKey } from './check-role.js';
 import { RegistryLedger } from './registry-ledger.js';
 import { RoleCallbacks } from './role-callbacks.js';
@@ -59,7 +59,6 @@ export class RoleHome implements PlacedRole {
   readonly #rows: OwnRows;
   readonly #changes: SlotChanges;
   readonly #calls: SlotCalls;
-  readonly #sweep: AnswerSweep;
   readonly #callbacks: RoleCallbacks;
   readonly #phases: RolePhases;
   readonly #store: RoleStore | undefined;
@@ -95,7 +94,6 @@ export class RoleHome implements PlacedRole {
     const row = { slots: this.slots, copies, format, strict, phase: 'new' } as const;
     this.#rows = new OwnRows(this.name, row, { table, clock, slots: context.slots });
     this.#changes = new SlotChanges(this.#machine, clock);
-    this.#sweep = new AnswerSweep(this.#machine, clock);
     this.#calls = new SlotCalls({ role: definition, machine: this.#machine, changes: this.#changes, clock });
   }
 
@@ -216,7 +214,6 @@ export class RoleHome implements PlacedRole {
     }
     if (this.#whenReady !== undefined && this.#phases.isReady) this.#markReady();
     this.#calls.checkAll();
-    this.#sweep.tick(now);
     this.#checkLeft();
   }
 
@@ -302,7 +299,6 @@ export class RoleHome implements PlacedRole {
       loaded: (slot) => {
         this.#rows.slotChanged(slot);
         this.#callbacks.loaded(slot);
-        this.#sweep.loaded(slot);
         this.#calls.resume(slot);
         moved();
       },
@@ -316,7 +312,6 @@ export class RoleHome implements PlacedRole {
       resume: (slot) => this.#calls.resume(slot),
       changed: (slot, key) => {
         this.#store?.changed(slot, key);
-        if (slot.ownership !== undefined && !slot.contents.records.has(key)) this.#sweep.deleted(slot.index, key);
       },
       replaced: (slot, old) => {
         const onDisk = this.#leftOnDisk.get(slot.index) ?? old;

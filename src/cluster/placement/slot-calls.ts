@@ -28,7 +28,7 @@ export class SlotCalls {
   constructor(parts: SlotCallsParts) {
     this.#parts = parts;
     this.#repeated = new RepeatedCalls(parts.machine, parts.changes, parts.clock);
-this.#running = new Uint32Array(parts.machine.context.slots.length);
+    this.#running = new Uint32Array(parts.machine.context.slots.length);
   }
 
   serve(slot: number, call: ArrivedCall): void {
@@ -43,7 +43,7 @@ this.#running = new Uint32Array(parts.machine.context.slots.length);
     // Calls that came earlier go first.
     if (this.#held.size > 0) this.check(slot);
     if (mayRun) this.#run(state, call, now);
-    else call.moved(this.#parts.machine.context.directory.ownerOf(slot)?.node);
+    else call.moved(this.#parts.machine.findOwner(slot));
   }
 
   /** Looks again at the calls that are held back for a slot. */
@@ -154,7 +154,8 @@ this.#running = new Uint32Array(parts.machine.context.slots.length);
   /** An error such as "paid already" shows the record too, so it waits like an answer. */
   #fail(slot: number, call: ArrivedCall, error: unknown): void {
     const fault = ClusterError.from(error, 'remote');
-    const done = (copies: number | undefined): void => call.fail(copies === undefined ? lostError(call.key) : fault, true);
+    const done = (copies: number | undefined): void =>
+      call.fail(copies === undefined ? lostError(call.key) : fault, true);
     if (fault.ran === false) call.fail(fault, false);
     else this.#parts.changes.whenConfirmed(slot, done);
   }
