@@ -96,7 +96,7 @@ class Caller {
       read: (key: string) => objects.get(order, key).quote(7),
       change: (key: string) => objects.get(order, key).pay(1),
     }[work];
-    const result = await closedLoop((key, done, failed) => void send(key as string).then(done, failed), {
+    const result = await closedLoop((key, answered, failed) => void send(key as string).then(answered, failed), {
       concurrency,
       seconds,
       samples: this.#samples,

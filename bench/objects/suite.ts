@@ -53,7 +53,11 @@ export const objectsBench: Bench = {
     for (const one of run.options.smoke ? cases.slice(0, 1) : cases) {
       await run.alone(one, async () => {
         const nodes = new Nodes();
-        return one.once(nodes, run).finally(() => nodes.end());
+        try {
+          return await one.once(nodes, run);
+        } finally {
+          await nodes.end();
+        }
       });
       const line = run.line(one.name, 'scalebus');
       for (const [metric, goal] of Object.entries(one.goals)) {

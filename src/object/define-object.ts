@@ -16,8 +16,9 @@ export function defineObject<State, Methods extends ObjectMethods<State>, Reads 
   checkTypeName(name);
   checkOptionNames(definition, optionNames, `the object type ${name}`);
   const { state, methods, reads = {}, merge, idleMs, methodMsMax, strict, stored } = definition;
-  if (state === undefined)
+  if (state === undefined) {
     throw optionError('state', 'give the state of a new object, or a function that returns it', state);
+  }
   checkMethods('methods', methods, {});
   checkMethods('reads', reads, methods);
   if (merge !== undefined) checkFunction('merge', merge);
@@ -50,8 +51,9 @@ function checkMethods(option: string, methods: object, taken: object): void {
   checkObject(option, 'give an object with functions', methods);
   for (const [name, method] of Object.entries(methods)) {
     checkFunction(`${option}.${name}`, method);
-    if (!isMethodName(name) || name in taken)
+    if (!isMethodName(name) || name in taken) {
       throw optionError(option, 'give a short name that has no other use', name);
+    }
   }
 }
 

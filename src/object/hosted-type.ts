@@ -91,8 +91,9 @@ export class HostedType implements TypeContext {
   }
 
   #addMethods(methods: object, isRead: boolean): void {
-    for (const [name, method] of Object.entries(methods))
+    for (const [name, method] of Object.entries(methods)) {
       this.#methods.set(name, { isRead, run: method.bind(methods) });
+    }
   }
 
   #handle({ slot, key, body, remainingMs }: OwnedCall): CallResult | Promise<CallResult> {

@@ -24,8 +24,9 @@ export class NodeObjects {
   }
 
   define(type: ObjectType): void {
-    if (this.types.has(type.name))
+    if (this.types.has(type.name)) {
       throw new ClusterError('in-use', `this node has defined the object type ${type.name} already`);
+    }
     this.types.set(type.name, new HostedType(type, this.#deps));
   }
 

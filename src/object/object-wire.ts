@@ -100,8 +100,9 @@ export class ObjectWire {
   readRecord(bytes: Uint8Array): ObjectRecord {
     const reader = new ByteReader(bytes);
     const format = reader.u8();
-    if (format !== recordFormat)
+    if (format !== recordFormat) {
       throw new ClusterError('incompatible', `the object has format ${format}: use a newer release`);
+    }
     const count = reader.varint();
     const reminders: PlannedCall[] = [];
     while (reminders.length < count && reader.ok) reminders.push(readReminder(reader));

@@ -55,7 +55,7 @@ export type ObjectMethods<State> = Readonly<Record<string, (object: KeyedObject<
 export type ObjectReads<State> = Readonly<Record<string, (object: ObjectView<State>, input: never) => unknown>>;
 
 /** The reads of a type that has none. */
-export type NoMethods = Readonly<Record<never, never>>;
+export type NoMethods = Readonly<Record<symbol, never>>;
 
 /** An object as a read sees it. It is valid until the method ends. */
 export interface ObjectView<State> {

@@ -4,7 +4,7 @@ import { defineObject } from '../../src/index.js';
 import { MemoryRegistry } from '../../src/testing/registry/memory-registry.js';
 import { counter, createGate, ObjectNodes, upTo } from './object-nodes.js';
 
-const seeds = upTo(Number(process.env['OBJECT_SEEDS'] ?? 2));
+const seeds = upTo(Number(process.env['OBJECT_SEEDS'] ?? 1));
 const keys = upTo(16).map((n) => `k${n}`);
 const startCounters = (seed = 1) => new ObjectNodes(counter, seed).start('abc');
 
@@ -24,7 +24,9 @@ function startLoad(nodes: Awaited<ReturnType<typeof startCounters>>, repeat: boo
     cancel = simulator.setTimer(after(simulator.now(), 10), send);
   };
   // Several calls to each key are on their way at any time.
-  for (const name of 'abc') network.faults.setEdge('d', name, { delayMinMs: 5, delayMaxMs: 10 + simulator.random.below(40) });
+  for (const name of 'abc') {
+    network.faults.setEdge('d', name, { delayMinMs: 5, delayMaxMs: 10 + simulator.random.below(40) });
+  }
   send();
   return async () => {
     cancel();

@@ -1,10 +1,22 @@
 import assert from 'node:assert/strict';
-import { type ClusterNode, defineObject, type NodeOptions, type ObjectType } from '../../src/index.js';
+import {
+  type ClusterNode,
+  defineObject,
+  type NodeOptions,
+  type ObjectType,
+  type KeyedObject,
+  type ObjectView,
+  type ObjectClient,
+} from '../../src/index.js';
 import type { Placement } from '../../src/spi/placement.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 /** A number for each key. */
-export const counter = defineObject('counter', {
+export const counter: ObjectType<
+  number,
+  { add: (object: KeyedObject<number>, count: number) => number },
+  { value: (object: ObjectView<number>) => number }
+> = defineObject('counter', {
   state: 0,
   slots: 16,
   methods: { add: (object, count: number) => (object.state += count) },
@@ -38,7 +50,7 @@ export class ObjectNodes<State, Methods, Reads> {
     return this.cluster.settle(this.cluster.start(name, options));
   }
 
-  get(from: string, key: string) {
+  get(from: string, key: string): ObjectClient<ObjectType<State, Methods, Reads>> {
     return this.cluster.node(from).objects.get(this.#type, key);
   }
 
