@@ -2,6 +2,7 @@
 import type { Bench } from './harness/run.js';
 import { logBench } from './log/suite.js';
 import { objectsBench } from './objects/suite.js';
+import { registryBench } from './registry/suite.js';
 import { busBench } from './suite/bus.js';
 import { failureBench } from './suite/failure.js';
 import { interestBench } from './suite/interest.js';
@@ -24,6 +25,7 @@ export const benches: readonly Bench[] = [
   streamBench,
   scaleBench,
   interestBench,
+  registryBench,
   logBench,
   objectsBench,
   microBench,

@@ -1,4 +1,5 @@
 /** What a system under test must offer, and the list of systems. Each adapter is one file that exports `contender`. */
+import type { StoreType } from './harness/store-servers.js';
 import type { BytesAs, Payload } from './payload.js';
 
 /** What an adapter is told. */
@@ -197,6 +198,8 @@ export interface Entry {
   readonly packages: readonly string[];
   /** Needs a broker: a program, or its own adapter's `broker`. */
   readonly broker?: ServerProgram | 'own';
+  /** The server that holds the registry. */
+  readonly store?: StoreType;
   /** It is a Java program, and `module` is its source file. It runs only in cases that ask for Java. */
   readonly java?: boolean;
   /** Its bus has groups: one member gets each event. */
@@ -216,4 +219,4 @@ export interface Entry {
 }
 
 /** What a contender can do. */
-export type Kind = 'rpc' | 'bus' | 'stream' | 'cluster' | 'local' | 'log';
+export type Kind = 'rpc' | 'registry' | 'bus' | 'stream' | 'cluster' | 'local' | 'log';

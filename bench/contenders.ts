@@ -37,7 +37,7 @@ export const itself: Entry = {
   family: 'scalebus',
   module: 'bench/ours/node.ts',
   variant: '',
-  does: ['rpc', 'bus', 'stream', 'cluster', 'local', 'log'],
+  does: ['rpc', 'bus', 'stream', 'cluster', 'local', 'registry', 'log'],
   settings: 'defaults',
   packages: [],
   groups: true,
@@ -202,6 +202,7 @@ export const entries: readonly Entry[] = [
     packages: ['cote'],
   },
   ...rsocket(),
+  ...stores(),
   ...local(),
 ];
 
@@ -281,6 +282,31 @@ function zeromq(): Entry[] {
   };
   const settings = 'as zeromq, batches of 64 by the application, msgpackr shared';
   return [base, { ...base, name: 'zeromq-batched', variant: 'batched', does: ['bus'], only: 'iot', settings }];
+}
+
+function stores(): Entry[] {
+  const base = { module: 'bench/registry/child.ts', variant: '', does: ['registry' as const], packages: [] };
+  const batched = 'through our driver, which puts concurrent commits into one transaction';
+  return [
+    {
+      ...base,
+      name: 'etcd',
+      family: 'etcd',
+      store: 'etcd',
+      settings: 'three servers, through our driver and the JSON gateway',
+    },
+    {
+      ...base,
+      name: 'etcd-grpc',
+      family: 'etcd',
+      store: 'etcd',
+      variant: 'grpc',
+      settings: 'three servers, bare gRPC on one connection',
+    },
+    { ...base, name: 'zookeeper', family: 'zookeeper', store: 'zookeeper', settings: `three servers, ${batched}` },
+    { ...base, name: 'mariadb', family: 'mariadb', store: 'mysql', settings: `one server, ${batched}` },
+    { ...base, name: 'postgresql', family: 'postgresql', store: 'postgresql', settings: `one server, ${batched}` },
+  ];
 }
 
 function rsocket(): Entry[] {

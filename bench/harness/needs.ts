@@ -6,9 +6,11 @@ import type { Entry } from '../contender.js';
 import { hasProgram, programVersion } from './broker.js';
 import { buildJava, type JavaBuild } from './java.js';
 import { rootDir } from './paths.js';
+import { findMissingStore } from './store-servers.js';
 
 /** Why an entry cannot run here, or empty. Installs the peers' packages the first time that one is asked for. */
-export function missing({ packages, broker, java, module }: Entry): string {
+export function missing({ packages, broker, java, module, store }: Entry): string {
+  if (store !== undefined) return findMissingStore(store) ?? '';
   if (java === true) {
     const build = javaBuildOf(module);
     return 'missing' in build ? build.missing : '';
