@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import type { GuestFlags } from './guest-commands.js';
-import { readVariable } from './node-config.js';
+import { type CopyFlags, copyKeys, findRegistryFile, type RegistryPlace, withRegistry } from './open-registry.js';
 import {
   changeVoters,
   deleteKey,
@@ -11,28 +11,31 @@ import {
   type RegistryFlags,
   type RegistryWork,
   showVoters,
-  toWhole,
   watchKeys,
 } from './registry-commands.js';
 import { runLocked } from './run-locked.js';
+import type { Terminal } from './terminal.js';
 
 type Flags = GuestFlags & RegistryFlags;
 
 /** Adds `scalebus registry …`, and returns that command. */
-export function addRegistryCommands(program: Command, parts: Pick<StreamCommandParts, 'command' | 'run'>): Command {
-  const { command } = parts;
-  const run = (flags: Flags, work: (work: RegistryWork) => Promise<void>): Promise<void> =>
-    parts.run(flags, async ({ guest, terminal, json, timeoutMs }) => {
-      const { connectRegistry } = await import('../runtime/registry/connect-registry.js');
-      const key = flags.key ?? readVariable(terminal.env, 'SCALEBUS_KEY');
-      const sessionMs = toWhole(flags.session, 'session') ?? 10_000;
-      const voters = await connectRegistry({ address: guest.host.address, key, timeoutMs, sessionMs });
-      try {
-        await work({ registry: voters.registry, voters, terminal, json, flags });
-      } finally {
-        await voters.stop();
-      }
-    });
+export function addRegistryCommands(
+  program: Command,
+  parts: Pick<StreamCommandParts, 'command' | 'run'>,
+  terminal: Terminal,
+): Command {
+  const command: StreamCommandParts['command'] = (...words) =>
+    parts.command(...words).option('--registry-config <FILE>', 'use the ZooKeeper, etcd or database of this YAML file');
+  const run = (flags: Flags, work: (work: RegistryWork) => Promise<void>): Promise<void> => {
+    const runAt = (place: RegistryPlace): Promise<void> =>
+      withRegistry(place, flags, terminal, (voters) =>
+        work({ registry: voters.registry, voters, terminal, json: flags.json === true, flags }),
+      );
+    const file = findRegistryFile(flags, terminal);
+    return file === undefined
+      ? parts.run(flags, ({ guest }) => runAt({ address: guest.host.address }))
+      : runAt({ file });
+  };
   const registry = program.command('registry').description('use the registry: keys that all nodes agree on, and locks');
   command(registry, 'ls [path]', 'list a path and all keys below it')
     .option('--stale', 'accept an old answer, which needs no majority')
@@ -55,6 +58,15 @@ export function addRegistryCommands(program: Command, parts: Pick<StreamCommandP
     .action((name: string, words: readonly string[], flags: Flags) =>
       run(flags, (work) => runLocked(work, name, words)),
     );
+  registry
+    .command('copy')
+    .description('copy all lasting keys to another registry')
+    .requiredOption('--from <PLACE>', 'a YAML file with a registry block, or HOST:PORT of a voter')
+    .requiredOption('--to <PLACE>', 'the same for the target')
+    .option('--follow', 'copy later changes too, until Ctrl-C')
+    .option('--overwrite', 'replace all keys of a target that is not empty')
+    .option('--reset-tokens', 'do not keep fencing tokens growing')
+    .action((flags: CopyFlags) => copyKeys(flags, terminal));
   const voters = registry.command('voters').description('show and change the voters');
   command(voters, 'status', 'show what each voter does').action((flags: Flags) => run(flags, showVoters));
   command(voters, 'add <address>', 'make a running node with --data a voter').action((address: string, flags: Flags) =>

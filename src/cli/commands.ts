@@ -103,7 +103,7 @@ function buildCommands(context: CommandContext): Command {
     note: (text) => terminal.note(text),
   };
   addStreamCommands(program, parts);
-  addRegistryCommands(program, parts);
+  addRegistryCommands(program, parts, terminal);
   addObjectCommands(program, parts);
   addResourceCommands(program, parts);
   addBrokerCommands(program, parts);
@@ -125,6 +125,7 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     .option('--tag <NAME=VALUE>', 'text that other nodes see and can select by; can be repeated', gather)
     .option('--account <NAME=KEY>', 'account of an edge that may send records to this cluster; can be repeated', gather)
     .option('--registry [VOTERS]', 'HOST:PORT of 1, 3 or 5 voters, separated by commas; alone: be the only voter')
+    .option('--registry-config <FILE>', 'YAML file whose block registry names a ZooKeeper, etcd or database')
     .option('--registry-accept-damage', 'let the only voter start with the readable part of damaged data')
     .option('--edge', 'run as an edge: keep records and send them to a hub')
     .option('--hub <HOST:PORT>', 'nodes of the hub, separated by commas')

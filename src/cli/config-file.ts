@@ -19,6 +19,7 @@ const configKeys = {
   accounts: 'tree',
   roles: 'tree',
   registry: 'tree',
+  registryConfig: 'text',
   hub: 'texts',
   hubAccount: 'text',
   hubKey: 'text',

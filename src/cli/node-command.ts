@@ -2,6 +2,7 @@ import { addressToText, isLoopbackHost } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import type { ClusterNode } from '../runtime/cluster-node.js';
 import { createNode } from '../runtime/create-node.js';
+import { readRegistryConfig } from '../runtime/registry/registry-config.js';
 import { createConsole } from '../runtime/console.js';
 import { createMqttBroker } from '../runtime/mqtt-broker.js';
 import type { NodeOptions } from '../runtime/options/node-options.js';
@@ -16,7 +17,8 @@ import { type Terminal } from './terminal.js';
 import { withoutUndefined } from '../core/option-checks.js';
 
 /** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */
-export async function runNode(config: NodeConfig, terminal: Terminal, json: boolean): Promise<void> {
+export async function runNode(given: NodeConfig, terminal: Terminal, json: boolean): Promise<void> {
+  const config = await withRegistryFile(given, terminal);
   const say: Say = (kind, fields) => terminal.line(json ? toJson({ kind, ...fields }) : `${kind} ${describe(fields)}`);
   const extensions = await loadExtensions(config.load);
   const { steps, functions, protocol } = extensions;
@@ -92,6 +94,11 @@ async function startModules(
   const broker = createMqttBroker(node, { ...mqtt, devices: gateway });
   await broker.start();
   for (const url of broker.urls) say('mqtt', { address: url.replace('mqtt://', '') });
+}
+
+async function withRegistryFile(config: NodeConfig, { env }: Terminal): Promise<NodeConfig> {
+  if (config.registryConfig === undefined) return config;
+  return { ...config, registry: { ...(await readRegistryConfig(config.registryConfig, env)), ...config.registry } };
 }
 
 function toNodeOptions(config: NodeConfig): NodeOptions {

@@ -1,5 +1,6 @@
 import { findAddress, type Address } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
+import { withoutUndefined } from '../core/option-checks.js';
 import type { RegistryOptions } from '../runtime/options/registry-options.js';
 import { ConfigFile, type TextKey, type TextTree } from './config-file.js';
 import { readPairs, readSecretPairs } from './read-pairs.js';
@@ -22,6 +23,8 @@ export interface NodeConfig {
   readonly accounts: TextTree;
   readonly roles: TextTree;
   readonly registry?: RegistryOptions;
+  /** A file with the options of the registry. */
+  readonly registryConfig?: string;
   /** Set for an edge. */
   readonly edge: EdgeConfig | undefined;
   readonly insecure: boolean;
@@ -56,6 +59,7 @@ export interface NodeFlags {
   readonly tag?: readonly string[];
   readonly account?: readonly string[];
   readonly registry?: string | true;
+  readonly registryConfig?: string;
   readonly registryAcceptDamage?: boolean;
   readonly edge?: boolean;
   readonly hub?: string;
@@ -130,10 +134,12 @@ function resolveLists(
   };
 }
 
-function findRegistry({ flags, env, file }: Sources): Pick<NodeConfig, 'registry'> {
+function findRegistry({ flags, env, file }: Sources): Pick<NodeConfig, 'registry' | 'registryConfig'> {
   const voters = flags.registry?.toString() ?? readVariable(env, 'SCALEBUS_REGISTRY');
   const registry = toRegistryOptions(voters, file?.findTree('registry'), flags.registryAcceptDamage === true);
-  return registry === undefined ? {} : { registry };
+  const registryConfig =
+    flags.registryConfig ?? readVariable(env, 'SCALEBUS_REGISTRY_CONFIG') ?? file?.findFile('registryConfig');
+  return withoutUndefined({ registry, registryConfig });
 }
 
 /** An edge needs a hub and the key of its account there. */

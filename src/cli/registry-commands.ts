@@ -9,6 +9,7 @@ import type { Terminal } from './terminal.js';
 
 /** The flags of all commands for the registry. */
 export interface RegistryFlags {
+  readonly registryConfig?: string;
   readonly stale?: boolean;
   readonly ifRevision?: string;
   readonly after?: string;
@@ -109,8 +110,9 @@ export async function showVoters({ voters, terminal, json }: RegistryWork): Prom
 /** `scalebus registry voters add` and `remove`. */
 export async function changeVoters(work: RegistryWork, change: 'add' | 'remove', text: string): Promise<void> {
   const found = findAddress(text);
-  if (found === undefined)
+  if (found === undefined) {
     throw new ClusterError('invalid-options', `the voter is ${JSON.stringify(text)}; expected HOST:PORT`);
+  }
   const address = addressToText(found);
   const before = [...(await work.voters.voters()).keys()];
   if (change === 'remove' && !before.includes(address)) {
@@ -119,8 +121,9 @@ export async function changeVoters(work: RegistryWork, change: 'add' | 'remove',
   await work.voters.changeVoters(change, address);
   await showVoters(work);
   const count = change === 'add' ? new Set([...before, address]).size : before.length - 1;
-  if (count % 2 === 0)
+  if (count % 2 === 0) {
     work.terminal.note(`${count} voters survive no more failures than ${count - 1}: add or remove one more`);
+  }
 }
 
 function toCondition(flags: RegistryFlags): RegistryWriteOptions {
@@ -140,8 +143,9 @@ function entryToLine({ path, value, revision, session }: RegistryEntry): string 
 }
 
 function eventToLines(event: RegistryEvent): readonly string[] {
-  if (event.type === 'snapshot')
+  if (event.type === 'snapshot') {
     return [...event.entries.map(entryToLine), `end of snapshot (revision ${event.revision})`];
+  }
   return event.changes.map((change) =>
     change.type === 'put' ? `put ${entryToLine(change)}` : `delete ${change.path}  (revision ${event.revision})`,
   );

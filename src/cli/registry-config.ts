@@ -28,7 +28,10 @@ function isFields(tree: TextTree): tree is Readonly<Record<string, TextTree>> {
 function readField(name: string, value: TextTree): unknown {
   if (name === 'voters') return readVoters(value);
   if (name === 'acceptDamage' && (value === 'true' || value === 'false')) return value === 'true';
-  return name.endsWith('Ms') && typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value;
+  if (isFields(value)) {
+    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, readField(key, item)]));
+  }
+  return /(?:Ms|Max)$/.test(name) && typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value;
 }
 
 function readVoters(tree: TextTree): readonly string[] | 'self' {

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { filter, firstValueFrom, lastValueFrom, take, toArray } from 'rxjs';
-import { type ClusterNode, createNode, type Registry, type RegistryOptions } from 'scalebus';
+import { type ClusterNode, createNode, defineObject, type Registry, type RegistryOptions } from 'scalebus';
 import { checkRegistry } from 'scalebus/testing';
 import { stringify } from 'yaml';
 import {
@@ -26,9 +26,9 @@ import { writeFormat1 } from './store-format-1.js';
 const nodes: ClusterNode[] = [];
 let namespaces = 0;
 
-async function startNode(options: RegistryOptions): Promise<ClusterNode> {
+async function startNode(options: RegistryOptions, seeds: string[] = []): Promise<ClusterNode> {
   const registry = { onUnreachable: 'fail', timeoutMs: 60_000, sessionMs: 30_000, ...options } as const;
-  const node = createNode({ name: `node${nodes.length}`, port: 0, seeds: [], logger: false, registry });
+  const node = createNode({ name: `node${nodes.length}`, port: 0, seeds, logger: false, registry });
   nodes.push(node);
   await node.start();
   return node;
@@ -158,6 +158,34 @@ for (const type of storeTypes) {
       assert.equal((await firstValueFrom(registry.watch('/a', { afterRevision }))).type, 'changes');
       const wrong = await connect({ [type]: { ...right, password: 'guess' }, onUnreachable: 'continue' });
       await assert.rejects(wrong.session(), { message: /^(?!.*guess).*password/ });
+    });
+
+    it('carries resources, jobs and strict objects', async () => {
+      const options = empty();
+      const one = await startNode(options);
+      const two = await startNode(options, [one.address]);
+      const documents = Array.from({ length: 500 }, (_, index) => `kind: config\nname: c${index}\nvalue: ${index}`);
+      const reports = await one.resources.wait(
+        (await one.resources.apply([{ file: 'all.yaml', text: documents.join('\n---\n') }])).revision,
+        60_000,
+      );
+      assert.deepEqual(
+        reports.map(({ state }) => state),
+        ['ready', 'ready'],
+      );
+      assert.equal((await two.resources.get()).length, 500);
+      await one.jobs.define('invoice', {}, ({ id }) => `paid ${id}`);
+      await two.jobs.start('invoice', { id: '17' });
+      assert.equal((await two.jobs.wait('invoice', '17')).result, 'paid 17');
+      const account = defineObject('account', {
+        strict: true,
+        state: { cents: 0 },
+        methods: { add: ({ state }, cents: number) => (state.cents += cents) },
+      });
+      await Promise.all([one, two].map((node) => node.objects.define(account)));
+      for (const [index, { objects }] of [one, two].entries()) {
+        assert.equal(await objects.get(account, 'ada').add(1, { timeoutMs: 60_000 }), index + 1);
+      }
     });
 
     it('opens data of format 1', async () => {

@@ -33,7 +33,7 @@ const calmTickMs = 250;
 /** The error of a cluster without voters. */
 export function noRegistryError(): ClusterError {
   const todo =
-    'start one node with --registry (in a program: registry: true), or name three voters with --registry A,B,C';
+    'start one node with --registry (in a program: registry: true), or name three voters with --registry A,B,C; for another server, give --registry-config FILE';
   return new ClusterError('not-found', `this cluster has no registry: ${todo}`);
 }
 

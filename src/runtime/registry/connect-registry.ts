@@ -4,7 +4,7 @@ import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { waitMaxMs } from '../../core/limits.js';
 import type { VoterStatus } from '../../protocol/registry/answers.js';
-import { RegistryClient } from '../../registry/client/registry-client.js';
+import { RegistryClient, type RegistryClientOptions } from '../../registry/client/registry-client.js';
 import { askStatus } from '../../registry/embedded/ask-status.js';
 import { EmbeddedBackend } from '../../registry/embedded/embedded-backend.js';
 import { dialOverLinks } from '../../registry/embedded/link-channel.js';
@@ -13,6 +13,7 @@ import type { NodeEnvironment } from '../environment.js';
 import { createNodeEnvironment, createOptionSources } from '../nodejs/node-environment.js';
 import { readProcessFacts } from '../nodejs/process-facts.js';
 import { resolveNodeOptions } from '../options/node-options.js';
+import type { RegistryOptions } from '../options/registry-options.js';
 import { createRegistryId } from './start-embedded.js';
 
 /** The embedded registry for a process that is no member, such as the command line. */
@@ -91,16 +92,7 @@ export async function connectRegistry({
     throw first instanceof ClusterError ? first : noRegistryError();
   }
   const backend = links.createBackend(first.voters, timeoutMs);
-  const facts = readProcessFacts('');
-  const nodeName = `${facts.hostName}-${facts.pid}`;
-  const registry = new RegistryClient(backend, {
-    ...options.registry,
-    nodeName,
-    clock,
-    logger,
-    timeoutMs,
-    describe: () => ({ ...facts, node: nodeName, host: '', port: 0 }),
-  });
+  const registry = new RegistryClient(backend, { ...options.registry, ...describeGuest(), clock, logger, timeoutMs });
   return {
     registry,
     voters: () => askVoters(links, first.voters),
@@ -110,6 +102,38 @@ export async function connectRegistry({
       await links.stop().finally(releaseProcess);
     },
   };
+}
+
+/** Connects to ZooKeeper, etcd or a database, without a node. Rejects with the reason if it gets no session. */
+export async function connectStore(given: RegistryOptions): Promise<RegistryGuest> {
+  const options = resolveNodeOptions({ registry: given }, createOptionSources());
+  const { backend } = options.registry;
+  if (backend === undefined) {
+    throw new ClusterError(
+      'invalid-options',
+      'this file names no ZooKeeper, etcd or database; give the address of a voter',
+    );
+  }
+  const { clock, callClock = clock, logger } = createNodeEnvironment({}, options);
+  const context = { ...options.registry, ...describeGuest(), clock, logger };
+  const registry = new RegistryClient(await backend.connect(context), context);
+  const releaseProcess = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
+  const stop = (): Promise<void> => registry.close().finally(releaseProcess);
+  await registry.session().catch(async (error: unknown) => {
+    await stop();
+    throw error;
+  });
+  return { registry, stop, voters: refuseVoters, changeVoters: refuseVoters };
+}
+
+function refuseVoters(): never {
+  throw new ClusterError('invalid-options', 'only the embedded registry has voters');
+}
+
+function describeGuest(): Pick<RegistryClientOptions, 'nodeName' | 'describe'> {
+  const facts = readProcessFacts('');
+  const nodeName = `${facts.hostName}-${facts.pid}`;
+  return { nodeName, describe: () => ({ ...facts, node: nodeName, host: '', port: 0 }) };
 }
 
 /** The list of the voter with the longest log counts. */
