@@ -5,6 +5,13 @@ import { loadTraceApi, type TraceApi } from './trace-api.js';
 import type { TurnClock } from './turn-clock.js';
 
 /**
+ * All nodes of a process share one storage. On Node 20 each storage adds work to every promise, and a simulation kills thousands of nodes
+ * without stopping them.
+ */
+const storage = new AsyncLocalStorage<{ readonly scope: CallScope; readonly call: CallContext }>();
+let storageUsers = 0;
+
+/**
  * Makes the call that a handler serves known to all code that the handler runs, together with its trace context. The API of OpenTelemetry
  * is loaded only when the process has a trace SDK, which registers itself in a global variable with a fixed name.
  *
@@ -13,11 +20,11 @@ import type { TurnClock } from './turn-clock.js';
  * handler makes the node's first client after an `await`, that client finds no call to inherit from.
  */
 export class CallScope {
-  readonly #storage = new AsyncLocalStorage<CallContext>();
   readonly #tracing: boolean;
   readonly #inheriting: boolean;
   readonly #turn: Pick<TurnClock, 'reading'>;
   #isWatched: boolean;
+  #usesStorage = false;
   /** The reading of the clock at which no trace SDK was found. */
   #untracedReading = 0;
   #api: TraceApi | undefined;
@@ -36,7 +43,9 @@ export class CallScope {
 
   /** The call that the running code belongs to, if there is one. */
   current(): CallContext | undefined {
-    return this.#isWatched ? (this.#storage.getStore() ?? this.#running) : undefined;
+    if (!this.#isWatched) return undefined;
+    const stored = storage.getStore();
+    return stored?.scope === this ? stored.call : this.#running;
   }
 
   /** The call from which a new call to a service inherits. */
@@ -50,9 +59,11 @@ export class CallScope {
     this.#isWatched = true;
   }
 
-  /** Ends the AsyncLocalStorage, because it slows down every promise on Node 20. */
+  /** The last node ends the AsyncLocalStorage, because it slows down every promise on Node 20. */
   stop(): void {
-    this.#storage.disable();
+    if (this.#usesStorage) storageUsers -= 1;
+    this.#usesStorage = false;
+    if (storageUsers === 0) storage.disable();
   }
 
   /** Runs a handler with its call as the current one and inside the caller's trace. */
@@ -95,7 +106,10 @@ export class CallScope {
     const outer = this.#running;
     this.#running = call;
     try {
-      return this.#isWatched ? this.#storage.run(call, work, input, call) : work(input, call);
+      if (!this.#isWatched) return work(input, call);
+      if (!this.#usesStorage) storageUsers += 1;
+      this.#usesStorage = true;
+      return storage.run({ scope: this, call }, work, input, call);
     } finally {
       this.#running = outer;
     }
