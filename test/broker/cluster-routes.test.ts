@@ -3,6 +3,7 @@ import { Interest } from '../../src/broker/interest.js';
 import { createLocalBus } from '../../src/runtime/create-local-bus.js';
 import { SimBrokers } from '../../src/testing/broker/sim-brokers.js';
 import { SimMqttClient } from '../../src/testing/broker/sim-mqtt-client.js';
+import { BrokerFixture, message } from './broker-fixture.js';
 import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers, total } from './cluster-fixture.js';
 
 describe('MQTT messages in a cluster', function routes() {
@@ -97,6 +98,26 @@ describe('MQTT messages in a cluster', function routes() {
     );
     assert.deepEqual(got, [[['$p2p/present/chat', 'sender']], [['home/p2p/absent', 'sender']], []]);
   });
+
+  for (const clean of [true, false]) {
+    it(`for one ${clean ? 'clean' : 'persistent'} client need the rights of sender and receiver`, async () => {
+      const fixture = await new BrokerFixture({
+        authenticate: () => ({
+          kind: 'admitted',
+          mayPublish: (topic) => !topic.endsWith('/1'),
+          mayRead: (topic) => !topic.endsWith('/2'),
+        }),
+      }).start();
+      const receiver = await fixture.connect('me', { protocolVersion: 4, clean });
+      const sender = await fixture.connect('sender');
+      for (const last of ['1', '2', '3']) await sender.say(message(`$p2p/me/${last}`, '', 1));
+      assert.deepEqual(
+        receiver.packets.map((packet) => packet.cmd === 'publish' && packet.topic),
+        ['$p2p/me/3'],
+      );
+      assert.equal(fixture.broker.counters.droppedNotAllowed, 1);
+    });
+  }
 
   it('that are retained all reach a new subscriber, although a node dies while it reads', async () => {
     const brokers = await startBrokers({ queueMax: 100 });

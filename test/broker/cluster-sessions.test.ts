@@ -50,6 +50,28 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.equal((await connect(brokers, otherNode(owner), client)).newSessionCount, 2);
   });
 
+  it('return with the data folder of their owner if there is one copy', async () => {
+    const brokers = await startBrokers({ sessionCopies: 1 }, { data: '/data' });
+    const client = await connect(brokers, 'a', me);
+    client.drop();
+    await publish(brokers, 'a', 't', ['kept']);
+    brokers.cluster.kill(brokers.placeOf('me').owner, 'reset');
+    await brokers.calm();
+    await brokers.startAll();
+    await brokers.cluster.pass(10_000);
+    assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['kept']);
+  });
+
+  it('survive if all nodes stop at the same moment, which takes no longer than three seconds', async () => {
+    const brokers = await startBrokers({}, { data: '/data' });
+    const client = await connect(brokers, 'a', me);
+    client.acknowledges = false;
+    await publish(brokers, 'b', 't', ['kept']);
+    await brokers.cluster.settle(Promise.all(nodes.map((node) => brokers.cluster.stop(node))), 3000);
+    await brokers.startAll();
+    assert.deepEqual((await connect(brokers, 'c', me)).payloads, ['kept']);
+  });
+
   it('count writes without a second copy, and survive a stop of all nodes', async () => {
     const brokers = await startBrokers({}, { data: '/data' });
     const { cluster } = brokers;
