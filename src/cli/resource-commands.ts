@@ -124,7 +124,7 @@ async function showResources(work: GuestWork, { yaml }: Flags, query: { readonly
 }
 
 async function deleteResources(work: GuestWork, flags: Flags, words: readonly string[]): Promise<void> {
-  const { drafts, faults } = readSources(await read(work, flags), () => '');
+  const { drafts, faults } = await readSources(await read(work, flags), () => '');
   if (faults.length > 0) throw refuseFaults(faults);
   const [kind = '', ...names] = words;
   const named = kind.includes('/') || names.length === 0 ? words : names.map((name) => `${kind}/${name}`);

@@ -28,6 +28,7 @@ export class LocalResource {
   #wanted: StoredResource;
   #kind: ResourceKind | undefined;
   #running: RunningResource | undefined;
+  #runningKind: ResourceKind | undefined;
   #state: ResourceState;
   #tries = 0;
   #dueAt: MonotonicMs | undefined;
@@ -117,12 +118,13 @@ export class LocalResource {
   async #start(kind: ResourceKind): Promise<void> {
     const document = openDocument(this.#wanted);
     await kind.check(document);
-    if (this.#running?.update !== undefined) {
+    if (this.#running?.update !== undefined && this.#runningKind === kind) {
       await this.#running.update(document);
       return;
     }
     await this.#stopRunning('replaced');
     this.#running = await kind.start(document);
+    this.#runningKind = kind;
   }
 
   async #stopRunning(reason: Parameters<RunningResource['stop']>[0]): Promise<void> {

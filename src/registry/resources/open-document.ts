@@ -101,12 +101,13 @@ function findNamed(node: unknown, message: string, isRoot = false): Mention | un
 /** The YAML of a resource for people. Secrets become `!hidden`, which `apply` refuses. */
 export function showResource({ id, source }: StoredResource): string {
   // The key of a rule is an expression.
-  if (id.startsWith('rule/') || !/key|pass|secret|token/i.test(source)) return source;
+  if (id.startsWith('rule/') || !/key|pass|secret|token|authorization|@/i.test(source)) return source;
   let text = '';
   let done = 0;
   visit(parseDocument(source, yamlOptions), {
     Pair: (_key, { key, value }) => {
-      if (!secretName.test(String(key)) || !isScalar(value) || value.tag === '!file' || !value.range) return;
+      if (!isScalar(value) || value.tag === '!file' || !value.range) return;
+      if (!secretName.test(String(key)) && !urlWithPassword.test(value.source ?? '')) return;
       const [start, end] = value.range;
       text += `${source.slice(done, start)}!hidden secret${source[end - 1] === '\n' ? '\n' : ''}`;
       done = end;
@@ -115,4 +116,5 @@ export function showResource({ id, source }: StoredResource): string {
   return text + source.slice(done);
 }
 
-const secretName = /(?:key|password|passwordHash|passphrase|secret|token)$/i;
+const secretName = /(?:key|password|passwordHash|passphrase|secret|token|authorization)$/i;
+const urlWithPassword = /^[\w:+]{1,30}\/\/[^/:@]*:[^@]*@/;

@@ -1,4 +1,4 @@
-import { type Document, isMap, isScalar, LineCounter, parseAllDocuments, visit } from 'yaml';
+import { Composer, Parser, type Document, isMap, isScalar, LineCounter, parseAllDocuments, visit } from 'yaml';
 import { ClusterError } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import { findYamlHabit, repairYaml } from '../../core/yaml-text.js';
@@ -27,16 +27,20 @@ export interface ReadSources {
 /** A hash that nobody can make collide. */
 export type Digest = (text: string) => string;
 
-/** The parser needs some seconds for this much, and the node does nothing else in that time. */
+/** The parser needs some seconds for this much. */
 const textLengthMax = 4_000_000;
 
-/** Cuts files into documents and reads their common fields. */
-export function readSources(sources: readonly ResourceSource[], digest: Digest): ReadSources {
+/** Cuts files into documents and reads their common fields. It awaits `pause` before each document. */
+export async function readSources(
+  sources: readonly ResourceSource[],
+  digest: Digest,
+  pause?: () => Promise<void>,
+): Promise<ReadSources> {
   const read: ReadSources = { drafts: new Map(), faults: [] };
   for (const source of sources) {
     const before = read.drafts.size + read.faults.length;
     const isTooLong = source.text.length > textLengthMax;
-    if (!isTooLong) readSource({ ...source, text: repairYaml(source.text).replaceAll('\r\n', '\n') }, digest, read);
+    if (!isTooLong) await readSource(source, digest, read, pause);
     if (read.drafts.size + read.faults.length > before) continue;
     const message = isTooLong
       ? `the file has more than ${textLengthMax} characters: divide it`
@@ -46,9 +50,16 @@ export function readSources(sources: readonly ResourceSource[], digest: Digest):
   return read;
 }
 
-function readSource({ file, text, files = {} }: ResourceSource, digest: Digest, { drafts, faults }: ReadSources): void {
+async function readSource(
+  { file, text: given, files = {} }: ResourceSource,
+  digest: Digest,
+  { drafts, faults }: ReadSources,
+  pause?: () => Promise<void>,
+): Promise<void> {
+  const text = repairYaml(given).replaceAll('\r\n', '\n');
   const lineCounter = new LineCounter();
-  for (const document of parseAllDocuments(text, { ...yamlOptions, lineCounter })) {
+  for (const document of new Composer(yamlOptions).compose(new Parser(lineCounter.addNewLine).parse(text))) {
+    await pause?.();
     const { contents, errors, warnings } = document;
     const [mistake] = [...errors, ...warnings];
     if (mistake !== undefined) {
@@ -163,7 +174,9 @@ export function placeFaults({ file, line: first }: DocumentPlace, faults: readon
 /** All faults as one error, in the order of their lines. */
 export function refuseFaults(faults: readonly ResourceFault[]): ClusterError {
   const details = faults.toSorted((left, right) => left.file.localeCompare(right.file) || left.line - right.line);
-  const lines = details.map(({ file, line, column, message }) => `${file}:${line}:${column}: ${message}`);
+  // A message is cut on its way to another process.
+  const lines = details.slice(0, 10).map(({ file, line, column, message }) => `${file}:${line}:${column}: ${message}`);
+  if (details.length > lines.length) lines.push(`and ${details.length - lines.length} more mistakes`);
   return new ClusterError('invalid-options', `nothing was changed:\n${lines.join('\n')}`, { details });
 }
 

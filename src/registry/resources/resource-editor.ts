@@ -16,6 +16,7 @@ import { headPath, type LogWrites, type ResourceLog } from './resource-log.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import { sortByNeeds } from './sort-by-needs.js';
 import { isSameResource, matchesFilter, type ResourceSet, type StoredResource } from './stored-resource.js';
+import { createYield } from './waiting.js';
 
 /** What changing resources needs. */
 export interface EditorDeps extends CheckerDeps {
@@ -110,16 +111,19 @@ export class ResourceEditor {
   }
 
   async #prepare(sources: readonly ResourceSource[]): Promise<Edit> {
-    const { drafts, faults } = readSources(sources, this.#deps.digest);
-    const verdicts = await checkInCluster(
-      this.#deps,
-      Array.from(drafts.values(), ({ resource }) => resource),
+    const { drafts, faults } = await readSources(sources, this.#deps.digest, createYield(this.#deps.clock));
+    // A document that is stored already was checked before its commit.
+    const known = this.#deps.mirror.log.resources;
+    const changed = Array.from(drafts.values(), ({ resource }) => resource).filter(
+      (one) => !isSameResource(known.get(one.id), one),
     );
+    const verdicts = await checkInCluster(this.#deps, changed);
     const checked = new Map<string, StoredResource>();
     for (const [id, draft] of drafts) {
       const verdict = verdicts.get(id);
+      const needs = verdict === undefined ? (known.get(id)?.needs ?? []) : [...draft.resource.needs, ...verdict.needs];
       faults.push(...placeFaults(draft, verdict?.faults ?? []));
-      checked.set(id, { ...draft.resource, needs: [...draft.resource.needs, ...(verdict?.needs ?? [])] });
+      checked.set(id, { ...draft.resource, needs });
     }
     if (faults.length > 0) throw refuseFaults(faults);
     const note = `apply ${sources.map(({ file }) => file).join(' ')}`.slice(0, 200);

@@ -5,7 +5,7 @@ import type { CompiledRule } from '../../rule/rule-reader.js';
 import { RuleRunner } from '../../rule/rule-runner.js';
 import type { ResourceDocument, ResourceKind } from '../../spi/resource-kind.js';
 import type { ClusterNode } from '../cluster-node.js';
-import { CounterMetrics } from '../counter-metrics.js';
+import { CounterMetrics, type CounterReading } from '../counter-metrics.js';
 import { ruleToReading } from '../node-rules.js';
 
 /** The kind `rule`. Its fields are those of a rule file. */
@@ -29,11 +29,23 @@ export function createRuleKind({ bus, parts }: ClusterNode, extensions: RuleExte
     start: async (first) => {
       const runner = new RuleRunner({ bus, clock, logger }, [ruleOf(first)]);
       await runner.start();
-      const metrics = new CounterMetrics(parts, () => runner.stats().map((stats) => ruleToReading(stats)));
+      const metrics = new CounterMetrics(parts, readIfChanged(runner));
       return {
         update: (document) => runner.replace(ruleOf(document)),
         stop: () => runner.stop().finally(() => metrics.stop()),
       };
     },
+  };
+}
+
+/** Copying the counters of 10,000 idle rules would take half a core. */
+function readIfChanged(runner: RuleRunner): () => readonly CounterReading[] {
+  let known = -1;
+  return () => {
+    const stats = must(runner.stats()[0], 'the rule of a document');
+    const total = Object.values(stats.counters).reduce((sum, count) => sum + count, 0);
+    if (total === known) return [];
+    known = total;
+    return [ruleToReading(stats)];
   };
 }

@@ -34,15 +34,15 @@ export function checkResourceKind(runner: TestRunner, name: string, make: () => 
 
 const cases: Readonly<Record<string, (fixture: ResourceKindFixture) => Promise<void>>> = {
   'checks documents without running them': async (fixture) => {
-    await fixture.kind.check(toDocument(fixture.first));
-    const wrong = toDocument(fixture.wrong);
+    await fixture.kind.check(await toDocument(fixture.first));
+    const wrong = await toDocument(fixture.wrong);
     await assert.rejects(async () => fixture.kind.check(wrong));
     assert.equal(await fixture.running(), undefined);
   },
 
   'starts, changes, stops, and starts again': async (fixture) => {
     const { kind } = fixture;
-    const [first, second] = [toDocument(fixture.first), toDocument(fixture.second)];
+    const [first, second] = [await toDocument(fixture.first), await toDocument(fixture.second)];
     for (let round = 0; round < 2; round += 1) {
       await kind.check(first);
       let running = await kind.start(first);
@@ -59,8 +59,8 @@ const cases: Readonly<Record<string, (fixture: ResourceKindFixture) => Promise<v
   },
 };
 
-function toDocument(text: string): ResourceDocument {
-  const { drafts, faults } = readSources([{ file: 'fixture', text }], () => '');
+async function toDocument(text: string): Promise<ResourceDocument> {
+  const { drafts, faults } = await readSources([{ file: 'fixture', text }], () => '');
   if (faults.length > 0) throw refuseFaults(faults);
   return openDocument(must([...drafts.values()][0], 'a document').resource);
 }

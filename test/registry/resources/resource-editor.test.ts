@@ -95,10 +95,10 @@ describe('commands for resources', () => {
   it('hide secrets', async () => {
     const plant = await Plant.of({ a: {} });
     await plant.commit(
-      'kind: config\nname: c\nvalue:\n  a: { apiKey: hunter2 }\n  password: |\n    hunter2\n  user: u',
+      'kind: config\nname: c\nvalue:\n  a: { apiKey: hunter2, url: mysql://u:hunter2@db/x }\n  password: |\n    hunter2\n  user: u',
     );
     assert.deepEqual(await texts(plant), [
-      'kind: config\nname: c\nvalue:\n  a: { apiKey: !hidden secret }\n  password: !hidden secret\n  user: u\n',
+      'kind: config\nname: c\nvalue:\n  a: { apiKey: !hidden secret, url: !hidden secret }\n  password: !hidden secret\n  user: u\n',
     ]);
   });
 
@@ -126,7 +126,7 @@ describe('commands for resources', () => {
     );
   });
 
-  it('give documents or faults for any text, and store what they have read', () => {
+  it('give documents or faults for any text, and store what they have read', async () => {
     const pieces = [
       '\n',
       '\r\n',
@@ -149,14 +149,14 @@ describe('commands for resources', () => {
       config('c', 1),
       '{ kind: k, name: n }',
     ];
-    const property = fc.property(fc.array(fc.constantFrom(...pieces)), (parts) => {
-      const { drafts, faults } = readSources([{ file: 'f', text: parts.join('') }], String);
+    const property = fc.asyncProperty(fc.array(fc.constantFrom(...pieces)), async (parts) => {
+      const { drafts, faults } = await readSources([{ file: 'f', text: parts.join('') }], String);
       assert.ok(drafts.size + faults.length > 0 && faults.every(({ line, column }) => line > 0 && column > 0));
       for (const { resource } of drafts.values()) {
         const { fields, texts: typed } = openDocument(resource);
         assert.equal(JSON.stringify([fields, typed, []]), resource.digest);
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 2000 });
+    await fc.assert(property, { seed: 1, numRuns: 2000 });
   });
 });

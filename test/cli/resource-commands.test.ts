@@ -1,0 +1,164 @@
+import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { connectAsync } from 'mqtt';
+import { z } from 'zod';
+import { createProgram } from '../../src/cli/commands.js';
+import type { ClusterNode } from '../../src/runtime/cluster-node.js';
+import { createNode } from '../../src/runtime/create-node.js';
+import { createMqttBroker } from '../../src/runtime/mqtt-broker.js';
+import { createMqttGateway } from '../../src/runtime/mqtt-gateway.js';
+import { MemoryRegistry } from '../../src/testing/registry/memory-registry.js';
+import { findAllBlocks } from '../docs/snippets.js';
+import { makeFolder } from '../storage/real-folder.js';
+import { KeptTerminal } from './cli-fixture.js';
+
+const codeKey = 'the key for code of documents';
+const blocks = findAllBlocks('docs/guide/resources.md');
+const [plant = '', accounts = '', meters = '', limits = ''] = blocks
+  .filter(({ info }) => info === 'yaml')
+  .map(({ text }) => text.replace(/:188\d/, ':0'));
+
+/** The addresses on which a node has begun to listen. */
+function listenersOf(node: ClusterNode): string[] {
+  return Array.from(
+    node.metricsText().matchAll(/^scalebus_network_clients\{.*address="(.*?)"/gm),
+    ([, address = '']) => address,
+  );
+}
+
+async function report(address: string | undefined, topic: string, payload: string): Promise<void> {
+  assert.ok(address);
+  const client = await connectAsync(`mqtt://${address}`, { reconnectPeriod: 0 });
+  await client.publishAsync(topic, payload, { qos: 1 });
+  await client.endAsync();
+}
+
+describe('the guide "Change a running cluster"', function () {
+  this.timeout(120_000);
+  let disk: ReturnType<typeof makeFolder>;
+  let core: ClusterNode;
+  let gate: ClusterNode;
+  let env: Record<string, string>;
+
+  beforeEach(async () => {
+    disk = makeFolder();
+    env = {};
+    mkdirSync(join(disk.path, 'files'));
+    const shared = { port: 0, logger: false, registry: new MemoryRegistry() } as const;
+    core = createNode({ ...shared, name: 'core', seeds: [], data: join(disk.path, 'core') });
+    await core.start();
+    gate = createNode({
+      ...shared,
+      name: 'gate',
+      seeds: [core.address],
+      tags: { role: 'gateway' },
+      resources: { codeKey },
+    });
+    await gate.start();
+    await Promise.all([core.startup.whenReady(), gate.startup.whenReady()]);
+    await core.resources.wait(0);
+  });
+
+  afterEach(async () => {
+    await Promise.all([gate.stop(), core.stop()]);
+    disk.remove();
+  });
+
+  function write(name: string, content: string | Uint8Array): string {
+    const path = join(disk.path, 'files', name);
+    writeFileSync(path, content);
+    return path;
+  }
+
+  /** Runs a command, checks its exit code, and returns all that it printed. */
+  async function run(code: number, ...args: string[]): Promise<string> {
+    const terminal = new KeptTerminal();
+    Object.assign(terminal.env, env);
+    const exit = await createProgram(terminal).run([...args, '--node', gate.address, '--timeout', '60000']);
+    const text = [...terminal.lines, ...terminal.notes].join('\n');
+    assert.equal(exit, code, text);
+    return text;
+  }
+
+  it('applies, shows, changes, undoes and deletes', async () => {
+    const file = write('plant.yaml', plant);
+    assert.equal(await run(0, 'apply', '-f', file, '--wait'), blocks.find(({ info }) => info === 'text')?.text.trim());
+    await report(listenersOf(gate)[0], 'boiler/b1/report', '{"temperature":95}');
+    assert.match(await run(0, 'stream', 'read', 'alarms', '--count', '1'), /\/alarm\/b1/);
+    assert.equal(
+      await run(0, 'apply', '-f', write('saved.yaml', await run(0, 'get', '--yaml'))),
+      'revision 1, nothing changed',
+    );
+    write('plant.yaml', plant.replace('> 90', '>'));
+    assert.match(await run(2, 'apply', '-f', file), /plant.yaml:8:38: expected/);
+    write('plant.yaml', plant.replace('90', '80'));
+    assert.match(
+      await run(0, 'diff', '-f', file),
+      /^rule\/hot changed\n(  .*\n){3}- where: .* 90\n\+ where: .* 80\n  to: .*$/,
+    );
+    await run(0, 'apply', '-f', file);
+    assert.match(await run(0, 'get'), /rule\/hot +revision 2 +on all nodes\n.* on role=gateway/);
+    await run(0, 'rollback', 'rule/hot', '--to', '1', '--wait');
+    assert.match(await run(0, 'get', 'rule', 'hot'), /> 90/);
+    assert.match(await run(0, 'history'), /\n3 .* rollback to 1: rule\/hot changed$/);
+    assert.match(await run(2, 'delete', 'rule', 'hot'), /boilers needs rule\/hot/);
+    await run(0, 'delete', '-f', file, '--wait');
+    await run(3, 'get', 'rule/hot');
+  });
+
+  it('reports a port that is taken, and keeps the old listener', async () => {
+    await run(0, 'apply', '-f', write('plant.yaml', plant), '--wait');
+    const text = await run(1, 'apply', '-f', write('plant.yaml', plant.replace('127.0.0.1:0', core.address)), '--wait');
+    assert.match(text, /core: ready at revision 2\ngate: failed at revision 2\n  mqtt-gateway\/boilers failed: /);
+    await report(listenersOf(gate)[0], 'boiler/b1/report', '{}');
+    await run(0, 'rollback', '--wait');
+  });
+
+  it('takes a folder with accounts, settings and their files', async () => {
+    const values: unknown[] = [];
+    for (const name of ['limits', 'table']) core.config.watch(name, z.unknown(), (value) => values.push(value));
+    write('a.yaml', accounts);
+    write('b.yml', Buffer.from(`\ufeff${limits.replaceAll('\n', '\r\n')}`, 'utf16le'));
+    write('c.yaml', '{ kind: config, name: table, value: [!file t.csv, !file t.bin] }');
+    write('t.csv', 'ä,1');
+    write('t.bin', Uint8Array.of(200, 200));
+    const folder = join(disk.path, 'files');
+    assert.match(await run(2, 'apply', '-f', folder), /a.yaml:7:12: hall1.key cannot be read/);
+    write('hall1.key', 'a very long secret text\n');
+    await run(0, 'apply', '-f', folder, '--wait');
+    assert.deepEqual(values, [{ ordersMax: 20 }, ['ä,1', Uint8Array.of(200, 200)]]);
+    const { access } = createNode({ accounts: { hall1: 'a very long secret text' } }).parts;
+    assert.deepEqual([...(core.parts.access.keyOf('hall1') ?? [])], [...(access.keyOf('hall1') ?? [0])]);
+  });
+
+  it('runs code only where sender and node have the same code key', async () => {
+    const decode = "() => ({ kind: 'report', device: { product: 'meter', id: 'm1' }, properties: { watts: 5 } })";
+    write(
+      'meter.js',
+      `export const protocol = { name: 'meter', decode: ${decode}, encode() {}, findCommandTarget() {} };`,
+    );
+    const file = write('meters.yaml', meters);
+    for (env of [{}, { SCALEBUS_CODE_KEY: 'another key of the same kind' }]) {
+      assert.match(await run(2, 'apply', '-f', file), /meters.yaml:4:1: protocol: .*SCALEBUS_CODE_KEY/);
+    }
+    env = { SCALEBUS_CODE_KEY: codeKey };
+    assert.match(await run(1, 'apply', '-f', file, '--wait'), /core: failed.*\n.*runs no code.*\ngate: ready/);
+    const topics: string[] = [];
+    gate.bus.subscribe('/device/*/*/message/**', ({ topic }) => void topics.push(topic));
+    await report(listenersOf(gate)[0], 'anything', '5');
+    assert.deepEqual(topics, ['/device/meter/m1/message/property/report']);
+  });
+
+  it('opens no listener of a program if a part fails', async () => {
+    let fail: ((error: Error) => void) | undefined;
+    gate.startup.add('database', new Promise((_resolve, reject) => (fail = reject)));
+    const refusals = [createMqttGateway, createMqttBroker].map((create) =>
+      assert.rejects(create(gate, { listen: '127.0.0.1:0' }).start(), /database did not start: no table/),
+    );
+    assert.match(await run(4, 'status'), /gate: starting at revision 0\n  database starting/);
+    fail?.(new Error('no table'));
+    await Promise.all(refusals);
+    assert.deepEqual(listenersOf(gate), []);
+  });
+});
