@@ -36,7 +36,7 @@ export function createMqttGateway(node: ClusterNode, options: MqttGatewayOptions
 }
 
 /** The address of an option `listen`. Throws `invalid-options`. */
-function toMqttAddress(text: string): Address {
+export function toMqttAddress(text: string): Address {
   const address = /^\d+$/.test(text) ? undefined : findAddress(text, 1883);
   if (address !== undefined) return address;
   const example = /^\d+$/.test(text) ? `, such as 127.0.0.1:${text}` : '';

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
@@ -12,6 +13,7 @@ import { MemoryRegistry } from '../../src/testing/registry/memory-registry.js';
 import { findAllBlocks } from '../docs/snippets.js';
 import { makeFolder } from '../storage/real-folder.js';
 import { KeptTerminal } from './cli-fixture.js';
+import { resourceContract } from '../../src/runtime/resources/resource-contract.js';
 
 const codeKey = 'the key for code of documents';
 const blocks = findAllBlocks('docs/guide/resources.md');
@@ -57,7 +59,9 @@ describe('the guide "Change a running cluster"', function () {
     });
     await gate.start();
     await Promise.all([core.startup.whenReady(), gate.startup.whenReady()]);
-    await core.resources.wait(0);
+    for (const { rpc } of [core, gate]) {
+      await rpc.whenAvailable(resourceContract, { instancesMin: 2, timeoutMs: 60_000 });
+    }
   });
 
   afterEach(async () => {
@@ -148,6 +152,40 @@ describe('the guide "Change a running cluster"', function () {
     gate.bus.subscribe('/device/*/*/message/**', ({ topic }) => void topics.push(topic));
     await report(listenersOf(gate)[0], 'anything', '5');
     assert.deepEqual(topics, ['/device/meter/m1/message/property/report']);
+  });
+
+  it('runs a broker with accounts and attached files, and restores it after a wrong certificate', async () => {
+    const key = 'a very long secret text';
+    const broker =
+      'kind: mqtt-broker\nname: b\nnodes: [gate]\naclFile: !file acl\nlogins: [{ kind: accounts }, { kind: password-file, file: !file users }]\n';
+    const connect = (username: string, password: string) =>
+      connectAsync(`mqtt://${listenersOf(gate).at(-1) ?? assert.fail()}`, { username, password, reconnectPeriod: 0 });
+    write('acl', 'user ann\ntopic read open\n');
+    const salt = Buffer.alloc(12, 7);
+    write(
+      'users',
+      `ann:$6$${salt.toString('base64')}$${createHash('sha512').update('secret').update(salt).digest('base64')}\n`,
+    );
+    await run(
+      0,
+      'apply',
+      '--wait',
+      '-f',
+      write('b.yaml', `${broker}listen: 127.0.0.1:0\n---\n{ kind: account, name: bob, key: ${key} }`),
+    );
+    const bob = await connect('bob', key);
+    const closed = new Promise<void>((resolve) => bob.once('close', resolve));
+    await run(0, 'delete', 'account/bob', '--wait');
+    await closed;
+    await bob.endAsync(true);
+    await assert.rejects(connect('bob', key), /refused/);
+    write('wrong.pem', '-----BEGIN CERTIFICATE-----\nwrong\n');
+    const secure = `${broker}listen: mqtts://127.0.0.1:0\ntls: { cert: !file wrong.pem, key: !file wrong.pem }`;
+    assert.match(await run(1, 'apply', '--wait', '-f', write('b.yaml', secure)), /mqtt-broker\/b failed/);
+    const ann = await connect('ann', 'secret');
+    await ann.subscribeAsync('open');
+    await assert.rejects(ann.subscribeAsync('closed'));
+    await ann.endAsync();
   });
 
   it('opens no listener of a program if a part fails', async () => {

@@ -71,7 +71,7 @@ export function startResources(deps: ResourcesDeps): RunningResources {
 function createKinds({ node, options, loadStreams }: ResourcesDeps): Map<string, ResourceKind> {
   return new Map([
     ['rule', createRuleKind(node, options.resources)],
-    ['mqtt-broker', createBrokerKind(node)],
+    ['mqtt-broker', createBrokerKind(node, options.resources)],
     ['mqtt-gateway', createGatewayKind(node, options.resources)],
     ['stream', createStreamKind(node)],
     ...Object.entries(createAccountKinds(options.access, loadStreams)),

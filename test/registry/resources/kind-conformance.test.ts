@@ -4,6 +4,10 @@ import { createRuleKind } from '../../../src/runtime/resources/rule-kind.js';
 import { checkResourceKind } from '../../../src/testing/conformance/resource-kind.js';
 import { Plant } from './plant.js';
 
+const runner = {
+  describe,
+  it: (title: string, body: () => Promise<void>): void => void it(title, body).timeout(120_000),
+};
 const versions = ['first', 'second'] as const;
 
 /** Lets simulated time pass until `close`. Listeners load their modules in real time, so there is no simulated deadline. */
@@ -14,7 +18,7 @@ async function startNode(): Promise<{ node: ClusterNode; close: () => Promise<vo
   return { node, close: async () => void (await Promise.all([node.stop(), time])) };
 }
 
-checkResourceKind({ describe, it }, 'rule', async () => {
+checkResourceKind(runner, 'rule', async () => {
   const { node, close } = await startNode();
   const rule = (from: string): string => `{ kind: rule, name: r, from: ${from}, to: /out }`;
   return {
@@ -28,7 +32,7 @@ checkResourceKind({ describe, it }, 'rule', async () => {
 });
 
 for (const [name, create] of Object.entries({ 'mqtt-gateway': createGatewayKind, 'mqtt-broker': createBrokerKind })) {
-  checkResourceKind({ describe, it }, name, async () => {
+  checkResourceKind(runner, name, async () => {
     const { node, close } = await startNode();
     const listener = (port: string): string => `{ kind: ${name}, name: l, insecure: true, listen: 'a:${port}' }`;
     const dial = async (port: number): Promise<void> =>

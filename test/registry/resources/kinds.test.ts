@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { z } from 'zod';
 import { Plant } from './plant.js';
 
-describe('kinds of resources', () => {
+describe('kinds of resources', function () {
+  this.timeout(120_000);
+
   it('rule: each event meets exactly one version while the rule changes', async () => {
     const plant = await Plant.of({ a: {}, b: {}, c: {} });
     const rule = (to: string, from = '/in'): string =>

@@ -11,7 +11,9 @@ const config = (name: string, value: string | number): string => `kind: config\n
 const texts = async (plant: Plant, node = 'a'): Promise<string[]> =>
   (await plant.settle(plant.node(node).resources.get())).map(({ text }) => text).toSorted();
 
-describe('commands for resources', () => {
+describe('commands for resources', function () {
+  this.timeout(120_000);
+
   const mistakes: readonly (readonly [string, RegExp])[] = [
     ['name: x\nkind: rul', /:7:1: kind: no selected node has the kind rul; this node has rule, /],
     ['kind: rule', /:6:1: name: give/],

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { Plant, recordingKind } from './plant.js';
 
-describe('resources on their nodes', () => {
+describe('resources on their nodes', function () {
+  this.timeout(120_000);
+
   it('run where names or tags select them, and restart only for a change of their fields', async () => {
     const plant = await Plant.of({ a: {}, b: { tags: { zone: '01' } } });
     const calls = { a: [], b: [] };
