@@ -209,6 +209,19 @@ export type {
   JobStatus,
   JobWaitOptions,
 } from './spi/jobs.js';
+export type {
+  LocalMap,
+  SharedCollection,
+  SharedCounter,
+  SharedData,
+  SharedItemChange,
+  SharedMap,
+  SharedMapChange,
+  SharedQueue,
+  SharedSet,
+  SharedTakeOptions,
+  SharedWriteOptions,
+} from './spi/shared.js';
 export type { RegistryOptions } from './runtime/options/registry-options.js';
 export { TokenFence } from './registry/client/token-fence.js';
 export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from './spi/rpc.js';

@@ -5,6 +5,7 @@ import type { Jobs } from '../spi/jobs.js';
 import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/membership.js';
 import type { KeyedObjects } from '../spi/objects.js';
 import type { Registry } from '../spi/registry.js';
+import type { SharedData } from '../spi/shared.js';
 import type { Streams } from '../spi/streams.js';
 import type { KeyRing } from './key-ring.js';
 import type { MembersEvent } from './members-stream.js';
@@ -31,6 +32,8 @@ export interface ClusterNode {
    * `not-started` before `start` has resolved.
    */
   readonly streams: Streams;
+  /** Maps, counters, sets and queues that all nodes read and change. They need no registry. */
+  readonly shared: SharedData;
   /** Work that runs on one node, by a schedule or once for each id. It needs the registry. */
   readonly jobs: Jobs;
   /** Keys that all nodes agree on, with locks, elections and a service directory. Some node needs the option `registry`. */

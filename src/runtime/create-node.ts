@@ -12,11 +12,13 @@ import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/member
 import type { Placement } from '../spi/placement.js';
 import type { KeyedObjects } from '../spi/objects.js';
 import type { Registry } from '../spi/registry.js';
+import type { SharedData } from '../spi/shared.js';
 import type { Streams } from '../spi/streams.js';
 import type { NodeStreams } from '../stream/node-streams.js';
 import { type RunningParts, startParts, stopParts } from './assemble.js';
 import type { ClusterNode, NodeState } from './cluster-node.js';
 import type { NodeEnvironment, OpenStorage } from './environment.js';
+import { createLazyShared } from './placement/lazy-shared.js';
 import type { RunningPlacement } from './placement/start-placement.js';
 import { awaitFirstSession } from './registry/first-session.js';
 import { LazyJobs } from './registry/lazy-jobs.js';
@@ -62,6 +64,7 @@ class AssembledNode implements ClusterNode {
   /** Cancelled by `stop()`, so that a start which still waits for other nodes ends. */
   readonly #stopAsked = new CancelSource();
   readonly #modules: NodeModules;
+  #shared: SharedData | undefined;
   readonly #jobs: LazyJobs;
   #state: NodeState = 'idle';
   #parts: RunningParts | undefined;
@@ -131,6 +134,11 @@ class AssembledNode implements ClusterNode {
 
   get rpc(): RpcManager {
     return this.#running().rpc;
+  }
+
+  get shared(): SharedData {
+    this.#running();
+    return (this.#shared ??= createLazyShared(this, this.#environment));
   }
 
   get jobs(): Jobs {

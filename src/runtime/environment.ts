@@ -4,6 +4,7 @@ import type { WireVersions } from '../core/limits.js';
 import type { Logger } from '../core/logger.js';
 import type { Random } from '../core/random.js';
 import type { NodeJobs } from '../registry/jobs/node-jobs.js';
+import type { SharedClient } from '../shared/shared-client.js';
 import type { Compressor } from '../spi/compressor.js';
 import type { Connections } from '../spi/connections.js';
 import type { Datagrams } from '../spi/datagrams.js';
@@ -51,6 +52,7 @@ export interface NodeEnvironment {
 
 /** Modules that are loaded already. */
 export interface LoadedModules {
+  readonly SharedClient: typeof SharedClient;
   readonly NodeJobs: typeof NodeJobs;
   readonly startRegistry: StartRegistry;
   readonly startResources: StartResources;

@@ -18,6 +18,7 @@ import { createOptionSources } from '../runtime/nodejs/node-environment.js';
 import { NodeSecrets } from '../runtime/nodejs/node-secrets.js';
 import { type NodeOptions, resolveNodeOptions } from '../runtime/options/node-options.js';
 import { lan } from '../runtime/options/node-profiles.js';
+import { SharedClient } from '../shared/shared-client.js';
 import { noMetrics } from '../spi/no-metrics.js';
 import type { Secrets } from '../spi/secrets.js';
 import { openDataFolder } from '../storage/data-folder.js';
@@ -162,7 +163,7 @@ export class SimCluster {
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
       processFacts: simulatedFacts(name),
-      modules: { NodeJobs, startObjects, startRegistry, startResources, startStreams, startPlacement },
+      modules: { SharedClient, NodeJobs, startObjects, startRegistry, startResources, startStreams, startPlacement },
       compressor: deflateAtOnce,
       ...(given.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, given) }),
     };

@@ -1,0 +1,42 @@
+import { type Cursor, type EntryChange, noCursor, type Page } from './shared-wire.js';
+
+/** A change that a program can see. `delete` has the last value. */
+export interface ReplicaChange {
+  readonly type: 'set' | 'delete';
+  readonly key: string;
+  readonly value: string;
+}
+
+/** The entries of a collection on a node that follows it. A new snapshot is reported as the difference to the old entries. */
+export class Replica {
+  readonly entries: Map<string, EntryChange> = new Map();
+  cursor: Cursor = noCursor;
+  #snapshot: Map<string, EntryChange> | undefined;
+
+  /** Returns `undefined` while a snapshot is incomplete. */
+  apply({ beginsSnapshot, changes, cursor }: Page): readonly ReplicaChange[] | undefined {
+    this.cursor = cursor;
+    if (beginsSnapshot) this.#snapshot = new Map();
+    const snapshot = this.#snapshot;
+    if (snapshot === undefined) return this.#change(changes);
+    for (const change of changes) snapshot.set(change.key, change);
+    if (cursor.snapshotAt > 0) return undefined;
+    this.#snapshot = undefined;
+    for (const key of this.entries.keys()) {
+      if (!snapshot.has(key)) snapshot.set(key, { key, value: '', expiresAtMs: 0 });
+    }
+    return this.#change(snapshot.values());
+  }
+
+  #change(changes: Iterable<EntryChange>): readonly ReplicaChange[] {
+    const visible: ReplicaChange[] = [];
+    for (const change of changes) {
+      const { key, value } = change;
+      const old = this.entries.get(key)?.value ?? '';
+      if (value === '') this.entries.delete(key);
+      else this.entries.set(key, change);
+      if (value !== old) visible.push(value === '' ? { type: 'delete', key, value: old } : { type: 'set', key, value });
+    }
+    return visible;
+  }
+}
