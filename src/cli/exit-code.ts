@@ -30,7 +30,7 @@ export class CommandFailure extends Error {
 
 /** The exit code for the error that ended a command. */
 export function exitCodeOf(error: unknown): number {
-  return error instanceof ClusterError ? (byCode[error.code] ?? exitCodes.failed) : exitCodes.failed;
+  return byCode[ClusterError.from(error, 'internal').code] ?? exitCodes.failed;
 }
 
 const byCode: Partial<Record<ErrorCode, number>> = {

@@ -136,7 +136,11 @@ function resolveLists(
 
 function findRegistry({ flags, env, file }: Sources): Pick<NodeConfig, 'registry' | 'registryConfig'> {
   const voters = flags.registry?.toString() ?? readVariable(env, 'SCALEBUS_REGISTRY');
-  const registry = toRegistryOptions(voters, file?.findTree('registry'), flags.registryAcceptDamage === true);
+  const registry = toRegistryOptions(
+    voters,
+    file?.findTree('registry'),
+    flags.registryAcceptDamage ?? readSwitch(env, 'SCALEBUS_REGISTRY_ACCEPT_DAMAGE') ?? false,
+  );
   const registryConfig =
     flags.registryConfig ?? readVariable(env, 'SCALEBUS_REGISTRY_CONFIG') ?? file?.findFile('registryConfig');
   return withoutUndefined({ registry, registryConfig });

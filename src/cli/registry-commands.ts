@@ -85,7 +85,7 @@ export function watchKeys({ registry, terminal, json, flags }: RegistryWork, pat
 export async function showVoters({ voters, terminal, json }: RegistryWork): Promise<void> {
   let hasLeader = false;
   for (const [address, status] of await voters.voters()) {
-    if (status instanceof ClusterError) {
+    if (status instanceof Error) {
       terminal.line(
         json ? toJson({ address, role: 'down', error: status.message }) : `${address}  down       ${status.message}`,
       );

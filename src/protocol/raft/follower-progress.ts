@@ -21,6 +21,8 @@ export class FollowerProgress {
   offset = 0;
   /** In mode `snapshot`: which one. */
   snapshotIndex = 0;
+  /** In mode `snapshot`: when a part was last sent again. */
+  repeatedAt: MonotonicMs;
   /** The last entry of each message without an answer. */
   readonly flights: number[] = [];
 
@@ -28,6 +30,7 @@ export class FollowerProgress {
     this.id = id;
     this.next = next;
     this.heardAt = now;
+    this.repeatedAt = now;
   }
 
   /** Says whether entries may be sent before another answer comes. */

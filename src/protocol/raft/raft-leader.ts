@@ -200,8 +200,12 @@ export class RaftLeader {
     this.#heartbeatAt = after(now, this.#context.rules.heartbeatMs);
     this.#round += 1;
     for (const peer of this.#peers.values()) {
-      if (peer.mode === 'snapshot') this.#sendSnapshotPart(peer);
-      else this.#sendEntries(peer, 0);
+      if (peer.mode !== 'snapshot') this.#sendEntries(peer, 0);
+      else if (now >= peer.repeatedAt + this.#context.rules.heartbeatMs) {
+        // Reads cause many heartbeats, and a part is large.
+        peer.repeatedAt = now;
+        this.#sendSnapshotPart(peer);
+      }
     }
     this.#confirmReads();
   }

@@ -3,8 +3,8 @@ import { defer } from 'rxjs/internal/observable/defer';
 import { distinctUntilChanged } from 'rxjs/internal/operators/distinctUntilChanged';
 import { map } from 'rxjs/internal/operators/map';
 import { after } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { checkNumber, checkOptionNames } from '../../core/option-checks.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { checkNumber, checkOptionNames, optionError } from '../../core/option-checks.js';
 import type { RegistryEntry } from '../../spi/registry-backend.js';
 import type { Leader, LockOptions, RegistryLock, RegistrySession } from '../../spi/registry.js';
 import type { ClientContext } from './client-context.js';
@@ -24,7 +24,7 @@ interface LockRequest {
   readonly signal: AbortSignal;
 }
 
-/** Fair locks below one path. An election is a lock with a value. */
+/** Fair locks. An election is a lock with a value. */
 export class Locks {
   readonly #context: ClientContext;
   readonly #session: () => Promise<RegistrySession>;
@@ -39,6 +39,9 @@ export class Locks {
     const { clock, stopped } = this.#context;
     checkOptionNames(options, optionNames, 'a lock');
     const { signal, waitMs = Infinity } = options;
+    if (signal !== undefined && readField(signal, 'aborted') === undefined) {
+      throw optionError('option signal', 'give an AbortSignal', signal);
+    }
     if (waitMs !== Infinity) checkNumber('option waitMs', waitMs, 0, 0x7fff_ffff);
     const ended = new AbortController();
     const request = { name, queue: nameToPath(root, name), value, mayWait: waitMs > 0, signal: ended.signal };

@@ -1,8 +1,8 @@
 import { BehaviorSubject } from 'rxjs/internal/BehaviorSubject';
 import type { Observable } from 'rxjs/internal/Observable';
 import { defer } from 'rxjs/internal/observable/defer';
-import { ClusterError } from '../../core/errors.js';
-import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { checkInteger, checkObject, checkOptionNames } from '../../core/option-checks.js';
 import type {
   CommitResult,
   RegistryBackend,
@@ -173,7 +173,10 @@ export class RegistryClient implements Registry {
   async #write(write: RegistryWrite, { ifRevision, lock, ephemeral }: RegistryPutOptions): Promise<number> {
     const { path } = write;
     const conditions = ifRevision === undefined ? [] : [{ path, revision: ifRevision }];
-    if (lock !== undefined) conditions.push(lock.condition);
+    if (lock !== undefined) {
+      checkObject('option lock', 'give the lock itself, with its condition', readField(lock, 'condition'));
+      conditions.push(lock.condition);
+    }
     const endsRestoring = (ephemeral !== true || lock !== undefined) && this.#ephemeral.has(path);
     const undo = endsRestoring ? await this.#ephemeral.forget(path) : undefined;
     const result = await this.#context.backend.commit({ conditions, writes: [write] });

@@ -33,8 +33,8 @@ const pingMs = 500;
 const suspectMs = 400;
 /** A connection that is silent for this long is dialed again. */
 const redialMs = 5000;
-/** The longest election timeout. Calls wait this long for a leader. */
-const electionMsMax = 2000;
+/** Calls wait this long for a leader: the longest election timeout, and some time for the vote. */
+const electionMsMax = 2200;
 const statusQuery = encodeQueries([{ type: 'status', id: 0, subject: '', revision: 0 }]);
 
 /** Keeps a channel to the leader. While there is none, or while it is silent, it asks all voters. */

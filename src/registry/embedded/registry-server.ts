@@ -12,6 +12,8 @@ import { readMark } from './voter-disk.js';
 import { VoterDriver } from './voter-driver.js';
 
 const foundingMs = 200;
+/** It is normal that the other voters start a little later. */
+const foundingQuietMs = 10_000;
 
 /** The part of a node in the embedded registry. Every node says where the voters are, and some nodes are voters. */
 export class RegistryServer {
@@ -202,12 +204,14 @@ export class RegistryServer {
       return;
     }
     const voter = await this.#open();
-    if (this.#ownAddresses.has(this.#firstVoters[0] ?? '')) void this.#found(voter);
+    if (this.#ownAddresses.has(this.#firstVoters[0] ?? '')) {
+      void this.#found(voter, this.#deps.clock.now() + foundingQuietMs);
+    }
   }
 
   /** The first of the first voters begins the registry when all of them answer and are empty. So a lost disk never begins a second one. */
-  async #found(voter: VoterDriver): Promise<void> {
-    const { clock, announced } = this.#deps;
+  async #found(voter: VoterDriver, warnAt: number): Promise<void> {
+    const { clock, announced, logger } = this.#deps;
     if (voter.machine.log.last > 0) return;
     const ask = async (address: string): Promise<{ readonly id: string; readonly address: string }> => {
       const status = await askStatus(this.#deps, address);
@@ -218,7 +222,18 @@ export class RegistryServer {
     const voters = await Promise.all(this.#firstVoters.map(ask));
     if (this.#isStopped) return;
     const ids = new Set(voters.map(({ id }) => id));
-    if (!ids.has('') && ids.size === voters.length && announced().length === 0) voter.found(voters);
-    else this.#cancelFounding = clock.setTimer(after(clock.now(), foundingMs), () => void this.#found(voter));
+    if (!ids.has('') && ids.size === voters.length && announced().length === 0) {
+      voter.found(voters);
+      return;
+    }
+    const isLate = clock.now() >= warnAt;
+    const missing = voters.flatMap(({ id, address }) => (id === '' ? address : []));
+    if (isLate) {
+      logger.warn('this voter has no data and waits for the others: all need the same list of voters', { missing });
+    }
+    this.#cancelFounding = clock.setTimer(
+      after(clock.now(), foundingMs),
+      () => void this.#found(voter, isLate ? Infinity : warnAt),
+    );
   }
 }

@@ -195,7 +195,8 @@ export class VoterDriver {
     const { machine, state } = this;
     machine.flush(clock.now());
     if (!machine.isReady || machine.isTransferring) this.#endService();
-    else if (this.#service === undefined) {
+    else if (this.#service === undefined && machine.commit === machine.log.last) {
+      // After a failed handover, the end of a session may still have been in the log. It must not be renewed.
       this.#service = new LeaderService(this.#deps, machine, state, this.#own.group);
       this.#majorityAt = clock.now();
       logger.info('this node leads the registry', { term: machine.term });

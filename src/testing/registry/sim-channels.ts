@@ -65,7 +65,8 @@ export class SimChannels {
   #carry(from: End, to: End): void {
     const { simulator, faults } = this.#network;
     if (to.listener === undefined) return;
-    const delayMs = faults.streamDelayMs(from.host, to.host);
+    // A cut stops a connection in both directions. With the delays of datagrams, a request arrives and its answer does not.
+    const delayMs = faults.datagramDelayMs(from.host, to.host, 1);
     simulator.setTimer(after(simulator.now(), delayMs ?? repeatMs), () => {
       if (delayMs === undefined) this.#carry(from, to);
       else
