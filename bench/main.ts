@@ -22,7 +22,7 @@ const own = others.find(({ name, ownArguments }) => ownArguments && name === arg
 const parsed = parseOptions(own === undefined ? args : [own.name], names);
 if (own !== undefined && parsed.kind === 'run') {
   await compile();
-  process.exitCode = own.run(parsed.options, args.slice(1));
+  process.exitCode = await own.run(parsed.options, args.slice(1));
 } else if (parsed.kind === 'text') {
   (parsed.exitCode === 0 ? process.stdout : process.stderr).write(parsed.text);
   process.exitCode = parsed.exitCode;
@@ -52,7 +52,7 @@ async function main(options: BenchOptions): Promise<number> {
   }
   const rest = args.filter((word) => word !== options.bench);
   for (const other of others) {
-    if (wanted(other.name, other.smoke) && other.run(options, rest) !== 0) failed += 1;
+    if (wanted(other.name, other.smoke) && (await other.run(options, rest)) !== 0) failed += 1;
   }
   return failed > 0 ? 1 : 0;
 }

@@ -8,6 +8,7 @@ import { compiledPath, rootDir } from './harness/paths.js';
 import { readLines } from './harness/lines.js';
 import { nextPage, readPage } from './harness/page.js';
 import { writeReport } from './harness/report.js';
+import { runMqttBench } from './mqtt/mqtt-bench.js';
 import type { BenchOptions } from './options.js';
 
 /** Something that `npm run bench -- <name>` does besides measuring contenders. */
@@ -19,7 +20,7 @@ export interface Other {
   /** Reads the words after its name itself. */
   readonly ownArguments: boolean;
   /** Returns the exit code. */
-  run(options: BenchOptions, args: readonly string[]): number;
+  run(options: BenchOptions, args: readonly string[]): number | Promise<number>;
 }
 
 const membershipMain = 'bench/membership/main.ts';
@@ -43,6 +44,17 @@ export const others: readonly Other[] = [
     smoke: false,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/mqtt-sessions/main.ts', args),
+  },
+  {
+    name: 'mqtt',
+    summary: 'the MQTT broker beside mosquitto and aedes; with --peers all also on two and three nodes',
+    smoke: true,
+    ownArguments: false,
+    run: async (options) => {
+      await runMqttBench(options);
+      if (options.smoke || !'sessions'.includes(options.only ?? '')) return 0;
+      return runProgram('bench/mqtt-sessions/main.ts', options.json ? ['--json'] : []);
+    },
   },
   {
     name: 'report',

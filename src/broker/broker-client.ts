@@ -68,6 +68,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#rate = packets + bytes > 0 ? new RateLimit(packets, bytes) : undefined;
   }
 
+  get scheme(): string {
+    return this.#deps.connection.scheme;
+  }
+
   get isFull(): boolean {
     return this.#deps.connection.isFull;
   }
@@ -222,20 +226,27 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     };
   }
 
-  #onAcknowledgement({ kind, packetId, code }: AcknowledgePacket): 'more' {
-    const session = this.#entry?.session;
-    const now = this.#deps.context.clock.now();
-    if (session === undefined) return 'more';
+  #onAcknowledgement(packet: AcknowledgePacket): 'more' | 'stop' {
+    const { kind, packetId, code } = packet;
     if (kind === 'pubrel') this.#incoming?.onPubrel(packetId);
     else if (kind === 'puback' && packetId > packetIdMax) this.#device?.onPuback(packetId, code);
-    else if (kind === 'puback') session.onPuback(packetId, code, now);
-    else if (kind === 'pubcomp') session.onPubcomp(packetId, now);
-    else if (!session.onPubrec(packetId, code, now) && code < 0x80) {
+    else if (this.#giveToSession(packet)) this.#requests?.proceed();
+    else if (this.#entry?.session.hasSent(packetId) === true) {
+      return this.#violate(codes.protocolError, `${kind.toUpperCase()} does not fit the message with its packet identifier`);
+    } else if (kind === 'pubrec' && code < 0x80) {
       // The client must forget a message that this session does not know (4.3.3).
       this.#send(writeAcknowledgement('pubrel', packetId, this.level === 5 ? codes.packetIdUnknown : 0));
     }
-    this.#requests?.proceed();
     return 'more';
+  }
+
+  /** Returns false if the session does not wait for this acknowledgement. */
+  #giveToSession({ kind, packetId, code }: AcknowledgePacket): boolean {
+    const session = this.#entry?.session;
+    const now = this.#deps.context.clock.now();
+    if (session === undefined) return false;
+    if (kind === 'puback') return session.onPuback(packetId, code, now);
+    return kind === 'pubrec' ? session.onPubrec(packetId, code, now) : session.onPubcomp(packetId, now);
   }
 
   #onReason(packet: ReasonPacket): 'more' | 'stop' {

@@ -42,6 +42,8 @@ export interface ClientFacts {
 
 /** A client that can be disconnected. */
 export interface ConnectedClient extends ClientFacts {
+  /** The kind of its listener, such as `wss`. */
+  readonly scheme: string;
   readonly connectedAt: MonotonicMs;
   /** Disconnects the client. MQTT 5 clients get the reason code, the text and the properties. */
   close(code: number, why: string, properties?: Properties): void;

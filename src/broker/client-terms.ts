@@ -9,6 +9,7 @@ import { variableLength } from '../protocol/mqtt/write-packet.js';
 /** What a client and the broker agreed on for one connection. */
 export interface ClientTerms {
   readonly level: MqttLevel;
+  readonly isBridge: boolean;
   readonly receiveMax: number;
   /** The largest packet that the client accepts, with its header. */
   readonly packetBytesMax: number;
@@ -27,6 +28,7 @@ export function findTerms(packet: ConnectPacket, limits: ResolvedBrokerLimits): 
   const keepAliveMs = findKeepAlive(packet, limits);
   return {
     level,
+    isBridge: packet.isBridge === true,
     receiveMax: Math.min(properties.receiveMax ?? limits.inFlightMax, limits.inFlightMax),
     packetBytesMax: properties.packetBytesMax ?? Number.POSITIVE_INFINITY,
     topicAliasMax: Math.min(properties.topicAliasMax ?? 0, limits.topicAliasMax),

@@ -46,6 +46,8 @@ export class IncomingMessages {
   #pending: PendingAnswer[] | undefined;
   /** A QoS 0 message waits for room. */
   #isHeld = false;
+  /** Most clients use the same topic again. */
+  #validTopic: string | undefined;
 
   constructor(deps: ClientPartDeps) {
     this.#deps = deps;
@@ -62,22 +64,28 @@ export class IncomingMessages {
     const { qos, packetId } = packet;
     const topic = this.#findTopic(packet);
     if (topic === undefined) return 'stop';
+    const fault = topic === this.#validTopic ? undefined : findTopicFault(topic);
+    if (fault === 'violation') return violate(codes.topicInvalid, 'the topic of a message has a wildcard');
     if (qos === 2 && session.hasIncoming(packetId)) return this.#answer(qos, packetId, 0);
-    if (qos > 0) {
-      if (terms.level === 5 && this.#open >= context.limits.inFlightMax) {
-        return violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
-      }
-    }
+    if (qos > 0 && terms.level === 5 && this.#open >= context.limits.inFlightMax) {
+return violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
+}
     if (qos === 2) {
       this.#open += 1;
       session.openIncoming(packetId);
     }
     context.counters.messagesIn += 1;
-    const refusal = this.#findRefusal(packet, topic);
+    const refusal = fault === undefined ? this.#findRefusal(packet, topic) : codes.topicInvalid;
     if (refusal !== undefined) return this.#refuse(packet, refusal, topic);
+    return this.#accept(packet, topic);
+  }
+
+  #accept(packet: PublishPacket, topic: string): 'more' | 'wait' {
+    const { qos, packetId } = packet;
     const outcome = this.#publish(this.#toMessage(packet, topic), packetId);
-    if (typeof outcome === 'number')
+    if (typeof outcome === 'number') {
       return outcome < 0x80 ? this.#answer(qos, packetId, outcome) : this.#refuse(packet, outcome, topic);
+    }
     void this.#answerLater({ qos, packetId, code: undefined }, outcome, topic);
     return this.isFull ? 'wait' : 'more';
   }
@@ -125,14 +133,13 @@ export class IncomingMessages {
     const resolved = this.#aliases.resolve(packet);
     if (resolved === 'alias') violate(codes.topicAlias, 'a topic alias is not allowed');
     else if (resolved === 'unknown') violate(codes.protocolError, 'a message has no topic and no known alias');
-    else if (findTopicFault(resolved.topic) !== 'violation') return resolved.topic;
-    else violate(codes.topicInvalid, 'the topic of a message has a wildcard');
+    else return resolved.topic;
     return undefined;
   }
 
   /** Finds why the message cannot be accepted. */
   #findRefusal(packet: PublishPacket, topic: string): number | undefined {
-    if (findTopicFault(topic) !== undefined) return codes.topicInvalid;
+    this.#validTopic = topic;
     if (!mayPublishOn(topic, this.#deps.rights)) return codes.notAuthorized;
     const { responseTopic } = packet.properties;
     if (responseTopic !== undefined && findTopicFault(responseTopic) !== undefined) return codes.topicInvalid;

@@ -16,7 +16,7 @@ export async function stopBroker(
   const stepSize = Math.max(stepClientsMin, Math.ceil(clients.size / Math.max(1, moveMs / stepMs)));
   let count = 0;
   for (const client of clients) {
-    const addresses = [...cluster.peers.others.values()].filter((address) => address !== undefined);
+    const addresses = [...cluster.peers.others.values()].flatMap((urls) => findAddresses(urls, client.scheme));
     const serverReference = addresses[count % addresses.length];
     if (serverReference === undefined) client.close(codes.stopping, 'the broker stops');
     else client.close(codes.useAnotherServer, 'this node stops', { serverReference });
@@ -29,6 +29,14 @@ export async function stopBroker(
   await cluster.leave();
   busRoutes.stop();
   cluster.stop();
+}
+
+/** The addresses of one kind of listener. A broker advertises its listeners with spaces between them, and may leave out `mqtt://`. */
+function findAddresses(urls: string | undefined, scheme: string): readonly string[] {
+  return (urls?.split(' ') ?? []).flatMap((url) => {
+    const [address = '', kind = 'mqtt'] = url.split('://').toReversed();
+    return kind === scheme ? [address] : [];
+  });
 }
 
 const stepMs = 100;

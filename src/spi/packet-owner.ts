@@ -16,6 +16,8 @@ export interface PacketOwner {
 export interface PacketConnection {
   /** The client's network address. */
   readonly remote: string;
+  /** The kind of its listener, as in a URL: `mqtt`, `mqtts`, `ws`, `wss` or `unix`. */
+  readonly scheme: string;
   readonly certificate: PeerCertificate | undefined;
   /** True when nothing can be sent any more. */
   readonly closed: boolean;

@@ -1,9 +1,10 @@
 import type { Packet } from 'mqtt-packet';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../core/clock.js';
-import type { Connection } from '../../spi/connections.js';
+import type { Connection, ConnectionHandlers } from '../../spi/connections.js';
 import { type MqttVersion, packetToBytes, PacketReader } from './mqtt-packets.js';
 import { type FrameAnswer, PacketFramer } from './packet-framer.js';
 import { whenOverdue } from './when-overdue.js';
+import { writeJoined } from './write-joined.js';
 
 /** Handles what a channel receives. */
 export interface ChannelOwner {
@@ -44,7 +45,7 @@ export interface ChannelDeps {
  * One connection as MQTT packets in both directions. It cuts, parses and writes packets and watches for silence, but does not know what packets mean.
  * All packets of one turn of the event loop leave in one write.
  */
-export class MqttChannel {
+export class MqttChannel implements ConnectionHandlers {
   readonly #deps: ChannelDeps;
   readonly #framer: PacketFramer;
   /** Created by the first packet that is parsed here. */
@@ -87,11 +88,7 @@ export class MqttChannel {
   /** Begins to read. */
   open(owner: ChannelOwner): void {
     this.#owner = owner;
-    this.#deps.connection.listen({
-      onBytes: (bytes) => this.#onBytes(bytes),
-      onDrain: () => this.#onDrain(),
-      onClosed: () => this.#onClosed(),
-    });
+    this.#deps.connection.listen(this);
   }
 
   /** Gives the channel to another owner, with another size limit for packets. */
@@ -153,7 +150,7 @@ export class MqttChannel {
     this.#deps.connection.destroy();
   }
 
-  #onBytes(bytes: Uint8Array): void {
+  onBytes(bytes: Uint8Array): void {
     if (this.closed) return;
     this.#heardAt = this.#deps.clock.now();
     if (!this.#hasFirstByte && bytes.length > 0) {
@@ -186,6 +183,8 @@ export class MqttChannel {
     if (outcome === 'malformed' || outcome === 'too-large') this.#owner?.onGarbage(outcome);
     if (this.closed) return;
     this.#isOwnerWaiting = outcome === 'waiting';
+    // No drain follows for bytes that the system takes at once, so only the others may stop the reading.
+    if (this.bufferedBytes > this.#deps.bufferedBytesMax) this.#write();
     this.#isFull = this.bufferedBytes > this.#deps.bufferedBytesMax;
     this.#pauseIfDue();
   }
@@ -198,7 +197,7 @@ export class MqttChannel {
     else this.#deps.connection.resume();
   }
 
-  #onDrain(): void {
+  onDrain(): void {
     if (this.closed) return;
     if (this.#isFull) {
       this.#isFull = false;
@@ -211,15 +210,14 @@ export class MqttChannel {
   #write(): void {
     this.#flushDue = false;
     const pieces = this.#waiting;
-    const [first] = pieces;
-    if (first === undefined || this.closed) return;
+    if (pieces.length === 0 || this.closed) return;
     const length = this.#waitingBytes;
     this.#waiting = [];
     this.#waitingBytes = 0;
-    this.#deps.connection.write(pieces.length === 1 ? first : join(pieces, length));
+    writeJoined(this.#deps.connection, pieces, length);
   }
 
-  #onClosed(): void {
+  onClosed(): void {
     this.#state = 'closed';
     this.#waiting = [];
     this.#cancelWatch?.();
@@ -239,14 +237,4 @@ export class MqttChannel {
     if (this.#deps.clock.now() - this.#heardAt >= this.#silenceMs) this.#owner?.onSilence();
     else this.#arm();
   }
-}
-
-function join(pieces: readonly Uint8Array[], length: number): Uint8Array {
-  const joined = new Uint8Array(length);
-  let at = 0;
-  for (const piece of pieces) {
-    joined.set(piece, at);
-    at += piece.length;
-  }
-  return joined;
 }

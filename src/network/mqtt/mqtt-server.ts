@@ -26,6 +26,8 @@ export interface MqttDeps {
   /** Draws client ids for clients without one. */
   readonly random: Random;
   readonly logger: Logger;
+  /** What `connections` carry MQTT in, as in a URL. @defaultValue 'mqtt' */
+  readonly scheme?: string;
 }
 
 /**
@@ -147,8 +149,7 @@ export class MqttServer implements NetworkComponent {
   #begin(connection: Connection): void {
     const { clock } = this.#deps;
     const { connectBytesMax, bufferedBytesMax } = this.#options;
-    const onGone = (gone: MqttChannel): void => this.#onGone(gone);
-    const channel = new MqttChannel({ connection, clock, bufferedBytesMax, onGone }, connectBytesMax);
+    const channel = new MqttChannel({ connection, clock, bufferedBytesMax, onGone: this.#onGone }, connectBytesMax);
     this.#channels.add(channel);
     this.#connecting += 1;
     this.#counters.accepted += 1;
@@ -170,7 +171,7 @@ export class MqttServer implements NetworkComponent {
       certificate,
       owner,
       admit: (request, grant) => this.#admit(channel, { request, grant, remote }),
-      onDone: () => this.#onConnected(),
+      onDone: this.#onConnected,
     });
   }
 
@@ -180,6 +181,7 @@ export class MqttServer implements NetworkComponent {
     assert(owner !== undefined, 'an owner for the packets of a started listener');
     const { connectTimeoutMs: timeoutMs, packetBytesMax, bufferedBytesMax } = this.#options;
     return new PacketPort({
+      scheme: this.#deps.scheme ?? 'mqtt',
       channel,
       clock: this.#deps.clock,
       counters: this.#counters,
@@ -190,15 +192,17 @@ export class MqttServer implements NetworkComponent {
       timeoutMs,
       packetBytesMax,
       bufferedBytesMax,
-      onDone: () => this.#onConnected(),
-      count: (change) => {
-        this.#counters.clients += change;
-      },
+      onDone: this.#onConnected,
+      count: this.#count,
     });
   }
 
+  readonly #count = (change: 1 | -1): void => {
+    this.#counters.clients += change;
+  };
+
   /** A client is admitted or has gone: the next connection of the queue can begin. */
-  #onConnected(): void {
+  readonly #onConnected = (): void => {
     this.#connecting -= 1;
     const next = this.#queue.take();
     if (next !== undefined) this.#begin(next);
@@ -229,7 +233,7 @@ export class MqttServer implements NetworkComponent {
     return client;
   }
 
-  #onGone(channel: MqttChannel): void {
+  readonly #onGone = (channel: MqttChannel): void => {
     this.#channels.delete(channel);
     this.#counters.connections = this.#channels.size;
     if (this.#channels.size === 0) this.#onEmpty?.();

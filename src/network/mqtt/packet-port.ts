@@ -15,6 +15,7 @@ export interface PacketPortDeps {
   readonly log: LimitedLog;
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
+  readonly scheme: string;
   readonly owner: PacketOwner;
   /** Time until the client must be admitted. */
   readonly timeoutMs: number;
@@ -44,6 +45,10 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     this.certificate = deps.certificate;
     const { clock, timeoutMs } = deps;
     this.#cancelTimer = whenOverdue(clock, after(clock.now(), timeoutMs), () => this.#onTimeout());
+  }
+
+  get scheme(): string {
+    return this.#deps.scheme;
   }
 
   get closed(): boolean {

@@ -56,6 +56,8 @@ export interface WillFields {
 export interface ConnectPacket {
   readonly kind: 'connect';
   readonly level: MqttLevel;
+  /** Another broker, which has set the highest bit of the level as mosquitto does. */
+  readonly isBridge?: boolean;
   readonly cleanStart: boolean;
   /** In seconds; 0 is none. */
   readonly keepAlive: number;

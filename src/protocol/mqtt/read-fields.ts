@@ -1,4 +1,5 @@
 import { type ByteReader, emptyBytes } from '../../core/bytes.js';
+import { hashBytes } from '../../core/hash.js';
 import { createTextDecoder } from '../../core/text.js';
 
 const decoder = createTextDecoder('utf-8');
@@ -9,6 +10,24 @@ const decoder = createTextDecoder('utf-8');
  */
 export function readText(reader: ByteReader): string {
   return bytesToStrictText(reader.bytes(reader.u16()), reader);
+}
+
+/** ASCII topics of recent messages, by a hash of their bytes. A text that was used before is faster in every later look-up. */
+const recentTopics: string[] = Array.from({ length: 4096 }, () => '');
+
+/** Like `readText`, for the topic of a message. */
+export function readTopic(reader: ByteReader): string {
+  const bytes = reader.bytes(reader.u16());
+  const place = hashBytes(bytes) & (recentTopics.length - 1);
+  const recent = recentTopics[place] ?? '';
+  if (recent.length === bytes.length) {
+    let index = 0;
+    while (index < bytes.length && recent.charCodeAt(index) === bytes[index]) index += 1;
+    if (index === bytes.length) return recent;
+  }
+  const topic = bytesToStrictText(bytes, reader);
+  if (topic.length === bytes.length && topic.length <= 128) recentTopics[place] = topic;
+  return topic;
 }
 
 function bytesToStrictText(bytes: Uint8Array, reader: ByteReader): string {

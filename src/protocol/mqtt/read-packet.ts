@@ -10,7 +10,7 @@ import {
   type ReasonPacket,
   type SubscribeFilter,
 } from './packets.js';
-import { isIntact, isText, readText } from './read-fields.js';
+import { isIntact, isText, readText, readTopic } from './read-fields.js';
 import { type PropertyPlace, readProperties } from './read-properties.js';
 
 /** Why a packet is refused: `malformed` (0x81), or it is well formed and breaks a rule (0x82). */
@@ -26,8 +26,8 @@ export function readPacket(bytes: Uint8Array, level: MqttLevel): ClientPacket | 
   if (start === 0) return 'malformed';
   const type = head >> 4;
   if (type === 3) return readPublish(bytes, start, level);
-  // All other packets have fixed flags (2.1.3).
-  if ((head & 0x0f) !== (fixedFlags[type] ?? 0)) return 'malformed';
+  // All other packets have fixed flags (2.1.3). MQTT 3.1 sets DUP when it repeats one.
+  if ((head & (level === 3 ? 0x07 : 0x0f)) !== (fixedFlags[type] ?? 0)) return 'malformed';
   const reader = new ByteReader(bytes, start);
   const acknowledge = acknowledgeKinds[type - 4];
   return acknowledge === undefined ? readRequest(reader, type, level) : readAcknowledgement(reader, acknowledge, level);
@@ -61,7 +61,7 @@ function readPublish(bytes: Uint8Array, start: number, level: MqttLevel): Publis
   const dup = (head & 8) !== 0;
   if (qos === 3 || (qos === 0 && dup)) return 'malformed';
   const reader = new ByteReader(bytes, start);
-  const topic = readText(reader);
+  const topic = readTopic(reader);
   const packetId = qos === 0 ? 0 : reader.u16();
   if (!isIntact(reader)) return 'malformed';
   if (qos > 0 && packetId === 0) return 'protocol-error';

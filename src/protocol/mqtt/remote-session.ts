@@ -100,6 +100,10 @@ export class RemoteSession implements ClientSession {
     return this.#acknowledge('pubcomp', packetId, 0);
   }
 
+  hasSent(packetId: number): boolean {
+    return this.#owed.has(packetId);
+  }
+
   /** Knows the identifiers of this connection. The slot knows all. */
   hasIncoming(packetId: number): boolean {
     return this.#incoming?.has(packetId) === true;

@@ -78,6 +78,7 @@ export type ClientSession = Pick<
   | 'onPuback'
   | 'onPubrec'
   | 'onPubcomp'
+  | 'hasSent'
   | 'hasIncoming'
   | 'openIncoming'
   | 'closeIncoming'
@@ -208,6 +209,11 @@ export class Session {
     this.#finish(delivery, 0);
     this.proceed(now);
     return true;
+  }
+
+  /** Whether a message with this packet identifier waits for the client's answer. */
+  hasSent(packetId: number): boolean {
+    return this.#sent.has(packetId);
   }
 
   /** Whether a QoS 2 message with this packet identifier came before and is not released. */

@@ -3,6 +3,7 @@ import { textInto, utf8Length } from '../../core/text.js';
 import type { Message } from './message.js';
 import type { MqttLevel, Properties, Qos } from './packets.js';
 import { putVariable, variableLength, writeProperties } from './write-packet.js';
+import { shortLivedBytes } from './short-lived-bytes.js';
 
 /** What one subscriber gets beside the message itself. */
 export interface PublishFields {
@@ -29,14 +30,16 @@ export function writePublish(level: MqttLevel, message: Message, fields: Publish
     return build(level, message, { head, packetId, own, topic: omitTopic ? '' : message.topic });
   }
   const index = (level === 5 ? 2 : 0) + (qos === 0 ? 0 : 1);
+  // A copy, because a message can wait in queues for long.
   const template = (templates[index] ??= build(level, message, {
     head: qos === 0 ? 0x30 : 0x32,
     packetId: 1,
     own,
     topic: message.topic,
-  }));
+  }).slice());
   if (head === 0x30) return template;
-  const bytes = template.slice();
+  const bytes = shortLivedBytes(template.length);
+  bytes.set(template);
   bytes[0] = head;
   if (qos > 0) putPacketId(bytes, packetId);
   return bytes;
@@ -63,7 +66,7 @@ function build(level: MqttLevel, message: Message, { head, packetId, own, topic 
   const topicBytes = utf8Length(topic);
   const idBytes = (head & 6) === 0 ? 0 : 2;
   const length = 2 + topicBytes + idBytes + properties.length + payload.length;
-  const bytes = new Uint8Array(1 + variableLength(length) + length);
+  const bytes = shortLivedBytes(1 + variableLength(length) + length);
   bytes[0] = head;
   let at = putVariable(bytes, 1, length);
   bytes[at] = topicBytes >>> 8;
@@ -76,7 +79,8 @@ function build(level: MqttLevel, message: Message, { head, packetId, own, topic 
     bytes[at + 1] = packetId;
     at += 2;
   }
-  bytes.set(properties, at);
+  // Without properties their length is 0, as new bytes are.
+  if (properties.length > 1) bytes.set(properties, at);
   bytes.set(payload, at + properties.length);
   return bytes;
 }

@@ -1,0 +1,80 @@
+/** The brokers that run in Node.js, each in a process of its own. */
+import { once } from 'node:events';
+import { createServer, type Socket } from 'node:net';
+import { pathToFileURL } from 'node:url';
+import type * as Scalebus from '../../src/index.js';
+import type { Actor, Roles } from '../harness/agent.js';
+import { pause, until } from '../harness/clock.js';
+import { importPeer } from '../harness/load.js';
+import { packageEntry } from '../harness/paths.js';
+
+interface BrokerSetup {
+  readonly port: number;
+  readonly seeds: readonly string[];
+}
+
+function cost(): { cpuUs: number } {
+  const { user, system } = process.cpuUsage();
+  return { cpuUs: user + system };
+}
+
+/** Memory in use: resident memory, without the part of the heap that is free. */
+function memory(): number {
+  globalThis.gc?.();
+  globalThis.gc?.();
+  const { rss, heapUsed } = process.memoryUsage();
+  return rss - process.getBuiltinModule('node:v8').getHeapStatistics().total_physical_size + heapUsed;
+}
+
+async function serve(port: number, accept: (socket: Socket) => void): Promise<Actor> {
+  const server = createServer({ noDelay: true }, accept).listen({ port, host: '127.0.0.1', backlog: 4096 });
+  await once(server, 'listening');
+  return { verbs: { cost, memory }, stop: () => void server.close() };
+}
+
+/** `scalebus` runs as `scalebus node --mqtt` does. `bare` is the limit: it passes bytes on and reads no message. */
+export const roles: Roles = {
+  scalebus: async ({ port, seeds }: BrokerSetup): Promise<Actor> => {
+    const { createNode, createMqttBroker } = (await import(pathToFileURL(packageEntry).href)) as typeof Scalebus;
+    const node = createNode({ port: 0, seeds });
+    await node.start();
+    await until('the other nodes', () => node.members().length > seeds.length);
+    await createMqttBroker(node, { listen: `127.0.0.1:${port}`, devices: true }).start();
+    /** The longest answer of the first node, in milliseconds. */
+    const probe = async (durationMs: number): Promise<number> => {
+      const peer = node.members().find(({ address }) => address === seeds[0])?.name ?? '';
+      let longestMs = 0;
+      for (const end = performance.now() + durationMs; performance.now() < end; await pause(10)) {
+        const start = performance.now();
+        await node.rpc.invoke('scalebus.node', 'host', undefined, { node: peer });
+        longestMs = Math.max(longestMs, performance.now() - start);
+      }
+      return longestMs;
+    };
+    return { info: node.address, verbs: { cost, memory, probe }, stop: () => undefined };
+  },
+
+  aedes: async ({ port }: BrokerSetup): Promise<Actor> => {
+    const { Aedes } = await importPeer<{ Aedes: { createBroker(): Promise<{ handle(socket: Socket): void }> } }>('aedes');
+    const broker = await Aedes.createBroker();
+    return serve(port, (socket) => broker.handle(socket));
+  },
+
+  bare: ({ port }: BrokerSetup): Promise<Actor> => {
+    const readers = new Map<string, Socket[]>();
+    return serve(port, (socket) => {
+      let targets: Socket[] | undefined;
+      socket.on('error', () => socket.destroy());
+      socket.on('data', (bytes: Buffer) => {
+        if (bytes[0] === 0x30) targets ??= readers.get(bytes.toString('latin1', 4, 4 + bytes.readUInt16BE(2)));
+        if (targets !== undefined) for (const target of targets) target.write(bytes);
+        else if (bytes[0] === 0x10) socket.write(Uint8Array.of(0x20, 2, 0, 0));
+        else {
+          const topic = bytes.toString('latin1', 6, bytes.length - 1);
+          readers.set(topic, [...(readers.get(topic) ?? []), socket]);
+          socket.write(Uint8Array.of(0x90, 3, 0, 1, 0));
+        }
+      });
+    });
+  },
+};

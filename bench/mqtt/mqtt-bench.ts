@@ -1,0 +1,156 @@
+/** `npm run bench -- mqtt`: the broker beside mosquitto, aedes and bare sockets, with the same clients. */
+import { join } from 'node:path';
+import { entries } from '../contenders.js';
+import { type Agent, Crew } from '../harness/agents.js';
+import { missing } from '../harness/needs.js';
+import { rootDir } from '../harness/paths.js';
+import { freePort } from '../harness/ports.js';
+import { median, tidyNumber } from '../harness/stats.js';
+import type { BenchOptions } from '../options.js';
+import type { Traffic } from './clients.js';
+
+/** The processes of one contender. */
+interface Side {
+  readonly name: string;
+  readonly brokers: readonly Agent[];
+  readonly clients: Agent;
+}
+
+/** The most that the first contender may cost, as a share of what the second one costs. */
+type Goal = readonly [string, string, number];
+
+const clusters: Readonly<Record<string, number>> = { '2 nodes': 2, '3 nodes': 3 };
+const pairGoals: readonly Goal[] = [
+  ['scalebus', 'aedes', 0.5],
+  ['scalebus', 'mosquitto', 1.2],
+  ['2 nodes', 'scalebus', 1.5],
+  ['3 nodes', 'scalebus', 1.5],
+];
+const cases: readonly (readonly [string, Traffic, readonly Goal[]])[] = [
+  ['pairs, QoS 0, in bursts', { topics: 50, subscribers: 1, qos: 0, burst: 16 }, pairGoals],
+  ['pairs, QoS 0, singly', { topics: 50, subscribers: 1, qos: 0, burst: 1 }, pairGoals],
+  ['pairs, QoS 1, in bursts', { topics: 50, subscribers: 1, qos: 1, burst: 16 }, pairGoals],
+  ['pairs, QoS 1, singly', { topics: 50, subscribers: 1, qos: 1, burst: 1 }, pairGoals],
+  ['fan-out, singly', { topics: 1, subscribers: 1000, qos: 0, burst: 1 }, [['scalebus', 'mosquitto', 1 / 1.5]]],
+  ['fan-out, in bursts', { topics: 1, subscribers: 1000, qos: 0, burst: 16 }, [['scalebus', 'mosquitto', 1 / 4]]],
+];
+
+/** Runs the cases and prints their figures. Rejects if a broker loses a message or changes the order. */
+export async function runMqttBench(options: BenchOptions): Promise<void> {
+  const { only = '', smoke } = options;
+  const names = ['scalebus', 'bare', ...findPeers(options)];
+  const chosen = cases.filter(([name]) => name.includes(only)).slice(0, smoke ? 3 : undefined);
+  const withClusters = options.peers.includes('all') && !smoke ? [...names, ...Object.keys(clusters)] : names;
+  await withSides(chosen.length === 0 ? [] : withClusters, async (sides) => {
+    for (const [name, traffic, goals] of chosen) {
+      const able = sides.filter((side) => (side.name === 'bare' ? traffic.qos === 0 : side.brokers.length === 1 || traffic.topics > 1));
+      show(options, `${name} (µs of broker CPU for each delivery)`, await measure(able, traffic, options), goals);
+    }
+  });
+  if (smoke) return;
+  if ('connections'.includes(only)) await measureConnections(names.filter((name) => name !== 'mosquitto'), options);
+  if ('flood'.includes(only)) await measureFlood(options);
+}
+
+function findPeers({ peers }: BenchOptions): readonly string[] {
+  return ['mosquitto', 'aedes'].filter((name) => {
+    const entry = entries.find((one) => one.name === name);
+    if (entry === undefined || !peers.some((peer) => peer === 'all' || peer === name)) return false;
+    const why = missing(entry);
+    if (why !== '') console.error(`${name} is left out: ${why}`);
+    return why === '';
+  });
+}
+
+async function withSides(names: readonly string[], work: (sides: readonly Side[]) => Promise<void>): Promise<void> {
+  const crew = new Crew();
+  try {
+    await work(await Promise.all(names.map((name) => startSide(crew, name))));
+  } finally {
+    await crew.stop();
+  }
+}
+
+async function startSide(crew: Crew, name: string): Promise<Side> {
+  const [brokers, ports, seeds]: [Agent[], number[], string[]] = [[], [], []];
+  for (let count = 0; count < (clusters[name] ?? 1); count += 1) {
+    const port = await freePort();
+    const args = ['-c', join(rootDir, 'bench/peers/mosquitto.conf'), '-p', String(port)];
+    const spec =
+      name === 'mosquitto'
+        ? { module: 'bench/harness/broker.ts', role: 'program', options: { program: name, args, port } }
+        : { module: 'bench/mqtt/brokers.ts', role: name in clusters ? 'scalebus' : name, options: { port, seeds } };
+    const { agent, info } = await crew.add<string>({ name, nodeFlags: ['--expose-gc'], ...spec });
+    brokers.push(agent);
+    ports.push(port);
+    seeds.push(info);
+  }
+  const { agent } = await crew.add({ name: `clients of ${name}`, module: 'bench/mqtt/clients.ts', role: 'clients', options: ports });
+  return { name, brokers, clients: agent };
+}
+
+/** The contenders take turns in each round, so a slow moment of the machine meets all of them. */
+async function measure(sides: readonly Side[], traffic: Traffic, options: BenchOptions): Promise<Record<string, number>> {
+  const samples = new Map(sides.map((side): [Side, number[]] => [side, []]));
+  for (const { clients, brokers } of sides) {
+    await clients.ask('prepare', traffic);
+    await clients.ask('send', options.warmSeconds * 1000 * brokers.length);
+  }
+  for (let round = 0; round < options.rounds; round += 1) {
+    for (const [side, values] of samples) {
+      await askBrokers(side, 'begin');
+      const before = await readCpuUs(side);
+      const deliveries = await side.clients.ask<number>('send', options.seconds * 1000);
+      values.push(((await readCpuUs(side)) - before) / deliveries);
+      await askBrokers(side, 'end');
+    }
+  }
+  return Object.fromEntries([...samples].map(([{ name }, values]) => [name, median(values)]));
+}
+
+function askBrokers<T>({ brokers }: Side, verb: string): Promise<T[]> {
+  return Promise.all(brokers.map((broker) => broker.ask<T>(verb)));
+}
+
+async function readCpuUs(side: Side): Promise<number> {
+  const costs = await askBrokers<{ cpuUs: number }>(side, 'cost');
+  return costs.reduce((sum, { cpuUs }) => sum + cpuUs, 0);
+}
+
+async function measureConnections(names: readonly string[], options: BenchOptions): Promise<void> {
+  const [kilobytes, seconds]: [Record<string, number>, Record<string, number>] = [{}, {}];
+  for (const name of names) {
+    await withSides([name], async ([side]) => {
+      const memoryAfter = async (count: number): Promise<number> => {
+        for (let done = 0; done < count; done += 1000) await side?.clients.ask('connect', 1000);
+        return Number(await side?.brokers[0]?.ask('memory'));
+      };
+      const before = await memoryAfter(3000);
+      kilobytes[name] = ((await memoryAfter(12_000)) - before) / 12_000 / 1024;
+      if (name === 'scalebus') seconds[name] = Number(await side?.clients.ask('reconnect')) / 1000;
+    });
+  }
+  show(options, 'idle connection (KB)', { ...kilobytes, goal: 8 }, [['scalebus', 'goal', 1]]);
+  show(options, '15,000 clients reconnect at once (s)', { ...seconds, goal: 10 }, [['scalebus', 'goal', 1]]);
+}
+
+function measureFlood(options: BenchOptions): Promise<void> {
+  return withSides(['2 nodes'], async ([side]) => {
+    await side?.clients.ask('connect', 1000);
+    await side?.clients.ask('flood');
+    const scalebus = Number(await side?.brokers[1]?.ask('probe', 3000));
+    show(options, '1,000 flooding clients (longest answer to another node, ms)', { scalebus }, []);
+  });
+}
+
+function show({ json }: BenchOptions, title: string, figures: Readonly<Record<string, number>>, goals: readonly Goal[]): void {
+  const ratios = goals
+    .map(([one, other, most]) => ({ of: `${one} / ${other}`, ratio: Number(figures[one]) / Number(figures[other]), most }))
+    .filter(({ ratio }) => !Number.isNaN(ratio));
+  const lines = [
+    title,
+    Object.entries(figures).map(([name, value]) => `${name}: ${tidyNumber(value)}`).join(', '),
+    ...ratios.map(({ of, ratio, most }) => `${of} = ${ratio.toFixed(2)}, at most ${most.toFixed(2)}: ${ratio <= most ? 'met' : 'missed'}`),
+  ];
+  console.log(json ? JSON.stringify({ bench: 'mqtt', case: title, figures, ratios }) : lines.join('\n  '));
+}

@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict';
+import type { MqttClient } from 'mqtt';
+import { eventually } from './process-fixture.js';
+import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
+
+/** Answers commands as a device does. Returns the topics of all that it gets. */
+function obey(device: MqttClient): string[] {
+  const topics: string[] = [];
+  device.on('message', (topic, payload) => {
+    topics.push(topic);
+    const { id, input } = JSON.parse(payload.toString()) as { id: string; input: unknown };
+    device.publish('room/r1/reply', JSON.stringify({ id, output: input }), { qos: 1 });
+  });
+  return topics;
+}
+
+describe('devices on the port of an MQTT broker', function devices() {
+  this.timeout(60_000);
+  const real = new RealBrokers();
+  const fan = '/device/room/r1/command/fan';
+
+  it('are decoded once in a cluster, and subscribers get the original message', async () => {
+    const one = await real.start({ devices: true });
+    const two = await real.start({ devices: true }, { seeds: [one.node.address] });
+    const events: string[] = [];
+    await two.node.bus.subscribe('/device/**', ({ topic }) => events.push(topic.split('/').at(-1) ?? '')).ready({ scope: 'cluster' });
+    const watcher = await real.connect(two.url);
+    await watcher.subscribeAsync('room/#');
+    const original = nextMessage(watcher);
+    const device = await real.connect(one.url, { will: { topic: 'room/r1/event/gone', payload: Buffer.of() } });
+    await device.publishAsync('room/r1/report', '{"t": 1}', { qos: 2 });
+    assert.equal(await original, 'room/r1/report {"t": 1}');
+    const will = nextMessage(watcher);
+    device.stream.destroy();
+    assert.equal(await will, 'room/r1/event/gone ');
+    await eventually('the device is offline', () => events.includes('offline'));
+    assert.deepEqual(events, ['online', 'report', 'gone', 'offline']);
+  });
+
+  for (const filter of ['room/r1/command/+', 'room/r1/#']) {
+    it(`get only their commands by ${filter}, also beside a watcher and in a resumed session`, async () => {
+      const { node, url } = await real.start({ devices: true });
+      const kept = { clientId: 'r1', clean: false, protocolVersion: 4 } as const;
+      const first = await real.connect(url, kept);
+      await first.subscribeAsync(filter, { qos: 1 });
+      await first.endAsync();
+      const topics = obey(await real.connect(url, kept));
+      await (await real.connect(url)).subscribeAsync('room/r1/#');
+      for (const speed of [1, 2, 3]) assert.equal((await node.bus.request(fan, speed)).value, speed);
+      assert.deepEqual(topics, [1, 2, 3].map(() => 'room/r1/command/fan'));
+    });
+  }
+
+  it('are taken over by a newer subscriber of their commands', async () => {
+    const { node, url } = await real.start({ devices: true });
+    const [older, newer] = [await real.connect(url), await real.connect(url)];
+    const end = nextDisconnect(older);
+    for (const client of [older, newer]) await client.subscribeAsync('room/r1/command/+');
+    assert.equal((await end).reasonCode, 0x8e);
+    obey(newer);
+    assert.equal((await node.bus.request(fan, 1)).value, 1);
+  });
+
+  it('get a reason for a bad report and for a foreign device, and may use other topics', async () => {
+    const { url } = await real.start({ devices: true, authenticate: () => ({ kind: 'admitted', allows: ({ id }) => id === 'r1' }) });
+    const client = await real.connect(url);
+    const send = (topic: string, text: string): Promise<unknown> => codeOf(client.publishAsync(topic, text, { qos: 1 }));
+    assert.deepEqual([await send('room/r1/report', 'x'), await send('room/r2/report', '{}'), await send('any', 'x')], [0x99, 0x87, 0]);
+  });
+});

@@ -1,0 +1,128 @@
+import assert from 'node:assert/strict';
+import { createHash, generateKeyPairSync } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer, type RequestListener } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
+import { hashSync } from 'bcryptjs';
+import { SignJWT } from 'jose';
+import type { MqttClient } from 'mqtt';
+import { createMqttBroker } from '../../src/index.js';
+import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
+
+const password = 'pässword';
+/** Written by mosquitto_passwd, with each of its two methods. */
+const anna = 'anna:$6$4f0yRfYN89lfq88i$PIvYZVStgNvwy+PdMzOiES3JO37M/NODjmh+hH5U02aruljh+0+nTQDrXqQe0y5TpS6Wvd6IvHZ3mSLCUhJRUw==';
+const ben = 'ben:$7$101$CD3W6cM3NIoTM8hq$CbuSzQLosHlDk8nnJVOEuM2pbDOUsZuC/yik1bUA/Ola2SQe5qfQSudm+QpuA2N81afiHPYhK/wyt9q/RYhqcw==';
+const publishCodes = (client: MqttClient, ...topics: string[]): Promise<unknown[]> =>
+  Promise.all(topics.map((topic) => codeOf(client.publishAsync(topic, 'x', { qos: 1 }))));
+
+describe('the logins of an MQTT broker', function logins() {
+  this.timeout(60_000);
+  const real = new RealBrokers();
+  const login = (url: string, username: string, secret = password): Promise<MqttClient> => real.connect(url, { username, password: secret });
+  const serve = async (answer: RequestListener): Promise<string> => {
+    const server = createServer(answer).listen(0, '127.0.0.1');
+    real.onEnd(() => server.close().closeAllConnections());
+    await once(server, 'listening');
+    return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  };
+
+  it('are asked in order, and the first one that knows the user decides', async () => {
+    const key = 'the secret of the hall';
+    const file = real.file('users', `\ufeff# users\r\n${anna}\r\n${ben}\r\ncleo:${hashSync(password, 4)}`);
+    const { url } = await real.start(
+      { logins: [{ kind: 'accounts' }, { kind: 'password-file', file }, ({ user }) => ({ kind: user === 'nobody' ? 'next' : 'admitted' })] },
+      { accounts: { hall: { key, roles: ['own'] } }, roles: { own: { publish: ['/mqtt/hall/**'], subscribe: ['/mqtt/*/in'] } } },
+    );
+    for (const user of ['anna', 'ben', 'cleo', 'guest']) await login(url, user);
+    for (const user of ['anna', 'ben', 'cleo', 'hall', 'nobody']) assert.equal(await codeOf(login(url, user, 'x')), 0x86);
+    const hall = await login(url, 'hall', key);
+    await assert.rejects(hall.subscribeAsync('hall/out'));
+    await hall.subscribeAsync('#');
+    const got = nextMessage(hall);
+    assert.deepEqual(await publishCodes(hall, 'other/in', 'hall/out', 'hall/in'), [0x87, 0, 0]);
+    assert.equal(await got, 'hall/in x');
+  });
+
+  it('follow changes of their files, and disconnect only the users that changed', async () => {
+    const file = real.file('users', `${anna}\n${ben}`);
+    const aclFile = real.file('acl', 'topic public\nuser anna\ntopic a');
+    const { url, broker } = await real.start({ logins: [{ kind: 'password-file', file }, { kind: 'anonymous' }], aclFile });
+    const ends = [await login(url, 'anna'), await login(url, 'ben')].map(nextDisconnect);
+    const guest = await real.connect(url);
+    assert.equal(await codeOf(real.connect(url, { will: { topic: 'a', payload: Buffer.of() } })), 0x87);
+    real.file('users', anna);
+    real.file('acl', 'topic public\nuser anna\ntopic b');
+    await broker.reload();
+    for (const end of ends) assert.equal((await end).reasonCode, 0x87);
+    real.file('users', 'anna:not a hash');
+    await assert.rejects(broker.reload(), /users: line 1: expected USER:HASH/);
+    assert.equal(await codeOf(login(url, 'ben')), 0x86);
+    assert.deepEqual(await publishCodes(await login(url, 'anna'), 'a', 'b', 'public'), [0x87, 0, 0x87]);
+    assert.deepEqual(await publishCodes(guest, 'b', 'public'), [0x87, 0]);
+  });
+
+  for (const source of ['secret', 'publicKey', 'jwksUrl'] as const) {
+    it(`verify tokens by ${source}`, async () => {
+      const pair = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+      const sources = {
+        secret: password,
+        publicKey: real.file('key', pair.publicKey.export({ type: 'spki', format: 'pem' }).toString()),
+        jwksUrl: await serve((_request, response) => response.end(JSON.stringify({ keys: [pair.publicKey.export({ format: 'jwk' })] }))),
+      };
+      const sign = (claims: object): Promise<string> =>
+        new SignJWT({ sub: 'anna', aud: 'mqtt', ...claims })
+          .setProtectedHeader({ alg: source === 'secret' ? 'HS256' : 'ES256' })
+          .sign(source === 'secret' ? Buffer.from(password) : pair.privateKey);
+      const { url } = await real.start({ logins: [{ kind: 'jwt', audience: 'mqtt', [source]: sources[source] }] });
+      const token = await sign({ acl: { pub: [`\${username}/#`] } });
+      assert.deepEqual(await publishCodes(await login(url, 'boss', token), 'anna/x', 'boss/x'), [0, 0x87]);
+      const changed = (await sign({})).replace(/[^.]+$/, token.split('.')[2] ?? '');
+      for (const bad of [changed, await sign({ exp: 1 }), await sign({ aud: 'web' }), 'a.b.c']) {
+        assert.equal(await codeOf(login(url, 'anna', bad)), 0x86);
+      }
+    });
+  }
+
+  it('ask a service, and refuse clients when it fails', async () => {
+    const answers: Record<string, object> = {
+      anna: { result: 'allow', acl: [{ permission: 'allow', action: 'publish', topic: 'a' }] },
+      ben: { result: 'deny' },
+      cleo: { result: 'ignore' },
+      dora: {},
+    };
+    const service = await serve((request, response) => {
+      void json(request).then((body) => {
+        const answer = answers[(body as { username: string }).username];
+        return response.writeHead(answer === undefined ? 500 : 200).end(JSON.stringify(answer));
+      });
+    });
+    const { url } = await real.start({ logins: [{ kind: 'http', url: service }, () => ({ kind: 'admitted' })] });
+    assert.deepEqual(await publishCodes(await login(url, 'anna'), 'a', 'b'), [0, 0x87]);
+    assert.deepEqual(await Promise.all(['ben', 'cleo', 'dora', 'emil'].map((user) => codeOf(login(url, user)))), [0x86, 0, 0x88, 0x88]);
+  });
+
+  it('read users and rules from tables, with names as parameters', async () => {
+    const tables: Record<string, object[]> = {
+      "users ? o'hara": [{ password_hash: createHash('sha256').update(`salt${password}`).digest('hex'), salt: 'salt' }],
+      "rules ? o'hara": [{ permission: 'allow', action: 'all', topic: 'a' }],
+    };
+    const database = (sql: string, values: readonly string[]): object[] => tables[`${sql} ${values.join()}`] ?? [];
+    const { url } = await real.start({ logins: [{ kind: 'sql', database, query: `users \${username}`, aclQuery: `rules '\${username}'` }] });
+    assert.deepEqual(await publishCodes(await login(url, "o'hara"), 'a', 'b'), [0, 0x87]);
+    assert.deepEqual([await codeOf(login(url, "o'hara", 'x')), await codeOf(login(url, 'ben'))], [0x86, 0x86]);
+  });
+
+  it('refuse options that would leave the broker open', async () => {
+    const { node } = await real.start();
+    const mistakes: [object, RegExp][] = [
+      [{ listen: 'ws://0.0.0.0:0', logins: [] }, /other machines can reach/],
+      [{ listen: { url: '127.0.0.1:0', proxyProtocol: ['127.0.0.1'] } }, /other machines can reach/],
+      [{ tls: { cert: 'a', key: 'b' } }, /no listener uses it/],
+      [{ logins: [{ kind: 'jwt', secret: '' }] }, /secret: give a text/],
+      [{ logins: [{ kind: 'jwt', secret: 'a', audiense: 'b' }] }, /audiense/],
+    ];
+    for (const [options, message] of mistakes) assert.throws(() => createMqttBroker(node, options), message);
+  });
+});
