@@ -55,7 +55,9 @@ export const roles: Roles = {
   },
 
   aedes: async ({ port }: BrokerSetup): Promise<Actor> => {
-    const { Aedes } = await importPeer<{ Aedes: { createBroker(): Promise<{ handle(socket: Socket): void }> } }>('aedes');
+    const { Aedes } = await importPeer<{ Aedes: { createBroker(): Promise<{ handle(socket: Socket): void }> } }>(
+      'aedes',
+    );
     const broker = await Aedes.createBroker();
     return serve(port, (socket) => broker.handle(socket));
   },

@@ -56,7 +56,11 @@ async function subscribe(port: number, topic: string, qos: 0 | 1, onMessages: (c
 }
 
 /** Connects the clients of one topic. The result sends until a time, and resolves with the number of deliveries. */
-async function openTopic(from: number, to: number, { subscribers, qos, burst }: Traffic): Promise<(end: number) => Promise<number>> {
+async function openTopic(
+  from: number,
+  to: number,
+  { subscribers, qos, burst }: Traffic,
+): Promise<(end: number) => Promise<number>> {
   lastId += 1;
   const topic = `bench/${lastId}/value`;
   let missing = 0;
@@ -107,7 +111,9 @@ export const roles: Roles = {
     const verbs = {
       prepare: async (traffic: Traffic) => {
         closeAll();
-        topics = await Promise.all(Array.from({ length: traffic.topics }, (_, at) => openTopic(portAt(at), portAt(at + 1), traffic)));
+        topics = await Promise.all(
+          Array.from({ length: traffic.topics }, (_, at) => openTopic(portAt(at), portAt(at + 1), traffic)),
+        );
       },
       send: async (durationMs: number) => {
         const end = performance.now() + durationMs;

@@ -43,12 +43,19 @@ export async function runMqttBench(options: BenchOptions): Promise<void> {
   const withClusters = options.peers.includes('all') && !smoke ? [...names, ...Object.keys(clusters)] : names;
   await withSides(chosen.length === 0 ? [] : withClusters, async (sides) => {
     for (const [name, traffic, goals] of chosen) {
-      const able = sides.filter((side) => (side.name === 'bare' ? traffic.qos === 0 : side.brokers.length === 1 || traffic.topics > 1));
+      const able = sides.filter((side) =>
+        side.name === 'bare' ? traffic.qos === 0 : side.brokers.length === 1 || traffic.topics > 1,
+      );
       show(options, `${name} (µs of broker CPU for each delivery)`, await measure(able, traffic, options), goals);
     }
   });
   if (smoke) return;
-  if ('connections'.includes(only)) await measureConnections(names.filter((name) => name !== 'mosquitto'), options);
+  if ('connections'.includes(only)) {
+    await measureConnections(
+      names.filter((name) => name !== 'mosquitto'),
+      options,
+    );
+  }
   if ('flood'.includes(only)) await measureFlood(options);
 }
 
@@ -85,12 +92,21 @@ async function startSide(crew: Crew, name: string): Promise<Side> {
     ports.push(port);
     seeds.push(info);
   }
-  const { agent } = await crew.add({ name: `clients of ${name}`, module: 'bench/mqtt/clients.ts', role: 'clients', options: ports });
+  const { agent } = await crew.add({
+    name: `clients of ${name}`,
+    module: 'bench/mqtt/clients.ts',
+    role: 'clients',
+    options: ports,
+  });
   return { name, brokers, clients: agent };
 }
 
 /** The contenders take turns in each round, so a slow moment of the machine meets all of them. */
-async function measure(sides: readonly Side[], traffic: Traffic, options: BenchOptions): Promise<Record<string, number>> {
+async function measure(
+  sides: readonly Side[],
+  traffic: Traffic,
+  options: BenchOptions,
+): Promise<Record<string, number>> {
   const samples = new Map(sides.map((side): [Side, number[]] => [side, []]));
   for (const { clients, brokers } of sides) {
     await clients.ask('prepare', traffic);
@@ -143,14 +159,28 @@ function measureFlood(options: BenchOptions): Promise<void> {
   });
 }
 
-function show({ json }: BenchOptions, title: string, figures: Readonly<Record<string, number>>, goals: readonly Goal[]): void {
+function show(
+  { json }: BenchOptions,
+  title: string,
+  figures: Readonly<Record<string, number>>,
+  goals: readonly Goal[],
+): void {
   const ratios = goals
-    .map(([one, other, most]) => ({ of: `${one} / ${other}`, ratio: Number(figures[one]) / Number(figures[other]), most }))
+    .map(([one, other, most]) => ({
+      of: `${one} / ${other}`,
+      ratio: Number(figures[one]) / Number(figures[other]),
+      most,
+    }))
     .filter(({ ratio }) => !Number.isNaN(ratio));
   const lines = [
     title,
-    Object.entries(figures).map(([name, value]) => `${name}: ${tidyNumber(value)}`).join(', '),
-    ...ratios.map(({ of, ratio, most }) => `${of} = ${ratio.toFixed(2)}, at most ${most.toFixed(2)}: ${ratio <= most ? 'met' : 'missed'}`),
+    Object.entries(figures)
+      .map(([name, value]) => `${name}: ${tidyNumber(value)}`)
+      .join(', '),
+    ...ratios.map(
+      ({ of, ratio, most }) =>
+        `${of} = ${ratio.toFixed(2)}, at most ${most.toFixed(2)}: ${ratio <= most ? 'met' : 'missed'}`,
+    ),
   ];
   console.log(json ? JSON.stringify({ bench: 'mqtt', case: title, figures, ratios }) : lines.join('\n  '));
 }

@@ -125,7 +125,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
   // Types only: interfaces of streams name Observable.
   spi: [{ name: /^rxjs$/, dynamic: true }],
   codec: [{ name: /^msgpackr$/ }],
-  transport: [{ name: /^node:(net|tls|dgram|http|stream)$/ }, { name: /^ws$/ }],
+  transport: [{ name: /^node:(net|tls|dgram|http|stream|fs)$/ }, { name: /^ws$/ }],
   'cluster/link': [
     {
       name: /^rsocket-(core|tcp-client|tcp-server|flowable)(\/|$)/,

@@ -122,8 +122,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   #proceed(): void {
-    if (this.#cancelPause === undefined && this.#incoming?.isFull !== true && this.#requests?.isWaiting !== true)
+    if (this.#cancelPause === undefined && this.#incoming?.isFull !== true && this.#requests?.isWaiting !== true) {
       this.#deps.connection.proceed();
+    }
   }
 
   #expireAt(untilMs: number | undefined): void {
@@ -232,7 +233,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     else if (kind === 'puback' && packetId > packetIdMax) this.#device?.onPuback(packetId, code);
     else if (this.#giveToSession(packet)) this.#requests?.proceed();
     else if (this.#entry?.session.hasSent(packetId) === true) {
-      return this.#violate(codes.protocolError, `${kind.toUpperCase()} does not fit the message with its packet identifier`);
+      return this.#violate(
+        codes.protocolError,
+        `${kind.toUpperCase()} does not fit the message with its packet identifier`,
+      );
     } else if (kind === 'pubrec' && code < 0x80) {
       // The client must forget a message that this session does not know (4.3.3).
       this.#send(writeAcknowledgement('pubrel', packetId, this.level === 5 ? codes.packetIdUnknown : 0));

@@ -68,8 +68,8 @@ export class IncomingMessages {
     if (fault === 'violation') return violate(codes.topicInvalid, 'the topic of a message has a wildcard');
     if (qos === 2 && session.hasIncoming(packetId)) return this.#answer(qos, packetId, 0);
     if (qos > 0 && terms.level === 5 && this.#open >= context.limits.inFlightMax) {
-return violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
-}
+      return violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
+    }
     if (qos === 2) {
       this.#open += 1;
       session.openIncoming(packetId);

@@ -99,7 +99,8 @@ export class SubscriptionRequests {
     const isKnown = session.subscriptions.has(wanted.filter);
     if (!isKnown && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
     // A bridge would send its own messages in a circle, and it must pass retained messages on as such.
-const { qos, noLocal, retainAsPublished } = this.#deps.terms.isBridge && group === undefined ? { ...wanted, noLocal: true, retainAsPublished: true } : wanted;
+    const { qos, noLocal, retainAsPublished } =
+      this.#deps.terms.isBridge && group === undefined ? { ...wanted, noLocal: true, retainAsPublished: true } : wanted;
     return { text: wanted.filter, filter, group, qos, noLocal, retainAsPublished, id, mayRead: rights.mayRead };
   }
 

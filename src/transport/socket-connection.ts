@@ -5,6 +5,7 @@ import type { AwakeLoop } from './awake-loop.js';
 import { ByteQueue } from './byte-queue.js';
 import type { ReadingShare } from './reading-share.js';
 import { findSystemCode } from './transport-errors.js';
+import { writeAtOnce } from './write-at-once.js';
 
 /** What a connection over a Node socket needs. */
 export interface SocketConnectionDeps {
@@ -19,6 +20,8 @@ export interface SocketConnectionDeps {
   readonly awake: AwakeLoop | undefined;
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
+  /** Tries each write without the stream of the socket first. MUST NOT be set with TLS. */
+  readonly writesAtOnce?: boolean;
   /** Closes the socket with a reset, if this kind of socket has one. */
   readonly reset: () => void;
 }
@@ -41,6 +44,7 @@ export class SocketConnection implements Connection {
   readonly #heldBytesMax: number;
   readonly #awake: AwakeLoop | undefined;
   readonly #reset: () => void;
+  readonly #writesAtOnce: boolean;
   readonly #held = new ByteQueue();
   #handlers: ConnectionHandlers | undefined;
   #state: 'open' | 'ending' | 'destroyed' | 'closed' | 'reported' = 'open';
@@ -64,12 +68,13 @@ export class SocketConnection implements Connection {
     this.#heldBytesMax = deps.heldBytesMax;
     this.#awake = deps.awake;
     this.#reset = deps.reset;
+    this.#writesAtOnce = deps.writesAtOnce ?? false;
     deps.socket.on('error', (cause) => {
       this.#failure ??= cause;
     });
     // Node closes its own side by itself. `end` limits the time for that and stops further writes, which would be errors.
-    deps.socket.once('end', () => this.end());
-    deps.socket.once('close', () => this.#onClose());
+    deps.socket.on('end', () => this.end());
+    deps.socket.on('close', () => this.#onClose());
   }
 
   get bufferedBytes(): number {
@@ -81,7 +86,8 @@ export class SocketConnection implements Connection {
 
   write(bytes: Uint8Array): void {
     if (this.#state !== 'open' || bytes.length === 0) return;
-    this.#socket.write(bytes, this.#onWritten);
+    const taken = this.#writesAtOnce ? writeAtOnce(this.#socket, bytes) : 0;
+    if (taken < bytes.length) this.#socket.write(taken === 0 ? bytes : bytes.subarray(taken), this.#onWritten);
     if (this.#socket.writableLength > 0) this.#isDrainOwed = true;
     this.#awake?.onSent();
   }

@@ -26,6 +26,8 @@ export interface TcpConnectionsOptions {
   readonly receiveBytesMax?: number;
   /** Time that reading all connections may take in one turn of the event loop, before they take turns. @defaultValue 25 */
   readonly readingMsMax?: number;
+  /** Faster for many small writes, slower when the other side is often full. @defaultValue false */
+  readonly writesAtOnce?: boolean;
   /** Keeps the event loop awake for answers. @defaultValue undefined: it may sleep */
   readonly awake?: AwakeLoop | undefined;
 }
@@ -39,6 +41,7 @@ export class TcpConnections implements Connections {
   readonly #lingerMs: number;
   readonly #awake: AwakeLoop | undefined;
   readonly #failures: ListenFailures;
+  readonly #writesAtOnce: boolean;
   readonly #buffer: Uint8Array;
   readonly #reading: ReadingShare;
 
@@ -46,6 +49,7 @@ export class TcpConnections implements Connections {
     this.#clock = options.clock;
     this.#lingerMs = options.lingerMs ?? lingerDefaultMs;
     this.#awake = options.awake;
+    this.#writesAtOnce = options.writesAtOnce ?? false;
     const faults = new FaultLog(options.clock, options.logger ?? silentLogger);
     this.#failures = { counter: countAcceptFailures(options.metrics ?? noMetrics), faults };
     this.#buffer = new Uint8Array(options.receiveBytesMax ?? receiveBufferBytes);
@@ -90,6 +94,7 @@ export class TcpConnections implements Connections {
       awake: this.#awake,
       remote,
       certificate: undefined,
+      writesAtOnce: this.#writesAtOnce,
       reset: () => resetSocket(socket),
     });
     intake.connection = connection;

@@ -23,7 +23,9 @@ describe('devices on the port of an MQTT broker', function devices() {
     const one = await real.start({ devices: true });
     const two = await real.start({ devices: true }, { seeds: [one.node.address] });
     const events: string[] = [];
-    await two.node.bus.subscribe('/device/**', ({ topic }) => events.push(topic.split('/').at(-1) ?? '')).ready({ scope: 'cluster' });
+    await two.node.bus
+      .subscribe('/device/**', ({ topic }) => events.push(topic.split('/').at(-1) ?? ''))
+      .ready({ scope: 'cluster' });
     const watcher = await real.connect(two.url);
     await watcher.subscribeAsync('room/#');
     const original = nextMessage(watcher);
@@ -47,7 +49,10 @@ describe('devices on the port of an MQTT broker', function devices() {
       const topics = obey(await real.connect(url, kept));
       await (await real.connect(url)).subscribeAsync('room/r1/#');
       for (const speed of [1, 2, 3]) assert.equal((await node.bus.request(fan, speed)).value, speed);
-      assert.deepEqual(topics, [1, 2, 3].map(() => 'room/r1/command/fan'));
+      assert.deepEqual(
+        topics,
+        [1, 2, 3].map(() => 'room/r1/command/fan'),
+      );
     });
   }
 
@@ -62,9 +67,16 @@ describe('devices on the port of an MQTT broker', function devices() {
   });
 
   it('get a reason for a bad report and for a foreign device, and may use other topics', async () => {
-    const { url } = await real.start({ devices: true, authenticate: () => ({ kind: 'admitted', allows: ({ id }) => id === 'r1' }) });
+    const { url } = await real.start({
+      devices: true,
+      authenticate: () => ({ kind: 'admitted', allows: ({ id }) => id === 'r1' }),
+    });
     const client = await real.connect(url);
-    const send = (topic: string, text: string): Promise<unknown> => codeOf(client.publishAsync(topic, text, { qos: 1 }));
-    assert.deepEqual([await send('room/r1/report', 'x'), await send('room/r2/report', '{}'), await send('any', 'x')], [0x99, 0x87, 0]);
+    const send = (topic: string, text: string): Promise<unknown> =>
+      codeOf(client.publishAsync(topic, text, { qos: 1 }));
+    assert.deepEqual(
+      [await send('room/r1/report', 'x'), await send('room/r2/report', '{}'), await send('any', 'x')],
+      [0x99, 0x87, 0],
+    );
   });
 });

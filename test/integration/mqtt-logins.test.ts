@@ -12,15 +12,18 @@ import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers
 
 const password = 'pässword';
 /** Written by mosquitto_passwd, with each of its two methods. */
-const anna = 'anna:$6$4f0yRfYN89lfq88i$PIvYZVStgNvwy+PdMzOiES3JO37M/NODjmh+hH5U02aruljh+0+nTQDrXqQe0y5TpS6Wvd6IvHZ3mSLCUhJRUw==';
-const ben = 'ben:$7$101$CD3W6cM3NIoTM8hq$CbuSzQLosHlDk8nnJVOEuM2pbDOUsZuC/yik1bUA/Ola2SQe5qfQSudm+QpuA2N81afiHPYhK/wyt9q/RYhqcw==';
+const anna =
+  'anna:$6$4f0yRfYN89lfq88i$PIvYZVStgNvwy+PdMzOiES3JO37M/NODjmh+hH5U02aruljh+0+nTQDrXqQe0y5TpS6Wvd6IvHZ3mSLCUhJRUw==';
+const ben =
+  'ben:$7$101$CD3W6cM3NIoTM8hq$CbuSzQLosHlDk8nnJVOEuM2pbDOUsZuC/yik1bUA/Ola2SQe5qfQSudm+QpuA2N81afiHPYhK/wyt9q/RYhqcw==';
 const publishCodes = (client: MqttClient, ...topics: string[]): Promise<unknown[]> =>
   Promise.all(topics.map((topic) => codeOf(client.publishAsync(topic, 'x', { qos: 1 }))));
 
 describe('the logins of an MQTT broker', function logins() {
   this.timeout(60_000);
   const real = new RealBrokers();
-  const login = (url: string, username: string, secret = password): Promise<MqttClient> => real.connect(url, { username, password: secret });
+  const login = (url: string, username: string, secret = password): Promise<MqttClient> =>
+    real.connect(url, { username, password: secret });
   const serve = async (answer: RequestListener): Promise<string> => {
     const server = createServer(answer).listen(0, '127.0.0.1');
     real.onEnd(() => server.close().closeAllConnections());
@@ -32,11 +35,22 @@ describe('the logins of an MQTT broker', function logins() {
     const key = 'the secret of the hall';
     const file = real.file('users', `\ufeff# users\r\n${anna}\r\n${ben}\r\ncleo:${hashSync(password, 4)}`);
     const { url } = await real.start(
-      { logins: [{ kind: 'accounts' }, { kind: 'password-file', file }, ({ user }) => ({ kind: user === 'nobody' ? 'next' : 'admitted' })] },
-      { accounts: { hall: { key, roles: ['own'] } }, roles: { own: { publish: ['/mqtt/hall/**'], subscribe: ['/mqtt/*/in'] } } },
+      {
+        logins: [
+          { kind: 'accounts' },
+          { kind: 'password-file', file },
+          ({ user }) => ({ kind: user === 'nobody' ? 'next' : 'admitted' }),
+        ],
+      },
+      {
+        accounts: { hall: { key, roles: ['own'] } },
+        roles: { own: { publish: ['/mqtt/hall/**'], subscribe: ['/mqtt/*/in'] } },
+      },
     );
     for (const user of ['anna', 'ben', 'cleo', 'guest']) await login(url, user);
-    for (const user of ['anna', 'ben', 'cleo', 'hall', 'nobody']) assert.equal(await codeOf(login(url, user, 'x')), 0x86);
+    for (const user of ['anna', 'ben', 'cleo', 'hall', 'nobody']) {
+      assert.equal(await codeOf(login(url, user, 'x')), 0x86);
+    }
     const hall = await login(url, 'hall', key);
     await assert.rejects(hall.subscribeAsync('hall/out'));
     await hall.subscribeAsync('#');
@@ -48,7 +62,10 @@ describe('the logins of an MQTT broker', function logins() {
   it('follow changes of their files, and disconnect only the users that changed', async () => {
     const file = real.file('users', `${anna}\n${ben}`);
     const aclFile = real.file('acl', 'topic public\nuser anna\ntopic a');
-    const { url, broker } = await real.start({ logins: [{ kind: 'password-file', file }, { kind: 'anonymous' }], aclFile });
+    const { url, broker } = await real.start({
+      logins: [{ kind: 'password-file', file }, { kind: 'anonymous' }],
+      aclFile,
+    });
     const ends = [await login(url, 'anna'), await login(url, 'ben')].map(nextDisconnect);
     const guest = await real.connect(url);
     assert.equal(await codeOf(real.connect(url, { will: { topic: 'a', payload: Buffer.of() } })), 0x87);
@@ -69,7 +86,9 @@ describe('the logins of an MQTT broker', function logins() {
       const sources = {
         secret: password,
         publicKey: real.file('key', pair.publicKey.export({ type: 'spki', format: 'pem' }).toString()),
-        jwksUrl: await serve((_request, response) => response.end(JSON.stringify({ keys: [pair.publicKey.export({ format: 'jwk' })] }))),
+        jwksUrl: await serve((_request, response) =>
+          response.end(JSON.stringify({ keys: [pair.publicKey.export({ format: 'jwk' })] })),
+        ),
       };
       const sign = (claims: object): Promise<string> =>
         new SignJWT({ sub: 'anna', aud: 'mqtt', ...claims })
@@ -100,7 +119,10 @@ describe('the logins of an MQTT broker', function logins() {
     });
     const { url } = await real.start({ logins: [{ kind: 'http', url: service }, () => ({ kind: 'admitted' })] });
     assert.deepEqual(await publishCodes(await login(url, 'anna'), 'a', 'b'), [0, 0x87]);
-    assert.deepEqual(await Promise.all(['ben', 'cleo', 'dora', 'emil'].map((user) => codeOf(login(url, user)))), [0x86, 0, 0x88, 0x88]);
+    assert.deepEqual(
+      await Promise.all(['ben', 'cleo', 'dora', 'emil'].map((user) => codeOf(login(url, user)))),
+      [0x86, 0, 0x88, 0x88],
+    );
   });
 
   it('read users and rules from tables, with names as parameters', async () => {
@@ -109,7 +131,9 @@ describe('the logins of an MQTT broker', function logins() {
       "rules ? o'hara": [{ permission: 'allow', action: 'all', topic: 'a' }],
     };
     const database = (sql: string, values: readonly string[]): object[] => tables[`${sql} ${values.join()}`] ?? [];
-    const { url } = await real.start({ logins: [{ kind: 'sql', database, query: `users \${username}`, aclQuery: `rules '\${username}'` }] });
+    const { url } = await real.start({
+      logins: [{ kind: 'sql', database, query: `users \${username}`, aclQuery: `rules '\${username}'` }],
+    });
     assert.deepEqual(await publishCodes(await login(url, "o'hara"), 'a', 'b'), [0, 0x87]);
     assert.deepEqual([await codeOf(login(url, "o'hara", 'x')), await codeOf(login(url, 'ben'))], [0x86, 0x86]);
   });

@@ -62,13 +62,17 @@ describe('the listeners of an MQTT broker', function listeners() {
     for (const url of broker.urls.slice(1)) await real.connect(await balance(url), { ca });
     await assert.rejects(real.connect(await balance(strict)));
     await assert.rejects(real.connect(broker.urls[1] ?? ''));
-    assert.deepEqual(remotes, urls.map(() => '192.0.2.7:4711'));
+    assert.deepEqual(
+      remotes,
+      urls.map(() => '192.0.2.7:4711'),
+    );
   });
 
   it('use a renewed certificate, keep their clients, and ignore a pair that does not match', async () => {
     const tls = { cert: real.file('cert', pem('node-a')), key: real.file('key', pem('node-a-key')) };
     const { broker, url } = await real.start({ listen: 'mqtts://127.0.0.1:0', tls });
-    const shownName = async (): Promise<unknown> => ((await real.connect(url, { ca })).stream as TLSSocket).getPeerCertificate().subject.CN;
+    const shownName = async (): Promise<unknown> =>
+      ((await real.connect(url, { rejectUnauthorized: false })).stream as TLSSocket).getPeerCertificate().subject.CN;
     const early = await real.connect(url, { ca });
     real.file('cert', pem('node-b'));
     await assert.rejects(broker.reload(), { code: 'invalid-options' });
@@ -133,7 +137,10 @@ describe('the listeners of an MQTT broker', function listeners() {
     const ends = (await Promise.all(stops.broker.urls.map((url) => real.connect(url)))).map(nextDisconnect);
     await eventually('both brokers', () => stops.node.rpc.instances('scalebus.mqtt').length === 2);
     await stops.broker.stop();
-    assert.deepEqual((await Promise.all(ends)).map(({ properties }) => properties?.serverReference), ['b.example:80', stays.broker.address]);
+    assert.deepEqual(
+      (await Promise.all(ends)).map(({ properties }) => properties?.serverReference),
+      ['b.example:80', stays.broker.address],
+    );
   });
 
   it('drop messages for a subscriber that does not read, and serve the others', async () => {

@@ -3,7 +3,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { readField } from '../../src/core/errors.js';
-import { type ClusterNode, createMqttBroker, createNode, type MqttBroker, type MqttBrokerOptions, type NodeOptions } from '../../src/index.js';
+import {
+  type ClusterNode,
+  createMqttBroker,
+  createNode,
+  type MqttBroker,
+  type MqttBrokerOptions,
+  type NodeOptions,
+} from '../../src/index.js';
 
 /** Brokers on real sockets, their clients and their files. Made inside `describe`, it ends them after each test. */
 export class RealBrokers {
@@ -29,7 +36,10 @@ export class RealBrokers {
     return path;
   }
 
-  async start(options: MqttBrokerOptions = {}, nodeOptions: NodeOptions = {}): Promise<{ node: ClusterNode; broker: MqttBroker; url: string }> {
+  async start(
+    options: MqttBrokerOptions = {},
+    nodeOptions: NodeOptions = {},
+  ): Promise<{ node: ClusterNode; broker: MqttBroker; url: string }> {
     const node = createNode({ port: 0, seeds: [], logger: false, ...nodeOptions });
     this.onEnd(() => node.stop());
     await node.start();
@@ -55,7 +65,9 @@ export function codeOf(answer: Promise<unknown>): Promise<unknown> {
 
 /** The next message of a client, as topic and text. */
 export function nextMessage(client: MqttClient): Promise<string> {
-  return new Promise((resolve) => client.once('message', (topic, payload) => resolve(`${topic} ${payload.toString()}`)));
+  return new Promise((resolve) =>
+    client.once('message', (topic, payload) => resolve(`${topic} ${payload.toString()}`)),
+  );
 }
 
 /** The DISCONNECT that a client will get. */

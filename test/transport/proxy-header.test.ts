@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readProxyHeader } from '../../src/transport/proxy-header.js';
 
 const binary = (hex: string): Buffer => Buffer.from(`0d0a0d0a000d0a515549540a${hex.replaceAll(' ', '')}`, 'hex');
@@ -16,13 +16,17 @@ describe('the header of the PROXY protocol', () => {
   it('is read in both versions, when its last byte is there', () => {
     for (const [bytes, remote] of headers) {
       assert.deepEqual(readProxyHeader(Buffer.concat([bytes, Buffer.of(0x10)])), { length: bytes.length, remote });
-      for (let end = 0; end < bytes.length; end += 1) assert.equal(readProxyHeader(bytes.subarray(0, end)), 'incomplete');
+      for (let end = 0; end < bytes.length; end += 1) {
+        assert.equal(readProxyHeader(bytes.subarray(0, end)), 'incomplete');
+      }
     }
   });
 
   it('is refused if it is too long, too short or something else', () => {
     const texts = ['\u0010', 'PROXY '.repeat(20), 'PROXY TCP4 ::1 ::1 1 1\r\n'].map((text) => Buffer.from(text));
-    for (const bytes of [...texts, binary('21 11 ffff'), binary('21 11 0001 00')]) assert.equal(readProxyHeader(bytes), 'malformed');
+    for (const bytes of [...texts, binary('21 11 ffff'), binary('21 11 0001 00')]) {
+      assert.equal(readProxyHeader(bytes), 'malformed');
+    }
   });
 
   it('stays within its bytes when one of them is damaged', () => {

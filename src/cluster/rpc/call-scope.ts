@@ -117,11 +117,13 @@ export class CallScope {
 }
 
 /**
- * True for the services of streams and edges. Their work outlives the call that started it, and serves many callers at once. So they neither
+ * True for the services of streams, edges and brokers. Their work outlives the call that started it, and serves many callers at once. So they neither
  * inherit a deadline nor pass one on.
  */
 export function isBackgroundService(service: string): boolean {
-  return service.startsWith('scalebus.stream') || service.startsWith('scalebus.edge');
+  return (
+    service.startsWith('scalebus.stream') || service.startsWith('scalebus.edge') || service === 'scalebus.mqtt-deny'
+  );
 }
 
 /** The global in which version 1 of the API stores the registered SDK, for all copies of the API in a process. */

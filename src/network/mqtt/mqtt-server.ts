@@ -206,7 +206,7 @@ export class MqttServer implements NetworkComponent {
     this.#connecting -= 1;
     const next = this.#queue.take();
     if (next !== undefined) this.#begin(next);
-  }
+  };
 
   #admit(channel: MqttChannel, admitted: Admitted): MqttClient {
     const { request, grant } = admitted;
@@ -237,7 +237,7 @@ export class MqttServer implements NetworkComponent {
     this.#channels.delete(channel);
     this.#counters.connections = this.#channels.size;
     if (this.#channels.size === 0) this.#onEmpty?.();
-  }
+  };
 }
 
 /** Connections that can wait for each one in its CONNECT phase. Each of them needs a little memory. */

@@ -11,7 +11,7 @@ export function writeJoined(connection: Connection, packets: readonly Uint8Array
   const isLarge = length > sharedBytes / 4;
   if (isLarge && first?.length === length) return connection.write(first);
   // A client that does not read must not keep many shared blocks in memory.
-  const isShared = !isLarge && connection.bufferedBytes === 0;
+  const isShared = !isLarge && connection.bufferedBytes < 1;
   if (isShared && used + length > sharedBytes) {
     shared = new ArrayBuffer(sharedBytes);
     used = 0;

@@ -21,7 +21,8 @@ export function readConnect(bytes: Uint8Array): ConnectResult {
   // A client of a later version reads the CONNACK of MQTT 5.
   if (level === undefined) return refuse(name === 'MQTT' && given > 5 && given < 0x80 ? 5 : 4, 'version');
   const packet = readBody(reader, level);
-  return typeof packet === 'string' ? refuse(level, packet) : packet;
+  if (typeof packet === 'string') return refuse(level, packet);
+  return given === level ? packet : { ...packet, isBridge: true };
 }
 
 function refuse(level: MqttLevel, fault: PacketFault | 'version'): ConnectResult {

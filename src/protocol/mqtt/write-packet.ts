@@ -42,7 +42,10 @@ export function writeAcknowledgement(
   if (code === 0) {
     // Several times faster than `Uint8Array.of`.
     const bytes = new Uint8Array(4);
-    bytes[0] = head; bytes[1] = 2; bytes[2] = packetId >>> 8; bytes[3] = packetId;
+    bytes[0] = head;
+    bytes[1] = 2;
+    bytes[2] = packetId >>> 8;
+    bytes[3] = packetId;
     return bytes;
   }
   if (reasonString === undefined) return Uint8Array.of(head, 3, packetId >>> 8, packetId & 0xff, code);

@@ -88,7 +88,9 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   for (const listener of settings.listeners) {
     listeners.push(await openListener(listener, { parts, settings, files, owner: broker, packetBytesMax }));
   }
-  const urls = listeners.flatMap(({ scheme, advertised }) => (advertised === undefined ? [] : [`${scheme}://${advertised}`]));
+  const urls = listeners.flatMap(({ scheme, advertised }) =>
+    advertised === undefined ? [] : [`${scheme}://${advertised}`],
+  );
   if (urls.length > 0) service.advertise(urls.join(' '));
   return { gate, denials, files, listeners };
 }

@@ -45,7 +45,13 @@ export async function openListener(listener: ResolvedListener, deps: ListenerDep
   const layered = new LayeredListener({ clock, logger, metrics, ...handshakes });
   const limits = { clientsMax, connectingMax, connectTimeoutMs, packetBytesMax, bufferedBytesMax, connectBytesMax };
   const server = new MqttServer(
-    { connections: layers.length === 0 ? deviceConnections : layered, clock, random: random.fork('mqtt'), logger, scheme },
+    {
+      connections: layers.length === 0 ? deviceConnections : layered,
+      clock,
+      random: random.fork('mqtt'),
+      logger,
+      scheme,
+    },
     // The address was checked with the options of the broker.
     { listen: listener.address, insecure: true, ...limits },
   );

@@ -38,7 +38,7 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
     connections: createConnections({ clock, metrics, logger }, options),
     logger,
     metrics,
-    deviceConnections: new TcpConnections({ clock, metrics, logger, ...deviceReading }),
+    deviceConnections: new TcpConnections({ clock, metrics, logger, ...deviceReading, writesAtOnce: true }),
     hostTags: readHostTags(),
     publicHost: (seeds) => findPublicHost(seeds, hostSources(logger)),
     ...chooseStorage(given, { clock, logger, metrics }),

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { aclFileToRights, readAclFile } from '../../../src/broker/access/acl-file.js';
 import { matchesFilter } from '../../../src/protocol/mqtt/topic-filter.js';
 
@@ -32,7 +32,8 @@ describe('an ACL file', () => {
   });
 
   it('matches as MQTT does, and grants every filter with a topic that may be read', () => {
-    const path = (...levels: string[]): fc.Arbitrary<string> => fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((all) => all.join('/'));
+    const path = (...levels: string[]): fc.Arbitrary<string> =>
+      fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((all) => all.join('/'));
     const filter = path('a', '$b', '+', '#').map((all) => all.replace(/#.*/, '#'));
     const property = fc.property(filter, filter, filter, path('a', '$b'), (allowed, denied, wanted, topic) => {
       const { mayRead, maySubscribe } = rightsOf(`topic read ${allowed}\ntopic deny ${denied}`);

@@ -28,7 +28,9 @@ describe('the limits of an MQTT client', () => {
   });
 
   it('disconnect it when its login expires', async () => {
-    const fixture: BrokerFixture = new BrokerFixture({ authenticate: () => ({ kind: 'admitted', untilMs: fixture.simulator.wallMs() + 5000 }) });
+    const fixture: BrokerFixture = new BrokerFixture({
+      authenticate: () => ({ kind: 'admitted', untilMs: fixture.simulator.wallMs() + 5000 }),
+    });
     const client = await (await fixture.start()).connect('short');
     await client.turn(4900);
     assert.deepEqual(client.take(), []);

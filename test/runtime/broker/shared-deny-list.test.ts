@@ -58,7 +58,10 @@ describe('the deny list of a cluster', () => {
   it('opens a record of version 1', async () => {
     const cluster = new SimCluster(3, ['a']);
     await start(cluster, 'a');
-    cluster.node('a').parts.storage?.state.table('mqtt-deny-1').put('address 16776970/24', readFileSync('test/fixtures/mqtt-deny-1.txt'));
+    cluster
+      .node('a')
+      .parts.storage?.state.table('mqtt-deny-1')
+      .put('address 16776970/24', readFileSync('test/fixtures/mqtt-deny-1.txt'));
     await cluster.settle(cluster.stop('a'));
     assert.equal((await start(cluster, 'a')).list.denies(client), true);
   });
