@@ -37,9 +37,9 @@ describe('placement while nodes come and go', function moves() {
     const nodes = await startPlaced(['a'], { copies: 1 }, { transferBytesPerSecond: 200_000 });
     await nodes.fill(2000, 1000);
     await nodes.start('b');
-    await nodes.cluster.until(() => nodes.info('a').moving > 0);
+    while (nodes.info('a').moving === 0) await nodes.cluster.pass(50);
     const startMs = nodes.cluster.simulator.now();
-    await nodes.cluster.until(() => nodes.info('a').moving === 0);
+    while (nodes.info('a').moving > 0) await nodes.cluster.pass(50);
     const share = (nodes.cluster.simulator.now() - startMs) / (nodes.info('b').records * 5);
     assert.ok(share > 0.85 && share < 1.15, `${share} of the time that the rate needs`);
   });

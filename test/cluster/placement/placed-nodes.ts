@@ -114,7 +114,10 @@ export class PlacedNodes {
 
   /** Waits until each slot is where it belongs, with a complete copy. */
   async calm(): Promise<void> {
-    await this.cluster.until(() => this.isCalm);
+    for (let waitedMs = 0; !this.isCalm; waitedMs += 20) {
+      assert.ok(waitedMs < 60_000, 'the slots are not in place');
+      await this.cluster.pass(20);
+    }
   }
 
   get isCalm(): boolean {

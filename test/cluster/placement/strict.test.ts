@@ -56,6 +56,32 @@ describe('strict keys', () => {
   });
 });
 
+describe('strict keys with three voters', () => {
+  it('go on without any one node, and survive a power failure of all', async function voters() {
+    this.timeout(60_000);
+    const nodes = new PlacedNodes(1, names, { strict: true, slots: 256 });
+    const { cluster } = nodes;
+    const options = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`), sessionMs: 5000 } };
+    const patient = { repeat: true, timeoutMs: 40_000 };
+    for (const name of names) await nodes.start(name, options);
+    await cluster.pass(8000);
+    await nodes.calm();
+    for (const name of names) {
+      const [slot = 0] = nodes.role(name).owned();
+      cluster.network.faults.isolate(name);
+      await cluster.pass(6000);
+      assert.equal(nodes.info(name).owned, 0);
+      await nodes.call(name === 'a' ? 'b' : 'a', 'k', name, patient);
+      cluster.network.faults.heal();
+      await cluster.until(() => nodes.role(name).isServing(slot));
+      await nodes.calm();
+    }
+    cluster.failPower();
+    for (const name of names) await nodes.start(name, options);
+    assert.equal(await nodes.call('a', 'k', '', patient), 'a b c');
+  });
+});
+
 describe('the claim of a strict slot', () => {
   it('is read in version 1, and refused in any other form', () => {
     const text = '{"version":1,"token":7,"owner":"a","epoch":3,"session":"s","holders":["a","b"],"listedIn":6}';
