@@ -16,6 +16,7 @@ export class ClusterView {
   #present: ReadonlyMap<string, number> = new Map();
   /** Lives that were removed a moment ago. */
   readonly #removed = new Map<string, { readonly epoch: number; readonly untilMs: number }>();
+  readonly #seenSince = new Map<string, MonotonicMs>();
   #everyone: ReadonlySet<string> | undefined;
   readonly #views = new Map<string, ReadonlySet<string>>();
   /** When this node last gave a lease to each node. */
@@ -46,9 +47,16 @@ export class ClusterView {
     for (const [node, epoch] of this.#present) {
       if (!nodes.has(node)) this.#removed.set(node, { epoch, untilMs: now + 2 * leaseMs + doubtMs });
     }
+    for (const node of this.#seenSince.keys()) if (!nodes.has(node)) this.#seenSince.delete(node);
+    for (const [node, epoch] of nodes) if (this.#present.get(node) !== epoch) this.#seenSince.set(node, now);
     this.#present = new Map(nodes);
     this.#everyone = undefined;
     for (const node of this.#views.keys()) if (!this.#present.has(node)) this.#views.delete(node);
+  }
+
+  /** How long a node has been present without a break. */
+  seenMsOf(node: string, now: MonotonicMs): number {
+    return Math.floor(now - (this.#seenSince.get(node) ?? now));
   }
 
   /** A node said whom it sees. */

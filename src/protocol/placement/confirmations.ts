@@ -9,7 +9,7 @@ export function confirmChanges(context: RoleContext, ownership: Ownership): void
   if (strict !== undefined) number = Math.min(number, heldByAll(context, ownership, strict));
   else if (!isSingle) number = Math.min(number, heldByOne(ownership));
   else if (context.settings.copies > 1 && !context.view.isReady) return;
-  if (number <= ownership.confirmed) return;
+  if (number <= ownership.confirmed || context.isStale) return;
   ownership.confirmed = number;
   ownership.progressAt = context.now;
   answerWaiting(ownership, isSingle ? 1 : 2);

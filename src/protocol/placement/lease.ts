@@ -4,8 +4,8 @@ import type { MonotonicMs } from '../../core/clock.js';
  * The lease of a node. Another node confirms that it still sees this one; for half a second from the moment of the question nobody else can become the
  * owner of its slots, because a new owner needs the promise of that other node, which waits until the leases that it gave are over.
  *
- * `doubtful`: the lease is over, so owners do not answer. `over`: it has been over for so long that other nodes may have taken the slots and forgotten
- * it. Then this node gives them up, even if somebody would give it a new lease.
+ * `doubtful`: the lease has ended, so owners do not answer. `stale`: it ended so long ago that others may have taken the slots. Only a node that has seen
+ * this one all the time can say that they did not. So a busy node keeps its slots, and does not add load by taking them again. `over`: it gives them up.
  */
 export class Lease {
   /** The start of the question whose answer came last. */
@@ -19,10 +19,11 @@ export class Lease {
     this.#heldFrom = now - leaseMs;
   }
 
-  stateAt(now: MonotonicMs): 'valid' | 'doubtful' | 'over' {
+  stateAt(now: MonotonicMs): 'valid' | 'doubtful' | 'stale' | 'over' {
     const ageMs = now - this.#heldFrom;
     if (ageMs < leaseMs || this.#isAlone) return 'valid';
-    return ageMs < leaseMs + doubtMs ? 'doubtful' : 'over';
+    if (ageMs < leaseMs + doubtMs) return 'doubtful';
+    return ageMs < overMs ? 'stale' : 'over';
   }
 
   /** Returns the nodes to ask now, and the number of the question. The last giver comes first; all are asked when half of the time is over. */
@@ -33,10 +34,15 @@ export class Lease {
     const question = this.#next;
     this.#next += 1;
     this.#questions.set(question, now);
-    for (const [old, sentAt] of this.#questions) if (now - sentAt > leaseMs) this.#questions.delete(old);
+    for (const [old, sentAt] of this.#questions) if (now - sentAt > overMs) this.#questions.delete(old);
     const isLate = now - this.#heldFrom > leaseMs / 2;
     const giver = this.#giver;
     return { question, nodes: giver !== undefined && !isLate && present.has(giver) ? [giver] : [...present.keys()] };
+  }
+
+  /** A node has seen this one for `seenMs` without a break. If a stale lease is older than that, it is over. */
+  checkWitness(seenMs: number, now: MonotonicMs): void {
+    if (this.stateAt(now) === 'stale' && seenMs < now - this.#heldFrom) this.#heldFrom = Number.NEGATIVE_INFINITY;
   }
 
   /** An answer came. The lease counts from its question. */
@@ -61,7 +67,8 @@ export class Lease {
 
 /** How long a lease lasts. */
 export const leaseMs = 500;
-/** After a lease has been over for this time, the slots are given up. */
+/** For this time after the end of a lease, any node can renew it. */
 export const doubtMs = 1000;
+const overMs = 10_000;
 /** How often a node asks for its lease. */
 export const leaseAskMs = 200;

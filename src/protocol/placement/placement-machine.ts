@@ -77,6 +77,7 @@ export class PlacementMachine {
   /** Called every `tickMs`. */
   tick(now: MonotonicMs): void {
     const { view, lease } = this;
+    if (view.present.size === 0) lease.checkWitness(0, now);
     this.#checkLease(now);
     if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
     if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs) {
@@ -91,11 +92,13 @@ export class PlacementMachine {
     switch (message.kind) {
       case 'lease': {
         const { question } = message;
-        if (this.view.giveLease(from, now)) this.#effects.sendNode(from, { kind: 'leased', question });
+        const seenMs = this.view.seenMsOf(from, now);
+        if (this.view.giveLease(from, now)) this.#effects.sendNode(from, { kind: 'leased', question, seenMs });
         return;
       }
       case 'leased':
         // A lease that comes too late must not hide that the last one is over.
+        this.lease.checkWitness(message.seenMs, now);
         this.#checkLease(now);
         this.lease.granted(message.question, from);
         return;

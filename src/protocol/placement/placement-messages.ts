@@ -73,7 +73,7 @@ export interface KeyChange {
 export type NodeMessage =
   /** Do you see me? */
   | { readonly kind: 'lease'; readonly question: number }
-  /** Yes. */
-  | { readonly kind: 'leased'; readonly question: number }
+  /** Yes, and for this long without a break. */
+  | { readonly kind: 'leased'; readonly question: number; readonly seenMs: number }
   /** These nodes are present for me. Sent before the answer to `ask`, and when it changes soon afterwards. */
   | { readonly kind: 'members'; readonly names: readonly string[] };

@@ -2,7 +2,7 @@
  * Messages between nodes. One item on a link has many of them; a message about a slot belongs to the role that was named last.
  *
  *     item        u8 version, messages until the end
- *     1 lease     varint question                    2 leased    varint question
+ *     1 lease     varint question                    2 leased    varint question, varint ms
  *     3 members   varint count, text each            4 role      text name
  *     10 ask      varint slot, term                  11 promise  varint slot, term, history
  *     12 mine     varint slot, term                  13 wait     varint slot, term
@@ -60,6 +60,7 @@ export function writeNodeMessage(writer: ByteWriter, message: NodeMessage): void
   writer.u8(nodeTags[message.kind]);
   if (message.kind !== 'members') {
     writer.varint(message.question);
+    if (message.kind === 'leased') writer.varint(message.seenMs);
     return;
   }
   writer.varint(message.names.length);
@@ -159,7 +160,7 @@ export function readHistory(reader: ByteReader): History {
 
 function readNodeMessage(reader: ByteReader, tag: number): NodeMessage | undefined {
   if (tag === nodeTags.lease) return { kind: 'lease', question: reader.varint() };
-  if (tag === nodeTags.leased) return { kind: 'leased', question: reader.varint() };
+  if (tag === nodeTags.leased) return { kind: 'leased', question: reader.varint(), seenMs: reader.varint() };
   if (tag !== nodeTags.members) return undefined;
   const count = readCount(reader, 1);
   return { kind: 'members', names: Array.from({ length: count }, () => reader.text(nodeNameBytesMax)) };

@@ -99,7 +99,13 @@ export class RoleContext {
   /** True if this node may become the owner of slots now. */
   get mayOwn(): boolean {
     const hasSession = this.ledger === undefined || this.ledger.session !== undefined;
-    return this.view.isReady && !this.isRestoring && !this.isClosing && hasSession;
+    return this.view.isReady && !this.isRestoring && !this.isClosing && hasSession && !this.isStale;
+  }
+
+  /** True if this node may have been replaced without knowing it. */
+  get isStale(): boolean {
+    const state = this.settings.lease ? this.lease.stateAt(this.now) : 'valid';
+    return state === 'stale' || state === 'over';
   }
 
   /** True if no other node can have taken an owned slot, as far as the role asks for that. */

@@ -97,12 +97,16 @@ describe('placement while nodes come and go', function moves() {
     );
   });
 
-  it('keeps its slots through a pause when it is alone', async () => {
-    const nodes = await startPlaced(['a']);
-    const token = nodes.role('a').tokenOf(0);
-    nodes.cluster.network.machine('a').loop.stall(5000, 'timer');
-    await nodes.cluster.pass(5200);
-    assert.equal(nodes.role('a').tokenOf(0), token);
+  it('keeps its slots through a pause that nobody took for a failure', async () => {
+    for (const group of [['a'], names]) {
+      const nodes = await startPlaced(group);
+      const role = nodes.role('a');
+      const [slot = 0] = role.owned();
+      const token = role.tokenOf(slot);
+      nodes.cluster.network.machine('a').loop.stall(2500, 'timer');
+      await nodes.cluster.pass(3000);
+      assert.deepEqual([role.isServing(slot), role.tokenOf(slot)], [true, token]);
+    }
   });
 
   it('lets a change wait for a second node if the role asks for it, but not for ever', async () => {

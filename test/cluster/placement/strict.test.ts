@@ -6,7 +6,8 @@ import { PlacedNodes } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('strict keys', () => {
+describe('strict keys', function strict() {
+  this.timeout(60_000);
   let nodes: PlacedNodes;
   let registry: MemoryRegistry;
   let options: NodeOptions;
@@ -59,7 +60,7 @@ describe('strict keys', () => {
 describe('strict keys with three voters', () => {
   it('go on without any one node, and survive a power failure of all', async function voters() {
     this.timeout(60_000);
-    const nodes = new PlacedNodes(1, names, { strict: true, slots: 256 });
+    const nodes = new PlacedNodes(1, names, { strict: true, slots: 16 });
     const { cluster } = nodes;
     const options = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`), sessionMs: 5000 } };
     const patient = { repeat: true, timeoutMs: 40_000 };

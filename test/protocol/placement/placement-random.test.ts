@@ -4,7 +4,7 @@ import { RandomSchedule } from './random-schedule.js';
 describe('placement under faults', () => {
   it('loses no confirmed change and has one owner, whatever fails', function faults() {
     this.timeout(60_000);
-    for (let seed = 1; seed <= 25; seed += 1) {
+    for (let seed = 1; seed <= 50; seed += 1) {
       const schedule = new RandomSchedule(seed);
       assert.deepEqual(schedule.run(5), [], `seed ${seed}: ${schedule.log.join(', ')}`);
     }
