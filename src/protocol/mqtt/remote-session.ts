@@ -22,7 +22,7 @@ export class RemoteSession implements ClientSession {
   readonly #effects: RemoteSessionEffects;
   /** The packet that the client owes for each identifier. `none`: it waits for PUBREL. */
   readonly #owed = new Map<number, { readonly place: number; packet: 'puback' | 'pubrec' | 'none' | 'pubcomp' }>();
-  /** The slot sends no more than the client's Receive Maximum. */
+  /** The slot sends no more than four times the client's Receive Maximum. */
   readonly #held: { readonly notice: SendNotice; readonly message: Message | undefined }[] = [];
   #incoming: Set<number> | undefined;
   #lastPlace = 0;

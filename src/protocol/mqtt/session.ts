@@ -23,6 +23,8 @@ export interface Subscription {
 export interface SessionLink {
   /** Messages that the client accepts without having acknowledged earlier ones. */
   readonly receiveMax: number;
+  /** Further messages of the queue that the link can hold until the client has space. They count as sent. @defaultValue 0 */
+  readonly aheadMax?: number;
   /** Too many bytes wait for the client. `Session.proceed` MUST be called when that is over. */
   readonly isFull: boolean;
   /** Sends PUBLISH. Returns false if the packet is larger than the client accepts: it then counts as delivered (MQTT 5, 3.1.2.11.4). */
@@ -168,7 +170,7 @@ export class Session {
     const link = this.#link;
     if (link === undefined) return;
     while (this.#again.length > 0 && this.#maySend(link)) this.#sendAgain(link);
-    while (this.queuedCount > 0 && this.#again.length === 0 && this.#maySend(link)) {
+    while (this.queuedCount > 0 && this.#again.length === 0 && (this.#maySend(link) || this.#maySendAhead(link))) {
       const next = this.#shift();
       if (next === undefined) return;
       if (next.message.isExpired(now)) this.#drop(next, 'expired');
@@ -302,6 +304,13 @@ export class Session {
     return !isFull && this.#unacknowledged < receiveMax;
   }
 
+  /** Only for small messages that lose nothing by counting as sent: a sent message does not expire, and at QoS 2 it cannot go to another member. */
+  #maySendAhead({ receiveMax, aheadMax }: SessionLink): boolean {
+    if (aheadMax === undefined || this.#unacknowledged >= receiveMax + aheadMax) return false;
+    const next = this.#queue[this.#queueAt];
+    return next?.qos === 1 && next.message.expiresAt === undefined && next.message.payload.length <= aheadBytesMax;
+  }
+
   #send(delivery: Delivery, link: SessionLink): void {
     delivery.packetId = this.#nextId();
     this.#sent.set(delivery.packetId, delivery);
@@ -392,3 +401,4 @@ export class Session {
 
 /** Higher packet identifiers are free for messages that a connection sends outside its session. */
 export const packetIdMax = 0xfeff;
+const aheadBytesMax = 4096;
