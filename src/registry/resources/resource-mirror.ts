@@ -67,7 +67,8 @@ export class ResourceMirror {
   /** The log with every commit that was confirmed before this call, and the registry's revision of its head. */
   async current(): Promise<{ readonly log: ResourceLog; readonly headRevision: number }> {
     const { registry, clock } = this.#deps;
-    const revision = (await registry.get(headPath))?.revision ?? 0;
+    const head = await registry.get(headPath).catch((error: unknown) => Promise.reject(explainAbsence(error)));
+    const revision = head?.revision ?? 0;
     const isCurrent = await waitUntil(clock, this.changes, () => this.#seen >= revision, catchUpMs);
     if (this.#fault !== undefined) throw this.#fault;
     if (!isCurrent) throw new ClusterError('unavailable', 'this node has not read the newest resources yet: try again');
@@ -91,7 +92,7 @@ export class ResourceMirror {
     const watch = registry.watch(resourceRoot).subscribe({
       next: (event) => this.#take(event),
       error: (error: unknown) => {
-        this.#fail(error);
+        this.#fail(explainAbsence(error));
         this.#stopWatch = clock.setTimer(after(clock.now(), watchAgainMs), () => this.#watch());
       },
     });
@@ -141,6 +142,16 @@ export class ResourceMirror {
     if (this.#fault === undefined) this.#deps.logger.error('resources cannot be read; those that run go on', { error });
     this.#fault = ClusterError.from(error, 'internal');
   }
+}
+
+/** This node has known a registry. The usual advice, to start a new one, would delete all resources. */
+function explainAbsence(error: unknown): ClusterError {
+  const known = ClusterError.from(error, 'internal');
+  if (known.code !== 'not-found') return known;
+  return new ClusterError(
+    'unavailable',
+    'no member knows the registry: start its voters again, with their data folders',
+  );
 }
 
 /** New parts, then the head, then the deletions: the copy is complete after a crash at any point. A part never changes. */

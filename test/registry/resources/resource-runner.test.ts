@@ -116,6 +116,27 @@ describe('resources on their nodes', function () {
     await plant.until(() => calls.at(-1) === 'start x 3');
   });
 
+  it('run from the disk while the only voter is away, and say that it must return', async () => {
+    const [voter, client] = [
+      { data: 'data', registry: true },
+      { data: 'data', registry: false },
+    ];
+    const plant = await Plant.of({ b: voter, a: client });
+    await plant.apply('{ kind: account, name: e, key: a very long secret text }');
+    await plant.pass(1000);
+    plant.failPower();
+    const node = await plant.add('a', client);
+    await plant.settle(node.startup.whenReady());
+    assert.ok(node.parts.access.accounts.has('e'));
+    await assert.rejects(plant.commit('{ kind: role, name: r }'), /start its voters again/);
+    await plant.add('b', voter);
+    await plant.pass(10_000);
+    await plant.apply('{ kind: role, name: r }');
+    const late = await plant.add('c', client);
+    await plant.settle(late.startup.whenReady());
+    assert.ok(late.parts.access.accounts.has('e'));
+  });
+
   it('say what to add to a cluster without a registry', async () => {
     const plant = await Plant.of({ a: { registry: false } });
     await assert.rejects(plant.commit('{ kind: role, name: r }'), /--registry/);
