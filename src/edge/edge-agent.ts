@@ -68,10 +68,12 @@ export class EdgeAgent {
   readonly #parts: EdgeAgentParts;
   readonly #upstreams = new Map<string, Upstream>();
   #hub: HubConnection | undefined;
-  /** What the hub was told last. */
+  /** What this edge offered last. */
   #offered: readonly OfferedStream[] | undefined;
   /** What the hub has decided about. */
   #answered: readonly OfferedStream[] = [];
+  /** Aborted when the streams of this edge have changed. */
+  #planning: AbortController | undefined;
   #tries = 0;
   #isStopped = false;
   #cancelDial: CancelTimer = () => undefined;
@@ -132,26 +134,26 @@ export class EdgeAgent {
     this.#hub?.close();
   }
 
-  /** A stream that is opened again needs a new transfer, which the next connection begins. */
+  /** A stream that is opened again needs a new transfer, which the next plan begins. */
   #endClosed(): void {
     for (const [key, { wanted }] of this.#upstreams) {
       if (this.#parts.streams.find(wanted.stream) !== undefined) continue;
       this.#end(key);
       this.#answered = this.#answered.filter(({ stream }) => stream !== wanted.stream);
-      this.#hub?.close();
+      this.#planning?.abort();
     }
   }
 
-  /** What the edge has is said once for each connection. */
+  /** What the edge has is said once for each plan. */
   async #checkOffered(): Promise<void> {
     const hub = this.#hub;
     if (hub === undefined || this.#offered === undefined) return;
     const offered = await this.#parts.streams.offered();
-    if (hub === this.#hub && textOf(offered) !== textOf(this.#offered)) hub.close();
+    if (hub === this.#hub && textOf(offered) !== textOf(this.#offered)) this.#planning?.abort();
   }
 
   async #connect(): Promise<void> {
-    const { dial, streams, logger } = this.#parts;
+    const { dial, logger } = this.#parts;
     try {
       const hub = await dial();
       if (this.#isStopped) {
@@ -160,20 +162,11 @@ export class EdgeAgent {
       }
       this.#hub = hub;
       logger.info('this edge is connected with its hub', { hub: hub.hub });
-      const offered = await streams.offered();
-      this.#offered = offered;
-      // Streams may have come while their paths were looked up.
-      void this.#checkOffered();
-      for await (const wanted of hub.plan(offered)) {
-        this.#tries = 0;
-        this.#awaySinceMs = undefined;
-        this.#follow(hub, wanted);
-        this.#decideLater(offered, wanted);
-      }
+      for (let isChanged = true; isChanged; ) isChanged = await this.#plan(hub);
       logger.info('this edge lost its hub and dials again', { hub: hub.hub });
     } catch (error) {
       const text = 'this edge cannot reach its hub; what it records is kept and sent later';
-      if (this.#tries === 0) logger.warn(text, { error });
+      if (this.#tries === 0 && !this.#isStopped) logger.warn(text, { error });
     }
     for (const upstream of this.#upstreams.values()) upstream.disconnect();
     this.#cancelDecision();
@@ -182,6 +175,28 @@ export class EdgeAgent {
     this.#awaySinceMs ??= this.#parts.clock.wallMs();
     this.#offered = undefined;
     this.#redial();
+  }
+
+  /** Offers the streams and follows the answers. Resolves with true when there is something else to offer; the connection stays then. */
+  async #plan(hub: HubConnection): Promise<boolean> {
+    this.#cancelDecision();
+    this.#planning = new AbortController();
+    const { signal } = this.#planning;
+    const offered = await this.#parts.streams.offered();
+    this.#offered = offered;
+    // Streams may have come while their paths were looked up.
+    void this.#checkOffered();
+    try {
+      for await (const wanted of hub.plan(offered, signal)) {
+        this.#tries = 0;
+        this.#awaySinceMs = undefined;
+        this.#follow(hub, wanted);
+        this.#decideLater(offered, wanted);
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    }
+    return signal.aborted && !this.#isStopped;
   }
 
   /** What the hub does not want by then may be deleted. */

@@ -44,7 +44,7 @@ export interface HubConnection {
   /** The node of the hub. */
   readonly hub: string;
   /** Says what the edge has, and yields what the hub wants, again after each change. Ends with the connection. */
-  plan(offered: readonly OfferedStream[]): AsyncIterable<readonly WantedStream[]>;
+  plan(offered: readonly OfferedStream[], signal: AbortSignal): AsyncIterable<readonly WantedStream[]>;
   /** The next sequence of a log of this edge that the hub's stream has not. */
   position(target: string, log: string): Promise<number>;
   /** Begins to send a log. */

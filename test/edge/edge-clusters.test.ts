@@ -87,6 +87,18 @@ describe('edges of one hub', () => {
     await pair.stop();
   });
 
+  it('stay connected when they define a stream', async () => {
+    const pair = new EdgePair(5, { account: rights });
+    await pair.start();
+    const seen: unknown[] = [];
+    pair.cluster.node('hub').bus.subscribe('/device/**', ({ value }) => seen.push(value));
+    await pair.define('edge', 'readings');
+    pair.cluster.node('edge').bus.publish('/device/b1', 20);
+    await pair.cluster.pass(1000);
+    assert.deepEqual(seen, [20]);
+    await pair.stop();
+  });
+
   it('go on sending a stream that gets a new definition', async () => {
     const pair = new EdgePair(4);
     await pair.start();

@@ -77,6 +77,22 @@ describe('a stream at its limits', () => {
     assert.equal((await cluster.settle(all.info())).next, 13);
   });
 
+  for (const node of ['a', 'b']) {
+    it(`sends a slow reader on node ${node} little more than a megabyte ahead`, async () => {
+      const definition = { retention: { untilAcknowledged: true } };
+      const stream = await define(definition);
+      await cluster.settle(Promise.all(Array.from({ length: 50 }, () => stream.append('x'.repeat(100_000)))));
+      const events = (await define(definition, node)).read({ untilNow: true })[Symbol.asyncIterator]();
+      await cluster.settle(events.next());
+      await cluster.pass(5000);
+      // What still comes after the deletion was in memory.
+      await cluster.settle(stream.consumer('worker').acknowledge(50));
+      let held = 0;
+      while ((await cluster.settle(events.next())).done !== true) held += 1;
+      assert.ok(held > 0 && held <= 12, `${held} events`);
+    });
+  }
+
   it('ends its readers with an error when the home stops, and no other node takes its place', async () => {
     const ended = assert.rejects(lastValueFrom((await define()).read().toObservable()), { code: 'unavailable' });
     await cluster.pass(100);

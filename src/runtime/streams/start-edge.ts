@@ -130,7 +130,7 @@ async function dialHub(
   };
   return {
     hub: link.peer.name,
-    plan: (offered) => client.plan({ offered }),
+    plan: (offered, signal) => client.plan({ offered }, { signal }),
     position: (target, log) => client.position({ stream: target, log }),
     open: (wanted, log) => openLine(client, wanted.target, { log, pace }),
     close: () => {

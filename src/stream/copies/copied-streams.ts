@@ -69,8 +69,11 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
       checkSameDefinition(stream, known.row.definition, definition);
       return;
     }
-    const { newId, clock } = this.#parts;
-    await this.#addNew({ stream, id: newId(), definition, createdMs: clock.wallMs() }).create();
+    const { newId, clock, dataNodes } = this.#parts;
+    const holder = this.#addNew({ stream, id: newId(), definition, createdMs: clock.wallMs() });
+    await holder.create();
+    // The stream exists even if its copy does not come in time. The log and `info` say so.
+    if (dataNodes().length > 0) await Promise.allSettled([holder.home?.confirmations.wait(1, 0)]);
   }
 
   async redefine(stream: string, definition: StreamDefinition): Promise<void> {
