@@ -162,7 +162,7 @@ export class EdgeAgent {
       }
       this.#hub = hub;
       logger.info('this edge is connected with its hub', { hub: hub.hub });
-      for (let isChanged = true; isChanged; ) isChanged = await this.#plan(hub);
+      for (let isChanged = true; isChanged;) isChanged = await this.#plan(hub);
       logger.info('this edge lost its hub and dials again', { hub: hub.hub });
     } catch (error) {
       const text = 'this edge cannot reach its hub; what it records is kept and sent later';

@@ -26,21 +26,30 @@ describe('edges of one hub', () => {
     for (const node of ['e1', 'e2']) await startEdge(cluster, node, 'hall', ['e1:7700']);
     const { bus } = await cluster.settle(cluster.start('e3', { label: 'hall', seeds: ['e1:7700'] }));
     await cluster.settle(hub.streams.define('all', collected));
-    await cluster.settle(cluster.node('e2').streams.define('readings', { topics: ['/device/**'] }));
+    const readings = await cluster.settle(cluster.node('e2').streams.define('readings', { topics: ['/device/**'] }));
     const seen: unknown[] = [];
     hub.bus.subscribe('/device/**', ({ value }) => seen.push(value));
     bus.subscribe('/news', ({ value }) => seen.push(value));
     bus.respond('/device/b1/command', ({ value }) => seen.push(value));
-    for (const round of [1, 2]) {
-      if (round === 2) cluster.kill('e1', 'silent');
-      await cluster.pass(15_000);
+    const rounds = [1, 2, 3, 4, 5, 6, 7, 8];
+    for (const round of rounds) {
+      if (round === 8) cluster.kill('e1', 'silent');
+      await cluster.pass(round === 8 ? 30_000 : 300);
+      const { upstream } = await cluster.settle(readings.info());
+      assert.deepEqual(
+        upstream?.map(({ unknownSinceMs }) => unknownSinceMs),
+        [undefined],
+      );
       bus.publish(`/device/b${round}`, 'report');
       hub.bus.publish('/news', 'news');
       await cluster.settle(hub.bus.request('/device/b1/command', 'command'));
       await cluster.pass(1000);
       assert.deepEqual(seen.splice(0).map(String).toSorted(), ['command', 'news', 'report']);
     }
-    assert.deepEqual(await cluster.settle(readHub(cluster)), ['hall /device/b1', 'hall /device/b2']);
+    assert.deepEqual(
+      await cluster.settle(readHub(cluster)),
+      rounds.map((round) => `hall /device/b${round}`),
+    );
   });
 
   it('can have the same devices if their accounts have prefixes', async () => {

@@ -1,4 +1,5 @@
 import { ignoringSink } from '../../spi/ignoring-sink.js';
+import { isNodeName } from '../../core/ids.js';
 import { emptyBytes } from '../../core/bytes.js';
 import { textToBytes } from '../../core/text.js';
 import { type IncomingStream, type LinkPeer, type Stream, type StreamSink, streamErrorCodes } from '../../spi/links.js';
@@ -83,7 +84,7 @@ export class HelloAcceptor {
     const peer = toPeer(message, commonVersion(message, options.wireVersions) ?? 0, options.capabilities);
     this.#onProved({
       message,
-      peer: this.#account === undefined ? peer : { ...peer, account: this.#account },
+      peer: this.#account === undefined ? peer : { ...peer, name: nameAccountLink(message), account: this.#account },
       welcome: () => stream.nextAndComplete(emptyBytes, encodeWelcome()),
       refuse: (why) => refuseHello(stream, why),
     });
@@ -92,4 +93,12 @@ export class HelloAcceptor {
 
 function refuseHello(stream: Stream, why: HelloRefusal): void {
   stream.fail(streamErrorCodes.rejected, textToBytes(why));
+}
+
+/** With the name of a node behind it, this capability lets several nodes use one account. Each replaces only its own earlier link. */
+export const accountNodeCapability = 'node:';
+
+function nameAccountLink({ name, capabilities }: HelloMessage): string {
+  const node = capabilities.find((one) => one.startsWith(accountNodeCapability))?.slice(accountNodeCapability.length);
+  return node === undefined || node === name || !isNodeName(node) ? name : `${name}/${node}`;
 }

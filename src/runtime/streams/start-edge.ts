@@ -1,4 +1,5 @@
 import { GuestLinks } from '../../cluster/link/guest-links.js';
+import { accountNodeCapability } from '../../cluster/link/hello-acceptor.js';
 import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.js';
 import { resolveLinkOptions } from '../../cluster/link/link-options.js';
 import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
@@ -102,7 +103,7 @@ async function dialHub(
     resolveLinkOptions({
       helloTimeoutMs: dialMs,
       keys: [key],
-      capabilities: [...codec.capabilities, ...capabilitiesOf(createOwnEngine)],
+      capabilities: [...codec.capabilities, ...capabilitiesOf(createOwnEngine), accountNodeCapability + node],
     }),
   );
   const link = await dialFirst(links, hub);

@@ -263,7 +263,8 @@ class StreamPort implements AnswerPort, StreamSink {
   }
 
   get caller(): string {
-    return this.#stream.link.peer.name;
+    const { account, name } = this.#stream.link.peer;
+    return account ?? name;
   }
 
   get credit(): number {
