@@ -1,6 +1,7 @@
 /** A node of the objects bench. It owns objects and serves a plain service with the same work, or it calls them. */
 import assert from 'node:assert/strict';
 import { pathToFileURL } from 'node:url';
+import type { NodePlacement } from '../../src/cluster/placement/node-placement.js';
 import type * as Package from '../../src/index.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { closedLoop, type LoopResult } from '../harness/closed-loop.js';
@@ -54,7 +55,8 @@ export const roles: Roles = {
         const states = new Map(Array.from({ length: 1000 }, (_, index) => [keyOf(index), { paid: 0 }]));
         node.rpc.register(orders, { quote: ({ key, price }) => price + (states.get(key)?.paid ?? 0) });
       },
-      info: () => placement.info()[0],
+      // Counting the records too would take the node more time than the move.
+      info: () => (placement as NodePlacement).countSlots()[0],
       types: () => node.rpc.invoke('scalebus.objects', 'types', undefined, { node: name }),
       memory: () => {
         globalThis.gc?.();
@@ -128,6 +130,7 @@ class Caller {
       await this.#node.objects.get(order, keyOf((this.#paid * 7919) % keys)).pay(1);
       this.#samples.add((performance.now() - since) * 1000);
     };
+    clearInterval(this.#timer);
     this.#samples.reset();
     this.#timer = setInterval(() => {
       for (; dueAt <= performance.now(); dueAt += 1) this.#probes.push(pay(dueAt));

@@ -18,6 +18,8 @@ interface ObjectCase extends Case {
 const transferBytesPerSecond = 32_000_000;
 const large = { keys: 100_000, bytes: 1000 };
 const load = { keys: 1000, concurrency: 1024 };
+const moveGoals = { 'of the throttle': { atMost: 1.5 }, 'wait p99 ms': { atMost: 50 } };
+const throttleMs = (1000 * large.keys * large.bytes) / transferBytesPerSecond;
 const cases: readonly ObjectCase[] = [
   {
     name: 'read on another node',
@@ -34,11 +36,18 @@ const cases: readonly ObjectCase[] = [
     goals: { 'calls/s': { atLeast: 100_000 } },
   },
   {
-    name: 'move 100,000 of 1 KB',
+    name: 'move 100,000 of 1 KB to a third node',
     payload: large.bytes,
     concurrency: 1,
-    once: move,
-    goals: { 'of the throttle': { atMost: 1.5 }, 'wait p99 ms': { atMost: 50 } },
+    once: moveToThird,
+    goals: moveGoals,
+  },
+  {
+    name: 'move 100,000 of 1 KB to a second node',
+    payload: large.bytes,
+    concurrency: 1,
+    once: moveToSecond,
+    goals: moveGoals,
   },
   { name: 'idle objects', payload: undefined, concurrency: 1, once: idle, goals: { 'B each': { atMost: 200 } } },
 ];
@@ -92,14 +101,47 @@ async function change(nodes: Nodes, run: Run): Promise<Round> {
   return round;
 }
 
+/** Two nodes have 150,000 objects. A third one gets two thirds of them, as owner or as copy. Each of the two sends half, within its own limit. */
+async function moveToThird(nodes: Nodes): Promise<Round> {
+  const [caller, joiner, ...old] = [
+    await nodes.add('caller'),
+    await nodes.add('joiner'),
+    await nodes.add('a'),
+    await nodes.add('b'),
+  ];
+  const filling = { ...large, keys: large.keys * 1.5 };
+  const all = [joiner, ...old];
+  await define(old);
+  await caller.ask('fill', filling);
+  await caller.ask('probe', filling.keys);
+  await joiner.ask('define');
+  await Promise.all(all.map((agent) => agent.ask('begin')));
+  await until(async () => (await infoOf(old[0])).moving > 0 || (await infoOf(joiner)).copies > 0);
+  await caller.ask('probe', filling.keys);
+  const moveMs = await until(async () => {
+    const infos = await Promise.all(all.map(infoOf));
+    return (
+      areCalm(infos) &&
+      infos.every(({ copies, slots }) => copies < 0.37 * slots) &&
+      infos.reduce((sum, { copies }) => sum + copies, 0) === infos[0]?.slots
+    );
+  });
+  const { p99us } = await caller.ask<LoopResult['delays']>('delays');
+  await Promise.all(all.map((agent) => agent.ask('end')));
+  await caller.ask('check', filling);
+  return { figures: { 'move ms': moveMs, 'of the throttle': moveMs / (throttleMs / 2), 'wait p99 ms': p99us / 1000 } };
+}
+
 /**
  * A second node joins the only owner. It gets every object as a copy at once, and half of them as the owner when it has served for five
  * seconds. The time is the sum of these two steps, without the wait between them.
  */
-async function move(nodes: Nodes): Promise<Round> {
+async function moveToSecond(nodes: Nodes): Promise<Round> {
   const [caller, old, joiner] = [await nodes.add('caller'), await nodes.add('old'), await nodes.add('joiner')];
   await define([old]);
   await caller.ask('fill', large);
+  await Promise.all([old.ask('begin'), joiner.ask('begin')]);
+  await caller.ask('load', { ...load, work: 'change', seconds: 0.5 });
   await caller.ask('probe', large.keys);
   await joiner.ask('define');
   const copyMs = await until(async () => {
@@ -111,11 +153,13 @@ async function move(nodes: Nodes): Promise<Round> {
   await caller.ask('probe', large.keys);
   const handOverMs = await until(() => isCalm([old, joiner]));
   const handing = await caller.ask<LoopResult['delays']>('delays');
+  await Promise.all([old.ask('end'), joiner.ask('end')]);
   await caller.ask('check', large);
-  const throttleMs = (1000 * large.keys * large.bytes) / transferBytesPerSecond;
   const waitMs = Math.max(copying.p99us, handing.p99us) / 1000;
   return {
     figures: {
+      'p99 ms of the copy': copying.p99us / 1000,
+      'p99 ms of the handover': handing.p99us / 1000,
       'copy ms': copyMs,
       'handover ms': handOverMs,
       'of the throttle': (copyMs + handOverMs) / throttleMs,
@@ -139,7 +183,7 @@ async function idle(nodes: Nodes): Promise<Round> {
 
 async function measure(caller: Agent, owners: readonly Agent[], work: LoadOptions['work'], { options }: Run) {
   const all = [caller, ...owners];
-  await caller.ask('load', { ...load, work, seconds: Math.max(options.warmSeconds, options.smoke ? 0 : 1) });
+  await caller.ask('load', { ...load, work, seconds: Math.max(options.warmSeconds, options.smoke ? 0 : 2) });
   await Promise.all(all.map((agent) => agent.ask('begin')));
   const { ops, opsWithDrain, seconds, delays } = await caller.ask<LoopResult>('load', {
     ...load,
@@ -167,11 +211,14 @@ function infoOf(agent: Agent): Promise<RoleInfo> {
 }
 
 async function isCalm(owners: readonly Agent[]): Promise<boolean> {
-  const infos = await Promise.all(owners.map(infoOf));
+  return areCalm(await Promise.all(owners.map(infoOf)));
+}
+
+function areCalm(infos: readonly RoleInfo[]): boolean {
   const isOwned = infos.reduce((sum, { owned }) => sum + owned, 0) === infos[0]?.slots;
   return (
     isOwned &&
-    (owners.length === 1 || infos.every(({ owned, moving, incomplete }) => owned > 0 && moving + incomplete === 0))
+    (infos.length === 1 || infos.every(({ owned, moving, incomplete }) => owned > 0 && moving + incomplete === 0))
   );
 }
 

@@ -4,6 +4,9 @@ import { ByteWriter } from './bytes.js';
 export class BytePool {
   #writer = new ByteWriter(0);
   #start = 0;
+  /** The memory of the writer. A view is made faster from it than by `subarray`. */
+  #bytes = this.#writer.buffer;
+  #memory = this.#bytes.buffer;
 
   /** Begins a message. No other message may begin before `end`. */
   begin(expectedBytes: number): ByteWriter {
@@ -18,11 +21,17 @@ export class BytePool {
   end(): Uint8Array {
     const { buffer, length } = this.#writer;
     if (buffer.length > bufferBytes) this.#writer = new ByteWriter(0);
-    return buffer.subarray(this.#start, length);
+    if (buffer !== this.#bytes) {
+      this.#bytes = buffer;
+      this.#memory = buffer.buffer;
+    }
+    return new Uint8Array(this.#memory, this.#start, length - this.#start);
   }
 
   copy(source: Uint8Array, start: number, end: number): Uint8Array {
-    this.begin(end - start).range(source, start, end);
+    const writer = this.begin(end - start);
+    if (end - start > 32) writer.range(source, start, end);
+    else for (let at = start; at < end; at += 1) writer.u8(source[at] ?? 0);
     return this.end();
   }
 }

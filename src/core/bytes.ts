@@ -74,6 +74,7 @@ export class ByteWriter {
   text(value: string): void {
     // UTF-8 takes at most three bytes for a UTF-16 unit. The length is only known afterwards; if it needs more bytes, the text is moved.
     this.#reserve(value.length * 3 + 8);
+    if (value.length <= 40 && this.#ascii(value)) return;
     const lengthAt = this.#length;
     const written = textInto(value, this.#bytes.subarray(lengthAt + 1));
     if (written < 0x80) {
@@ -158,6 +159,20 @@ export class ByteWriter {
   /** Returns a copy of what was written. */
   take(): Uint8Array {
     return this.#bytes.slice(0, this.#length);
+  }
+
+  /** For a short text a loop is faster than the encoder. Returns false if the text is not ASCII. */
+  #ascii(value: string): boolean {
+    const bytes = this.#bytes;
+    let at = this.#length;
+    bytes[at++] = value.length;
+    for (let index = 0; index < value.length; index += 1) {
+      const unit = value.charCodeAt(index);
+      if (unit >= 0x80) return false;
+      bytes[at++] = unit;
+    }
+    this.#length = at;
+    return true;
   }
 
   #reserve(moreBytes: number): void {

@@ -41,7 +41,10 @@ function isPairHalf(text: string, index: number, unit: number): boolean {
 
 /** False for a text with one half of a surrogate pair. UTF-8 replaces each with U+FFFD, so different texts could become equal. */
 export function isWellFormed(text: string): boolean {
-  return !/\p{Surrogate}/u.test(text);
+  // A loop is several times faster for a short text such as a key.
+  let index = 0;
+  while (index < text.length && index < 64 && text.charCodeAt(index) < 0xd800) index += 1;
+  return index === text.length || !/\p{Surrogate}/u.test(text);
 }
 
 /** A decoder for the text of files, which throws on bytes that are not text in this encoding. */

@@ -10,6 +10,7 @@
 import { BytePool } from '../core/byte-pool.js';
 import { ByteReader, type ByteWriter, emptyBytes } from '../core/bytes.js';
 import { ClusterError } from '../core/errors.js';
+import { RepeatedText } from '../core/repeated-text.js';
 import type { Codec } from '../spi/codec.js';
 import { methodLengthMax } from './define-object.js';
 
@@ -48,6 +49,7 @@ export const nonePlanned: readonly PlannedCall[] = [];
 /** Writes and reads calls, answers and records. Its methods throw `invalid-value`. */
 export class ObjectWire {
   readonly #codec: Codec;
+  readonly #method = new RepeatedText();
   readonly #pool = new BytePool();
 
   constructor(codec: Codec) {
@@ -64,7 +66,7 @@ export class ObjectWire {
 
   readCall(bytes: Uint8Array): ObjectCall {
     const reader = new ByteReader(bytes);
-    return { kind: reader.u8(), name: reader.text(nameBytesMax), input: this.#read(reader) };
+    return { kind: reader.u8(), name: this.#method.read(reader, bytes, nameBytesMax), input: this.#read(reader) };
   }
 
   writeValue(value: unknown): Uint8Array {

@@ -17,6 +17,8 @@ export interface ArrivedCall {
   readonly from: string;
   /** Names the call, if its caller may send it again. */
   readonly id: CallId | undefined;
+  /** When a call of another node came in. */
+  readonly arrivedAt?: MonotonicMs;
   readonly deadlineAt: MonotonicMs;
   /** True if nobody waits for the answer any more. */
   readonly isOver: boolean;

@@ -49,7 +49,7 @@ export function acceptCall({ stream, payload }: IncomingStream, deps: ArrivingCa
 class RemoteCall implements ArrivedCall, StreamSink {
   isOver = false;
   readonly body: Uint8Array;
-  readonly deadlineAt: MonotonicMs;
+  readonly arrivedAt: MonotonicMs;
   readonly #stream: Stream;
   readonly #head: CallHead;
   readonly #deps: ArrivingCallsDeps;
@@ -60,7 +60,11 @@ class RemoteCall implements ArrivedCall, StreamSink {
     this.#head = head;
     this.#deps = deps;
     this.body = body;
-    this.deadlineAt = after(deps.clock.now(), head.remainingMs);
+    this.arrivedAt = deps.clock.now();
+  }
+
+  get deadlineAt(): MonotonicMs {
+    return after(this.arrivedAt, this.#head.remainingMs);
   }
 
   get key(): string {

@@ -12,6 +12,12 @@ export interface LineCall {
  * comes back, or the route changes, the others wait until none is on its way. Then they are sent again in their order.
  */
 export class CallLine {
+  readonly role: string;
+  readonly key: string;
+  /** The slot of the key in a role with the most slots. Its low bits are the slot in other roles. */
+  readonly hash: number;
+  /** The next line in its bucket. */
+  next: CallLine | undefined = undefined;
   /** Calls that have not ended. */
   open = 0;
   /** Calls that are on their way or run. */
@@ -23,6 +29,12 @@ export class CallLine {
   /** The owner that the last refusal named. */
   hint: string | undefined = undefined;
   #waiting: LineCall[] | undefined = undefined;
+
+  constructor(role: string, key: string, hash: number) {
+    this.role = role;
+    this.key = key;
+    this.hash = hash;
+  }
 
   get hasWaiting(): boolean {
     return this.#waiting !== undefined;
@@ -48,3 +60,34 @@ export class CallLine {
     }
   }
 }
+
+/** The lines with open calls. Most calls add one and remove it, and a `Map` would rebuild its table all the time. */
+export class CallLines {
+  readonly #buckets: (CallLine | undefined)[] = Array.from({ length: bucketCount });
+
+  /** Finds the line of a key, or adds it. */
+  lineOf(role: string, key: string, hash: number): CallLine {
+    const bucket = hash & (bucketCount - 1);
+    const first = this.#buckets[bucket];
+    for (let line = first; line !== undefined; line = line.next) {
+      if (line.key === key && line.role === role) return line;
+    }
+    const line = new CallLine(role, key, hash);
+    line.next = first;
+    this.#buckets[bucket] = line;
+    return line;
+  }
+
+  remove(line: CallLine): void {
+    const bucket = line.hash & (bucketCount - 1);
+    let before = this.#buckets[bucket];
+    if (before === line) this.#buckets[bucket] = line.next;
+    else {
+      while (before !== undefined && before.next !== line) before = before.next;
+      if (before !== undefined) before.next = line.next;
+    }
+    line.next = undefined;
+  }
+}
+
+const bucketCount = 16_384;

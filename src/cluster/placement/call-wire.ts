@@ -1,15 +1,16 @@
 /**
  * A call to the owner of a key is one RSocket request. Its data is what the handler gets.
  *
- *     request metadata     text role, text key, varints remainingMs, number, oldestOpen, series, u8 follows;
+ *     request metadata     text role, text key, varints remainingMs, number, oldestOpen unless the number is 0, series, u8 follows;
  *                          if another node passes it on: text owner, text caller, varint epoch of the caller
  *     answer metadata      nothing: the data is the answer; or text owner: the call did not run and belongs there, empty if that is unknown
  */
 import { BytePool } from '../../core/byte-pool.js';
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { ByteReader } from '../../core/bytes.js';
 import type { NodeId } from '../../core/ids.js';
 import { nodeNameBytesMax } from '../../core/limits.js';
 import type { PayloadView } from '../../core/payload-view.js';
+import { RepeatedText } from '../../core/repeated-text.js';
 import { keyBytesMax, roleNameBytesMax } from '../../protocol/placement/placement-wire.js';
 import type { CallId } from './arrived-call.js';
 
@@ -32,12 +33,12 @@ export interface CallHead {
 
 /** The metadata of a request. */
 export function writeCallHead(head: CallHead): Uint8Array {
-  writer.reset();
+  const writer = pool.begin(headBytes + 3 * head.key.length);
   writer.text(head.role);
   writer.text(head.key);
   writer.varint(Math.max(0, Math.ceil(head.remainingMs)));
   writer.varint(head.number);
-  writer.varint(head.oldestOpen);
+  if (head.number > 0) writer.varint(head.oldestOpen);
   writer.varint(head.series);
   writer.u8(head.follows ? 1 : 0);
   if (head.relay !== undefined) {
@@ -45,18 +46,22 @@ export function writeCallHead(head: CallHead): Uint8Array {
     writer.text(head.relay.caller.name);
     writer.varint(head.relay.caller.epoch);
   }
-  return writer.take();
+  return pool.end();
 }
 
 /** Returns `undefined` if it is malformed. */
 export function readCallHead({ bytes, metadataStart, metadataEnd }: PayloadView): CallHead | undefined {
   const reader = new ByteReader(bytes, metadataStart, metadataEnd);
+  const role = roleName.read(reader, bytes, roleNameBytesMax);
+  const key = reader.text(keyBytesMax);
+  const remainingMs = reader.varint();
+  const number = reader.varint();
   const head = {
-    role: reader.text(roleNameBytesMax),
-    key: reader.text(keyBytesMax),
-    remainingMs: reader.varint(),
-    number: reader.varint(),
-    oldestOpen: reader.varint(),
+    role,
+    key,
+    remainingMs,
+    number,
+    oldestOpen: number > 0 ? reader.varint() : 0,
     series: reader.varint(),
     follows: reader.u8() === 1,
     relay: reader.remaining === 0 ? undefined : readRelay(reader),
@@ -76,9 +81,9 @@ export function callId({ name, epoch }: NodeId, number: number, oldestOpen: numb
 
 /** The metadata of an answer that names the owner. */
 export function writeOwner(owner: string | undefined): Uint8Array {
-  writer.reset();
+  const writer = pool.begin(headBytes);
   writer.text(owner ?? '');
-  return writer.take();
+  return pool.end();
 }
 
 /** The owner that an answer names; `undefined` if it names none. */
@@ -93,4 +98,6 @@ export function takeData(payload: PayloadView): Uint8Array {
 }
 
 const pool = new BytePool();
-const writer = new ByteWriter(256);
+const roleName = new RepeatedText();
+/** Room for all but the key, in the usual case. */
+const headBytes = 256;

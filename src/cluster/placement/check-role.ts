@@ -27,7 +27,7 @@ export function checkRole(role: PlacementRole): void {
 export function checkKey(key: string): void {
   // A UTF-16 unit has at most three bytes of UTF-8.
   const isShort = key.length * 3 <= keyBytesMax || utf8Length(key) <= keyBytesMax;
-  if (key.length > 0 && isShort && isWellFormed(key) && !key.startsWith(ownKeyMark)) return;
+  if (key.length > 0 && isShort && isWellFormed(key) && key[0] !== ownKeyMark) return;
   throw new ClusterError(
     'invalid-value',
     `a key has 1 to ${keyBytesMax} bytes of valid UTF-8, and does not begin with a zero character`,

@@ -1,11 +1,11 @@
-import { emptyBytes } from '../../core/bytes.js';
+import type { CancelToken } from '../../core/cancel.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import type { WheelEntry } from '../../core/timer-wheel.js';
-import type { Link, Stream, StreamFault, StreamRequest, StreamSink } from '../../spi/links.js';
+import type { Link, Stream, StreamFault, StreamSink } from '../../spi/links.js';
 import type { KeyCall as KeyCallRequest } from '../../spi/placement.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
 import { faultToError, findSizeFault, isRefusal } from './call-faults.js';
@@ -29,18 +29,15 @@ export interface KeyCallOwner {
   /** A number that is higher each time. */
   nextSequence(): number;
   /** Finds the owner. `hint` is the node that another one named. */
-  findTarget(call: KeyCallRequest, hint: string | undefined): CallTarget;
+  findTarget(line: CallLine, hint: string | undefined): CallTarget;
   /** Resumes the line of the call when the owner may be known. Returns false if too many calls are open. */
   wait(call: KeyCall): boolean;
   /** The call has ended. */
   ended(call: KeyCall): void;
 }
 
-/** One call to the owner of a key, wherever that is. It is the request, the receiver of its answer and its own deadline. */
-export class KeyCall implements ArrivedCall, LineCall, StreamRequest, StreamSink, WheelEntry {
-  readonly kind = 'placement';
-  readonly interaction = 'response';
-  readonly credit = 1;
+/** One call to the owner of a key, wherever that is. It is the receiver of its answer and its own deadline. */
+export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
   readonly request: KeyCallRequest;
   readonly deadlineAt: MonotonicMs;
   /** See `CallHead.number`. */
@@ -49,7 +46,6 @@ export class KeyCall implements ArrivedCall, LineCall, StreamRequest, StreamSink
   /** A call that is not ordered has a line of its own. */
   readonly line: CallLine;
   isOver = false;
-  metadata: Uint8Array = emptyBytes;
   wheelNext: WheelEntry | undefined = undefined;
   wheelPrevious: WheelEntry | undefined = undefined;
   wheelSlot = -1;
@@ -88,11 +84,6 @@ export class KeyCall implements ArrivedCall, LineCall, StreamRequest, StreamSink
     return this.request.body;
   }
 
-  /** Part of the request. */
-  get data(): Uint8Array {
-    return this.request.body;
-  }
-
   get from(): string {
     return this.#owner.self.name;
   }
@@ -102,13 +93,10 @@ export class KeyCall implements ArrivedCall, LineCall, StreamRequest, StreamSink
   }
 
   begin(): Promise<Uint8Array> {
-    const promise = new Promise<Uint8Array>((resolve, reject) => {
-      this.#resolve = resolve;
-      this.#reject = reject;
-    });
-    this.#unlisten = this.request.cancel?.listen(() =>
-      this.#end(new ClusterError('cancelled', 'the caller cancelled the call')),
-    );
+    const promise = new Promise<Uint8Array>(capture);
+    this.#resolve = captured.resolve;
+    this.#reject = captured.reject;
+    if (this.request.cancel !== undefined) this.#listen(this.request.cancel);
     if (!this.isOver) this.attempt(undefined);
     return promise;
   }
@@ -116,7 +104,7 @@ export class KeyCall implements ArrivedCall, LineCall, StreamRequest, StreamSink
   /** Sends the call to the owner, as far as this node knows it. */
   attempt(hint: string | undefined): void {
     const { request, line } = this;
-    const target = this.#owner.findTarget(request, hint);
+    const target = this.#owner.findTarget(line, hint);
     if (target.kind === 'no-role' && !this.#wasLost && this.#timeoutMs - this.#remainingMs > noRoleMs) {
       this.#end(new ClusterError('not-found', `no node has the role ${request.role}`, { ran: false }));
       return;
@@ -195,6 +183,10 @@ export class KeyCall implements ArrivedCall, LineCall, StreamRequest, StreamSink
     // As above.
   }
 
+  #listen(cancel: CancelToken): void {
+    this.#unlisten = cancel.listen(() => this.#end(new ClusterError('cancelled', 'the caller cancelled the call')));
+  }
+
   get #remainingMs(): number {
     return this.#hasWaited ? this.deadlineAt - this.#owner.clock.now() : this.#timeoutMs;
   }
@@ -208,7 +200,7 @@ export class KeyCall implements ArrivedCall, LineCall, StreamRequest, StreamSink
 
   #send(link: Link, owner: string): void {
     const { request, line, number } = this;
-    this.metadata = writeCallHead({
+    const metadata = writeCallHead({
       role: request.role,
       key: request.key,
       remainingMs: this.#remainingMs,
@@ -218,13 +210,16 @@ export class KeyCall implements ArrivedCall, LineCall, StreamRequest, StreamSink
       follows: line.sent > 1,
       relay: owner === link.peer.name ? undefined : { owner, caller: this.#owner.self },
     });
-    const tooLarge = findSizeFault(link, this.metadata.length + request.body.length, false);
+    const tooLarge = findSizeFault(link, metadata.length + request.body.length, false);
     if (tooLarge !== undefined) {
       this.#end(tooLarge);
       return;
     }
     this.#mayRun = true;
-    const stream = link.open(this, this);
+    const stream = link.open(
+      { kind: 'placement', interaction: 'response', credit: 1, metadata, data: request.body },
+      this,
+    );
     if (typeof stream === 'string') this.#wait();
     else this.#stream = stream;
   }
@@ -274,6 +269,17 @@ const movesMax = 3;
 const noRoleMs = 1000;
 /** Calls to one key that may be repeated and are on their way together. */
 const repeatableMax = 256;
+
+/** The functions of the newest promise. This saves a closure for each call. */
+const captured: { resolve: (answer: Uint8Array) => void; reject: (error: ClusterError) => void } = {
+  resolve: ignore,
+  reject: ignore,
+};
+
+function capture(resolve: typeof captured.resolve, reject: typeof captured.reject): void {
+  captured.resolve = resolve;
+  captured.reject = reject;
+}
 
 function ignore(): void {
   // Replaced when the call begins.

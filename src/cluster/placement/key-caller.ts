@@ -4,8 +4,9 @@ import { TimerWheel } from '../../core/timer-wheel.js';
 import { keyToSlot } from '../../protocol/placement/key-slot.js';
 import type { Link, Links } from '../../spi/links.js';
 import type { KeyCall as KeyCallRequest } from '../../spi/placement.js';
-import { CallLine } from './call-line.js';
+import { CallLine, CallLines } from './call-line.js';
 import { type CallTarget, KeyCall, type KeyCallOwner } from './key-call.js';
+import { slotsMax } from './placement-rows.js';
 import type { RoleHome } from './role-home.js';
 import type { RoleView } from './role-view.js';
 
@@ -26,8 +27,8 @@ export class KeyCaller implements KeyCallOwner {
   readonly #deps: KeyCallerDeps;
   readonly #deadlines: TimerWheel;
   readonly #waiting = new Map<string, Set<CallLine>>();
-  /** Lines of ordered calls, by role and key. */
-  readonly #lines = new Map<string, Map<string, CallLine>>();
+  /** Created by the first ordered call. */
+  #lines: CallLines | undefined;
   /** Numbers of the open calls that may be repeated. */
   readonly #repeatable = new Set<number>();
   /** Since when owners have no link to this node. */
@@ -50,7 +51,12 @@ export class KeyCaller implements KeyCallOwner {
   call(request: KeyCallRequest): Promise<Uint8Array> {
     const number = request.repeat === true ? (this.#lastNumber += 1) : 0;
     if (number > 0) this.#repeatable.add(number);
-    const line = request.ordered === true ? this.#lineOf(request) : new CallLine();
+    const { role, key } = request;
+    const hash = keyToSlot(key, slotsMax);
+    const line =
+      request.ordered === true
+        ? (this.#lines ??= new CallLines()).lineOf(role, key, hash)
+        : new CallLine(role, key, hash);
     line.open += 1;
     const call = new KeyCall(this, request, number, line);
     this.#deadlines.set(call, call.deadlineAt);
@@ -93,13 +99,13 @@ export class KeyCaller implements KeyCallOwner {
     this.#deadlines.expireAll();
   }
 
-  findTarget({ role, key }: KeyCallRequest, hint: string | undefined): CallTarget {
+  findTarget({ role, key, hash }: CallLine, hint: string | undefined): CallTarget {
     const { findHome, findView, links } = this.#deps;
     const home = findHome(role);
     const view = findView(role);
     if (view === undefined || (home === undefined && view.nodes.size === 0)) return { kind: 'no-role' };
     const self = this.self.name;
-    const owner = hint ?? view.directory.ownerOf(keyToSlot(key, view.slots))?.node ?? self;
+    const owner = hint ?? view.directory.ownerOf(hash & (view.slots - 1))?.node ?? self;
     if (home !== undefined && (owner === self || home.owns(key))) return { kind: 'here', owner: self, route: home };
     const link = owner === self ? undefined : (links.findLink(owner) ?? this.#findRelay(owner, view));
     return link === undefined ? { kind: 'wait' } : { kind: 'link', owner, route: link };
@@ -115,7 +121,7 @@ export class KeyCaller implements KeyCallOwner {
     const { request, line, number } = call;
     this.#deadlines.cancel(call);
     line.open -= 1;
-    if (line.open === 0 && request.ordered === true) this.#lines.get(request.role)?.delete(request.key);
+    if (line.open === 0 && request.ordered === true) this.#lines?.remove(line);
     if (number > 0) {
       this.#repeatable.delete(number);
       while (this.oldestOpen <= this.#lastNumber && !this.#repeatable.has(this.oldestOpen)) this.oldestOpen += 1;
@@ -124,14 +130,6 @@ export class KeyCaller implements KeyCallOwner {
     if (draining === undefined || call.sequence > draining.upTo) return;
     draining.open -= 1;
     if (draining.open === 0) draining.done();
-  }
-
-  #lineOf({ role, key }: KeyCallRequest): CallLine {
-    let lines = this.#lines.get(role);
-    if (lines === undefined) this.#lines.set(role, (lines = new Map()));
-    let line = lines.get(key);
-    if (line === undefined) lines.set(key, (line = new CallLine()));
-    return line;
   }
 
   /** A link to a node that can pass calls on. The nodes take turns, because one of them may have no link to the owner either. */

@@ -31,10 +31,9 @@ export class SlotCalls {
     this.#running = new Uint32Array(parts.machine.context.slots.length);
   }
 
-  serve(slot: number, call: ArrivedCall): void {
+  serve(slot: number, call: ArrivedCall, now: MonotonicMs = call.arrivedAt ?? this.#parts.clock.now()): void {
     const state = this.#parts.machine.context.slots[slot];
     if (state === undefined) return;
-    const now = this.#parts.clock.now();
     const mayRun = !this.#draining.has(slot) && this.#parts.machine.isServing(slot, now);
     if (!mayRun && this.#isComing(state)) {
       this.#hold(slot, call);
@@ -51,7 +50,7 @@ export class SlotCalls {
     const held = this.#held.get(slot);
     if (held === undefined) return;
     this.#held.delete(slot);
-    for (const call of held) if (!call.isOver) this.serve(slot, call);
+    for (const call of held) if (!call.isOver) this.serve(slot, call, this.#parts.clock.now());
   }
 
   /** Looks at all calls that are held back. Called regularly. */
@@ -133,6 +132,7 @@ export class SlotCalls {
       return;
     }
     if (isThenable(result)) this.#await(state, call, result);
+    else if (isRead(result) && this.#parts.changes.isConfirmed(slot)) call.answer(result.answer);
     else this.#confirm(slot, call, result);
   }
 
@@ -192,6 +192,10 @@ export class SlotCalls {
 /** Most calls that wait for one slot. */
 const heldMax = 10_000;
 const drainPatienceMs = 500;
+
+function isRead({ change, others, confirmed }: CallResult): boolean {
+  return change === undefined && others === undefined && confirmed === undefined;
+}
 
 function lostError(key: string): ClusterError {
   return new ClusterError('link-lost', `another node owns ${key} now; the call may have changed it`);

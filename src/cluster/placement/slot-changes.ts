@@ -72,6 +72,11 @@ export class SlotChanges {
     return unconfirmed ?? (pending === undefined ? undefined : findRecord(pending, key)?.change);
   }
 
+  /** True if everything that can be read of the slot is confirmed. */
+  isConfirmed(slot: number): boolean {
+    return this.#pending[slot] === undefined && this.#machine.isConfirmed(slot);
+  }
+
   /** Calls `done` when everything that can be read of the slot now is confirmed. */
   whenConfirmed(slot: number, done: Confirmed): void {
     const pending = this.#pending[slot];

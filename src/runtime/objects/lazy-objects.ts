@@ -1,9 +1,10 @@
 import { ClusterError, readField } from '../../core/errors.js';
 import { describeGiven } from '../../core/option-checks.js';
-import { defineObject, isMethodName } from '../../object/define-object.js';
+import { defineObject } from '../../object/define-object.js';
 import type { NodeObjects, ObjectAddress } from '../../object/node-objects.js';
-import type { KeyedObjects, NamedType, ObjectCallOptions, ObjectClient, ObjectType } from '../../spi/objects.js';
+import type { KeyedObjects, NamedType, ObjectClient, ObjectType } from '../../spi/objects.js';
 import type { KeyPlacement } from '../../spi/placement.js';
+import { UntypedClient } from './object-client.js';
 
 /** Loads the module of keyed objects at its first use: other programs do not pay for it. */
 export class LazyObjects implements KeyedObjects {
@@ -12,14 +13,8 @@ export class LazyObjects implements KeyedObjects {
   #objects: NodeObjects | undefined;
   /** Calls that wait for the module. Later calls must not overtake them. */
   #early = 0;
-  /** A caller may know only the name of a type, so every name is a method. */
-  readonly #client: ProxyHandler<ObjectAddress> = {
-    get: (address, name) => {
-      if (typeof name !== 'string' || !isMethodName(name)) return Reflect.get(address, name);
-      return (input: unknown, options?: ObjectCallOptions) =>
-        this.#objects?.call(address, name, input, options) ?? this.#callEarly(address, name, input, options);
-    },
-  };
+  readonly #call: NodeObjects['call'] = (address, name, input, options) =>
+    this.#objects?.call(address, name, input, options) ?? this.#callEarly(address, name, input, options);
 
   constructor(start: () => Promise<NodeObjects>) {
     this.#start = start;
@@ -36,7 +31,7 @@ export class LazyObjects implements KeyedObjects {
 
   get<Type extends NamedType>(type: Type | string, key: string): ObjectClient<Type>;
   get(type: NamedType | string, key: string): object {
-    return new Proxy(toAddress(type, key), this.#client);
+    return new UntypedClient(this.#call, toAddress(type, key));
   }
 
   async explain(type: NamedType | string, key: string): Promise<KeyPlacement> {
@@ -56,13 +51,13 @@ export class LazyObjects implements KeyedObjects {
   }
 }
 
-function nameOf(type: unknown): string {
-  const name = typeof type === 'string' ? type : readField(type, 'name');
+function nameOf(type: NamedType | string | undefined): string {
+  const name = typeof type === 'string' ? type : type?.name;
   if (typeof name === 'string') return name;
   throw new ClusterError('invalid-options', `give an object type or its name, not ${describeGiven(type)}`);
 }
 
-function toAddress(type: unknown, key: unknown): ObjectAddress {
+function toAddress(type: NamedType | string, key: unknown): ObjectAddress {
   if (typeof key === 'string') return { type: nameOf(type), key };
   throw new ClusterError('invalid-value', `the key of an object is a text, not ${describeGiven(key)}`);
 }
