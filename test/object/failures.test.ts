@@ -36,7 +36,7 @@ function startLoad(nodes: Awaited<ReturnType<typeof startCounters>>, repeat: boo
 }
 
 describe('keyed objects when nodes fail', function () {
-  this.timeout(300_000);
+  this.timeout(900_000);
 
   for (const seed of seeds) {
     it(`fails no call and keeps their order in a rolling restart, seed ${seed}`, async () => {

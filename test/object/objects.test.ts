@@ -27,7 +27,9 @@ async function startLists(first: Step, second: Step = ({ state }, input) => stat
   return { nodes, cluster: nodes.cluster, owner, count, list: nodes.get(other, 'k') };
 }
 
-describe('keyed objects', () => {
+describe('keyed objects', function () {
+  this.timeout(120_000);
+
   it('answers with one object for each key, also to a node without the type', async () => {
     const nodes = await new ObjectNodes(counter).start('abc');
     const { objects } = await nodes.startCaller('d');
@@ -83,6 +85,14 @@ describe('keyed objects', () => {
     );
     assert.match(String((results[2] as PromiseRejectedResult).reason), /\[remote\] no three/);
     assert.deepEqual(await nodes.settle(list.all()), [1, 2, 4, 5, 6]);
+  });
+
+  it('sends the input as it was at the call, also while the module loads', async () => {
+    const { nodes, list } = await startLists(() => undefined);
+    await nodes.startCaller('d');
+    const input = { n: 0 };
+    await nodes.settle(Promise.all(upTo(2).map((n) => nodes.get('d', 'k').second(Object.assign(input, { n })))));
+    assert.deepEqual(await nodes.settle(list.all()), [{ n: 1 }, { n: 2 }]);
   });
 
   it('refuses state that cannot be stored, and keeps the earlier state', async () => {

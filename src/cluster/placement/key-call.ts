@@ -149,7 +149,9 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
     this.#moves += 1;
     this.line.hint = owner;
     this.#wait();
-    if (this.#moves < movesMax || (owner !== undefined && this.#moves % movesMax !== 0)) this.#resumeLine();
+    const { clock } = this.#owner;
+    if (this.#moves < movesMax) this.#resumeLine();
+    else if (this.#moves < 4 * movesMax) clock.setTimer(after(clock.now(), this.#moves), () => this.line.resume());
   }
 
   fail(error: ClusterError, ran: boolean): void {
@@ -263,7 +265,7 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
 }
 
 const timeoutMsDefault = 10_000;
-/** After this number of nodes that do not own the key, the call waits for newer tables. */
+/** After this number of nodes that do not own the key, the call pauses for some milliseconds. Later it waits for newer tables. */
 const movesMax = 3;
 /** How long a call waits for a node with the role. */
 const noRoleMs = 1000;

@@ -1,3 +1,4 @@
+import { findDataFault } from '../../core/data.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { describeGiven } from '../../core/option-checks.js';
 import { defineObject } from '../../object/define-object.js';
@@ -25,7 +26,9 @@ export class LazyObjects implements KeyedObjects {
     const parts = typeof given === 'string' ? [given, definition] : [nameOf(given), readField(given, 'definition')];
     // `defineObject` checks what it gets.
     const type: ObjectType = Reflect.apply(defineObject, undefined, parts);
-    (await this.#load()).define(type);
+    const objects = await this.#load();
+    if (this.#early === 0) this.#objects = objects;
+    objects.define(type);
     return type;
   }
 
@@ -42,12 +45,14 @@ export class LazyObjects implements KeyedObjects {
     return (this.#starting ??= this.#start());
   }
 
-  async #callEarly(...call: Parameters<NodeObjects['call']>): Promise<unknown> {
+  async #callEarly(...[address, name, input, options]: Parameters<NodeObjects['call']>): Promise<unknown> {
+    // The caller may change its input before the module is there to encode it.
+    const kept = findDataFault(input) === undefined ? structuredClone(input) : input;
     this.#early += 1;
     const objects = await this.#load();
     this.#early -= 1;
     if (this.#early === 0) this.#objects = objects;
-    return objects.call(...call);
+    return objects.call(address, name, kept, options);
   }
 }
 
