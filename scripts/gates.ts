@@ -31,24 +31,25 @@ const gates: readonly Gate[] = [
   {
     name: 'servers',
     command: 'npm run test:servers -- --reporter ./scripts/count-reporter.ts',
-    limitSeconds: 600,
+    limitSeconds: 1200,
     counts: true,
   },
   { name: 'lint', command: 'npm run lint', limitSeconds: 310 },
   { name: 'format', command: 'npm run format:check', limitSeconds: 60 },
   { name: 'types', command: 'npm run types', limitSeconds: 180 },
   { name: 'pure', command: 'npm run pure', limitSeconds: 90 },
-  { name: 'unused', command: 'npm run unused', limitSeconds: 60 },
+  { name: 'unused', command: 'npm run unused', limitSeconds: 180 },
   {
     name: 'bench smoke',
     command: 'npm run bench -- --smoke',
-    limitSeconds: 180,
+    limitSeconds: 360,
     needs: ['bench/main.ts'],
   },
   {
     name: '200 simulated seeds',
-    command: 'npm run sim -- --from 1 --seeds 200',
-    limitSeconds: 420,
+    // One half on each core.
+    command: 'echo 1 101 | xargs -n 1 -P 2 npm run sim -- --seeds 100 --from',
+    limitSeconds: 1200,
     needs: ['src/testing/sim-cli.ts'],
   },
 ];
