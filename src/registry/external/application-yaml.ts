@@ -24,6 +24,7 @@ const names = new Map([
 ]);
 /** Settings that only tune a Java client. */
 const javaNames = new Set(['driverclassname', 'retrypolicy', 'blockuntilconnected']);
+const storeNames = new Set(['zookeeper', 'etcd', 'mysql', 'postgresql']);
 const timeNames = ['sessionMs', 'heartbeatMs', 'timeoutMs'];
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000 };
 
@@ -32,7 +33,7 @@ export function readApplicationYaml(text: string, variables: Variables): Fields 
   const block = toFields(findBlock(text));
   const type = block['type'] === undefined ? undefined : toName(String(toValue('type', block['type'], variables)));
   // The blocks of other stores may name variables that are not set here.
-  const used = Object.entries(block).filter(([name, value]) => type === undefined || name === type || !isFields(value));
+  const used = Object.entries(block).filter(([name]) => type === undefined || name === type || !storeNames.has(name));
   const options: Fields = Object.fromEntries(used.map(([name, value]) => [name, toValue(name, value, variables)]));
   for (const store of Object.values(options).filter(isFields)) {
     for (const name of timeNames.filter((time) => time in store)) {

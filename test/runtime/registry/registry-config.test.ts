@@ -52,6 +52,7 @@ describe('the registry block of an application.yaml', () => {
       'needs a block': 'server: { port: 1 }',
       'several profiles': `${mysql}---\n${mysql}`,
       'variable PASS': `${mysql}    password: \${PASS}`,
+      tls: `${mysql}  type: mysql\n  tls: { key: secret }`,
       pasword: `${mysql}    pasword: secret`,
       'line 4': `${mysql}    password: *secret`,
       quotes: `${mysql}    password: !secret`,

@@ -42,6 +42,8 @@ export class EtcdGateway {
   async watch(body: object, signal: AbortSignal, onResult: (result: unknown) => void): Promise<never> {
     await this.#logIn();
     const request = this.#request(this.#servers.current, 'watch', { agent: false, signal });
+    // A firewall may drop an idle connection without a word.
+    request.setSocketKeepAlive(true, 10_000);
     this.#watches.add(request);
     try {
       const input = await within(this.#context.clock, this.#context.timeoutMs, responseOf(request, body));
@@ -76,7 +78,11 @@ export class EtcdGateway {
     const server = this.#servers.current;
     const request = this.#request(server, path, { agent: this.#agent });
     try {
-      return this.#parse(await within(this.#context.clock, timeoutMs, responseOf(request, body).then(text)));
+      const response = responseOf(request, body);
+      const answer = this.#parse(await within(this.#context.clock, timeoutMs, response.then(text)));
+      const { statusCode } = await response;
+      if (statusCode !== 200) throw new Error(`HTTP status ${statusCode}`);
+      return answer;
     } catch (error) {
       if (error instanceof ClusterError) throw error;
       request.destroy();

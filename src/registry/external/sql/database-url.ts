@@ -31,7 +31,9 @@ export interface DatabaseAddress {
 /** Reads a plain or JDBC URL. Parameters that only tune a Java driver are ignored. Errors never show the URL, which may have a password. */
 export function readDatabaseUrl({ url: text, username, password, tls }: DatabaseOptions): DatabaseAddress {
   const url = parseUrl(text);
-  const parameters = new Map([...url.searchParams].map(([name, value]) => [name.toLowerCase(), value]));
+  const parameters = new Map(
+    [...url.searchParams].map(([name, value]) => [name.toLowerCase().replaceAll(/[-_]/g, ''), value]),
+  );
   const verifies = tls === undefined ? findTlsMode(parameters) : true;
   return {
     host: url.hostname.replaceAll(/[[\]]/g, ''),
@@ -67,7 +69,7 @@ function decode(part: string): string {
 function findTlsMode(parameters: ReadonlyMap<string, string>): boolean | undefined {
   const mode = parameters.get('sslmode')?.toLowerCase();
   if (mode !== undefined) return /^(?:disable|prefer|allow)/.test(mode) ? undefined : !/^(?:require|trust)/.test(mode);
-  const isOn = (name: string): boolean => parameters.get(name)?.toLowerCase() === 'true';
-  if (isOn('ssl') || isOn('verifyservercertificate')) return true;
+  const isOn = (name: string): boolean => !/^(?:false|0|no|off)$/i.test(parameters.get(name) ?? 'false');
+  if (isOn('ssl') || isOn('tls') || isOn('verifyservercertificate')) return true;
   return isOn('usessl') || isOn('requiressl') ? false : undefined;
 }

@@ -44,7 +44,9 @@ export async function loadMysql(): Promise<SqlDialect> {
       const stream = socket.connect(port, host);
       const client = await createConnection({ host, database, user, password, stream, rowsAsArray: true, ...secure });
       client.on('error', () => socket.destroy());
-      await client.query(`SET SESSION wait_timeout = ${idleSeconds}, autocommit = 1`);
+      await client.query(
+        `SET SESSION wait_timeout = ${idleSeconds}, net_read_timeout = ${idleSeconds}, autocommit = 1`,
+      );
       await client.query('SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED');
       return async (sql, values = []) => {
         // Bytes are sent as hexadecimal digits, which no SQL mode or character set can misread.
@@ -72,10 +74,15 @@ export async function loadPostgresql(): Promise<SqlDialect> {
       await client.query(`SET idle_in_transaction_session_timeout = '${idleSeconds}s'`);
       await client.query("SET default_transaction_isolation = 'read committed'");
       if (schema !== undefined) await client.query("SELECT set_config('search_path', $1, false)", [schema]);
+      const toLiteral = (value: SqlValue = null): string => {
+        if (value instanceof Uint8Array) return `decode('${Buffer.from(value).toString('hex')}', 'hex')`;
+        return typeof value === 'string' ? client.escapeLiteral(value) : String(value);
+      };
       return async (sql, values = []) => {
-        let number = 0;
-        const text = sql.replaceAll('?', () => `$${(number += 1)}`);
-        const { rows, rowCount } = await client.query({ text, values: [...values], rowMode: 'array' });
+        // With parameters, a statement is several messages, and the idle timeout does not run between them.
+        const remaining = values.values();
+        const text = sql.replaceAll('?', () => toLiteral(remaining.next().value));
+        const { rows, rowCount } = await client.query({ text, rowMode: 'array' });
         return { rows, count: rowCount ?? 0 };
       };
     },

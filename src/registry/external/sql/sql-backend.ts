@@ -35,7 +35,8 @@ class SqlBackend implements RegistryBackend {
   readonly #prefix: string;
   readonly #now: string;
   readonly #tables: SqlTables;
-  /** Reads and renewals have their own connection, so they never wait for the lock of the writers. */
+  /** Renewals wait neither for the lock of the writers nor for a large read. */
+  readonly #renewer: SqlConnection;
   readonly #reader: SqlConnection;
   readonly #writer: SqlConnection;
   readonly #reads: Batches<string, RegistryEntry | undefined>;
@@ -56,6 +57,7 @@ class SqlBackend implements RegistryBackend {
     this.#now = dialect.now;
     this.#tables = new SqlTables(namespace, dialect);
     this.#reader = new SqlConnection(context, `${dialect.name} at ${address.host}`, connect);
+    this.#renewer = new SqlConnection(context, `${dialect.name} at ${address.host}`, connect);
     this.#writer = new SqlConnection(context, `${dialect.name} at ${address.host}`, connect);
     this.#reads = new Batches(context, 500, async (paths) => {
       const found = await this.#reader.run((query) => this.#tables.read(query, paths, 'value'));
@@ -65,8 +67,10 @@ class SqlBackend implements RegistryBackend {
     this.#stops = [
       repeatEvery(context, pollMs, () => this.#followers.poll()),
       repeatEvery(context, sweepPauseMs, () => this.#sweep()),
-      // MySQL closes our idle connections. The sweep keeps the other one busy.
-      repeatEvery(context, sweepPauseMs, async () => void (await this.#reader.run((query) => query('SELECT 1')))),
+      // MySQL closes our idle connections. The sweep keeps the writer busy.
+      ...[this.#renewer, this.#reader].map((connection) =>
+        repeatEvery(context, sweepPauseMs, async () => void (await connection.run((query) => query('SELECT 1')))),
+      ),
     ];
   }
 
@@ -102,7 +106,7 @@ class SqlBackend implements RegistryBackend {
 
   async renewSession(id: string): Promise<boolean> {
     const sql = `UPDATE ${this.#prefix}_sessions SET expires_ms = ${this.#now} + session_ms WHERE id = ? AND expires_ms > ${this.#now}`;
-    return (await this.#reader.run((query) => query(sql, [id]))).count > 0;
+    return (await this.#renewer.run((query) => query(sql, [id]))).count > 0;
   }
 
   closeSession(id: string): Promise<void> {
@@ -111,8 +115,7 @@ class SqlBackend implements RegistryBackend {
 
   async close(): Promise<void> {
     for (const stop of this.#stops) stop();
-    this.#reader.close();
-    this.#writer.close();
+    for (const connection of [this.#renewer, this.#reader, this.#writer]) connection.close();
   }
 
   /** Every node ends expired sessions. Their keys are deleted by an ordinary commit, which all watches see. */

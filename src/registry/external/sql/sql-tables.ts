@@ -7,13 +7,14 @@ import type { SqlDialect, SqlQuery, SqlValue } from './dialects.js';
 
 const format = 1;
 const revisionsKept = 10_000;
-const pageRevisions = 128;
+const pageRevisionsMax = 128;
 const columns = 'revision, path, value, created, session_id';
 
 /** The statements for the keys and their history. docs/reference/formats.md describes the tables. */
 export class SqlTables {
   readonly #prefix: string;
   readonly #dialect: SqlDialect;
+  #pageRevisions = pageRevisionsMax;
 
   /** The prefix MUST be a checked name, because it becomes part of statements. */
   constructor(prefix: string, dialect: SqlDialect) {
@@ -61,8 +62,12 @@ export class SqlTables {
   }
 
   async history(query: SqlQuery, after: number): Promise<HistoryPage> {
-    const last = after + pageRevisions;
+    const count = this.#pageRevisions;
+    const last = after + count;
+    // If this page is too large for the deadline, the next attempt reads one revision.
+    this.#pageRevisions = 1;
     const { revision, rows } = await this.#select(query, 'changes WHERE revision > ? AND revision <= ?', [after, last]);
+    this.#pageRevisions = Math.min(pageRevisionsMax, 2 * count);
     const end = Math.min(revision, last);
     const history = Array.from({ length: end - after }, (_, index) => ({
       revision: after + index + 1,

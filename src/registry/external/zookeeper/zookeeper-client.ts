@@ -46,7 +46,10 @@ const refusals = new Map([
 
 /** One session of ZooKeeper, which moves to another server if needed. It sends no pings: only calls keep it alive. After its end, the next call opens a new one. */
 export class ZookeeperClient {
-  /** The session time that the server has granted. */
+  /**
+   * Half of the session time that the server has granted. A follower reports a call to the leader only with its next ping, so the last
+   * confirmed renewal may never count. The one before it then has to last.
+   */
   sessionMs: number;
   readonly #deps: ZookeeperClientDeps;
   #socket: ZookeeperSocket | undefined;
@@ -135,13 +138,13 @@ export class ZookeeperClient {
   async #greet(socket: ZookeeperSocket): Promise<void> {
     const { login, sessionMs } = this.#deps;
     const answer = await socket.ask(
-      [0, ...this.#lastSeen, sessionMs, ...this.#session, false],
+      [0, ...this.#lastSeen, 2 * sessionMs, ...this.#session, false],
       Math.min(this.#timeoutMs, connectMsMax),
     );
     const grantedMs = readInt(answer);
     this.#session = grantedMs > 0 ? [readInt(answer), readInt(answer), readBytes(answer)] : noSession;
     if (grantedMs <= 0) throw new ClusterError('unavailable', 'the session has expired');
-    this.sessionMs = grantedMs;
+    this.sessionMs = Math.floor(grantedMs / 2);
     if (login !== undefined) await socket.ask([authRequest, operations.auth, 0, 'digest', login], this.#timeoutMs);
   }
 }

@@ -27,9 +27,12 @@ describe('the URL of a database', () => {
       'sslmode=verify-full',
       'ssl=true',
       'sslmode=typo',
+      'ssl-mode=REQUIRED',
+      'ssl=1',
+      'tls',
     ];
     const checks = queries.map((query) => readDatabaseUrl({ url: `mysql://db/shop?${query}` }).ssl?.rejectUnauthorized);
-    assert.deepEqual(checks, [undefined, false, false, true, true, true]);
+    assert.deepEqual(checks, [undefined, false, false, true, true, true, false, true, true]);
   });
 
   it('is never shown in an error', () => {
