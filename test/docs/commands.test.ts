@@ -231,7 +231,8 @@ async function faultOfScalebus(args: readonly string[]): Promise<string | undefi
   const isNode = args[0] === 'node';
   await program.run(isNode ? [...args, '--config', '/no/such/file.yaml'] : args);
   const told = terminal.notes.join('\n');
-  return told.includes(reached) || (isNode && told.includes('ENOENT')) ? undefined : told;
+  const readsFile = isNode || args[0] === 'registry';
+  return told.includes(reached) || (readsFile && told.includes('ENOENT')) ? undefined : told;
 }
 
 async function commandNames(): Promise<string[]> {

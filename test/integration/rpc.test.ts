@@ -4,7 +4,7 @@ import { type EngineName, resolveNodeOptions } from '../../src/runtime/options/n
 import { checkRpc } from '../../src/testing/conformance/rpc.js';
 import type { RpcFixture } from '../../src/testing/conformance/rpc-fixture.js';
 import { startWholePair, type WholeNode } from '../cluster/rpc/whole-pair.js';
-import { realWaiter } from './link-waiter.js';
+import { realWaiter } from './link/link-waiter.js';
 import { drawLabel } from './process-fixture.js';
 
 describe('calls between whole nodes over TCP', function suite() {

@@ -1,10 +1,10 @@
 /** The engine rsocket-js as one side of a link, and as both. */
-import { addressToText } from '../../src/core/address.js';
-import { createOwnEngine, type EngineFactory } from '../../src/cluster/link/link-engine.js';
-import { rsocketJsEngines } from '../../src/cluster/link/rsocket-js-engine.js';
-import { loadRsocketJs } from '../../src/cluster/link/rsocket-js-module.js';
-import { checkLinks } from '../../src/testing/conformance/links.js';
-import { introduce } from '../cluster/link/link-world.js';
+import { addressToText } from '../../../src/core/address.js';
+import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.js';
+import { rsocketJsEngines } from '../../../src/cluster/link/rsocket-js-engine.js';
+import { loadRsocketJs } from '../../../src/cluster/link/rsocket-js-module.js';
+import { checkLinks } from '../../../src/testing/conformance/links.js';
+import { introduce } from '../../cluster/link/link-world.js';
 import { startNode } from './link-node.js';
 import { realWaiter } from './link-waiter.js';
 

@@ -19,8 +19,8 @@ import {
   stream,
   type ServiceClient,
   type RsocketServer,
-} from '../../src/index.js';
-import { drawLabel } from './process-fixture.js';
+} from '../../../src/index.js';
+import { drawLabel } from '../process-fixture.js';
 import { realWaiter } from './link-waiter.js';
 import { askNew, classOf, connectNew, connectOld, freePort, items, single } from './foreign-peers.js';
 

@@ -4,15 +4,15 @@ import { mkdtempSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { addressToText } from '../../src/core/address.js';
-import { type LinksFixture, RecordingSink, request } from '../../src/testing/conformance/link-pair.js';
-import { TlsConnections } from '../../src/transport/tls-connections.js';
-import type { GivenLinkOptions } from '../../src/cluster/link/link-options.js';
-import { NodeClock } from '../../src/runtime/nodejs/node-clock.js';
-import { checkLinks } from '../../src/testing/conformance/links.js';
-import { introduce } from '../cluster/link/link-world.js';
+import { addressToText } from '../../../src/core/address.js';
+import { type LinksFixture, RecordingSink, request } from '../../../src/testing/conformance/link-pair.js';
+import { TlsConnections } from '../../../src/transport/tls-connections.js';
+import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.js';
+import { NodeClock } from '../../../src/runtime/nodejs/node-clock.js';
+import { checkLinks } from '../../../src/testing/conformance/links.js';
+import { introduce } from '../../cluster/link/link-world.js';
 import { type NodeChoice, startNode } from './link-node.js';
-import { tlsFile } from './transport-fixture.js';
+import { tlsFile } from '../transport-fixture.js';
 import { realWaiter } from './link-waiter.js';
 
 describe('links over TCP', function suite() {
