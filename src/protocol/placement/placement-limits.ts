@@ -24,6 +24,8 @@ export interface PlacementLimits {
   readonly handoverMs: number;
   /** Slots that an owner hands over at the same time. */
   readonly handoversMax: number;
+  /** Slots that get new copies in one tick, besides those with waiting changes. */
+  readonly startsMax: number;
   /** Records are sent in pieces of this size. */
   readonly pieceBytes: number;
   /** Bytes of pieces for one node that may wait for their acknowledgement. */
@@ -46,6 +48,7 @@ export const placementLimits: PlacementLimits = {
   copyOfferMs: 20_000,
   handoverMs: 10_000,
   handoversMax: 32,
+  startsMax: 160,
   pieceBytes: 65_536,
   windowBytes: 524_288,
   waitingMax: 65_536,

@@ -222,13 +222,13 @@ function writeRecords(writer: ByteWriter, { index, number, records, unchanged, h
   for (const term of terms.keys()) writeTerm(writer, term);
   writer.varint(records.length);
   for (const [key, record] of records) {
-    writeKey(writer, key);
+    writer.text(key);
     writer.varint(terms.get(record.term) ?? 0);
     writer.varint(record.number);
     writer.block(record.value);
   }
   writer.varint(unchanged.length);
-  for (const key of unchanged) writeKey(writer, key);
+  for (const key of unchanged) writer.text(key);
   if (history !== undefined) writeHistory(writer, history);
 }
 
@@ -253,25 +253,10 @@ function readRecords(reader: ByteReader): Omit<RecordsMessage, 'kind' | 'slot' |
   return { index, number, records, unchanged, history, keep: (flags & flagKeep) !== 0 };
 }
 
-/** Like `writer.text`, but faster for the usual short ASCII key. */
-function writeKey(writer: ByteWriter, key: string): void {
-  const start = writer.open(key.length + 1);
-  const { buffer } = writer;
-  let bits = key.length;
-  for (let index = 0; index < key.length && bits < 0x80; index += 1) {
-    const unit = key.charCodeAt(index);
-    buffer[start + 1 + index] = unit;
-    bits |= unit;
-  }
-  buffer[start] = key.length;
-  if (bits < 0x80) writer.close(start + 1 + key.length);
-  else writer.text(key);
-}
-
 function writeChanges(writer: ByteWriter, changes: readonly KeyChange[]): void {
   writer.varint(changes.length);
   for (const { key, value } of changes) {
-    writeKey(writer, key);
+    writer.text(key);
     writer.u8(value === undefined ? 0 : 1);
     if (value !== undefined) writer.block(value);
   }

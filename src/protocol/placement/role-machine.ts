@@ -61,7 +61,15 @@ export class RoleMachine {
     this.#directoryRevision = context.directory.revision;
     this.#session = session;
     context.idleUntil = now + context.limits.copyOfferMs / 2;
-    for (const slot of context.slots) if (!this.#care(slot)) context.idleUntil = 0;
+    // After a node has joined, thousands of slots need new copies. Calls would wait if all of them began in one tick.
+    // A node that leaves has no time for that.
+    const startsMax = context.ranking.has(context.self) ? context.limits.startsMax : context.slots.length;
+    let starts = 0;
+    for (const slot of context.slots) {
+      const mayWait = this.#mayStartLater(slot);
+      if ((mayWait && starts >= startsMax) || !this.#care(slot)) context.idleUntil = 0;
+      if (mayWait && slot.ownership?.quietSince === undefined) starts += 1;
+    }
     if (context.memory.compact(context.slots)) context.idleUntil = 0;
   }
 
@@ -132,7 +140,11 @@ export class RoleMachine {
       slot.contents.change(key, value, memory);
       effects.changed(slot, key);
     }
-    this.#copies.change(slot, slot.ownership, changes, done);
+    const { ownership } = slot;
+    this.#copies.change(slot, ownership, changes, done);
+    if (ownership.followers.size === 0 && ownership.quietSince !== this.context.revision) {
+      this.#copies.care(slot, ownership);
+    }
   }
 
   /** Calls `done` when everything that can be read now is confirmed. Returns true if no wait is needed; then `done` is not called. */
@@ -224,6 +236,13 @@ export class RoleMachine {
   #care(slot: SlotState): boolean {
     const isQuiet = slot.ownership !== undefined && this.#careOwned(slot, slot.ownership);
     return slot.ownership === undefined ? this.#careUnowned(slot) : isQuiet;
+  }
+
+  /** True for an owned slot that was in order until the nodes changed, and for which no change waits. */
+  #mayStartLater(slot: SlotState): boolean {
+    const { ownership } = slot;
+    if (ownership?.quietSince === undefined || ownership.quietSince === this.context.revision) return false;
+    return ownership.waiting.length === 0 && !this.#isReplaced(slot, ownership);
   }
 
   #careOwned(slot: SlotState, ownership: Ownership): boolean {
