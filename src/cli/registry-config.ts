@@ -12,7 +12,7 @@ export function toRegistryOptions(
   acceptDamage: boolean,
 ): RegistryOptions | undefined {
   const given = voters ?? tree;
-  if (given === undefined || given === 'false') return acceptDamage ? { acceptDamage } : undefined;
+  if (given === undefined || findSwitch(given) === false) return acceptDamage ? { acceptDamage } : undefined;
   const fields = tree === undefined || !isFields(tree) ? [] : Object.entries(tree);
   return {
     ...Object.fromEntries(fields.map(([name, value]) => [name, readField(name, value)])),
@@ -21,13 +21,17 @@ export function toRegistryOptions(
   };
 }
 
+function findSwitch(tree: TextTree): boolean | undefined {
+  return typeof tree === 'string' && /^(?:true|false)$/i.test(tree) ? tree.toLowerCase() === 'true' : undefined;
+}
+
 function isFields(tree: TextTree): tree is Readonly<Record<string, TextTree>> {
   return typeof tree === 'object' && !Array.isArray(tree);
 }
 
 function readField(name: string, value: TextTree): unknown {
   if (name === 'voters') return readVoters(value);
-  if (name === 'acceptDamage' && (value === 'true' || value === 'false')) return value === 'true';
+  if (name === 'acceptDamage') return findSwitch(value) ?? value;
   if (isFields(value)) {
     return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, readField(key, item)]));
   }
@@ -35,7 +39,7 @@ function readField(name: string, value: TextTree): unknown {
 }
 
 function readVoters(tree: TextTree): readonly string[] | 'self' {
-  if (tree === 'true' || tree === 'self') return 'self';
+  if (findSwitch(tree) === true || tree === 'self') return 'self';
   if (typeof tree === 'string') return tree.split(',').map((address) => address.trim());
   if (!isFields(tree) && tree.every((item) => typeof item === 'string')) return tree;
   throw new ClusterError('invalid-options', 'the voters of the registry need a list such as [a:7700, b:7700, c:7700]');

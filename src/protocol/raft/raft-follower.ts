@@ -40,7 +40,8 @@ export class RaftFollower {
     if (!this.#take(request)) return false;
     this.#matched = Math.max(this.#matched, previousIndex + entries.length);
     journal.commitTo(Math.min(commit, this.#matched));
-    this.acknowledge();
+    // New entries are acknowledged when they are stored. A heartbeat never waits for the disk.
+    if (entries.length === 0 || journal.stored >= this.#matched) this.acknowledge();
     return true;
   }
 

@@ -17,8 +17,10 @@ export class HeldLock implements RegistryLock {
   readonly token: number;
   readonly condition: RegistryCondition;
   readonly #place: QueuePlace;
-  readonly #lost = new AbortController();
   readonly #listeners = new Subscription();
+  /** Made at the first use: many holders never ask for it. */
+  #lost: AbortController | undefined;
+  #reason: unknown;
   #releasing: Promise<void> | undefined;
 
   constructor(context: ClientContext, place: QueuePlace, name: string, token: number) {
@@ -36,6 +38,8 @@ export class HeldLock implements RegistryLock {
   }
 
   get lost(): AbortSignal {
+    this.#lost ??= new AbortController();
+    if (this.#listeners.closed) this.#lost.abort(this.#reason);
     return this.#lost.signal;
   }
 
@@ -62,7 +66,8 @@ export class HeldLock implements RegistryLock {
 
   #end(reason: unknown): void {
     this.#listeners.unsubscribe();
-    this.#lost.abort(reason);
+    this.#reason ??= reason;
+    this.#lost?.abort(reason);
   }
 }
 

@@ -77,22 +77,18 @@ export class Locks {
     const session = await unlessAborted(this.#session(), signal);
     this.#serial += 1;
     const place = new QueuePlace(this.#context, queue, session, this.#serial);
-    const ended = new AbortController();
-    const listeners = [signal, session.lost].map((source) => onAbort(source, (reason) => ended.abort(reason)));
     try {
       let listing = await unlessAborted(place.enter(value), signal);
       for (;;) {
         const { own, before } = place.locate(listing);
         if (before === undefined) return new HeldLock(this.#context, place, name, own.created);
         if (!mayWait) throw notGranted(name, 0);
-        listing = await place.waitBehind(before.path, listing.revision, ended.signal);
+        listing = await place.waitBehind(before.path, listing.revision, signal);
       }
     } catch (error) {
       // Usually the place is gone when the caller continues. A registry that does not answer must not delay the caller.
       await Promise.race([place.leave(), pause(this.#context.clock, retryMs)]);
       throw signal.aborted ? signal.reason : error;
-    } finally {
-      for (const unlisten of listeners) unlisten();
     }
   }
 }

@@ -2,7 +2,7 @@ import { ClusterError, mayHaveRun } from '../../core/errors.js';
 import type { RegistryEntry, RegistryListing, RegistryWrite } from '../../spi/registry-backend.js';
 import type { RegistrySession } from '../../spi/registry.js';
 import type { ClientContext } from './client-context.js';
-import { pause, repeat, retryMs, unlessAborted } from './waiting.js';
+import { onAbort, pause, repeat, retryMs, unlessAborted } from './waiting.js';
 
 /** One place in the queue of a lock: an ephemeral key. The oldest key of the queue holds the lock, and its revision is the token. */
 export class QueuePlace {
@@ -52,6 +52,16 @@ export class QueuePlace {
 
   /** Waits for a change of one key, so that a release wakes only one waiter. Resolves with the queue. */
   async waitBehind(path: string, revision: number, signal: AbortSignal): Promise<RegistryListing> {
+    const ended = new AbortController();
+    const listeners = [signal, this.session.lost].map((source) => onAbort(source, (reason) => ended.abort(reason)));
+    try {
+      return await this.#listAfterChange(path, revision, ended.signal);
+    } finally {
+      for (const unlisten of listeners) unlisten();
+    }
+  }
+
+  async #listAfterChange(path: string, revision: number, signal: AbortSignal): Promise<RegistryListing> {
     const { backend, clock } = this.#context;
     let unfollow: (() => void) | undefined;
     const changed = new Promise<void>((resolve) => {

@@ -127,7 +127,7 @@ export class VoterCalls {
         if (call.readAt !== readable) readable.send(encodeQueries([request]));
         call.readAt = readable;
       } else if (addresses.length === 0) this.#fail(call, noRegistryError());
-      else if (isOutage) this.#fail(call, outageError(addresses, isWrite(request) && call.sent > 0));
+      else if (isOutage) this.#fail(call, outageError(this.#finder, isWrite(request) && call.sent > 0));
     }
   }
 
@@ -186,8 +186,9 @@ function isWrite(request: Command | Query): boolean {
   return !('subject' in request) || request.type === 'add' || request.type === 'remove';
 }
 
-function outageError(addresses: readonly string[], mayHaveRun: boolean): ClusterError {
-  const text = `no majority of the voters ${addresses.join(', ')} answers; their first start needs all of them`;
+function outageError({ addresses, index }: LeaderFinder, mayHaveRun: boolean): ClusterError {
+  const todo = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
+  const text = `no majority of the voters answers (asked: ${addresses.join(', ')}); ${todo}`;
   if (mayHaveRun) return new ClusterError('link-lost', `the result of the write is unknown: ${text}`);
   return new ClusterError('quorum-lost', text);
 }

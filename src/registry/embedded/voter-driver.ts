@@ -175,7 +175,9 @@ export class VoterDriver {
     if (this.#isStopped) return;
     try {
       step?.();
-      this.#flushLater();
+      // Only a leader collects work until the end of the turn.
+      if (this.machine.role === 'leader') this.#flushLater();
+      else this.#flush();
     } catch (error) {
       this.#fail(error);
     }
