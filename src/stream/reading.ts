@@ -1,5 +1,4 @@
 import { Observable } from 'rxjs/internal/Observable';
-import type { Chunk } from '../protocol/stream/chunk.js';
 import type { StreamEvent, StreamGap, StreamReading } from '../spi/streams.js';
 import type { EventReader } from './event-reader.js';
 import type { ChunkSource } from './stream-host.js';
@@ -38,14 +37,13 @@ export class Reading implements StreamReading {
   }
 }
 
-/** Holds the events of one chunk, and the bytes of the next one. */
+/** Holds the events of one chunk at most. */
 class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   readonly #parts: ReadingParts;
   readonly #source: ChunkSource;
   readonly #reader: EventReader;
   readonly #stop = (): void => this.close();
   #events: StreamEvent[] = [];
-  #ahead: Promise<Chunk | undefined> | undefined;
   #at = 0;
   #isClosed = false;
 
@@ -100,14 +98,11 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   /** Replaces the events by those of the next chunk that has any. Returns false at the end. */
   async #load(): Promise<boolean> {
     for (;;) {
-      const chunk = this.#isClosed ? undefined : await (this.#ahead ?? this.#source.next());
+      const chunk = this.#isClosed ? undefined : await this.#source.next();
       if (chunk === undefined || this.#isClosed) {
         this.close();
         return false;
       }
-      // The disk works while this chunk is decoded. The next load throws its error, if a program still reads then.
-      this.#ahead = this.#source.next();
-      this.#ahead.catch(() => undefined);
       const events: StreamEvent[] = [];
       const add = (event: StreamEvent): void => void events.push(event);
       for (const batch of chunk.batches) this.#reader.read(batch, add, this.#parts.onGap);
