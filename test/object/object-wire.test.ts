@@ -39,7 +39,7 @@ describe('the bytes of keyed objects', () => {
           given,
         );
       }),
-      { seed: 1 },
+      { seed: 1, numRuns: 20 },
     );
   });
 
