@@ -1,3 +1,4 @@
+import { assert } from '../core/assert.js';
 import { after, type CancelTimer, type MonotonicMs } from '../core/clock.js';
 import type { Delivery } from '../protocol/mqtt/delivery.js';
 import type { AcknowledgePacket, ConnectPacket, Properties, ReasonPacket } from '../protocol/mqtt/packets.js';
@@ -8,11 +9,11 @@ import { OutgoingAliases } from '../protocol/mqtt/topic-aliases.js';
 import { pingresp, writeAcknowledgement, writeReason } from '../protocol/mqtt/write-packet.js';
 import { writePublish } from '../protocol/mqtt/write-publish.js';
 import type { PacketConnection, PacketHandlers } from '../spi/packet-owner.js';
-import type { BrokerGrant, BrokerRights } from './access.js';
+import type { BrokerGrant } from './access.js';
 import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import { type ClientTerms, expiryToMs } from './client-terms.js';
-import { IncomingMessages } from './incoming-messages.js';
+import { type ClientPartDeps, IncomingMessages } from './incoming-messages.js';
 import { SubscriptionRequests } from './subscription-requests.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import { RateLimit } from './access/rate-limit.js';
@@ -36,7 +37,6 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   readonly level: number;
   readonly receiveMax: number;
   readonly connectedAt: MonotonicMs;
-  readonly #rights: BrokerRights;
   readonly #deps: BrokerClientDeps;
   readonly #aliases: OutgoingAliases | undefined;
   readonly #device: DeviceView | undefined;
@@ -60,9 +60,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.receiveMax = terms.receiveMax;
     this.connectedAt = context.clock.now();
     this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax) : undefined;
-    const device = context.devices && new DeviceView(this, rights, context.devices);
-    this.#device = device;
-    this.#rights = device === undefined ? rights : { ...rights, mayRead: (topic) => device.mayRead(topic) };
+    this.#device = context.devices && new DeviceView(this, rights, context.devices);
     const { packetsPerSecondMax: packets = context.limits.packetsPerSecondMax } = rights;
     const { bytesPerSecondMax: bytes = context.limits.bytesPerSecondMax } = rights;
     this.#rate = packets + bytes > 0 ? new RateLimit(packets, bytes) : undefined;
@@ -78,24 +76,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   /** Continues the session, after CONNACK. */
   open(entry: SessionEntry): void {
-    const { context, terms, rights } = this.#deps;
+    const { context, rights } = this.#deps;
     const { session } = entry;
     this.#entry = entry;
-    const shared = {
-      context,
-      entry,
-      session,
-      terms,
-      rights: this.#rights,
-      device: this.#device,
-      proceed: () => this.#proceed(),
-      isOpen: () => !this.#isOver,
-      close: (code: number, why: string) => this.close(code, why),
-      send: (packet: Uint8Array) => this.#send(packet),
-      violate: (code: number, why: string) => this.#violate(code, why),
-    };
-    this.#incoming = new IncomingMessages(shared);
-    this.#requests = new SubscriptionRequests(shared);
     session.attach(this, context.clock.now());
     context.onClient('connected', this);
     // A client that finds its session does not subscribe again.
@@ -121,6 +104,34 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return 'wait';
   }
 
+  /** The parts are made by their first packet, because many clients only publish, only subscribe, or wait. */
+  #createPartDeps(): ClientPartDeps & { readonly isOpen: () => boolean } {
+    const { context, terms, rights } = this.#deps;
+    const entry = this.#entry;
+    assert(entry !== undefined, 'a session before the first packet');
+    return {
+      context,
+      entry,
+      session: entry.session,
+      terms,
+      rights: this.#device === undefined ? rights : { ...rights, mayRead: (topic) => this.mayRead(topic) },
+      device: this.#device,
+      proceed: () => this.#proceed(),
+      isOpen: () => !this.#isOver,
+      close: (code: number, why: string) => this.close(code, why),
+      send: (packet: Uint8Array) => this.#send(packet),
+      violate: (code: number, why: string) => this.#violate(code, why),
+    };
+  }
+
+  #openIncoming(): IncomingMessages {
+    return (this.#incoming ??= new IncomingMessages(this.#createPartDeps()));
+  }
+
+  #openRequests(): SubscriptionRequests {
+    return (this.#requests ??= new SubscriptionRequests(this.#createPartDeps()));
+  }
+
   #proceed(): void {
     if (this.#cancelPause === undefined && this.#incoming?.isFull !== true && this.#requests?.isWaiting !== true) {
       this.#deps.connection.proceed();
@@ -144,16 +155,16 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       const code = packet === 'malformed' ? codes.malformed : codes.protocolError;
       return this.#violate(code, `a packet of type ${(bytes[0] ?? 0) >> 4} is ${packet}`);
     }
-    if (packet.kind === 'publish') return this.#incoming?.onPublish(packet) ?? 'stop';
-    if (packet.kind === 'subscribe') return this.#requests?.subscribe(packet) ?? 'stop';
-    if (packet.kind === 'unsubscribe') return this.#requests?.unsubscribe(packet) ?? 'stop';
+    if (packet.kind === 'publish') return this.#openIncoming().onPublish(packet);
+    if (packet.kind === 'subscribe') return this.#openRequests().subscribe(packet);
+    if (packet.kind === 'unsubscribe') return this.#openRequests().unsubscribe(packet);
     if (packet.kind === 'pingreq') return this.#send(pingresp);
     if ('packetId' in packet) return this.#onAcknowledgement(packet);
     return this.#onReason(packet);
   }
 
   onLarge(start: Uint8Array): 'more' | 'stop' {
-    return this.#incoming?.onLarge(start) ?? 'stop';
+    return this.#openIncoming().onLarge(start);
   }
 
   onFault(fault: 'malformed' | 'too-large'): void {
@@ -175,7 +186,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   mayRead(topic: string): boolean {
-    return this.#rights.mayRead?.(topic) !== false;
+    return (this.#device ?? this.#deps.rights).mayRead?.(topic) !== false;
   }
 
   /** Disconnects the client with a reason. */
@@ -229,7 +240,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   #onAcknowledgement(packet: AcknowledgePacket): 'more' | 'stop' {
     const { kind, packetId, code } = packet;
-    if (kind === 'pubrel') this.#incoming?.onPubrel(packetId);
+    if (kind === 'pubrel') this.#openIncoming().onPubrel(packetId);
     else if (kind === 'puback' && packetId > packetIdMax) this.#device?.onPuback(packetId, code);
     else if (this.#giveToSession(packet)) this.#requests?.proceed();
     else if (this.#entry?.session.hasSent(packetId) === true) {

@@ -51,8 +51,9 @@ async function change(work: GuestWork, method: 'deny' | 'allow', target: DenyTar
   terminal.line(
     json ? toJson({ ...target, missing }) : `${method === 'deny' ? 'denied' : 'allowed'} ${describe(target)}`,
   );
-  if (missing.length > 0)
+  if (missing.length > 0) {
     terminal.note(`not confirmed by ${missing.join(', ')}; they get the change when they can be reached`);
+  }
 }
 
 async function list(work: GuestWork): Promise<void> {

@@ -77,11 +77,13 @@ function readOptions(file: ConfigFile): MqttBrokerOptions | undefined {
 function toValue(tree: TextTree, name: string, file: ConfigFile): unknown {
   if (name === 'headers') return tree;
   if (Array.isArray(tree)) return tree.map((item: TextTree) => toValue(item, name, file));
-  if (typeof tree !== 'string')
+  if (typeof tree !== 'string') {
     return Object.fromEntries(Object.entries(tree).map(([key, item]) => [key, toValue(item, key, file)]));
+  }
   if (/(?:Max|Ms|Copies|PerSecond)$/.test(name) && /^\d+$/.test(tree)) return Number(tree);
-  if (/^(?:insecure|mutual|devices)$/.test(name) && /^(?:true|false)$/i.test(tree))
+  if (/^(?:insecure|mutual|devices)$/.test(name) && /^(?:true|false)$/i.test(tree)) {
     return tree.toLowerCase() === 'true';
+  }
   const isPath = /^(?:file|aclFile|cert|key|ca|crl|publicKey)$/.test(name) && !tree.includes('-----BEGIN ');
   return isPath ? file.toPath(tree) : tree;
 }

@@ -38,7 +38,8 @@ function findIpv6(host: string): bigint | undefined {
   const [head = [], tail, more] = host.split('::').map((part) => (part === '' ? [] : part.split(':')));
   const zeros = tail === undefined ? 0 : Math.max(1, 8 - head.length - tail.length);
   const groups = [...head, ...Array.from({ length: zeros }, () => '0'), ...(tail ?? [])];
-  if (more !== undefined || groups.length !== 8 || !groups.every((group) => /^[\da-f]{1,4}$/i.test(group)))
+  if (more !== undefined || groups.length !== 8 || !groups.every((group) => /^[\da-f]{1,4}$/i.test(group))) {
     return undefined;
+  }
   return groups.reduce((ip, group) => (ip << 16n) | BigInt(`0x${group}`), 0n);
 }

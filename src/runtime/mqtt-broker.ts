@@ -10,7 +10,6 @@ import type { ClusterNode } from './cluster-node.js';
 import { checkRunning } from './running-node.js';
 import { UndoStack } from './undo-stack.js';
 
-
 /** The MQTT broker of one node. */
 export interface MqttBroker {
   /** `host:port` of the first listener. */
@@ -102,8 +101,9 @@ class BrokerOnNode implements MqttBroker {
 
   #running(): OpenBroker {
     if (this.#stopping !== undefined) throw new ClusterError('stopped', 'the broker has stopped');
-    if (this.#open === undefined)
+    if (this.#open === undefined) {
       throw new ClusterError('not-started', 'the broker does not run yet; await start() first');
+    }
     return this.#open;
   }
 

@@ -24,6 +24,7 @@ export function createWebSocketLayer(options: WebSocketLayerOptions): Layer {
   const upgrades = new WebSocketServer({
     noServer: true,
     clientTracking: false,
+    autoPong: false,
     maxPayload: options.frameBytesMax,
     handleProtocols: (offered) => options.protocols.find((name) => offered.has(name)) ?? false,
   });
@@ -57,10 +58,16 @@ function findFault({ url = '', headers }: IncomingMessage, options: WebSocketLay
   return 'the origin of the page is not in the option origins';
 }
 
+const pongBytesMax = 65_536;
+
 function toStream(socket: WebSocket): Duplex {
   const stream = createWebSocketStream(socket);
   socket.prependListener('message', (_data: unknown, isBinary: boolean) => {
     if (!isBinary) stream.pause().destroy(new Error('a text frame'));
+  });
+  // Answers to a client that does not read would fill the memory.
+  socket.on('ping', (data) => {
+    if (socket.bufferedAmount < pongBytesMax) socket.pong(data);
   });
   return stream;
 }

@@ -25,8 +25,9 @@ export function readAclFile(text: string): AclFile {
     } else throw lineError(number, '"user NAME", "topic ACCESS FILTER" or "pattern ACCESS FILTER"');
   }
   // As in mosquitto, `deny` wins wherever it stands in its list.
-  for (const rules of [...users.values(), patterns])
+  for (const rules of [...users.values(), patterns]) {
     rules.sort((one, other) => Number(one.allows) - Number(other.allows));
+  }
   return { users, patterns };
 }
 

@@ -77,8 +77,9 @@ export class DenyList {
     const earlier = this.#records.get(denyKey(record));
     // The clock of another node may be ahead.
     if (earlier !== undefined) return { ...record, changedMs: Math.max(record.changedMs, earlier.changedMs + 1) };
-    if (this.#records.size < recordsMax && (this.#tests.size < testsMax || findTest(record) === undefined))
+    if (this.#records.size < recordsMax && (this.#tests.size < testsMax || findTest(record) === undefined)) {
       return record;
+    }
     throw new ClusterError(
       'overloaded',
       `the deny list has room for ${recordsMax} entries, ${testsMax} of them patterns or ranges; remove some`,
@@ -143,10 +144,12 @@ export function readDenyRecord(given: unknown): DenyRecord {
   const by = kinds.find((kind) => kind === readField(given, 'by'));
   if (by === undefined) throw fault(`by is one of ${kinds.join(', ')}`);
   if (!isText(value)) throw fault('the value is a text of 1 to 1024 characters');
-  if (by === 'address' && findIpRange(value) === undefined)
+  if (by === 'address' && findIpRange(value) === undefined) {
     throw fault(`${value} is no IP address, and no range such as 10.0.0.0/8`);
-  if (!isTime(changedMs) || !(untilMs === undefined || isTime(untilMs)))
+  }
+  if (!isTime(changedMs) || !(untilMs === undefined || isTime(untilMs))) {
     throw fault('the end is a time in milliseconds since 1970');
+  }
   if (reason !== undefined && !isText(reason)) throw fault('the reason is a text of 1 to 1024 characters');
   return {
     by,

@@ -39,10 +39,12 @@ export class CommandWindow {
 
   /** The connection has ended. */
   end(): void {
-    for (const { reject } of this.#sent.values())
+    for (const { reject } of this.#sent.values()) {
       reject(new ClusterError('link-lost', 'the client left before it acknowledged'));
-    for (const { reject } of this.#waiting)
+    }
+    for (const { reject } of this.#waiting) {
       reject(new ClusterError('unavailable', 'the client left before the command was sent'));
+    }
   }
 
   #proceed(): void {

@@ -96,8 +96,9 @@ export class DeviceView implements DeviceClient {
   close(reason: CloseReason): void {
     const takesCommands = [...(this.#filters?.values() ?? [])].some((filter) => !filter.mayOnlyWatch);
     if (reason !== 'taken-over') this.#client.close(closeCodes[reason], `the device gateway says: ${reason}`);
-    else if (takesCommands)
+    else if (takesCommands) {
       this.#client.close(codes.takenOver, 'another client subscribed to the commands of its device');
+    }
   }
 
   /** Says whether the client gets the messages of a topic. A device would mistake its own reports for commands. */
@@ -109,8 +110,9 @@ export class DeviceView implements DeviceClient {
   onMessage({ topic, payload, qos, properties }: MessageFields): MessageOutcome | Promise<MessageOutcome> {
     const headers = properties?.userProperties === undefined ? noHeaders : toHeaders(properties.userProperties);
     const outcome = this.#open()?.onMessage({ topic, payload, qos, headers }) ?? 'retry';
-    if (this.#filters !== undefined && outcome !== 'topic-invalid' && outcome !== 'payload-invalid')
+    if (this.#filters !== undefined && outcome !== 'topic-invalid' && outcome !== 'payload-invalid') {
       this.#onOwnTopic(topic);
+    }
     return outcome;
   }
 

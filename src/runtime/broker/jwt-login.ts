@@ -27,8 +27,9 @@ export async function createJwtLogin(login: JwtLogin, files: WatchedFiles, clock
     }
     // The user name in CONNECT proves nothing.
     const { [userClaim]: user, acl, exp } = claims;
-    if (typeof user !== 'string' || (clientIdClaim !== undefined && claims[clientIdClaim] !== clientId))
+    if (typeof user !== 'string' || (clientIdClaim !== undefined && claims[clientIdClaim] !== clientId)) {
       return badCredentials;
+    }
     const rights = acl === undefined ? {} : aclToRights(acl, { clientId, user });
     return { kind: 'admitted', user, ...rights, ...(exp === undefined ? {} : { untilMs: exp * 1000 }) };
   };
@@ -51,8 +52,9 @@ const tokenFaults = [
 
 async function openKey({ secret, publicKey = '', jwksUrl }: JwtLogin, files: WatchedFiles): Promise<JWTVerifyGetKey> {
   if (jwksUrl !== undefined) return createRemoteJWKSet(new URL(jwksUrl));
-  if (secret === undefined)
+  if (secret === undefined) {
     return files.watch(isPem(publicKey) ? [] : [publicKey], (text = publicKey) => createPublicKey(text));
+  }
   const key = createSecretKey(secret, 'utf8');
   return () => key;
 }

@@ -49,10 +49,12 @@ export function resolveListener(listener: MqttListener, sharedTls: MqttTls | und
   if (place === undefined) throw optionError('option listen', `give ${listenerForms}`, url);
   const isSecure = place.scheme === 'mqtts' || place.scheme === 'wss';
   if (isSecure && tls === undefined) throw optionError('option tls', `give cert and key for ${url}`, undefined);
-  if (!isSecure && listener.tls !== undefined)
+  if (!isSecure && listener.tls !== undefined) {
     throw optionError('option listen', 'give mqtts:// or wss:// with tls', url);
-  if (advertise !== undefined && findAddress(advertise) === undefined)
+  }
+  if (advertise !== undefined && findAddress(advertise) === undefined) {
     throw optionError('option advertise', 'give host:port', advertise);
+  }
   return { ...place, advertise, origins, tls: isSecure ? tls : undefined, proxies: proxyProtocol?.map(toRange) };
 }
 

@@ -62,8 +62,9 @@ export class SharedDenyList {
         from === 0 && digest === list.digest ? [] : list.records.slice(from, from + pageMax),
     });
     const unlisten = rpc.listen(({ kind, instance }) => {
-      if (kind === 'added' && instance.service.name === contract.name && instance.node !== name)
+      if (kind === 'added' && instance.service.name === contract.name && instance.node !== name) {
         void this.#pull(instance.node);
+      }
     });
     await Promise.all(this.#peers().map((peer) => this.#pull(peer)));
     this.#plan();
