@@ -93,10 +93,15 @@ export class IncomingMessages {
   /** The message of a device goes to the gateway, and also to the subscribers of its topic. */
   #publish(message: Message, packetId: number): Outcome {
     const { entry, device, terms } = this.#deps;
-    const decoded = device?.onMessage(message) ?? 'topic-invalid';
-    if (decoded === 'topic-invalid') return entry.publish(message, packetId);
+    if (device === undefined) return entry.publish(message, packetId);
+    const decoded = device.onMessage(message);
     if (decoded === 'not-authorized') return codes.notAuthorized;
     const published = entry.publish(message, packetId);
+    if (decoded === 'topic-invalid') {
+      return typeof published === 'number'
+        ? device.onPlainMessage(message, published)
+        : published.then((code) => device.onPlainMessage(message, code));
+    }
     if (typeof decoded === 'string' && typeof published === 'number') return joinOutcomes(decoded, published, terms);
     return Promise.all([decoded, published]).then(([outcome, code]) => joinOutcomes(outcome, code, terms));
   }

@@ -83,8 +83,8 @@ export interface DeviceClientHandlers {
    * a promise delays the acknowledgement. After `retry` the component closes the connection, so that the device sends the message again.
    */
   onMessage(message: TransportMessage): MessageOutcome | Promise<MessageOutcome>;
-  /** The client subscribes to a topic filter of its transport. It gets messages only for granted filters. With `takesOver: false` another client keeps the device. */
-  onSubscribe(filter: string, options?: { readonly takesOver: boolean }): SubscribeOutcome;
+  /** The client subscribes to a topic filter of its transport. It gets messages only for granted filters. */
+  onSubscribe(filter: string): SubscribeOutcome;
   /** The client unsubscribes from a granted filter. */
   onUnsubscribe(filter: string): void;
   /** The connection has ended. Called exactly once, as the last event. A will, if it is due, comes before as a message. */

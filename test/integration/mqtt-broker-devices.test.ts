@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import type { MqttClient } from 'mqtt';
+import { type LogFields, silentLogger } from '../../src/core/logger.js';
 import { eventually } from './process-fixture.js';
 import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
 
@@ -47,7 +48,7 @@ describe('devices on the port of an MQTT broker', function devices() {
       await first.subscribeAsync(filter, { qos: 1 });
       await first.endAsync();
       const topics = obey(await real.connect(url, kept));
-      await (await real.connect(url)).subscribeAsync('room/r1/#');
+      await (await real.connect(url)).subscribeAsync('+/r1/#');
       for (const speed of [1, 2, 3]) assert.equal((await node.bus.request(fan, speed)).value, speed);
       assert.deepEqual(
         topics,
@@ -65,6 +66,32 @@ describe('devices on the port of an MQTT broker', function devices() {
     obey(newer);
     assert.equal((await node.bus.request(fan, 1)).value, 1);
   });
+
+  it('get commands at once when they come back with # beside their old connection', async () => {
+    const { node, url } = await real.start({ devices: true });
+    const [older, newer] = [await real.connect(url), await real.connect(url)];
+    for (const client of [older, newer]) await client.subscribeAsync('room/r1/#');
+    obey(newer);
+    assert.equal((await node.bus.request(fan, 1)).value, 1);
+    // Both may be plain subscribers of a topic that only looks like a device.
+    const message = nextMessage(older);
+    await newer.publishAsync('room/r1/light', 'on');
+    assert.equal(await message, 'room/r1/light on');
+  });
+
+  for (const qos of [0, 1] as const) {
+    it(`cause one warning when they send to a topic that nobody wants, at QoS ${qos}`, async () => {
+      const topics: unknown[] = [];
+      const logger = {
+        ...silentLogger,
+        warn: (_text: string, fields?: LogFields) => void topics.push(fields?.['topic']),
+      };
+      const client = await real.connect((await real.start({ devices: true }, { logger })).url);
+      await client.publishAsync('room/r1/reprot', '{}', { qos });
+      await client.publishAsync('tele/plug/SENSOR', '{}', { qos: 1 });
+      assert.deepEqual(topics, ['room/r1/reprot']);
+    });
+  }
 
   it('get a reason for a bad report and for a foreign device, and may use other topics', async () => {
     const { url } = await real.start({

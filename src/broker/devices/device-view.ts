@@ -23,6 +23,8 @@ export interface BrokerDevices {
   readonly accept: (client: DeviceClient) => void;
   /** For a filter that has all topics of a device: the filter of its commands. Clients that only watch a device use such filters too. */
   readonly findCommandsIn: (filter: string) => string | undefined;
+  /** Neither the gateway nor a subscriber wanted a message. */
+  readonly reportUnwanted: (topic: string) => void;
 }
 
 interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'remote' | 'user'> {
@@ -32,7 +34,7 @@ interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'rem
 /** A filter that has the commands of a device. */
 interface CommandFilter {
   readonly qos: Qos;
-  /** The client has not shown yet that it is the device. */
+  /** The client has not shown yet that it is the device, so it stays connected when another one takes over. */
   mayOnlyWatch: boolean;
 }
 
@@ -116,11 +118,17 @@ export class DeviceView implements DeviceClient {
     return outcome;
   }
 
+  /** The broker has published a message that was not for the gateway. Returns the given reason code. */
+  onPlainMessage({ topic, retain }: MessageFields, code: number): number {
+    if (code === codes.noSubscribers && !retain) this.#devices.reportUnwanted(topic);
+    return code;
+  }
+
   onSubscribe(filter: string, qos: Qos): void {
     const commands = this.#devices.findCommandsIn(filter);
     if (filter.startsWith('$') || this.#grant.maySubscribe?.(commands ?? filter) === false) return;
     const mayOnlyWatch = commands !== undefined;
-    if (this.#open()?.onSubscribe(filter, { takesOver: !mayOnlyWatch }) !== 'granted') return;
+    if (this.#open()?.onSubscribe(filter) !== 'granted') return;
     (this.#filters ??= new Map()).set(filter, { qos, mayOnlyWatch });
   }
 

@@ -147,20 +147,19 @@ export class DeviceGateway implements Startable {
     this.#devices.add(client);
     client.listen({
       onMessage: (message) => this.#onMessage(client, message),
-      onSubscribe: (filter, options) => this.#onSubscribe(client, filter, options?.takesOver ?? true),
+      onSubscribe: (filter) => this.#onSubscribe(client, filter),
       // Filters of one device may overlap, so its session ends with the connection and not with a filter.
       onUnsubscribe: () => undefined,
       onClosed: (end) => this.#devices.remove(client, end),
     });
   }
 
-  #onSubscribe(client: DeviceClient, filter: string, takesOver: boolean): SubscribeOutcome {
+  #onSubscribe(client: DeviceClient, filter: string): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
     if (device === undefined || !client.allows(device)) {
       if (device !== undefined || this.#deps.component.isShared !== true) this.#counters.filtersRefused += 1;
       return 'not-authorized';
     }
-    if (!takesOver && this.#deps.sessions.find(device) !== undefined) return 'granted';
     const session = this.#deps.sessions.open(device, client);
     return session !== undefined && this.#devices.find(session) !== undefined ? 'granted' : 'overloaded';
   }

@@ -142,13 +142,22 @@ async function openDevices({ node, settings, onStop }: BrokerPlan): Promise<Brok
   const options = given === true ? {} : given;
   const findCommandsIn = (filter: string): string | undefined =>
     options.protocol === undefined && /^[^/]+\/[^/]+\/#$/.test(filter) ? `${filter.slice(0, -1)}command/#` : undefined;
+  // Only once, because a message without a subscriber is normal for a broker.
+  let hasReported = false;
+  const reportUnwanted = (topic: string): void => {
+    if (hasReported) return;
+    hasReported = true;
+    const form = options.protocol === undefined ? '{product}/{device}/report' : 'a topic of its protocol';
+    const text = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
+    node.parts.logger.warn(text, { topic: topic.slice(0, 200) });
+  };
   let devices: BrokerDevices | undefined;
   const component: NetworkComponent = {
     kind: 'mqtt',
     local: settings.listeners[0].address,
     isShared: true,
     start: async (accept) => {
-      devices = { accept, findCommandsIn };
+      devices = { accept, findCommandsIn, reportUnwanted };
     },
     // The broker has disconnected its clients by then.
     stop: () => Promise.resolve(),
