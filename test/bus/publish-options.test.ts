@@ -65,7 +65,10 @@ describe('bus/publish-options', () => {
     const { bus } = cluster;
     const given = (value: unknown): never => value as never;
     const throwing: readonly (readonly [() => unknown, RegExp])[] = [
-      [() => bus.publish('/t', 1, given(5)), /the options of publish: give an object of key, headers, ttlMs, exceptGroups, not 5/],
+      [
+        () => bus.publish('/t', 1, given(5)),
+        /the options of publish: give an object of key, headers, ttlMs, exceptGroups, not 5/,
+      ],
       [() => bus.publish('/t', 1, given(null)), /the options of publish: .* not null/],
       [() => bus.publish(given(5), 1), /\[invalid-topic\] a topic must be a text, not 5/],
       [() => bus.broadcast(given(undefined), 1), /\[invalid-topic\] a pattern must be a text, not undefined/],

@@ -69,7 +69,7 @@ describe('a stream with copies', () => {
     await begin(['a', 'b']);
     const { rpc, streams } = cluster.node('b');
     const stream = await cluster.settle(streams.open('jobs'));
-    const shop = defineService('shop', { version: '1.0.0', methods: { order: call<void>() } });
+    const shop = defineService('shop', { version: '1.0.0', methods: { order: call() } });
     let later: Promise<unknown> = Promise.resolve();
     rpc.register(shop, {
       order: () => {

@@ -150,8 +150,9 @@ class RegistryRun {
   }
 
   #expectDiskFault(name: string, error: unknown): void {
-    if (ClusterError.from(error, 'internal').code !== 'disk-failed')
+    if (ClusterError.from(error, 'internal').code !== 'disk-failed') {
       this.#lab.faults.push(`${name}: ${errorText(error)}`);
+    }
   }
 
   #choose<T>(items: readonly T[]): T {

@@ -69,9 +69,10 @@ export class SimChannels {
     const delayMs = faults.datagramDelayMs(from.host, to.host, 1);
     simulator.setTimer(after(simulator.now(), delayMs ?? repeatMs), () => {
       if (delayMs === undefined) this.#carry(from, to);
-      else
+      else {
         for (const item of from.queue.splice(0))
           this.#network.machine(to.host).loop.complete(() => this.#deliver(to, item));
+      }
     });
   }
 
