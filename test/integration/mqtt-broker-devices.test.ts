@@ -71,12 +71,12 @@ describe('devices on the port of an MQTT broker', function devices() {
     const { node, url } = await real.start({ devices: true });
     const [older, newer] = [await real.connect(url), await real.connect(url)];
     for (const client of [older, newer]) await client.subscribeAsync('room/r1/#');
+    // Both may be plain subscribers of a topic that only looks like a device.
+    const messages = Promise.all([older, newer].map((client) => nextMessage(client)));
+    await newer.publishAsync('room/r1/light', 'on');
+    assert.deepEqual(await messages, ['room/r1/light on', 'room/r1/light on']);
     obey(newer);
     assert.equal((await node.bus.request(fan, 1)).value, 1);
-    // Both may be plain subscribers of a topic that only looks like a device.
-    const message = nextMessage(older);
-    await newer.publishAsync('room/r1/light', 'on');
-    assert.equal(await message, 'room/r1/light on');
   });
 
   for (const qos of [0, 1] as const) {

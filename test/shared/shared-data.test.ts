@@ -240,10 +240,11 @@ describe('shared data after a partition', () => {
     assert.deepEqual((await run(b.set('s').values())).toSorted(), ['a', 'b']);
     assert.deepEqual(await all(...range(4).map(() => a.queue('q').take())), [1, 2, 3, undefined]);
     assert.deepEqual([local.get('x'), local.get('y')], ['late', 'late']);
-    assert.deepEqual(events, [
-      ...['old', 'a', 'b'].map((value) => ({ type: 'add', value })),
-      { type: 'delete', value: 'old' },
-    ]);
+    // The owner that stays may answer before it has the other side's records, so an entry can go and return.
+    const typesOf = (entry: string): string =>
+      events.flatMap((event) => (event !== 'complete' && event.value === entry ? event.type : [])).join();
+    assert.deepEqual([typesOf('old'), typesOf('b')], ['add,delete', 'add']);
+    assert.match(typesOf('a'), /^add(,delete,add)?$/);
   });
 
   it('says which side began empty, and loses nothing of three sides', async () => {

@@ -70,8 +70,9 @@ export class SimChannels {
     simulator.setTimer(after(simulator.now(), delayMs ?? repeatMs), () => {
       if (delayMs === undefined) this.#carry(from, to);
       else {
-        for (const item of from.queue.splice(0))
+        for (const item of from.queue.splice(0)) {
           this.#network.machine(to.host).loop.complete(() => this.#deliver(to, item));
+        }
       }
     });
   }
