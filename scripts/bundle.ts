@@ -13,7 +13,7 @@ const outdir = resolve(checkout, folder);
 
 /** The parts of RxJS that the package imports, and the one CommonJS file that loads them all. */
 const rxjsParts = new Set<string>();
-const rxjsFile = join(outdir, 'shared', 'rxjs.cjs');
+const rxjsFile = join(outdir, 'chunks', 'rxjs.cjs');
 const rxjsName = 'scalebus:rxjs';
 
 /**
@@ -31,13 +31,13 @@ const throughOneFile: Plugin = {
   },
 };
 
-rmSync(join(outdir, 'shared'), { recursive: true, force: true });
+rmSync(join(outdir, 'chunks'), { recursive: true, force: true });
 const { metafile } = await build({
   absWorkingDir: checkout,
   entryPoints: ['src/index.ts', 'src/testing/index.ts', 'src/cli/main.ts'],
   outbase: 'src',
   outdir,
-  chunkNames: 'shared/[name]-[hash]',
+  chunkNames: 'chunks/[name]-[hash]',
   bundle: true,
   splitting: true,
   packages: 'external',
@@ -77,7 +77,7 @@ await build({
       exports.testing = () => require('./src/testing/index.ts');`,
     resolveDir: checkout,
   },
-  outfile: join(outdir, 'shared/commonjs.cjs'),
+  outfile: join(outdir, 'chunks/commonjs.cjs'),
   bundle: true,
   plugins: [{ name: 'packages', setup: leavePackagesOut }],
   format: 'cjs',
@@ -88,8 +88,8 @@ await build({
   banner: { js: "const bundleUrl = require('node:url').pathToFileURL(__filename).href;" },
   logLevel: 'warning',
 });
-writeFileSync(join(outdir, 'index.cjs'), "module.exports = require('./shared/commonjs.cjs').main();\n");
-writeFileSync(join(outdir, 'testing/index.cjs'), "module.exports = require('../shared/commonjs.cjs').testing();\n");
+writeFileSync(join(outdir, 'index.cjs'), "module.exports = require('./chunks/commonjs.cjs').main();\n");
+writeFileSync(join(outdir, 'testing/index.cjs'), "module.exports = require('../chunks/commonjs.cjs').testing();\n");
 
 // The NestJS entries import the package by its name. So the other entries never mention NestJS, which most users do not have.
 for (const format of ['esm', 'cjs'] as const) {
