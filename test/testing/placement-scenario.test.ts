@@ -11,6 +11,10 @@ describe('the scenario placement', function scenario() {
     }
   });
 
+  it('merges the slots of an owner whose only linked node has left', async () => {
+    assert.deepEqual((await placementScenario.run(4588)).faults, []);
+  });
+
   it('gives the same run for the same seed', async () => {
     assert.deepEqual(await placementScenario.run(15), await placementScenario.run(15));
   });

@@ -32,11 +32,15 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     const seed = cluster.pick();
     if (spare === undefined) return;
     // It knows the other members, but may not reach them yet.
-    if (cluster.random.below(2) === 0) for (const name of cluster.names) if (name !== seed) faults.cut(name, spare);
+    const isCut = cluster.random.below(2) === 0;
+    if (isCut) for (const name of cluster.names) if (name !== seed) faults.cut(name, spare);
     await cluster.start(spare, [seed]);
     await cluster.pass(5);
     if (cluster.random.below(2) === 0) cluster.kill(seed, 'reset');
     else await cluster.stop(seed);
+    // If the seed has handed slots to the newcomer, an owner now has no path to any other node. That is a partition.
+    const hasSlots = [...(cluster.nodes.get(spare)?.role.owned() ?? [])].length > 0;
+    if (isCut && hasSlots && !cluster.kind.isStrict) cluster.checker.isSplit = true;
     clients.call(10);
     await cluster.pass(1500);
     faults.heal();
