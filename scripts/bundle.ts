@@ -5,7 +5,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
-import { build, type Plugin, type PluginBuild } from 'esbuild';
+import { build, type BuildOptions, type Metafile, type Plugin, type PluginBuild } from 'esbuild';
 
 const checkout = resolve(import.meta.dirname, '..');
 const [folder = 'dist'] = process.argv.slice(2);
@@ -32,7 +32,7 @@ const throughOneFile: Plugin = {
 };
 
 rmSync(join(outdir, 'chunks'), { recursive: true, force: true });
-const { metafile } = await build({
+const options = {
   absWorkingDir: checkout,
   entryPoints: ['src/index.ts', 'src/testing/index.ts', 'src/cli/main.ts'],
   outbase: 'src',
@@ -48,7 +48,38 @@ const { metafile } = await build({
   sourcemap: 'linked',
   metafile: true,
   logLevel: 'warning',
+} satisfies BuildOptions;
+const draft = await build({ ...options, write: false });
+const { metafile } = await build({
+  ...options,
+  plugins: [throughOneFile, keepCoreTogether(draft.metafile)],
+  // The added imports only decide about the chunks.
+  logOverride: { 'ignored-bare-import': 'silent' },
 });
+
+/**
+ * esbuild makes one chunk for each set of entries that share code, and each `import()` is an entry. That would cut the code that every
+ * program loads into 50 files. If all other entries import the main one, that code stays in one file.
+ */
+function keepCoreTogether({ inputs, outputs }: Metafile): Plugin {
+  const core = new Set(['src/index.ts']);
+  for (const file of core) {
+    for (const { path, kind } of inputs[file]?.imports ?? []) if (kind === 'import-statement') core.add(path);
+  }
+  const entries = Object.values(outputs).flatMap(({ entryPoint }) => entryPoint ?? []);
+  const others = new Set(entries.filter((file) => !core.has(file)).map((file) => join(checkout, file)));
+  return {
+    name: 'core',
+    setup(bundler) {
+      bundler.onResolve({ filter: /^scalebus:core$/ }, () => ({ path: join(checkout, 'src/index.ts') }));
+      bundler.onLoad({ filter: /\.ts$/ }, ({ path }) =>
+        others.has(path)
+          ? { contents: `${readFileSync(path, 'utf8')}import 'scalebus:core';`, loader: 'ts' }
+          : undefined,
+      );
+    },
+  };
+}
 
 const require = createRequire(import.meta.url);
 const lines = [...rxjsParts].toSorted().flatMap((part) => {

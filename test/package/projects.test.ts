@@ -48,6 +48,16 @@ describe('the package in a project', function projects() {
     await folder.type(`${tools}/attw ${tarball}`);
   });
 
+  it('loads one chunk for a program that only uses the bus, without the later modules', () => {
+    const dist = join(folder.path, 'node_modules/scalebus/dist');
+    const [chunk = '', ...others] = readFileSync(join(dist, 'index.js'), 'utf8').match(/chunks\/[\w-]+\.js/g) ?? [];
+    assert.deepEqual(others, []);
+    assert.equal(
+      /^\/\/ src\/(protocol\/(raft|mqtt|placement)|stream)\/.*/m.exec(readFileSync(join(dist, chunk), 'utf8'))?.[0],
+      undefined,
+    );
+  });
+
   it('answers on the command line', async () => {
     const { version } = JSON.parse(readFileSync(join(rootFolder, 'package.json'), 'utf8')) as { version: string };
     assert.equal((await folder.type('npx scalebus --version')).trim(), version);
