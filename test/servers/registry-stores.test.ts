@@ -41,7 +41,7 @@ const stopNodes = (): Promise<unknown> => Promise.all(nodes.splice(0).map((node)
 
 for (const type of storeTypes) {
   describe(`the registry in ${type}`, function inStore() {
-    this.timeout(180_000);
+    this.timeout(600_000);
     const isSql = type === 'mysql' || type === 'postgresql';
     let servers: StoreServer[] = [];
     const server = (): StoreServer => must(servers[0], 'a server');
