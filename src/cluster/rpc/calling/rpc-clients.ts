@@ -107,7 +107,10 @@ export class RpcClients implements PoolContext {
     const methods = new Set(instances.flatMap((instance) => Object.keys(instance.service.methods)));
     throw instances.length > 0
       ? new ClusterError('not-found', `${service} has no method ${name}; it has ${[...methods].join(', ')}`)
-      : new ClusterError('no-responders', `no node serves ${service}`);
+      : new ClusterError(
+          'no-responders',
+          `no node serves ${service}; start a node that registers it, and check seeds and key`,
+        );
   }
 
   /** Finds the method of a contract, for calls without a client. It keeps what it learns about the instances. */

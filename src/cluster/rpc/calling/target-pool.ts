@@ -83,7 +83,12 @@ export class TargetPool {
     if (stopReason !== undefined) return new ClusterError('stopped', stopReason, { ran: false });
     const { name } = this.#parts.wanted;
     const all = this.#context.instances(name);
-    if (all.length === 0) return new ClusterError('no-responders', `no node serves ${name}`);
+    if (all.length === 0) {
+      return new ClusterError(
+        'no-responders',
+        `no node serves ${name}; start a node that registers it, and check seeds and key`,
+      );
+    }
     const asked = all.filter(({ node, id, tags }) => matches({ node, instanceId: id, tags }, options));
     if (asked.length === 0) {
       const text = `no instance of ${name} ${describeFilter(options)}; it is served at ${listNodes(all)}`;
