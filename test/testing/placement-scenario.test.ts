@@ -15,6 +15,10 @@ describe('the scenario placement', function scenario() {
     assert.deepEqual((await placementScenario.run(4588)).faults, []);
   });
 
+  it('merges the records of a node that follows an owner which has given in', async () => {
+    assert.deepEqual((await placementScenario.run(8555)).faults, []);
+  });
+
   it('gives the same run for the same seed', async () => {
     assert.deepEqual(await placementScenario.run(15), await placementScenario.run(15));
   });

@@ -74,9 +74,11 @@ export class Followings {
   /** Tells the owner what this node has. A copy does it rarely, in case the owner has chosen another node and the message was lost. */
   offer(slot: SlotState, owner: string): void {
     const { now, limits, effects } = this.#context;
-    if (now < slot.offerAt) return;
     const attempt = slot.following?.owner === owner ? slot.following.attempt : 0;
-    slot.offerAt = now + (attempt === 0 ? limits.offerMs : limits.copyOfferMs);
+    const pauseMs = attempt === 0 ? limits.offerMs : limits.copyOfferMs;
+    // The long pause of a copy ends when the tables name another owner, which may lack these records.
+    if (now < slot.offerAt && slot.offerAt <= now + pauseMs) return;
+    slot.offerAt = now + pauseMs;
     effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
   }
 

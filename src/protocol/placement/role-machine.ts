@@ -295,7 +295,7 @@ export class RoleMachine {
     }
     if (slot.contents.isEmpty && slot.following === undefined) return true;
     this.#followings.offer(slot, owner.node);
-    return slot.following !== undefined;
+    return slot.following?.owner === owner.node;
   }
 
   #lose(slot: SlotState, ownership: Ownership): void {
