@@ -19,6 +19,10 @@ describe('the scenario placement', function scenario() {
     assert.deepEqual((await placementScenario.run(8555)).faults, []);
   });
 
+  it('fails no call in a rolling restart after a cut link has recovered', async () => {
+    assert.deepEqual((await placementScenario.run(7904)).faults, []);
+  });
+
   it('gives the same run for the same seed', async () => {
     assert.deepEqual(await placementScenario.run(15), await placementScenario.run(15));
   });

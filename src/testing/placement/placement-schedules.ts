@@ -147,6 +147,8 @@ export const schedules: Readonly<Record<string, Schedule>> = {
 
   /** No call may fail. */
   async rollingRestart(cluster, clients) {
+    // After an earlier cut, a connection stands still until it repeats its data: at most as long again as the cut lasted.
+    if (cluster.sim.network.faults.counts.piecesHeld > 0) await cluster.sim.pass(cluster.sim.simulator.now());
     if (cluster.kind.isStrict && cluster.nodes.size < 3) await join(cluster);
     await cluster.calm();
     cluster.isGentle = true;
