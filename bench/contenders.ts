@@ -290,6 +290,13 @@ function stores(): Entry[] {
   return [
     {
       ...base,
+      name: 'scalebus-one-voter',
+      family: 'scalebus-one-voter',
+      variant: 'one',
+      settings: 'one voter, to compare with a database without replicas',
+    },
+    {
+      ...base,
       name: 'etcd',
       family: 'etcd',
       store: 'etcd',

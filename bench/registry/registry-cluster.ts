@@ -24,7 +24,8 @@ export async function withCluster<T>(
 ): Promise<T> {
   const crew = new Crew();
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-bench-'));
-  const ports = store === undefined ? [await freePort(), await freePort(), await freePort()] : [];
+  const ports =
+    store === undefined ? await Promise.all(Array.from({ length: variant === 'one' ? 1 : 3 }, freePort)) : [];
   const seeds = ports.map((port) => `127.0.0.1:${port}`);
   const agents: Agent[] = [];
   let servers: StoreServer[] = [];

@@ -85,16 +85,17 @@ async function applyEverywhere({ voters, addClient }: RegistryCluster): Promise<
 }
 
 function goals(run: Run): void {
-  const cpuGoal = (name: string, peer: string, atMost: number): void => {
-    const [ours, theirs] = ['scalebus', peer].map((one) => run.line(name, one)?.cpuUsPerOpBySide?.['servers']);
+  const cpuGoal = (name: string, peer: string, atMost: number, mine = 'scalebus'): void => {
+    const [ours, theirs] = [mine, peer].map((one) => run.line(name, one)?.cpuUsPerOpBySide?.['servers']);
     if (ours !== undefined && theirs !== undefined) {
-      run.goal(name, `server CPU / ${peer}`, Number((ours / theirs).toPrecision(3)), { atMost });
+      run.goal(name, `server CPU of ${mine} / ${peer}`, Number((ours / theirs).toPrecision(3)), { atMost });
     }
   };
   for (const peer of ['etcd', 'zookeeper', 'mariadb']) {
     run.ratioGoal(write.name, peer, 1);
     cpuGoal(write.name, peer, 0.5);
   }
+  cpuGoal(write.name, 'mariadb', 0.5, 'scalebus-one-voter');
   cpuGoal(write.name, 'etcd-grpc', 1);
   cpuGoal(read.name, 'etcd-grpc', 0.5);
   const timeGoal = (name: string, metric: string, value: number | undefined, atMost: number): void => {
