@@ -26,6 +26,7 @@ const protocols = [
   'protocol/raft',
   'protocol/registry',
   'protocol/mqtt',
+  'protocol/bridge',
 ];
 /** The modules with a job of their own. `runtime`, `cli` and `testing` may import all of them. */
 export const innerModules: readonly string[] = [
@@ -52,6 +53,7 @@ export const innerModules: readonly string[] = [
   'bus/cluster',
   'network',
   'broker',
+  'bridge',
   'device/session',
   'device/gateway',
   'rule',
@@ -74,6 +76,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'protocol/raft': base,
   'protocol/registry': base,
   'protocol/mqtt': base,
+  'protocol/bridge': base,
   codec: base,
   transport: base,
   'cluster/membership': [...base, 'protocol/swim'],
@@ -97,6 +100,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'bus/cluster': [...base, 'protocol/bus', 'bus', 'bus/lanes'],
   network: base,
   broker: [...base, 'protocol/mqtt'],
+  bridge: [...base, 'protocol/bridge', 'protocol/mqtt'],
   'device/session': base,
   'device/gateway': base,
   rule: base,
