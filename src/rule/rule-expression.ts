@@ -11,6 +11,8 @@ import { toData, toReadable } from './rule-values.js';
 export interface ExpressionScope {
   /** Names that every pattern of the rule captures; `undefined` if a pattern is wrong: then every name is accepted. */
   readonly captures: readonly string[] | undefined;
+  /** Names whose values are in `variables` of the message. */
+  readonly variables?: readonly string[];
   readonly functions: RuleFunctions;
   readonly clock: Clock;
 }
@@ -21,18 +23,28 @@ export interface ExpressionScope {
  */
 export class ExpressionCompiler {
   readonly #environment: Environment;
+  readonly #scope: ExpressionScope;
   readonly #report: ReportFault;
   readonly #clock: Clock;
   readonly #names: readonly string[];
 
   constructor(scope: ExpressionScope, report: ReportFault) {
-    const { captures = [], functions, clock } = scope;
+    const { captures = [], variables = [], functions, clock } = scope;
+    this.#scope = scope;
     this.#report = report;
     this.#clock = clock;
-    this.#names = [...builtInNames, ...captures];
+    this.#names = [...new Set([...builtInNames, ...captures, ...variables])];
     this.#environment = createEnvironment(scope.captures === undefined);
-    for (const name of captures) this.#environment.registerVariable(name, 'string');
+    for (const name of this.#names.slice(builtInNames.length)) {
+      this.#environment.registerVariable(name, variables.includes(name) ? 'dyn' : 'string');
+    }
     for (const [name, run] of Object.entries(functions)) addFunction(this.#environment, name, run);
+  }
+
+  /** A compiler that knows these names too. Their values are in `variables` of the message. */
+  withVariables(names: readonly string[]): ExpressionCompiler {
+    const { variables = [] } = this.#scope;
+    return new ExpressionCompiler({ ...this.#scope, variables: [...variables, ...names] }, this.#report);
   }
 
   /** Returns the expression. If it is wrong, reports where and why, and returns `undefined`. */
@@ -149,7 +161,7 @@ function addFunction(environment: Environment, name: string, run: (...values: ne
 
 function toContext(message: RuleMessage, clock: Clock): Record<string, unknown> {
   const { value, topic, headers, source, captures } = message;
-  return { ...captures, value, topic, headers, source, nowMs: clock.wallMs() };
+  return { ...captures, ...message.variables, value, topic, headers, source, nowMs: clock.wallMs() };
 }
 
 function toFailure(text: string, cause: unknown): ClusterError {

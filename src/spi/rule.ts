@@ -11,6 +11,12 @@ export interface RuleMessage {
   readonly source: string;
   /** The names that the rule's pattern captured, unescaped. */
   readonly captures: Readonly<Record<string, string>>;
+  /** Further names that expressions know, such as `key`, `previous` and the aggregates of a window. */
+  readonly variables?: Readonly<Record<string, unknown>> | undefined;
+  /** Rules with state give each output an id. If an action is repeated after a failure, it gets the same one. */
+  readonly id?: string;
+  /** What a rule with state publishes. `RuleContext.select` returns it. */
+  readonly output?: unknown;
 }
 
 /**
