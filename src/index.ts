@@ -256,6 +256,12 @@ export type { Codec } from './spi/codec.js';
 export type { Connection, Connections, ConnectionServer } from './spi/connections.js';
 export type { Datagrams, DatagramSocket } from './spi/datagrams.js';
 export type {
+  Decoded,
+  DecodedItem,
+  DeviceLogin,
+  DeviceOrigin,
+  DeviceSignal,
+  EncodedCommand,
   DeviceClient,
   DeviceCommand,
   DeviceMessage,

@@ -34,6 +34,12 @@ export interface DeviceClient {
   readonly remote: string;
   /** The user name that the client gave. It is verified only if the component authenticates clients. */
   readonly user: string | undefined;
+  /** Set if the client is no connection of the device (UDP, HTTP, another broker): a device is online this long after each message. */
+  readonly onlineForMs?: number | undefined;
+  /** Devices that the client can carry, if that differs from the usual limit. */
+  readonly devicesMax?: number | undefined;
+  /** The transport has no subscriptions, so a device's commands go to the client of its latest message. */
+  readonly takesOver?: boolean | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */
   allows(device: DeviceRef): boolean;
   /** Sets the handlers for everything that happens on this connection. Called once. */
@@ -122,26 +128,69 @@ export interface TransportMessage {
   readonly headers: Readonly<Record<string, string>>;
 }
 
+/** The device that a message is about. */
+export interface DeviceOrigin {
+  readonly device: DeviceRef;
+  /** The parent that carries the message. It comes online too, and its children go offline with it. */
+  readonly via?: DeviceRef | undefined;
+  /** The device stays online for this time after each of its own messages, whatever its parent does. */
+  readonly onlineForMs?: number | undefined;
+  /** When the device measured, as wall-clock time. @defaultValue the time of arrival */
+  readonly timeMs?: number | undefined;
+}
+
 /** A message of a device, as its protocol understands it. */
-export type DeviceMessage =
-  | {
-      readonly kind: 'report';
-      readonly device: DeviceRef;
-      readonly properties: Readonly<Record<string, unknown>>;
-    }
-  | {
-      readonly kind: 'event';
-      readonly device: DeviceRef;
-      readonly event: string;
-      readonly data: unknown;
-    }
-  | {
-      readonly kind: 'reply';
-      readonly device: DeviceRef;
-      readonly commandId: string;
-      readonly success: boolean;
-      readonly output: unknown;
-    };
+export type DeviceMessage = DeviceOrigin &
+  (
+    | { readonly kind: 'report'; readonly properties: Readonly<Record<string, unknown>> }
+    | { readonly kind: 'event'; readonly event: string; readonly data: unknown }
+    | {
+        readonly kind: 'reply';
+        /** Without an id it answers the open command with `reply: 'next'`, and means nothing if there is none. */
+        readonly commandId?: string | undefined;
+        readonly success: boolean;
+        readonly output: unknown;
+      }
+  );
+
+/** A client's claim to be a device. */
+export interface DeviceLogin {
+  readonly device: DeviceRef;
+  /** The secret, if the client sends it as it is. */
+  readonly secret?: string | undefined;
+  /** For a client that sends a signature: checks it with the stored secrets of the device, by name. It MUST NOT throw. */
+  readonly verify?: ((secrets: Readonly<Record<string, string>>, nowMs: number) => boolean) | undefined;
+}
+
+/**
+ * What a protocol tells the gateway besides messages. `online` and `offline`: the availability of a device; `online` also takes the device
+ * over. `login`: the connection identifies itself; later items wait for the check, and a refusal sends `refusal` and closes the connection.
+ * `send`: an answer to the client, such as an acknowledgement. It is sent only if the items before it were accepted.
+ */
+export type DeviceSignal =
+  | (DeviceOrigin & { readonly kind: 'online' })
+  | (DeviceOrigin & { readonly kind: 'offline' })
+  | (DeviceLogin & { readonly kind: 'login'; readonly refusal?: TransportMessage | undefined })
+  | { readonly kind: 'send'; readonly message: TransportMessage };
+
+/** One thing that a frame says. */
+export type DecodedItem = DeviceMessage | DeviceSignal;
+
+/** What a frame says. A list is handled in order; an empty one accepts the frame and does nothing. */
+export type Decoded = DecodedItem | readonly DecodedItem[] | DeviceFault;
+
+/** A command as a message, and how its reply is found. */
+export interface EncodedCommand extends TransportMessage {
+  /**
+   * `id`: the reply repeats the id. `next`: the next reply without an id is the answer, so such commands go to a device one at a time.
+   * `none`: the command is done when it is sent. @defaultValue 'id'
+   */
+  readonly reply?: 'id' | 'next' | 'none' | undefined;
+  /** The id that the reply has, if the device cannot repeat `command.id`. It MUST differ among the open commands of the device. */
+  readonly commandId?: string | undefined;
+  /** Longest wait for the reply, if it is shorter than the gateway's. */
+  readonly timeoutMs?: number | undefined;
+}
 
 /** A device, identified by product and id. Both are the device's own texts, not yet escaped for topics. */
 export interface DeviceRef {
@@ -155,6 +204,10 @@ export interface DeviceCommand {
   readonly id: string;
   readonly name: string;
   readonly input: unknown;
+  /** Counts the commands of the gateway, for protocols whose ids are numbers. */
+  readonly sequence?: number | undefined;
+  /** The parent that carries the device. */
+  readonly via?: DeviceRef | undefined;
 }
 
 /** Why a protocol cannot read or write a message, for counters and logs. */
@@ -164,17 +217,26 @@ export interface DeviceFault {
 }
 
 /**
- * Translates between the messages of a transport and device messages. It keeps no state and throws nothing: for an unreadable message it
- * returns a fault with the reason. Product and id in its results MUST NOT be empty and MUST be limited in length.
+ * Translates between the messages of a transport and device messages. It throws nothing: for an unreadable message it returns a fault with
+ * the reason. Product and id in its results MUST NOT be empty and MUST be limited in length. State of a connection belongs into a `WeakMap`
+ * with the client as its key, and MUST be limited.
  */
 export interface DeviceProtocol {
   readonly name: string;
+  /** The MQTT topic filters that a client of another broker subscribes to. */
+  readonly filters?: readonly string[] | undefined;
+  /** The first item of each connection must be a `login`. */
+  readonly needsLogin?: boolean | undefined;
   /** Reads a message. `client` is for transports on which the connection, not the topic, identifies the device. */
-  decode(message: TransportMessage, client: DeviceClient): DeviceMessage | DeviceFault;
+  decode(message: TransportMessage, client: DeviceClient): Decoded;
   /** The device whose commands match this topic filter, or `undefined` if the filter is for something else. */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined;
-  /** Writes a command as a message. Returns a fault if the transport cannot carry its name or input. */
-  encode(device: DeviceRef, command: DeviceCommand): TransportMessage | DeviceFault;
+  /** Grants a filter that names no single device: the commands of many devices, or a topic that devices insist on. */
+  grantsFilter?(filter: string, client: DeviceClient): boolean;
+  /** Writes a command as a message for the client that carries the device. Returns a fault if it cannot carry the name or input. */
+  encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault;
+  /** Reads the credentials of the transport. `undefined`: they do not have the form of this protocol. */
+  login?(attempt: ConnectAttempt): DeviceLogin | undefined;
 }
 
 /** A device that is connected to this node, with the client that carries it. */

@@ -2,7 +2,7 @@ import type { CancelToken } from '../../core/cancel.js';
 import { after, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Random } from '../../core/random.js';
-import type { DeviceProtocol, DeviceSession, TransportMessage } from '../../spi/device.js';
+import type { DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../../spi/device.js';
 
 /** What sending commands needs. */
 export interface CommandDeps {
@@ -24,20 +24,25 @@ export interface CommandRequest {
   readonly session: DeviceSession;
   readonly name: string;
   readonly input: unknown;
+  /** The parent that carries the device. */
+  readonly via?: DeviceRef | undefined;
+  /** `sent`: the command is done when the transport has delivered it. @defaultValue 'replied' */
+  readonly wait?: 'sent' | 'replied' | undefined;
   /** Cancelled when the caller has gone or its deadline has passed. */
   readonly cancel: CancelToken;
 }
 
 /** A device's reply to a command. */
 export interface CommandReply {
-  readonly commandId: string;
+  readonly commandId?: string | undefined;
   readonly success: boolean;
   readonly output: unknown;
 }
 
 /**
  * Sends commands to devices and waits for their replies. A reply has the id of its command and must come from the session that got the
- * command. Ids begin with a random text, so that a reply to a command from before a restart matches nothing.
+ * command. Ids begin with a random text, so that a reply to a command from before a restart matches nothing. Commands whose replies
+ * have no id go to a device one at a time.
  */
 export class DeviceCommands {
   readonly #deps: CommandDeps;
@@ -65,36 +70,73 @@ export class DeviceCommands {
    * with `link-lost` if the device disconnected, `deadline-exceeded` or `cancelled` if time ran out, and `remote` if the device refused.
    */
   async run(request: CommandRequest): Promise<unknown> {
-    const { session, name, input, cancel } = request;
+    const { session, name, input, via } = request;
     const carried = this.#bySession.get(session)?.size ?? 0;
     if (carried >= this.#limits.perDeviceMax || this.#pending.size >= this.#limits.pendingMax) {
       throw new ClusterError('overloaded', `${carried} commands already wait for ${deviceText(session)}`);
     }
     this.#lastNumber += 1;
     const id = `${this.#prefix}-${this.#lastNumber.toString(36)}`;
-    const message = this.#deps.protocol.encode(session.device, { id, name, input });
+    const command = { id, name, input, sequence: this.#lastNumber, via };
+    const message = this.#deps.protocol.encode(session.device, command, session.client);
     if ('fault' in message) throw new ClusterError('invalid-value', `command ${name}: ${message.why}`);
-    const reply = this.#await(id, session, cancel);
-    void this.#send(id, session, message);
+    if (message.commandId !== undefined && this.#find(session, message.commandId) !== undefined) {
+      throw new ClusterError(
+        'overloaded',
+        `a command with the id ${message.commandId} already waits for ${deviceText(session)}`,
+      );
+    }
+    const reply = this.#await(id, request, message);
+    const pending = this.#pending.get(id);
+    if (message.reply === 'next') this.#sendNext(session);
+    else if (pending !== undefined) void this.#send(pending);
     return reply;
   }
 
-  async #send(id: string, session: DeviceSession, message: TransportMessage): Promise<void> {
+  async #send(pending: Pending): Promise<void> {
+    const { id, session, message } = pending;
+    pending.isSent = true;
+    if (message.timeoutMs !== undefined) pending.releases.push(this.#failAfter(id, message.timeoutMs));
     try {
       await session.client.send(message);
     } catch (error) {
       this.#fail(id, ClusterError.from(error, 'unavailable'));
+      return;
     }
+    if (message.reply !== 'none' && pending.wait !== 'sent') return;
+    pending.resolve(undefined);
+    // A reply without an id is still to come, and must not answer the next command.
+    if (message.reply === 'next') return;
+    this.#settle(pending);
+    this.#remember(pending);
   }
 
-  /** Gives a reply to its command. `late`: nobody waits for it any more. `unknown`: this session got no such command. */
-  answer(session: DeviceSession, reply: CommandReply): 'matched' | 'late' | 'unknown' {
-    const pending = this.#pending.get(reply.commandId);
-    if (pending === undefined) return this.#expired.delete(reply.commandId) ? 'late' : 'unknown';
-    if (pending.session !== session) return 'unknown';
+  #sendNext(session: DeviceSession): void {
+    const next = this.#find(session, undefined);
+    if (next?.isSent === false) void this.#send(next);
+  }
+
+  /** The oldest command of a session that a reply with this id, or without one, answers. */
+  #find(session: DeviceSession, replyId: string | undefined): Pending | undefined {
+    for (const pending of this.#bySession.get(session) ?? []) if (pending.replyId === replyId) return pending;
+    return undefined;
+  }
+
+  /**
+   * Gives a reply to its command. `late`: nobody waits for it any more. `unknown`: this session got no such command. `unasked`: it has no
+   * id, and no command waits.
+   */
+  answer(session: DeviceSession, reply: CommandReply): 'matched' | 'late' | 'unknown' | 'unasked' {
+    const { commandId } = reply;
+    const pending = this.#find(session, commandId);
+    if (pending === undefined) {
+      if (commandId === undefined) return 'unasked';
+      return this.#expired.delete(commandId) ? 'late' : 'unknown';
+    }
     this.#settle(pending);
     if (reply.success) pending.resolve(reply.output);
     else pending.reject(new ClusterError('remote', refusalText(session, reply.output), { details: reply.output }));
+    this.#sendNext(session);
     return 'matched';
   }
 
@@ -102,49 +144,50 @@ export class DeviceCommands {
   abandon(session: DeviceSession): void {
     for (const pending of this.#bySession.get(session) ?? []) {
       this.#settle(pending);
-      this.#remember(pending.id);
+      this.#remember(pending);
       pending.reject(new ClusterError('link-lost', `${deviceText(session)} disconnected before it replied`));
     }
   }
 
-  #await(id: string, session: DeviceSession, cancel: CancelToken): Promise<unknown> {
-    const { clock } = this.#deps;
-    const { timeoutMs } = this.#limits;
+  #await(id: string, { session, cancel, wait }: CommandRequest, message: EncodedCommand): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const onDeadline = (): void =>
-        this.#fail(id, new ClusterError('deadline-exceeded', `no reply in ${timeoutMs} ms`));
-      const cancelTimer = clock.setTimer(after(clock.now(), timeoutMs), onDeadline);
-      const pending: Pending = { id, session, resolve, reject, release: cancelTimer };
+      const replyId = message.reply === 'next' ? undefined : (message.commandId ?? id);
+      const releases = [this.#failAfter(id, this.#limits.timeoutMs)];
+      const pending: Pending = { id, replyId, session, message, wait, isSent: false, resolve, reject, releases };
       this.#pending.set(id, pending);
       const carried = this.#bySession.get(session);
       if (carried === undefined) this.#bySession.set(session, new Set([pending]));
       else carried.add(pending);
-      const unlisten = cancel.listen(() => this.#fail(id, new ClusterError('cancelled', 'the caller waits no longer')));
-      pending.release = () => {
-        cancelTimer();
-        unlisten();
-      };
+      releases.push(cancel.listen(() => this.#fail(id, new ClusterError('cancelled', 'the caller waits no longer'))));
     });
+  }
+
+  #failAfter(id: string, timeoutMs: number): () => void {
+    const { clock } = this.#deps;
+    return clock.setTimer(after(clock.now(), timeoutMs), () =>
+      this.#fail(id, new ClusterError('deadline-exceeded', `no reply in ${timeoutMs} ms`)),
+    );
   }
 
   #fail(id: string, error: ClusterError): void {
     const pending = this.#pending.get(id);
     if (pending === undefined) return;
     this.#settle(pending);
-    this.#remember(id);
+    this.#remember(pending);
     pending.reject(error);
+    this.#sendNext(pending.session);
   }
 
   #settle(pending: Pending): void {
-    pending.release();
+    for (const release of pending.releases) release();
     this.#pending.delete(pending.id);
     const carried = this.#bySession.get(pending.session);
     carried?.delete(pending);
     if (carried?.size === 0) this.#bySession.delete(pending.session);
   }
 
-  #remember(id: string): void {
-    this.#expired.add(id);
+  #remember({ replyId }: Pending): void {
+    if (replyId !== undefined) this.#expired.add(replyId);
     if (this.#expired.size <= expiredMax) return;
     const [oldest] = this.#expired;
     if (oldest !== undefined) this.#expired.delete(oldest);
@@ -154,10 +197,15 @@ export class DeviceCommands {
 interface Pending {
   readonly id: string;
   readonly session: DeviceSession;
+  /** `undefined` if the reply has no id. */
+  readonly replyId: string | undefined;
+  readonly message: EncodedCommand;
+  readonly wait: CommandRequest['wait'];
+  isSent: boolean;
   readonly resolve: (output: unknown) => void;
   readonly reject: (error: ClusterError) => void;
-  /** Stops the timer and the listener for the caller's cancellation. */
-  release: () => void;
+  /** Stop the timers and the listener for the caller's cancellation. */
+  readonly releases: (() => void)[];
 }
 
 /** These ids only separate late from unknown replies in the counters, so a few are enough. */

@@ -7,16 +7,15 @@ import type { BusApi, BusEvent, ConfirmLevel, RespondContext } from '../../spi/b
 import type {
   DeviceClient,
   DeviceProtocol,
-  DeviceRef,
   DeviceSession,
   MessageOutcome,
   NetworkComponent,
   Sessions,
   SubscribeOutcome,
-  TransportMessage,
 } from '../../spi/device.js';
 import type { Startable } from '../../spi/life-cycle.js';
 import { DeviceCommands } from './device-commands.js';
+import { type CheckLogin, DeviceInbox, type InboxDeps } from './device-inbox.js';
 import { DevicePublisher } from './device-publisher.js';
 import {
   createGatewayCounters,
@@ -39,6 +38,8 @@ export interface GatewayDeps {
   readonly logger: Logger;
   /** The name of this node, as in `BusEvent.source`. */
   readonly nodeName: string;
+  /** Checks the `login` items of the protocol. Without it every login is accepted. */
+  readonly login?: CheckLogin;
 }
 
 /** How a gateway behaves. */
@@ -71,7 +72,7 @@ export class DeviceGateway implements Startable {
   readonly #deps: GatewayDeps;
   readonly #protocol: GuardedProtocol;
   readonly #commands: DeviceCommands;
-  readonly #publisher: DevicePublisher;
+  readonly #inboxes: InboxDeps;
   readonly #devices: OnlineDevices;
   readonly #counters = createGatewayCounters();
   /** Clients of which a refused message was logged. */
@@ -95,7 +96,7 @@ export class DeviceGateway implements Startable {
         pendingMax: options.commandsMax ?? 10_000,
       },
     );
-    this.#publisher = new DevicePublisher(
+    const publisher = new DevicePublisher(
       { bus, clock, counters, refuse: ({ client }, ...refused) => this.#refuse(client, ...refused) },
       { level: options.acknowledge ?? 'accepted', timeoutMs: options.acknowledgeTimeoutMs ?? 5000 },
     );
@@ -109,6 +110,18 @@ export class DeviceGateway implements Startable {
       createResponder: (session) => (event, context) => this.#onCommand(session, event, context),
       onGone: (session) => this.#commands.abandon(session),
     });
+    this.#inboxes = {
+      protocol,
+      needsLogin: deps.protocol.needsLogin === true,
+      isShared: deps.component.isShared === true,
+      sessions,
+      devices: this.#devices,
+      commands: this.#commands,
+      publisher,
+      counters,
+      login: deps.login,
+      refuse: (...refused) => this.#refuse(...refused),
+    };
   }
 
   /** The present values of all counters. */
@@ -145,54 +158,28 @@ export class DeviceGateway implements Startable {
 
   #onClient(client: DeviceClient): void {
     this.#devices.add(client);
+    const inbox = new DeviceInbox(this.#inboxes, client);
     client.listen({
-      onMessage: (message) => this.#onMessage(client, message),
-      onSubscribe: (filter) => this.#onSubscribe(client, filter),
+      onMessage: (message) => inbox.onMessage(message),
+      onSubscribe: (filter) => this.#onSubscribe(client, inbox, filter),
       // Filters of one device may overlap, so its session ends with the connection and not with a filter.
       onUnsubscribe: () => undefined,
-      onClosed: (end) => this.#devices.remove(client, end),
+      onClosed: (end) => {
+        inbox.close();
+        this.#devices.remove(client, end);
+      },
     });
   }
 
-  #onSubscribe(client: DeviceClient, filter: string): SubscribeOutcome {
+  #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
-    if (device === undefined || !client.allows(device)) {
+    if (device === undefined && this.#protocol.grantsFilter(filter, client)) return 'granted';
+    if (device === undefined || !inbox.allows({ device })) {
       if (device !== undefined || this.#deps.component.isShared !== true) this.#counters.filtersRefused += 1;
       return 'not-authorized';
     }
     const session = this.#deps.sessions.open(device, client);
     return session !== undefined && this.#devices.find(session) !== undefined ? 'granted' : 'overloaded';
-  }
-
-  #onMessage(client: DeviceClient, message: TransportMessage): MessageOutcome | Promise<MessageOutcome> {
-    const decoded = this.#protocol.decode(message, client);
-    if ('fault' in decoded) {
-      const isOtherTopic = decoded.fault === 'topic-invalid' && this.#deps.component.isShared === true;
-      return isOtherTopic ? decoded.fault : this.#refuse(client, message.topic, decoded.fault, decoded.why);
-    }
-    const { device } = decoded;
-    const session = this.#sessionFor(client, device);
-    if (typeof session === 'string') {
-      const name = `${device.product}/${device.id}`;
-      const why = session === 'overloaded' ? `too many devices are connected already; ${name} is one more` : name;
-      return this.#refuse(client, message.topic, session, why);
-    }
-    if (decoded.kind !== 'reply') {
-      return this.#publisher.publish(session, this.#devices.find(session), decoded, message);
-    }
-    const match = this.#commands.answer(session, decoded);
-    if (match === 'late') this.#counters.repliesLate += 1;
-    else if (match === 'unknown') this.#counters.repliesUnknown += 1;
-    return 'taken';
-  }
-
-  /** The device's session; a new one if it has none. A client that only sends messages does not take the device over. */
-  #sessionFor(client: DeviceClient, device: DeviceRef): DeviceSession | 'not-authorized' | 'overloaded' {
-    const { sessions } = this.#deps;
-    const session = sessions.find(device);
-    if (session?.client === client) return session;
-    if (!client.allows(device)) return 'not-authorized';
-    return session ?? sessions.open(device, client) ?? 'overloaded';
   }
 
   #refuse(client: DeviceClient, topic: string, outcome: MessageOutcome, why: string): MessageOutcome {
@@ -210,7 +197,8 @@ export class DeviceGateway implements Startable {
     this.#counters.commands += 1;
     const name = segmentToText(event.captures['name'] ?? '');
     try {
-      const output = await this.#commands.run({ session, name, input: event.value, cancel: context.cancel });
+      const via = this.#devices.find(session)?.via;
+      const output = await this.#commands.run({ session, via, name, input: event.value, cancel: context.cancel });
       this.#counters.commandsAnswered += 1;
       return output;
     } catch (error) {

@@ -43,7 +43,7 @@ export class DevicePublisher {
   ): MessageOutcome | Promise<MessageOutcome> {
     const { bus, clock, counters } = this.#deps;
     const { product, id } = session.device;
-    const timeMs = clock.wallMs();
+    const timeMs = decoded.timeMs ?? clock.wallMs();
     const topic =
       decoded.kind === 'report'
         ? (known?.reportTopic ?? reportTopic(session.device))

@@ -27,6 +27,8 @@ export interface GatewayCounters {
   repliesLate: number;
   /** Replies without a command of this gateway. */
   repliesUnknown: number;
+  /** Answers of the protocol, such as acknowledgements, that could not be sent. */
+  answersFailed: number;
 }
 
 /** A message that a gateway did not accept. */
@@ -66,5 +68,6 @@ export function createGatewayCounters(): GatewayCounters {
     commandsFailed: 0,
     repliesLate: 0,
     repliesUnknown: 0,
+    answersFailed: 0,
   };
 }

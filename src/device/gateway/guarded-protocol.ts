@@ -5,7 +5,8 @@ import type {
   DeviceClient,
   DeviceCommand,
   DeviceFault,
-  DeviceMessage,
+  Decoded,
+  EncodedCommand,
   DeviceProtocol,
   DeviceRef,
   TransportMessage,
@@ -26,10 +27,10 @@ export class GuardedProtocol implements DeviceProtocol {
     this.#logger = logger;
   }
 
-  decode(message: TransportMessage, client: DeviceClient): DeviceMessage | DeviceFault {
+  decode(message: TransportMessage, client: DeviceClient): Decoded {
     try {
       const decoded = this.#protocol.decode(message, client);
-      if (isFault(decoded) || isDeviceMessage(decoded)) return decoded;
+      if (Array.isArray(decoded) ? decoded.every(isItem) : isItem(decoded) || isFault(decoded)) return decoded;
       return this.#fail('decode', 'it returned neither a device message nor a fault', client);
     } catch (error) {
       return this.#fail('decode', errorText(error), client);
@@ -47,9 +48,18 @@ export class GuardedProtocol implements DeviceProtocol {
     return undefined;
   }
 
-  encode(device: DeviceRef, command: DeviceCommand): TransportMessage | DeviceFault {
+  grantsFilter(filter: string, client: DeviceClient): boolean {
     try {
-      const message = this.#protocol.encode(device, command);
+      return this.#protocol.grantsFilter?.(filter, client) === true;
+    } catch (error) {
+      this.#fail('grantsFilter', errorText(error), client);
+      return false;
+    }
+  }
+
+  encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
+    try {
+      const message = this.#protocol.encode(device, command, client);
       if (isFault(message) || isTransportMessage(message)) return message;
       return this.#fail('encode', 'it returned neither a message nor a fault');
     } catch (error) {
@@ -80,13 +90,29 @@ function isName(value: unknown): boolean {
   return typeof value === 'string' && value !== '';
 }
 
-function isDeviceMessage(value: unknown): value is DeviceMessage {
-  if (!isObject(value) || !('kind' in value) || !('device' in value) || !isDevice(value.device)) return false;
+function isItem(value: unknown): boolean {
+  if (!isObject(value) || !('kind' in value)) return false;
+  if (value.kind === 'send') return 'message' in value && isTransportMessage(value.message);
+  if (!('device' in value) || !isDevice(value.device)) return false;
+  if ('via' in value && value.via !== undefined && !isDevice(value.via)) return false;
+  return hasFieldsOfKind(value);
+}
+
+function hasFieldsOfKind(value: { readonly kind: unknown }): boolean {
   if (value.kind === 'report') return 'properties' in value && isObject(value.properties);
   if (value.kind === 'event') return 'event' in value && isName(value.event);
-  return value.kind === 'reply' && 'commandId' in value && isName(value.commandId);
+  if (value.kind === 'reply') {
+    return !('commandId' in value) || value.commandId === undefined || isName(value.commandId);
+  }
+  return value.kind === 'online' || value.kind === 'offline' || value.kind === 'login';
 }
 
 function isTransportMessage(value: unknown): value is TransportMessage {
-  return isObject(value) && 'topic' in value && isName(value.topic) && 'payload' in value && isBytes(value.payload);
+  return (
+    isObject(value) &&
+    'topic' in value &&
+    typeof value.topic === 'string' &&
+    'payload' in value &&
+    isBytes(value.payload)
+  );
 }

@@ -21,6 +21,7 @@ import type {
  */
 export class JsonProtocol implements DeviceProtocol {
   readonly name = 'json';
+  readonly filters: readonly string[] = ['+/+/report', '+/+/event/+', '+/+/reply'];
 
   decode({ topic, payload }: TransportMessage): DeviceMessage | DeviceFault {
     const productEnd = topic.indexOf('/');

@@ -3,7 +3,15 @@ import { commandPattern, onlinePattern, reportTopic } from '../../core/device-to
 import { ClusterError } from '../../core/errors.js';
 import { segmentToText } from '../../core/topic.js';
 import type { BusEvent, BusSubscription, RespondHandler } from '../../spi/bus.js';
-import type { ClientEnd, DeviceClient, DeviceRef, DeviceSession, SessionEvent, Sessions } from '../../spi/device.js';
+import type {
+  ClientEnd,
+  DeviceClient,
+  DeviceOrigin,
+  DeviceRef,
+  DeviceSession,
+  SessionEvent,
+  Sessions,
+} from '../../spi/device.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import { announceOffline, announceOnline, type PresenceDeps } from './presence.js';
 
@@ -21,6 +29,7 @@ export interface OnlineDevicesDeps extends PresenceDeps {
 export interface OnlineDevice {
   readonly reportTopic: string;
   readonly orderKey: string;
+  via?: DeviceRef | undefined;
 }
 
 /**
@@ -71,6 +80,19 @@ export class OnlineDevices {
       this.#deps.sessions.close(session);
     }
     this.#clients.delete(client);
+  }
+
+  /** A device has sent something. */
+  heard(session: DeviceSession, origin: DeviceOrigin): void {
+    const state = origin.via === undefined ? undefined : this.#states.get(session);
+    if (state !== undefined) state.via = origin.via;
+  }
+
+  /** A device is offline by a message, while its client stays. */
+  leave(session: DeviceSession): void {
+    const state = this.#states.get(session);
+    if (state !== undefined) state.end = 'left';
+    this.#deps.sessions.close(session);
   }
 
   /** What is kept for a device; `undefined` if another gateway of this node carries it. */

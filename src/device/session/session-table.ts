@@ -32,7 +32,7 @@ export class SessionTable implements Sessions {
     const previous = this.#byDevice.get(key);
     if (previous?.client === client) return previous;
     const carried = this.#byClient.get(client);
-    if (carried !== undefined && carried.size >= this.#perClientMax) return undefined;
+    if (carried !== undefined && carried.size >= (client.devicesMax ?? this.#perClientMax)) return undefined;
     if (previous === undefined && this.#byDevice.size >= this.#sessionsMax) return undefined;
     this.#lastEpoch += 1;
     const session: DeviceSession = { device, client, epoch: this.#lastEpoch };

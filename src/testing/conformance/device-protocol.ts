@@ -3,7 +3,7 @@ import { SeededRandom } from '../../core/random.js';
 import type {
   DeviceClient,
   DeviceCommand,
-  DeviceMessage,
+  Decoded,
   DeviceProtocol,
   DeviceRef,
   TransportMessage,
@@ -16,7 +16,7 @@ export interface DeviceProtocolFixture {
   /** The client that sends the messages. */
   readonly client: DeviceClient;
   /** Messages and their meaning. At least one of each kind that the protocol knows. */
-  readonly readable: readonly (readonly [TransportMessage, DeviceMessage])[];
+  readonly readable: readonly (readonly [TransportMessage, Decoded])[];
   /** Messages without a meaning. */
   readonly unreadable: readonly TransportMessage[];
   /** Filters that devices use to receive commands, with their device. `undefined` for filters with another purpose. */
@@ -88,7 +88,9 @@ const cases: Readonly<Record<string, (fixture: DeviceProtocolFixture) => void>> 
       const topic = sample.topic.slice(0, at) + String.fromCharCode(random.below(0x250)) + sample.topic.slice(at + 1);
       const decoded = protocol.decode({ ...sample, topic: round % 2 === 0 ? topic : sample.topic, payload }, client);
       if ('fault' in decoded) continue;
-      assert.ok(decoded.device.id !== '' && decoded.device.product !== '');
+      for (const item of [decoded].flat()) {
+        assert.ok(item.kind === 'send' || (item.device.id !== '' && item.device.product !== ''));
+      }
     }
   },
 };
