@@ -162,7 +162,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     node,
     ...rxjs,
     { name: /^(jose|bcryptjs)$/, files: /\/broker\// },
-    { name: /^(pg|mysql2\/promise)$/, dynamic: true },
+    { name: /^(pg|mysql2\/promise|nodemailer)$/, dynamic: true },
   ],
   cli: [node, { name: /^(commander|yaml|log-update|picocolors)$/ }],
   // Simulated MQTT clients do not share their packet code with the broker.

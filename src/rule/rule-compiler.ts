@@ -4,7 +4,7 @@ import { ClusterError } from '../core/errors.js';
 import type { RuleFunctions, RuleSteps } from '../spi/rule.js';
 import type { ReportFault, RuleFault } from './rule-fault.js';
 import { type CompiledRule, RuleReader } from './rule-reader.js';
-import { builtInSteps } from './steps/built-in-steps.js';
+import { builtInSteps, fixedSteps } from './steps/built-in-steps.js';
 import { YamlReader } from './yaml-reader.js';
 import { findYamlHabit, repairYaml } from '../core/yaml-text.js';
 
@@ -82,7 +82,7 @@ const fileLengthMax = 1_000_000;
 
 function addSteps(own: RuleSteps): RuleSteps {
   for (const name of Object.keys(own)) {
-    const isFree = !Object.hasOwn(builtInSteps, name) && !RuleReader.commonFields.includes(name);
+    const isFree = !Object.hasOwn(fixedSteps, name) && !RuleReader.commonFields.includes(name);
     if (isFree && /^[A-Za-z][\w-]*$/.test(name)) continue;
     const why = isFree ? 'a name has letters, digits, - and _' : 'rules have a field of that name already';
     throw new ClusterError('invalid-options', `option steps: ${JSON.stringify(name)} cannot be a step: ${why}`);

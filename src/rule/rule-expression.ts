@@ -41,6 +41,11 @@ export class ExpressionCompiler {
     for (const [name, run] of Object.entries(functions)) addFunction(this.#environment, name, run);
   }
 
+  /** The names that expressions can use. */
+  get names(): readonly string[] {
+    return this.#names;
+  }
+
   /** A compiler that knows these names too. Their values are in `variables` of the message. */
   withVariables(names: readonly string[]): ExpressionCompiler {
     const { variables = [] } = this.#scope;

@@ -9,6 +9,8 @@ export interface RuleFault {
   readonly expected: string;
   /** What the file has there. */
   readonly found: string;
+  /** A line that works, for the field that has the mistake. */
+  readonly example?: string;
 }
 
 /** A position in a rule file. */

@@ -4,6 +4,9 @@ import type { RuleMessage } from '../spi/rule.js';
 /** The header that counts the rules that an event has passed. */
 export const hopsHeader = 'rule-hops';
 
+/** The header that is the same in each repetition of an output. */
+export const idHeader = 'rule-id';
+
 /** More than any sensible chain of rules. */
 const hopsMax = 16;
 
@@ -12,9 +15,25 @@ const hopsMax = 16;
  * that a ring of rules ends.
  */
 export function countHop(message: RuleMessage, topic: string): Readonly<Record<string, string>> {
+  const { headers, id } = message;
+  if (id === undefined && isEmpty(headers)) return firstHop;
   // A device can send a header of this name with any text.
-  const before = Number(message.headers[hopsHeader] ?? 0);
+  const before = Number(headers[hopsHeader] ?? 0);
   const hops = (Number.isSafeInteger(before) && before > 0 ? before : 0) + 1;
-  if (hops <= hopsMax) return { ...message.headers, [hopsHeader]: String(hops) };
-  throw new ClusterError('call-depth', `an event for ${topic} came through ${hopsMax} rules; they feed each other`);
+  if (hops > hopsMax) {
+    throw new ClusterError('call-depth', `an event for ${topic} came through ${hopsMax} rules; they feed each other`);
+  }
+  // Several times faster than a spread with a new field.
+  const next: Record<string, string> = {};
+  for (const name in headers) if (name !== idHeader) next[name] = headers[name] ?? '';
+  next[hopsHeader] = String(hops);
+  if (id !== undefined) next[idHeader] = id;
+  return next;
+}
+
+const firstHop = Object.freeze({ [hopsHeader]: '1' });
+
+function isEmpty(headers: object): boolean {
+  for (const _ in headers) return false;
+  return true;
 }

@@ -1,8 +1,12 @@
 import type { ParsedNode } from 'yaml';
 import type { Clock } from '../core/clock.js';
-import { ClusterError, errorText } from '../core/errors.js';
+import { ClusterError } from '../core/errors.js';
 import { parsePattern, type TopicPattern } from '../core/topic.js';
 import type { RuleContext, RuleFunctions, RuleNode, RuleStep, RuleSteps, RuleValue } from '../spi/rule.js';
+import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
+import { type CreateNode, readStep } from './flow/flow-plan.js';
+import { flowFields, readFlow } from './flow/flow-reader.js';
+import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
 import { builtInNames, ExpressionCompiler } from './rule-expression.js';
 import type { PlacedText, ReportFault } from './rule-fault.js';
 import type { RuleBranch } from './rule-graph.js';
@@ -17,7 +21,12 @@ export interface CompiledRule {
   readonly from: readonly string[];
   readonly placement: RulePlacement;
   /** Makes the steps for one run of the rule, with their own state. */
-  build(context: Omit<RuleContext, 'rule' | 'key' | 'select'>): RuleBranch;
+  build(context: Omit<RuleContext, 'rule' | 'key' | 'select'>, fail: OnFailure): RuleBranch;
+  /** Makes all actions, with their conditions, retries and failure paths. */
+  buildActions(context: RuleContext, fail: OnFailure): RunActions;
+  /** The YAML of this rule. */
+  readonly text: string;
+  readonly explainWhere: ExplainCondition;
 }
 
 /** `one`: all events of the rule go to one node. `spread`: the key of an event decides which node gets it. */
@@ -41,13 +50,11 @@ export class RuleReader {
   static readonly commonFields: readonly string[] = ['name', 'from', 'key', 'select', 'placement'];
   readonly #deps: RuleReaderDeps;
   readonly #filters: readonly NamedStep[];
-  readonly #actions: readonly NamedStep[];
 
   constructor(deps: RuleReaderDeps) {
     this.#deps = deps;
     const steps = Object.entries(deps.steps).map(([name, step]) => ({ name, step }));
     this.#filters = steps.filter(({ step }) => step.role === 'filter');
-    this.#actions = steps.filter(({ step }) => step.role !== 'filter');
   }
 
   /** Reports all faults of a rule. The result is of use only if there were none. */
@@ -59,7 +66,7 @@ export class RuleReader {
       ...namesOf(this.#filters),
       'key',
       'select',
-      ...namesOf(this.#actions),
+      ...flowFields(this.#deps.steps),
       'placement',
       ...otherFields,
     ];
@@ -77,19 +84,31 @@ export class RuleReader {
     const key: RuleValue<string> | undefined = keyOf === undefined ? undefined : (message) => String(keyOf(message));
     const select = field('select')?.value();
     const filters = readSteps(this.#filters, field);
-    const actions = readSteps(this.#actions, field);
+    const flow = readFlow(this.#deps.steps, field);
     const placement = yaml.choice(fields.find('placement'), ['one', 'spread']);
-    if (actions.length === 0) this.#reportNoAction(fields);
+    if (flow.actions.length === 0) {
+      this.#deps.report(fields.place, 'an action, such as "to", "command" or "steps"', 'none');
+    }
     if (name === undefined) return undefined;
-    const build: CompiledRule['build'] = (parts) => {
+    const buildActions: CompiledRule['buildActions'] = (context, fail) => buildFlow(flow, context, fail);
+    const build: CompiledRule['build'] = (parts, fail) => {
       const context = { ...parts, rule: name, key, select };
-      const ends = actions.map((create) => ({ node: create(context), next: [] }));
+      const ends = [{ node: { kind: 'actions', handle: buildActions(context, fail) }, next: [] }];
       return chain(
         filters.map((create) => create(context)),
         ends,
       );
     };
-    return { name, file, from: from.map(({ text }) => text), placement, build };
+    return {
+      name,
+      file,
+      from: from.map(({ text }) => text),
+      placement,
+      build,
+      buildActions,
+      text: yaml.documentOf(node),
+      explainWhere: explainCondition(fields.find('where'), scope.expressions),
+    };
   }
 
   #readName(fields: YamlFields): string | undefined {
@@ -149,13 +168,6 @@ export class RuleReader {
     }
     return names.filter((name) => !taken.includes(name));
   }
-
-  #reportNoAction(fields: YamlFields): void {
-    const names = this.#actions.map(({ name }) => `"${name}"`);
-    const last = names.pop() ?? '';
-    const isPair = names.length === 1;
-    this.#deps.report(fields.place, `a field ${names.join(', ')} or ${last}`, isPair ? 'neither' : 'none');
-  }
 }
 
 interface NamedStep {
@@ -167,39 +179,13 @@ function namesOf(steps: readonly NamedStep[]): string[] {
   return steps.map(({ name }) => name);
 }
 
-type CreateNode = (context: RuleContext) => RuleNode;
-
 /** Reads the fields of those steps that the rule has, in the order of the table. */
 function readSteps(steps: readonly NamedStep[], field: (name: string) => YamlField | undefined): CreateNode[] {
   return steps.flatMap(({ name, step }) => {
     const found = field(name);
     if (found === undefined && step.default === undefined) return [];
-    const settings = found === undefined ? step.default : read(step, found);
-    return [(context: RuleContext) => toNode(name, step.compile(settings, context))];
+    return [readStep(name, step, found)];
   });
-}
-
-/** A step of the program that throws while it reads its field is a fault of the rule file, with its place. */
-function read(step: RuleStep, field: YamlField): unknown {
-  try {
-    return step.read(field);
-  } catch (error) {
-    field.refuse('a value that this step can read', `an error: ${errorText(error)}`);
-    return undefined;
-  }
-}
-
-function toNode(name: string, compiled: ReturnType<RuleStep['compile']>): RuleNode {
-  if (typeof compiled === 'function') return { kind: name, handle: (message) => compiled(message) };
-  if (hasHandle(compiled)) return compiled;
-  throw new ClusterError(
-    'invalid-options',
-    `compile of the step ${name} must return a function, or an object with handle`,
-  );
-}
-
-function hasHandle(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && 'handle' in value && typeof value.handle === 'function';
 }
 
 /** Each filter gives its messages to the next one, and the last one to all actions. */

@@ -6,6 +6,7 @@ import type { Logger } from '../core/logger.js';
 import { segmentToText } from '../core/topic.js';
 import type { BusApi, BusEvent, BusSubscription, Gap } from '../spi/bus.js';
 import type { Startable } from '../spi/life-cycle.js';
+import type { RuleServices } from '../spi/rule-services.js';
 import type { RuleCounters, RuleMessage } from '../spi/rule.js';
 import { createRuleCounters } from './rule-counters.js';
 import { type RuleBranch, runBranch } from './rule-graph.js';
@@ -16,6 +17,7 @@ export interface RuleRunnerDeps {
   readonly bus: BusApi;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly services?: RuleServices;
 }
 
 /** How rules run. */
@@ -108,8 +110,8 @@ class RunningRule {
   constructor(deps: RuleRunnerDeps, rule: CompiledRule, cancel: CancelSource) {
     this.#deps = deps;
     this.#rule = rule;
-    const { bus, clock } = deps;
-    this.#build = (version) => version.build({ bus, clock, counters: this.#counters, cancel });
+    const { bus, clock, services } = deps;
+    this.#build = (version) => version.build({ bus, clock, counters: this.#counters, cancel, services }, this.#fail);
     this.#graph = this.#build(rule);
   }
 

@@ -31,9 +31,9 @@ export class TemplateCompiler {
   }
 
   /** A text, such as a device's id. */
-  compileText(placed: PlacedText): RuleValue<string> | undefined {
+  compileText(placed: PlacedText, escape = (text: string): string => text): RuleValue<string> | undefined {
     const pieces = this.#pieces(placed);
-    return pieces === undefined ? undefined : join(pieces, (text) => text);
+    return pieces === undefined ? undefined : join(pieces, escape);
   }
 
   #pieces(placed: PlacedText): readonly Piece[] | undefined {

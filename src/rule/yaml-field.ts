@@ -3,8 +3,8 @@ import { matchesSegments, type TopicPattern, topicToSegments } from '../core/top
 import type { RuleField, RuleFieldMap, RuleValue } from '../spi/rule.js';
 import type { ExpressionCompiler } from './rule-expression.js';
 import type { PlacedText, ReportFault, RulePlace } from './rule-fault.js';
-import type { TemplateCompiler } from './rule-template.js';
-import type { YamlReader } from './yaml-reader.js';
+import { TemplateCompiler } from './rule-template.js';
+import { describe, type YamlReader } from './yaml-reader.js';
 
 /** What all fields of one rule share. */
 export interface FieldScope {
@@ -34,8 +34,8 @@ export class YamlField implements RuleField {
     return this.#compile(what, (text) => this.#scope.expressions.compile(text)) ?? (() => undefined);
   }
 
-  text(what: string): RuleValue<string> {
-    return this.#compile(what, (text) => this.#scope.templates.compileText(text)) ?? (() => '');
+  text(what: string, escape?: (text: string) => string): RuleValue<string> {
+    return this.#compile(what, (text) => this.#scope.templates.compileText(text, escape)) ?? (() => '');
   }
 
   topic(what: string): RuleValue<string> {
@@ -48,6 +48,56 @@ export class YamlField implements RuleField {
 
   count(what: string): number {
     return this.#scope.yaml.count(this.#node, what) ?? 1;
+  }
+
+  duration(what: string): number {
+    return this.#scope.yaml.duration(this.#node, what) ?? standInMs;
+  }
+
+  literal(what: string): string {
+    return this.#scope.yaml.text(this.#node, what)?.text ?? '';
+  }
+
+  choice<Word extends string>(words: readonly [Word, ...Word[]]): Word {
+    return this.#scope.yaml.choice(this.#node, words);
+  }
+
+  get isMap(): boolean {
+    return isMap(this.#node);
+  }
+
+  entries(what: string): readonly (readonly [string, RuleField])[] {
+    const { yaml, report } = this.#scope;
+    if (!isMap(this.#node)) {
+      this.refuse(what, describe(this.#node));
+      return [];
+    }
+    return this.#node.items.map(({ key, value }) => {
+      const name = isScalar(key) ? String(key.value) : '';
+      return [
+        name,
+        value === null ? new MissingField(name, yaml.place(key), report) : new YamlField(this.#scope, value),
+      ];
+    });
+  }
+
+  items(what: string): readonly RuleField[] {
+    if (!isSeq(this.#node)) return [this];
+    if (this.#node.items.length === 0) this.refuse(what, 'an empty list');
+    return this.#node.items.map((item) => new YamlField(this.#scope, item));
+  }
+
+  withVariables(names: readonly string[]): RuleField {
+    const missing = names.filter((name) => !this.#scope.expressions.names.includes(name));
+    if (missing.length === 0) return this;
+    const expressions = this.#scope.expressions.withVariables(missing);
+    const templates = new TemplateCompiler(expressions, this.#scope.report);
+    return new YamlField({ ...this.#scope, expressions, templates }, this.#node);
+  }
+
+  isFreeName(name: string): boolean {
+    if (!/^[A-Za-z]\w{0,62}$/.test(name) || name in Object.prototype) return false;
+    return !reservedNames.test(name) && !this.#scope.expressions.names.includes(name);
   }
 
   fields(what: string, names: readonly string[]): RuleFieldMap {
@@ -103,22 +153,36 @@ export class YamlField implements RuleField {
 
   #mapOf(items: readonly { key: ParsedNode; value: ParsedNode | null }[], depth: number): RuleValue {
     const { yaml, report } = this.#scope;
-    const fields: (readonly [string, RuleValue])[] = [];
+    const fields: { readonly name: string; readonly compute: RuleValue }[] = [];
     for (const { key, value } of items) {
       const name = isScalar(key) ? String(key.value) : '';
       // YAML 1.1 merges the fields of another map here. YAML 1.2 does not, and would make a field of that name.
       if (name === '<<') report(yaml.place(key), 'each field by itself; rules merge no maps', '<<');
-      else if (value !== null) fields.push([name, this.#valueOf(value, depth + 1)]);
+      else if (value !== null) fields.push({ name, compute: this.#valueOf(value, depth + 1) });
     }
-    return (message) => Object.fromEntries(fields.map(([name, field]) => [name, field(message)]));
+    // The copy has all its fields from the start, which is fast, and makes `__proto__` an ordinary name.
+    const shape: Record<string, unknown> = Object.fromEntries(fields.map(({ name }) => [name, null]));
+    return (message) => {
+      const map = { ...shape };
+      for (const { name, compute } of fields) map[name] = compute(message);
+      return map;
+    };
   }
 }
 
 /** Nobody writes a deeper value by hand. */
 const depthMax = 16;
 
+/** A time that every field accepts, so that one mistake gives one fault. */
+const standInMs = 60_000;
+
+/** Words and types of the expression language. */
+const reservedNames =
+  /^(as|break|const|continue|else|for|function|if|import|in|let|loop|package|namespace|return|var|void|while|prototype|true|false|null|null_type|bool|bytes|double|dyn|int|uint|list|map|string|type|optional|google|cel)$/;
+
 /** A field that the file lacks. Reading it reports what it needs. */
 class MissingField implements RuleField {
+  readonly isMap = false;
   readonly #name: string;
   readonly #place: RulePlace;
   readonly #report: ReportFault;
@@ -155,6 +219,38 @@ class MissingField implements RuleField {
   count(what: string): number {
     this.refuse(what);
     return 1;
+  }
+
+  duration(what: string): number {
+    this.refuse(what);
+    return standInMs;
+  }
+
+  literal(what: string): string {
+    this.refuse(what);
+    return '';
+  }
+
+  choice<Word extends string>(words: readonly [Word, ...Word[]]): Word {
+    this.refuse(`one of ${words.join(', ')}`);
+    return words[0];
+  }
+
+  entries(what: string): readonly never[] {
+    this.refuse(what);
+    return [];
+  }
+
+  items(what: string): readonly never[] {
+    return this.entries(what);
+  }
+
+  withVariables(): RuleField {
+    return this;
+  }
+
+  isFreeName(): boolean {
+    return false;
   }
 
   fields(what: string): RuleFieldMap {

@@ -1,4 +1,5 @@
 import { isAlias, isMap, isScalar, isSeq, type LineCounter, type ParsedNode, Scalar } from 'yaml';
+import { findSpelling, suggestName } from './check/similar-names.js';
 import type { PlacedText, ReportFault, RulePlace } from './rule-fault.js';
 
 /** The fields of a map in a YAML file. */
@@ -28,8 +29,10 @@ export class YamlReader {
     }
     const found = new Map<string, ParsedNode>();
     for (const { key, value } of node.items) {
-      const name = isScalar(key) ? String(key.value) : '';
-      if (!known.includes(name)) this.#report(this.place(key), `one of ${known.join(', ')}`, JSON.stringify(name));
+      const given = isScalar(key) ? String(key.value) : '';
+      const name = findSpelling(given, known);
+      if (name === undefined) this.#report(this.place(key), `one of ${known.join(', ')}`, suggestName(given, known));
+      else if (found.has(name)) this.#report(this.place(key), `the field ${name} once`, `${given} as well`);
       else if (value !== null) found.set(name, value);
     }
     return { place, find: (name) => found.get(name) };
@@ -61,12 +64,30 @@ export class YamlReader {
     return undefined;
   }
 
+  /** A time with its unit, in whole milliseconds. */
+  duration(node: ParsedNode, what: string): number | undefined {
+    const [, amount = '', unit = ''] =
+      /^(\d+(?:\.\d+)?)\s?([a-z]+)$/i.exec(isScalar(node) ? scalarText(node) : '') ?? [];
+    // `M` may mean months.
+    const unitMs = unit === 'M' ? undefined : units.find(([spelling]) => spelling.test(unit))?.[1];
+    const ms = Math.round(Number(amount) * (unitMs ?? 0));
+    if (Number.isSafeInteger(ms) && ms >= 1) return ms;
+    this.#report(this.place(node), `${what} (a number above 0 with ms, s, m, h or d)`, describe(node));
+    return undefined;
+  }
+
   /** One of a few words. Without a node, the first of them. */
   choice<T extends string>(node: ParsedNode | undefined, words: readonly [T, ...T[]]): T {
     if (node === undefined) return words[0];
-    const found = words.find((word) => isScalar(node) && node.value === word);
+    const found = words.find((word) => isScalar(node) && scalarText(node).toLowerCase() === word.toLowerCase());
     if (found === undefined) this.#report(this.place(node), `one of ${words.join(', ')}`, describe(node));
     return found ?? words[0];
+  }
+
+  /** The text of the document that this node is the content of, with its comments. */
+  documentOf(node: ParsedNode | null): string {
+    const [start = 0, , end = 0] = node?.range ?? [];
+    return this.#text.slice(this.#text.lastIndexOf('\n---', start) + 1, end).replace(/^---\s*?\n/, '');
   }
 
   /** The position where a node begins; the beginning of the file for no node. */
@@ -97,6 +118,14 @@ export class YamlReader {
     return { line, column: indent + (before.at(-1)?.length ?? 0) + 1 };
   }
 }
+
+const units: readonly (readonly [RegExp, number])[] = [
+  [/^ms$/i, 1],
+  [/^(s|secs?|seconds?)$/i, 1000],
+  [/^(m|mins?|minutes?)$/i, 60_000],
+  [/^(h|hours?)$/i, 3_600_000],
+  [/^(d|days?)$/i, 86_400_000],
+];
 
 function scalarText({ value, source }: Scalar.Parsed): string {
   if (value === null) return '';

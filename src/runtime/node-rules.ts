@@ -36,13 +36,14 @@ export async function startRules(
   checkRuleOptions(options);
   const { parts, bus } = node;
   const { clock, logger } = parts;
-  const [rules, { RuleRunner }] = await Promise.all([
+  const [rules, { RuleRunner }, { actionServicesOf }] = await Promise.all([
     compileFiles(files, clock, options),
     import('../rule/rule-runner.js'),
+    import('./rules/action-services.js'),
   ]);
   // The node may have stopped while the files were read.
   checkRunning(node);
-  const runner = new RuleRunner({ bus, clock, logger }, rules, options);
+  const runner = new RuleRunner({ bus, clock, logger, services: actionServicesOf(node) }, rules, options);
   await runner.start();
   const metrics = new CounterMetrics(parts, () => runner.stats().map((stats) => ruleToReading(stats)));
   const stop = async (): Promise<void> => {

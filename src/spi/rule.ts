@@ -1,6 +1,7 @@
 import type { CancelToken } from '../core/cancel.js';
 import type { Clock } from '../core/clock.js';
 import type { BusApi } from './bus.js';
+import type { RuleServices } from './rule-services.js';
 
 /** A message on its way through a rule: a value with the topic that it came on. Steps share it, so it is read-only. */
 export interface RuleMessage {
@@ -78,14 +79,30 @@ export interface RuleField {
   condition(what: string): RuleValue<boolean>;
   /** An expression. */
   expression(what: string): RuleValue;
-  /** A text that may contain `{expressions}`. */
-  text(what: string): RuleValue<string>;
+  /** A text that may contain `{expressions}`. `escape` gets the result of each. */
+  text(what: string, escape?: (text: string) => string): RuleValue<string>;
   /** A topic that may contain `{expressions}`. Each of them becomes one segment. */
   topic(what: string): RuleValue<string>;
   /** A value made of maps, lists, numbers, true, false and null; each text in it is an expression. */
   value(): RuleValue;
   /** A whole number of at least 1. */
   count(what: string): number;
+  /** A time such as `500ms`, `30s`, `5m`, `1h` or `1d`, in milliseconds. */
+  duration(what: string): number;
+  /** A text without expressions. Its stand-in is the empty text. */
+  literal(what: string): string;
+  /** One of these words, in any letter case. */
+  choice<Word extends string>(words: readonly [Word, ...Word[]]): Word;
+  /** True for a map, so that a field can have a short and a long form. */
+  readonly isMap: boolean;
+  /** The fields of a map whose names are free. */
+  entries(what: string): readonly (readonly [name: string, field: RuleField])[];
+  /** The items of a list. Anything else counts as a list with one item. */
+  items(what: string): readonly RuleField[];
+  /** The same field, whose expressions know these names too. Their values are in `variables` of the message. */
+  withVariables(names: readonly string[]): RuleField;
+  /** True if expressions allow this name and do not have it yet. */
+  isFreeName(name: string): boolean;
   /** A map with these fields and no others. */
   fields(what: string, names: readonly string[]): RuleFieldMap;
   /** Reports a mistake in this field: what it needs, and what it has instead. */
@@ -113,6 +130,10 @@ export interface RuleContext {
   /** The rule's field `select`. */
   readonly select: RuleValue | undefined;
   readonly counters: RuleCounters;
+  /** The place of an action in its rule, such as `to` or `steps.2`. */
+  readonly step?: string;
+  /** What the built-in actions take from the node. */
+  readonly services?: RuleServices | undefined;
 }
 
 /** Counters of one rule at this node. */
@@ -131,6 +152,10 @@ export interface RuleCounters {
   commands: number;
   /** Commands that a device carried out. */
   answered: number;
+  /** Actions that were tried again. */
+  retried: number;
+  /** Messages of `notify` that its repeat limit held back. */
+  suppressed: number;
   /** Steps that failed: an expression without its value, an impossible topic, a command without a reply. */
   failed: number;
   /** Events that this node's queue dropped, or that were lost on their way to this node. */

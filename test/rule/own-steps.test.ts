@@ -60,7 +60,7 @@ describe('a rule with steps and functions of the program', () => {
     assert.deepEqual(faultsOf('name: r\nfrom: /t\nsample: x\ncollect: { nmae: a }\n'), [
       'r.yaml:3:9: expected a whole number of messages, found "x"',
       'r.yaml:4:10: expected a field "name": a name, found none',
-      'r.yaml:4:12: expected one of name, value, found "nmae"',
+      'r.yaml:4:12: expected one of name, value, found "nmae"; did you mean name?',
     ]);
     assert.deepEqual(faultsOf('name: r\nfrom: /t\n'), [
       'r.yaml:1:1: expected a field "to", "command" or "collect", found none',

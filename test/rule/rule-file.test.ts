@@ -20,14 +20,14 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
   [
     'a field that no rule has',
     `${good}when: value.x > 1\n`,
-    '4:1: expected one of name, from, where, everyMs, key, select, to, command, placement, found "when"',
+    '4:1: expected one of name, from, where, everyMs, key, select, to, command, call, http, notify, stream, bridge, set, delay, steps, parallel, retry, onFailure, placement, found "when"',
   ],
   [
     'everything missing',
     'placement: one\n',
     '1:1: expected a field "name": the name of the rule, unique in the cluster, found none',
     '1:1: expected a field "from": a topic pattern or a list of them, such as /device/boiler/{device}/message/property/report, found none',
-    '1:1: expected a field "to" or "command", found neither',
+    '1:1: expected an action, such as "to", "command" or "steps", found none',
   ],
   [
     'a name with a slash',

@@ -37,6 +37,8 @@ describe('running rules', () => {
         unheard: 0,
         commands: 0,
         answered: 0,
+        retried: 0,
+        suppressed: 0,
         failed: 1,
         lost: 0,
       },

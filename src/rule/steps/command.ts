@@ -2,7 +2,8 @@ import { commandTopic } from '../../core/device-topic.js';
 import { ClusterError } from '../../core/errors.js';
 import type { BusEvent } from '../../spi/bus.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleStep, RuleValue } from '../../spi/rule.js';
-import { countHop } from '../rule-hops.js';
+import { countHop, idHeader } from '../rule-hops.js';
+import { readTimeout } from './step-parts.js';
 
 /** `command`: sends a command to a device and hands on its answer. */
 export const command: RuleStep<CommandSettings> = {
@@ -13,7 +14,7 @@ export const command: RuleStep<CommandSettings> = {
       device: fields.required('device').text("the device's id, such as '{device}'"),
       name: fields.required('name').text('the name of the command'),
       input: fields.optional('input')?.value(),
-      timeoutMs: fields.optional('timeoutMs')?.count('a whole number of milliseconds, 1 or more') ?? timeoutDefaultMs,
+      timeoutMs: readTimeout(fields),
       answerTo: fields.optional('answerTo')?.topic('a topic, such as /answer/{device}'),
     };
   },
@@ -32,7 +33,6 @@ export interface CommandSettings {
 }
 
 const fieldNames = ['product', 'device', 'name', 'input', 'timeoutMs', 'answerTo'];
-const timeoutDefaultMs = 10_000;
 
 class CommandNode implements RuleNode {
   readonly kind = 'command';
@@ -61,7 +61,8 @@ class CommandNode implements RuleNode {
     let answer: BusEvent;
     try {
       const topic = commandTopic(device, name);
-      answer = await bus.request(topic, input, { timeoutMs, cancel, headers: message.headers });
+      const headers = { ...message.headers, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
+      answer = await bus.request(topic, input, { timeoutMs, cancel, headers });
     } catch (error) {
       const { code, message: why } = ClusterError.from(error, 'internal');
       this.#publishAnswer(message, { ...about(), ok: false, code, error: why });

@@ -1,5 +1,6 @@
 import type { RuleStep, RuleValue } from '../../spi/rule.js';
 import { countHop } from '../rule-hops.js';
+import { ignoreOutput } from './step-parts.js';
 
 /**
  * `to`: publishes the selected value on a topic. The headers of the message are kept, with a count of the rules that the event has passed, so
@@ -17,7 +18,7 @@ export const to: RuleStep<RuleValue<string>> = {
       const receipt = bus.publish(topic, value, options);
       counters.published += 1;
       if (receipt.local + receipt.nodes + receipt.groups === 0) counters.unheard += 1;
-      output({ ...message, topic, value, headers });
+      if (output !== ignoreOutput) output({ ...message, topic, value, headers });
     },
   }),
 };

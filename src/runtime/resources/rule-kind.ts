@@ -7,9 +7,11 @@ import type { ResourceDocument, ResourceKind } from '../../spi/resource-kind.js'
 import type { ClusterNode } from '../cluster-node.js';
 import { CounterMetrics, type CounterReading } from '../counter-metrics.js';
 import { ruleToReading } from '../node-rules.js';
+import { actionServicesOf } from '../rules/action-services.js';
 
 /** The kind `rule`. Its fields are those of a rule file. */
-export function createRuleKind({ bus, parts }: ClusterNode, extensions: RuleExtensions): ResourceKind {
+export function createRuleKind(node: ClusterNode, extensions: RuleExtensions): ResourceKind {
+  const { bus, parts } = node;
   const { clock, logger } = parts;
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
   const compile = (document: ResourceDocument): CompiledRule => {
@@ -27,7 +29,7 @@ export function createRuleKind({ bus, parts }: ClusterNode, extensions: RuleExte
   return {
     check: (document) => void compiled.set(document, compile(document)),
     start: async (first) => {
-      const runner = new RuleRunner({ bus, clock, logger }, [ruleOf(first)]);
+      const runner = new RuleRunner({ bus, clock, logger, services: actionServicesOf(node) }, [ruleOf(first)]);
       await runner.start();
       const metrics = new CounterMetrics(parts, readIfChanged(runner));
       return {

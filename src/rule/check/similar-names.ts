@@ -1,0 +1,25 @@
+/** The known name that differs only in letter case, `_` and `-`. */
+export function findSpelling(given: string, known: readonly string[]): string | undefined {
+  return known.includes(given) ? given : known.find((name) => simplify(name) === simplify(given));
+}
+
+/** The given name in quotes, with the known name that a person probably meant. */
+export function suggestName(given: string, known: readonly string[]): string {
+  const shown = given.slice(0, 80);
+  const meant = findSpelling(shown, known) ?? known.find((name) => isTypo(simplify(shown), simplify(name)));
+  return `${JSON.stringify(shown)}${meant === undefined ? '' : `; did you mean ${meant}?`}`;
+}
+
+function simplify(name: string): string {
+  return name.normalize().toLowerCase().replaceAll(/[_-]/g, '');
+}
+
+/** One letter is wrong, missing or too many, or two neighbours are swapped. */
+function isTypo(given: string, name: string): boolean {
+  if (given.length < 3) return false;
+  let same = 0;
+  while (same < given.length && given[same] === name[same]) same += 1;
+  const [left, right] = [given.slice(same), name.slice(same)];
+  const swapped = left.charAt(1) + left.charAt(0) + left.slice(2);
+  return left.slice(1) === right.slice(1) || left.slice(1) === right || left === right.slice(1) || swapped === right;
+}
