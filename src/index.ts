@@ -83,8 +83,12 @@ export type { GuestNode, MemberView } from './runtime/guest-node.js';
 export type { KeyRing } from './runtime/key-ring.js';
 export type { MembersEvent } from './runtime/members-stream.js';
 export { createGateway, type CreateComponent, type NodeGateway, type NodeGatewayOptions } from './runtime/gateway.js';
-export { createConsole, type ConsoleAccount, type ConsoleOptions, type NodeConsole } from './runtime/console.js';
-export type { ConsoleLogin, ConsoleUser } from './console/request-guard.js';
+export { createConsole, type NodeConsole } from './runtime/console.js';
+export type { ConsoleOptions } from './runtime/console/console-options.js';
+export type { AuditEntry } from './console/access/audit-log.js';
+export type { ConsoleUser } from './console/access/caller.js';
+export type { ConsoleAccount, ConsoleLogin } from './console/access/logins.js';
+export type { ConsoleAuthenticate } from './console/access/request-guard.js';
 export { createMqttBroker, type MqttBroker } from './runtime/mqtt-broker.js';
 export type { MqttBrokerOptions } from './runtime/broker/mqtt-broker-options.js';
 export type {

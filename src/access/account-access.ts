@@ -17,6 +17,8 @@ export const noRights: Rights = {
   call: [],
   serve: [],
   follow: [],
+  view: [],
+  manage: [],
 };
 
 const topicRights: ReadonlySet<keyof Rights> = new Set<keyof Rights>(['publish', 'subscribe', 'request', 'answer']);

@@ -283,6 +283,10 @@ export class BusCore implements EventBus {
     return this.subscribers().map((subscriber) => subscriberToInfo(subscriber));
   }
 
+  *eachSubscription(): Iterable<SubscriptionInfo> {
+    for (const subscriber of this.subscribers()) yield subscriberToInfo(subscriber);
+  }
+
   links(): readonly BusLinkInfo[] {
     return this.#outlet?.links() ?? [];
   }

@@ -30,6 +30,9 @@ const configKeys = {
   mqttBroker: 'tree',
   http: 'text',
   httpUsers: 'pairs',
+  httpAccounts: 'switch',
+  httpCert: 'text',
+  httpKey: 'text',
   rules: 'texts',
   load: 'texts',
 } as const;

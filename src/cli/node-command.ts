@@ -72,7 +72,7 @@ async function startNode(node: ClusterNode, signal: AbortSignal): Promise<boolea
 
 async function startModules(
   node: ClusterNode,
-  { rules: files, http, httpUsers, mqtt }: NodeConfig,
+  { rules: files, http, httpUsers, httpOptions, mqtt }: NodeConfig,
   { extensions, say }: { readonly extensions: NodeExtensions; readonly say: Say },
 ): Promise<void> {
   await extensions.start(node);
@@ -81,7 +81,8 @@ async function startModules(
   if (rules !== undefined) node.startup.add('rule files', rules);
   if (http !== undefined) {
     const users = Object.keys(httpUsers).length === 0 ? {} : { users: httpUsers };
-    const httpConsole = createConsole(node, { listen: addressToText(http), ...users });
+    const httpConsole = createConsole(node, { listen: addressToText(http), ...users, ...httpOptions });
+    node.bus.subscribe('/audit/console', ({ value }) => say('audit', { entry: value }), { broker: false });
     await httpConsole.start();
     say('http', { url: httpConsole.url });
   }
@@ -150,6 +151,7 @@ function whenAborted(signal: AbortSignal): Promise<'asked'> {
 
 function describe(fields: Readonly<Record<string, unknown>>): string {
   return Object.values(fields)
-    .map((value) => (Array.isArray(value) ? value.join(', ') : String(value)))
+    .map((value) => (Array.isArray(value) ? value.join(', ') : value))
+    .map((value) => (typeof value === 'string' ? value : toJson(value)))
     .join(' ');
 }

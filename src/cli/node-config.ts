@@ -1,6 +1,7 @@
 import { findAddress, type Address } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import { withoutUndefined } from '../core/option-checks.js';
+import type { ConsoleOptions } from '../runtime/console/console-options.js';
 import type { RegistryOptions } from '../runtime/options/registry-options.js';
 import { ConfigFile, type TextKey, type TextTree } from './config-file.js';
 import { readPairs, readSecretPairs } from './read-pairs.js';
@@ -34,6 +35,8 @@ export interface NodeConfig {
   readonly http: Address | undefined;
   /** Users of the console with their passwords. */
   readonly httpUsers: Readonly<Record<string, string>>;
+  /** More options of the console. */
+  readonly httpOptions?: Pick<ConsoleOptions, 'accounts' | 'tls'>;
   readonly rules: readonly string[];
   /** Modules that extend the node. */
   readonly load: readonly string[];
@@ -71,6 +74,9 @@ export interface NodeFlags {
   readonly mqttAcl?: string;
   readonly http?: string;
   readonly httpUser?: readonly string[];
+  readonly httpAccounts?: boolean;
+  readonly httpCert?: string;
+  readonly httpKey?: string;
   readonly rule?: readonly string[];
   readonly load?: readonly string[];
 }
@@ -98,6 +104,7 @@ export function resolveNodeConfig(flags: NodeFlags, env: Environment): NodeConfi
     insecure,
     mqtt: findMqtt({ flags, env, file }, insecure),
     http: toAddress(find('http')),
+    ...findHttpOptions({ flags, env, file }),
     ...findRegistry({ flags, env, file }),
     ...resolveLists(flags, env, file),
     ...resolveAccounts(flags, env, file),
@@ -132,6 +139,21 @@ function resolveLists(
     rules: findFiles(flags.rule, 'rules'),
     load: findFiles(flags.load, 'load'),
   };
+}
+
+function findHttpOptions({ flags, env, file }: Sources): Pick<NodeConfig, 'httpOptions'> {
+  const accounts = flags.httpAccounts ?? readSwitch(env, 'SCALEBUS_HTTP_ACCOUNTS') ?? file?.findSwitch('httpAccounts');
+  const tls = toTls(
+    flags.httpCert ?? readVariable(env, 'SCALEBUS_HTTP_CERT') ?? file?.findFile('httpCert'),
+    flags.httpKey ?? readVariable(env, 'SCALEBUS_HTTP_KEY') ?? file?.findFile('httpKey'),
+  );
+  return (accounts ?? tls) === undefined ? {} : { httpOptions: withoutUndefined({ accounts, tls }) };
+}
+
+function toTls(cert: string | undefined, key: string | undefined): ConsoleOptions['tls'] {
+  if (cert !== undefined && key !== undefined) return { cert, key };
+  if ((cert ?? key) === undefined) return undefined;
+  throw new ClusterError('invalid-options', 'HTTPS needs both --http-cert and --http-key');
 }
 
 function findRegistry({ flags, env, file }: Sources): Pick<NodeConfig, 'registry' | 'registryConfig'> {

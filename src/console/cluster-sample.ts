@@ -1,21 +1,27 @@
-import type { Clock, MonotonicMs } from '../core/clock.js';
-import { ClusterError } from '../core/errors.js';
-import type { ConsoleNode } from './console-node.js';
+import { after, type Clock, type MonotonicMs } from '../core/clock.js';
+import { errorText, withoutCode } from '../core/errors.js';
+import type { NodeSummary, SummaryQuery } from '../spi/node-summary.js';
+import { askService, type ConsoleNode } from './console-node.js';
 
-/** A member as another node sees it. */
-interface SeenMember {
-  readonly name: string;
-  readonly status: string;
-}
-
-/** One node in a sample: its own counters, or the reason why there are none. */
+/** One node in a sample. It has neither `stats` nor `error` until its first answer. */
 export interface SampledNode {
   readonly name: string;
+  readonly address: string;
   /** How the node of this console sees it. */
   readonly status: string;
-  /** What `scalebus top` shows, with the members as that node sees them. */
-  readonly stats?: unknown;
+  /** In a cluster of more than 30 nodes, its `members` are empty. */
+  readonly stats?: NodeSummary;
+  /** Members that it sees differently than the node of this console, at most 30. The status `missing` says that it does not know one. */
+  readonly differences?: NodeSummary['members'];
   readonly error?: string;
+}
+
+/** A member that was removed in the last hour and has not come back. */
+export interface GoneNode {
+  readonly name: string;
+  readonly address: string;
+  readonly status: string;
+  readonly atMs: number;
 }
 
 /** The state of all nodes at one time. */
@@ -23,66 +29,119 @@ export interface ClusterSampleData {
   readonly by: string;
   readonly atMs: number;
   readonly nodes: readonly SampledNode[];
+  readonly gone: readonly GoneNode[];
 }
 
-/** Between two samples of a small cluster. */
-const periodMs = 1000;
-/** Added for each node, so that 200 nodes are asked every five seconds. */
-const periodMsEach = 20;
-const answerMs = 3000;
+interface Question {
+  readonly at: MonotonicMs;
+  running: Promise<void> | undefined;
+  result: Pick<SampledNode, 'stats' | 'differences' | 'error'>;
+}
+
+const answerMs = 1500;
+/** A sample waits this long. For a slower node it has the answer before. */
+const waitMs = 100;
+const staleMs = 10_000;
+const smallClusterMax = 30;
+const goneMs = 3_600_000;
+const metrics = [
+  'bus_events_sent_total',
+  'bus_events_refused_total',
+  'bus_events_unsent_total',
+  'bus_events_dropped_total',
+  'bus_delivery_unknown_total',
+  'registry_leader',
+  'registry_events_total',
+  'registry_keys',
+  'registry_bytes',
+  'registry_sessions',
+].map((name) => `scalebus_${name}`);
 
 /** Asks every node for its counters, once for all viewers, and only while somebody looks. */
 export class ClusterSample {
   readonly #node: ConsoleNode;
   readonly #clock: Clock;
-  #at: MonotonicMs | undefined;
-  #newest: Promise<ClusterSampleData> | undefined;
-  #size = 1;
+  #questions = new Map<string, Question>();
+  #gone: readonly GoneNode[] = [];
 
   constructor(node: ConsoleNode, clock: Clock) {
     this.#node = node;
     this.#clock = clock;
   }
 
-  /** Milliseconds after which there is a new sample. */
+  /** Milliseconds between two questions to a node: about one second, and four with 200 nodes. */
   get periodMs(): number {
-    return periodMs + periodMsEach * this.#size;
+    return Math.min(800 + 15 * this.#questions.size, 3800);
   }
 
-  read(): Promise<ClusterSampleData> {
+  /** Remembers a member that was removed. */
+  noteGone({ name, address, status }: Omit<GoneNode, 'atMs'>): void {
+    const others = this.#gone.filter((one) => one.name !== name);
+    this.#gone = [{ name, address, status, atMs: this.#clock.wallMs() }, ...others].slice(0, smallClusterMax);
+  }
+
+  async read(): Promise<ClusterSampleData> {
+    const members = this.#node.members().toSorted((left, right) => (left.name < right.name ? -1 : 1));
+    const seen = new Map(members.map(({ name, status }) => [name, status]));
+    const questions = new Map(members.map(({ name }) => [name, this.#askIfDue(name, seen)]));
+    this.#questions = questions;
+    await new Promise<unknown>((resolve) => {
+      const cancel = this.#clock.setTimer(after(this.#clock.now(), waitMs), () => resolve(undefined));
+      void Promise.all([...questions.values()].flatMap(({ running }) => running ?? []))
+        .finally(cancel)
+        .then(resolve);
+    });
+    const atMs = this.#clock.wallMs();
+    return {
+      by: this.#node.name,
+      atMs,
+      nodes: members.map(({ name, address, status }) =>
+        Object.assign({ name, address, status }, questions.get(name)?.result),
+      ),
+      gone: this.#gone.filter((one) => !seen.has(one.name) && atMs - one.atMs < goneMs),
+    };
+  }
+
+  #askIfDue(name: string, seen: ReadonlyMap<string, string>): Question {
     const now = this.#clock.now();
-    if (this.#newest !== undefined && this.#at !== undefined && now - this.#at < this.periodMs) return this.#newest;
-    this.#at = now;
-    this.#newest = this.#ask();
-    return this.#newest;
+    const last = this.#questions.get(name);
+    if (last !== undefined && (last.running !== undefined || now - last.at < this.periodMs)) return last;
+    const question: Question = {
+      at: now,
+      running: undefined,
+      result: last !== undefined && now - last.at < staleMs ? last.result : {},
+    };
+    question.running = this.#ask(name, seen, question);
+    return question;
   }
 
-  async #ask(): Promise<ClusterSampleData> {
-    const { name: self, rpc } = this.#node;
-    const members = readMembers(await rpc.invoke('scalebus.node', 'members', undefined, { node: self }));
-    this.#size = members.length;
-    const nodes = await Promise.all(members.map((member) => this.#askNode(member)));
-    return { by: self, atMs: this.#clock.wallMs(), nodes };
-  }
-
-  async #askNode({ name, status }: SeenMember): Promise<SampledNode> {
+  async #ask(node: string, seen: ReadonlyMap<string, string>, question: Question): Promise<void> {
+    const isSmall = seen.size <= smallClusterMax;
+    const query: SummaryQuery = { rowsMax: isSmall ? smallClusterMax : 3, metrics };
     try {
-      const stats = await this.#node.rpc.invoke('scalebus.node', 'stats', undefined, {
-        node: name,
+      const stats = await askService<NodeSummary>(this.#node, 'scalebus.node/stats', query, {
+        node,
         timeoutMs: answerMs,
       });
-      return { name, status, stats };
+      question.result = {
+        stats: {
+          ...stats,
+          members: isSmall ? stats.members : [],
+          subscriptions: stats.subscriptions.slice(0, query.rowsMax),
+        },
+        differences: compareMembers(stats.members, seen).slice(0, smallClusterMax),
+      };
     } catch (error) {
-      return { name, status, error: ClusterError.from(error, 'remote').message };
+      question.result = { error: withoutCode(errorText(error)) };
     }
+    question.running = undefined;
   }
 }
 
-function readMembers(answer: unknown): readonly SeenMember[] {
-  const members: SeenMember[] = [];
-  for (const row of Array.isArray(answer) ? answer : []) {
-    const member: Partial<SeenMember> = row;
-    if (typeof member.name === 'string') members.push({ name: member.name, status: member.status ?? 'unknown' });
-  }
-  return members;
+function compareMembers(members: NodeSummary['members'], seen: ReadonlyMap<string, string>): NodeSummary['members'] {
+  const names = new Set(members.map(({ name }) => name));
+  return [
+    ...members.filter(({ name, status }) => seen.get(name) !== status).map(({ name, status }) => ({ name, status })),
+    ...[...seen.keys()].filter((name) => !names.has(name)).map((name) => ({ name, status: 'missing' })),
+  ];
 }

@@ -1,108 +1,149 @@
-import type { Clock } from '../core/clock.js';
+import { CancelSource } from '../core/cancel.js';
+import { after, type CancelTimer } from '../core/clock.js';
+import { ClusterError, errorText } from '../core/errors.js';
 import type { Logger } from '../core/logger.js';
-import { changeRoutes } from './change-routes.js';
-import { ClusterSample } from './cluster-sample.js';
+import type { Metrics } from '../spi/metrics.js';
+import { Caller } from './access/caller.js';
+import { type GuardParts, RequestGuard } from './access/request-guard.js';
+import { sessionAnswers } from './access/session-answers.js';
 import type { ConsoleNode } from './console-node.js';
-import { errorToAnswer, jsonAnswer, textAnswer } from './error-answer.js';
-import { type Answer, type ConsoleRequest, type PlainAnswer, readHeader } from './http-message.js';
+import { errorToAnswer, jsonAnswer, refusal, textAnswer } from './error-answer.js';
+import { type Answer, type ConsoleRequest, type LiveAnswer, type PlainAnswer, readHeader } from './http-message.js';
+import { toMessage } from './live-feed.js';
 import { describeRoutes } from './open-api.js';
-import { type ConsoleLogin, type ConsoleUser, RequestGuard } from './request-guard.js';
-import { findRoute, type Route } from './route.js';
-import { viewRoutes } from './view-routes.js';
-
-/** A file of the web page. */
-export interface PageFile {
-  readonly type: string;
-  readonly body: Uint8Array;
-  /** Its name changes with its content, so that browsers may keep it. */
-  readonly isHashed: boolean;
-}
+import { pageAnswer, type PageFile } from './page-answer.js';
+import { findRoute, type FoundRoute, type Route } from './route.js';
+import { RouteInput } from './route-input.js';
 
 /** What the console is made from. */
-export interface ConsoleParts {
+export interface ConsoleParts extends GuardParts {
   readonly node: ConsoleNode;
-  readonly clock: Clock;
   readonly logger: Logger;
-  readonly login: ConsoleLogin | undefined;
+  readonly metrics: Metrics;
+  readonly routes: readonly Route[];
   /** The files of the page by name. */
-  readonly page: ReadonlyMap<string, PageFile>;
+  readonly page: () => Promise<ReadonlyMap<string, PageFile>>;
 }
+
+/** Between two checks that the viewer of live data is still logged in. */
+const recheckMs = 10_000;
 
 /** Answers the HTTP requests of the console. It knows no socket. */
 export class ConsoleApp {
+  readonly guard: RequestGuard;
   readonly #parts: ConsoleParts;
-  readonly #guard: RequestGuard;
-  readonly #routes: readonly Route[];
 
   constructor(parts: ConsoleParts) {
-    const { node, clock, login } = parts;
     this.#parts = parts;
-    this.#guard = new RequestGuard(login, clock);
-    this.#routes = [...viewRoutes({ node, clock, sample: new ClusterSample(node, clock) }), ...changeRoutes(node)];
+    this.guard = new RequestGuard(parts);
   }
 
   /** Never rejects. */
   async answer(request: ConsoleRequest): Promise<Answer> {
-    try {
-      return await this.#answer(request);
-    } catch (error) {
-      return errorToAnswer(error);
-    }
+    const { logger, metrics } = this.#parts;
+    const answer = await this.#answer(request).catch((error: unknown) => {
+      const failed = errorToAnswer(error);
+      if (failed.status === 500 && !request.gone.cancelled) {
+        logger.warn('an HTTP request failed', { path: request.path.slice(0, 200), error });
+      }
+      return failed;
+    });
+    const status = String('run' in answer ? 200 : answer.status);
+    metrics.counter('scalebus_http_requests_total', 'Requests that the console has answered', { status }).add();
+    return answer;
   }
 
   async #answer(request: ConsoleRequest): Promise<Answer> {
-    const { node } = this.#parts;
+    const { node, page } = this.#parts;
+    const { method, path } = request;
     // Probes ask by the address of a container, and have no password.
-    if (request.path === '/livez') return textAnswer('ok');
-    if (request.path === '/readyz') {
-      const part = node.startup.parts().find(({ state }) => state !== 'ready');
-      if (part !== undefined) return textAnswer(`${part.name}: ${part.state}`, 503);
-      return node.state === 'running' ? textAnswer('ok') : textAnswer(`the node is ${node.state}`, 503);
-    }
-    const user = await this.#guard.admit(request);
-    if ('status' in user) return user;
-    if (request.path === '/metrics') {
-      return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: node.metricsText() };
-    }
-    return request.path.startsWith('/api/') ? this.#answerApi(request, user) : this.#answerFile(request);
+    if (path === '/livez') return textAnswer('ok');
+    if (path === '/readyz') return readiness(node);
+    const refused = this.guard.checkSource(request) ?? checkType(request);
+    if (refused !== undefined) return refused;
+    if (path !== '/metrics' && !path.startsWith('/api/')) return pageAnswer(await page(), request);
+    const withoutLogin = sessionAnswers.get(`${method} ${path}`);
+    if (withoutLogin !== undefined) return withoutLogin({ ...this.#parts, guard: this.guard }, request);
+    const caller = await this.guard.admit(request);
+    if (!(caller instanceof Caller)) return caller;
+    if (path !== '/metrics') return this.#answerApi(request, caller);
+    caller.require('view', 'metrics');
+    return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: node.metricsText() };
   }
 
-  #answerApi(request: ConsoleRequest, user: ConsoleUser): Answer | Promise<Answer> {
+  async #answerApi(request: ConsoleRequest, caller: Caller): Promise<Answer> {
+    const { routes } = this.#parts;
     const { method, path } = request;
-    if (path === '/api/openapi.json') return jsonAnswer(describeRoutes(this.#routes));
-    const found = findRoute(this.#routes, method, path);
+    if (path === '/api/openapi.json') return jsonAnswer(describeRoutes(routes));
+    const found = findRoute(routes, method, path);
     if ('methods' in found) {
       const allowed = found.methods.join(', ');
-      if (allowed === '') return textAnswer(`there is no ${path}; /api/openapi.json lists all addresses`, 404);
-      return { ...textAnswer(`${path} takes ${allowed}`, 405), headers: { allow: allowed } };
+      if (allowed === '') return refusal(404, `there is no ${path}; /api/openapi.json lists all addresses`);
+      return { ...refusal(405, `${path} takes ${allowed}`), headers: { allow: allowed } };
     }
-    if (method === 'POST') {
-      const refusal = checkChange(request, user);
-      if (refusal !== undefined) return refusal;
-      this.#parts.logger.info('change through the console', { user: user.name, from: request.from, path });
-    }
-    return found.route.run({ request, path: found.path });
+    const answer = await this.#run(found, request, caller);
+    return 'run' in answer ? this.#whileAdmitted(answer, request) : answer;
   }
 
-  #answerFile({ method, path }: ConsoleRequest): Answer {
-    if (method !== 'GET' && method !== 'HEAD') return { ...textAnswer('use GET', 405), headers: { allow: 'GET' } };
-    const name = path === '/' ? 'index.html' : path.slice(1);
-    const file = this.#parts.page.get(name);
-    if (file === undefined) return textAnswer(`there is no ${path}`, 404);
-    const { type, body, isHashed } = file;
+  async #run({ route, path }: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<Answer> {
+    const input = new RouteInput(route, request, path);
+    let result = 'done';
+    try {
+      if (route.area !== 'own') caller.require(route.method === 'GET' ? 'view' : 'manage', route.area);
+      return await route.run({ request, caller, input });
+    } catch (error) {
+      result = ClusterError.from(error, 'internal').code;
+      throw error;
+    } finally {
+      if (route.method === 'POST' && route.isTrial !== true) {
+        const action = request.path.slice('/api/'.length);
+        const entry = { user: caller.name, from: request.from, action, subject: input.subjects.join(' '), result };
+        this.#parts.audit.record(entry, route.area === 'own' || result === 'unauthorized' ? 'other' : 'administration');
+      }
+    }
+  }
+
+  /** Ends live data after a logout or a new password. The status is sent already, so an error becomes the event `failed`. */
+  #whileAdmitted({ run }: LiveAnswer, request: ConsoleRequest): LiveAnswer {
+    const { clock } = this.#parts;
     return {
-      status: 200,
-      type,
-      body,
-      headers: isHashed ? { 'cache-control': 'public, max-age=31536000, immutable' } : {},
+      run: async (send, gone) => {
+        const end = new CancelSource();
+        let cancel: CancelTimer | undefined;
+        const fail = (error: unknown): void => {
+          if (!end.cancelled) send(toMessage('failed', { message: errorText(error) }));
+          end.cancel(error);
+        };
+        const plan = (): void => {
+          if (end.cancelled) return;
+          cancel = clock.setTimer(after(clock.now(), recheckMs), () => {
+            this.guard
+              .findCaller(request)
+              .then((caller) => (caller === undefined ? fail('the login has ended') : plan()), fail);
+          });
+        };
+        gone.listen((reason) => end.cancel(reason));
+        plan();
+        try {
+          await run(send, end);
+        } catch (error) {
+          fail(error);
+        }
+        cancel?.();
+      },
     };
   }
 }
 
+function readiness(node: ConsoleNode): PlainAnswer {
+  const part = node.startup.parts().find(({ state }) => state !== 'ready');
+  if (part !== undefined) return textAnswer(`${part.name}: ${part.state}`, 503);
+  return node.state === 'running' ? textAnswer('ok') : textAnswer(`the node is ${node.state}`, 503);
+}
+
 /** Browsers send JSON to another site only after they have asked it, and this server never agrees. */
-function checkChange(request: ConsoleRequest, user: ConsoleUser): PlainAnswer | undefined {
-  if (!user.mayChange) return textAnswer(`${user.name} may look at everything and change nothing`, 403);
+function checkType(request: ConsoleRequest): PlainAnswer | undefined {
   const type = readHeader(request, 'content-type')?.split(';')[0]?.trim().toLowerCase();
-  if (type === 'application/json') return undefined;
-  return textAnswer('send the header content-type: application/json', 415);
+  if (request.method !== 'POST' || type === 'application/json') return undefined;
+  return refusal(415, 'send the header content-type: application/json');
 }

@@ -1,5 +1,7 @@
+import { ClusterError, errorText } from '../core/errors.js';
 import type { BusApi } from '../spi/bus.js';
-import type { RpcApi } from '../spi/rpc.js';
+import type { Registry } from '../spi/registry.js';
+import type { InvokeOptions, RpcApi } from '../spi/rpc.js';
 import type { Startup } from '../spi/startup.js';
 
 /** What the console uses of its node: what every guest can do, and the state of the process. */
@@ -7,9 +9,70 @@ export interface ConsoleNode {
   readonly name: string;
   readonly bus: BusApi;
   readonly rpc: RpcApi;
+  readonly registry: Registry;
+  members(): readonly { readonly name: string; readonly status: string; readonly address: string }[];
   /** `running` when the node takes work. */
   readonly state: string;
   readonly startup: Pick<Startup, 'parts'>;
   /** The metrics of this node for Prometheus. */
   metricsText(): string;
+}
+
+/** The service by which consoles share sessions and the audit log. */
+export const consoleService = 'scalebus.console';
+
+/** The nodes that have a service, sorted. */
+export function nodesOf({ rpc }: ConsoleNode, service: string): readonly string[] {
+  return [...new Set(rpc.instances(service).map(({ node }) => node))].toSorted();
+}
+
+/** Throws `not-found` at once where a call would wait for the service to appear. */
+export function requireService(node: ConsoleNode, service: string): void {
+  if (node.rpc.instances(service).length > 0) return;
+  throw new ClusterError('not-found', `no node of the cluster runs the module ${service.replace('scalebus.', '')}`, {
+    ran: false,
+  });
+}
+
+/** Calls `service/method` of a built-in service. */
+export async function askService<T = unknown>(
+  node: ConsoleNode,
+  target: string,
+  input: unknown,
+  options: InvokeOptions,
+): Promise<T> {
+  const [service = '', method = ''] = target.split('/');
+  requireService(node, service);
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- members answer built-in services by their contracts
+  return (await node.rpc.invoke(service, method, input, options)) as T;
+}
+
+/** A node that has not answered. */
+export interface MissingNode {
+  readonly node: string;
+  readonly error: string;
+}
+
+/** The answers of all nodes that have a service. */
+export interface NodeAnswers<T> {
+  readonly answers: readonly { readonly node: string; readonly answer: T }[];
+  readonly missing: readonly MissingNode[];
+}
+
+/** Calls `service/method` on each node that has it. */
+export async function askEach<T>(
+  own: ConsoleNode,
+  target: string,
+  input: unknown,
+  options: InvokeOptions,
+): Promise<NodeAnswers<T>> {
+  const results = await Promise.all(
+    nodesOf(own, target.slice(0, target.indexOf('/'))).map((node) =>
+      askService<T>(own, target, input, { timeoutMs: 2000, ...options, node }).then(
+        (answer) => ({ node, answer }),
+        (error: unknown) => ({ node, error: errorText(error) }),
+      ),
+    ),
+  );
+  return { answers: results.filter((one) => 'answer' in one), missing: results.filter((one) => 'error' in one) };
 }

@@ -11,6 +11,7 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
   'not-found': 404,
   'no-responders': 404,
   conflict: 409,
+  incompatible: 409,
   'in-use': 409,
   'too-large': 413,
   overloaded: 429,
@@ -23,7 +24,7 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
   'deadline-exceeded': 504,
 };
 
-/** An answer that says in JSON what went wrong, and in `mayHaveRun` whether the work may have been done. */
+/** An answer that says in JSON what went wrong, and in `ran` whether the work may have been done. */
 export function errorToAnswer(error: unknown): PlainAnswer {
   const { code, message, details, ran } = ClusterError.from(error, 'internal');
   const body = { error: { code, message: withoutCode(message), details, ran } };
@@ -39,3 +40,16 @@ export function jsonAnswer(value: unknown, status = 200): PlainAnswer {
 export function textAnswer(text: string, status = 200): PlainAnswer {
   return { status, type: 'text/plain; charset=utf-8', body: `${text}\n` };
 }
+
+/** An error of HTTP itself, in the same form as all others. */
+export function refusal(status: 401 | 403 | 404 | 405 | 413 | 415 | 503, message: string): PlainAnswer {
+  return jsonAnswer({ error: { code: refusalCodes[status] ?? 'invalid-options', message } }, status);
+}
+
+const refusalCodes: Readonly<Record<number, ErrorCode>> = {
+  401: 'unauthorized',
+  403: 'unauthorized',
+  404: 'not-found',
+  413: 'too-large',
+  503: 'overloaded',
+};

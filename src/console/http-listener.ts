@@ -1,7 +1,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { CancelSource } from '../core/cancel.js';
 import type { ConsoleApp } from './console-app.js';
-import { textAnswer } from './error-answer.js';
+import { refusal } from './error-answer.js';
 import type { ConsoleRequest, LiveAnswer, PlainAnswer } from './http-message.js';
 
 /** Largest body of a request. */
@@ -17,7 +17,9 @@ const safety: Readonly<Record<string, string>> = {
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; " +
     "form-action 'none'; frame-ancestors 'none'",
   'x-content-type-options': 'nosniff',
-  'referrer-policy': 'no-referrer',
+  'x-frame-options': 'DENY',
+  'permissions-policy': 'camera=(), microphone=(), geolocation=()',
+  'referrer-policy': 'same-origin',
   'cross-origin-opener-policy': 'same-origin',
   'cross-origin-resource-policy': 'same-origin',
   'cache-control': 'no-store',
@@ -42,22 +44,28 @@ export class HttpListener {
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const gone = new CancelSource();
     response.on('close', () => gone.cancel('the client has gone'));
+    if ('encrypted' in request.socket) response.setHeader('strict-transport-security', 'max-age=86400');
+    const folder = findFolderWithoutSlash(request);
+    if (folder !== undefined) {
+      response.writeHead(308, { location: `./${folder}/` }).end();
+      return;
+    }
     const body = await readBody(request);
     if (body === undefined) {
       // The rest of the body is not read, so the connection cannot be used again.
       response.setHeader('connection', 'close');
-      writePlain(response, textAnswer(`the body is larger than ${bodyBytesMax} bytes`, 413), false);
+      writePlain(response, refusal(413, `the body is larger than ${bodyBytesMax} bytes`), false);
       return;
     }
     if (gone.cancelled) return;
     const answer = await this.#app.answer(toRequest(request, body, gone));
-    if ('run' in answer) await this.#runLive(response, answer);
+    if ('run' in answer) await this.#runLive(response, answer, gone);
     else writePlain(response, answer, request.method === 'HEAD');
   }
 
-  async #runLive(response: ServerResponse, { run }: LiveAnswer): Promise<void> {
+  async #runLive(response: ServerResponse, { run }: LiveAnswer, gone: CancelSource): Promise<void> {
     if (this.#viewers.size >= viewersMax) {
-      writePlain(response, textAnswer(`${viewersMax} others look at live data already`, 503), false);
+      writePlain(response, refusal(503, `${viewersMax} others look at live data already`), false);
       return;
     }
     this.#viewers.add(response);
@@ -65,17 +73,31 @@ export class HttpListener {
     response.writeHead(200, { ...safety, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' });
     response.flushHeaders();
     await run((text) => {
-      if (response.writableLength > waitingBytesMax) return false;
+      if (response.writableEnded || response.writableLength > waitingBytesMax) return false;
       response.write(text);
       return true;
-    });
+    }, gone);
     this.#viewers.delete(response);
+    response.end();
   }
+}
+
+/** Express gives `/` to a handler at `/cluster`. The page needs the slash, because it names its files relative to itself. */
+function findFolderWithoutSlash(request: IncomingMessage): string | undefined {
+  const original: unknown = Reflect.get(request, 'originalUrl');
+  return request.url === '/' && typeof original === 'string' ? /\/([\w.~%-]+)$/.exec(original)?.[1] : undefined;
+}
+
+/** The body that a framework has read already, as `express.json()` does. */
+function parsedBody(request: IncomingMessage): Uint8Array {
+  const body: unknown = Reflect.get(request, 'body');
+  return body instanceof Uint8Array ? body : new TextEncoder().encode(body === undefined ? '' : JSON.stringify(body));
 }
 
 /** `undefined`: it is too large. A client that goes away in the middle leaves a body that nobody will need. */
 function readBody(request: IncomingMessage): Promise<Uint8Array | undefined> {
   if (Number(request.headers['content-length'] ?? 0) > bodyBytesMax) return Promise.resolve(undefined);
+  if (request.readableEnded) return Promise.resolve(parsedBody(request));
   return new Promise((resolve) => {
     const parts: Uint8Array[] = [];
     let length = 0;
@@ -84,8 +106,8 @@ function readBody(request: IncomingMessage): Promise<Uint8Array | undefined> {
       if (length <= bodyBytesMax) parts.push(part);
       else resolve(undefined);
     });
-    request.on('end', () => resolve(join(parts, length)));
-    request.on('close', () => resolve(join(parts, length)));
+    const end = (): void => resolve(length <= bodyBytesMax ? join(parts, length) : undefined);
+    request.on('end', end).on('error', end);
   });
 }
 
@@ -99,7 +121,8 @@ function join(parts: readonly Uint8Array[], length: number): Uint8Array {
   return whole;
 }
 
-function toRequest(request: IncomingMessage, body: Uint8Array, gone: CancelSource): ConsoleRequest {
+/** The request of Node's server as the console reads it. */
+export function toRequest(request: IncomingMessage, body: Uint8Array, gone: CancelSource): ConsoleRequest {
   const { method = 'GET', url = '/', headers, socket } = request;
   const mark = url.indexOf('?');
   return {
@@ -107,7 +130,8 @@ function toRequest(request: IncomingMessage, body: Uint8Array, gone: CancelSourc
     path: mark < 0 ? url : url.slice(0, mark),
     query: new URLSearchParams(mark < 0 ? '' : url.slice(mark + 1)),
     headers,
-    from: socket.remoteAddress ?? 'unknown',
+    from: socket.remoteAddress?.replace(/^::ffff:/, '') ?? 'unknown',
+    isSecure: 'encrypted' in socket,
     body,
     gone,
   };

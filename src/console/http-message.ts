@@ -9,6 +9,8 @@ export interface ConsoleRequest {
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   /** The address of the client. */
   readonly from: string;
+  /** It came over TLS. */
+  readonly isSecure: boolean;
   readonly body: Uint8Array;
   /** Cancelled when the client has gone. */
   readonly gone: CancelToken;
@@ -24,8 +26,8 @@ export interface PlainAnswer {
 
 /** An answer that goes on until the client leaves: server-sent events. */
 export interface LiveAnswer {
-  /** Sends until `request.gone`. `send` returns false when the client is slower than the events. */
-  readonly run: (send: (text: string) => boolean) => Promise<void>;
+  /** Sends until `end` is cancelled. `send` returns false when the client is slower than the events. */
+  readonly run: (send: (text: string) => boolean, end: CancelToken) => Promise<void>;
 }
 
 /** What a route returns. */

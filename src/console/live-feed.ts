@@ -3,6 +3,7 @@ import { after, type CancelTimer, type Clock } from '../core/clock.js';
 import { errorText } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
 import type { BusApi, BusEvent } from '../spi/bus.js';
+import type { Caller } from './access/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
 
 /** What a viewer wants to see. */
@@ -13,6 +14,7 @@ export interface FeedRequest {
   readonly sample: boolean;
   /** Most events a second; the others are counted. */
   readonly eventsPerSecond: number;
+  readonly caller: Caller;
 }
 
 /** What a feed is made from. */
@@ -67,8 +69,10 @@ export class LiveFeed {
     });
   }
 
-  #take({ topic, value, headers, source }: BusEvent): void {
+  #take(event: BusEvent): void {
+    if (!this.#request.caller.allows('subscribe', event.topic)) return;
     if (this.#events < this.#request.eventsPerSecond && this.#bytes < bytesPerSecond) {
+      const { topic, value, headers, source } = event;
       const text = toMessage('event', { atMs: this.#parts.clock.wallMs(), topic, value, headers, source });
       this.#events += 1;
       this.#bytes += text.length;
@@ -98,7 +102,7 @@ export class LiveFeed {
       (data) => toMessage('sample', data),
       (error: unknown) => toMessage('failed', { message: errorText(error) }),
     );
-    if (!gone.cancelled) this.#send(text);
+    if (!gone.cancelled && this.#request.caller.allows('view', 'cluster')) this.#send(text);
   }
 
   #repeat(periodMs: number, run: () => void): void {
@@ -115,6 +119,7 @@ export class LiveFeed {
   }
 }
 
-function toMessage(name: string, data: unknown): string {
+/** One server-sent event. */
+export function toMessage(name: string, data: unknown): string {
   return `event: ${name}\ndata: ${toJson(data)}\n\n`;
 }

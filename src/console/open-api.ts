@@ -1,5 +1,6 @@
 import { packageVersion } from '../core/version.js';
 import type { Route } from './route.js';
+import type { Field } from './route-input.js';
 
 /** Describes the routes as an OpenAPI 3.1 document. */
 export function describeRoutes(routes: readonly Route[]): unknown {
@@ -11,33 +12,59 @@ export function describeRoutes(routes: readonly Route[]): unknown {
   return {
     openapi: '3.1.0',
     info: { title: 'scalebus', version: packageVersion, description: 'The HTTP interface of a node.' },
+    servers: [{ url: '..' }],
+    security: [{ password: [] }, {}],
     paths,
-    components: { schemas: { Error: errorSchema } },
+    components: { schemas: { Error: errorSchema }, securitySchemes: { password: { type: 'http', scheme: 'basic' } } },
   };
 }
 
-function describeRoute({ method, path, summary, query, body }: Route): unknown {
+function describeRoute({ method, path, summary, area, query = {}, body }: Route): unknown {
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name);
   const inPath = names.map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } }));
-  const inQuery = Object.entries(query ?? {}).map(([name, description]) => ({
+  const inQuery = Object.entries(query).map(([name, { kind, description, isRequired }]) => ({
     name,
     in: 'query',
     description,
-    schema: { type: 'string' },
+    required: isRequired,
+    schema: schemas[kind],
   }));
   const error = { description: 'What went wrong', content: jsonOf({ $ref: '#/components/schemas/Error' }) };
+  const content = path.endsWith('/live') ? { 'text/event-stream': {} } : jsonOf({});
   return {
+    operationId:
+      method.toLowerCase() +
+      path.slice('/api'.length).replaceAll(/\W+(\w?)/g, (_all, letter: string) => letter.toUpperCase()),
     summary,
+    ...(area === 'own'
+      ? {}
+      : { tags: [area], description: `Needs the right \`${method === 'GET' ? 'view' : 'manage'}: [${area}]\`.` }),
     parameters: [...inPath, ...inQuery],
     ...(method === 'POST' ? { requestBody: { content: jsonOf(bodySchema(body)) } } : {}),
-    responses: { 200: { description: 'Done', content: jsonOf({}) }, default: error },
+    responses: { 200: { description: 'Done', content }, default: error },
   };
 }
 
+const schemas: Readonly<Record<Field['kind'], object>> = {
+  name: { type: 'string' },
+  text: { type: 'string' },
+  names: { type: 'array', items: { type: 'string' } },
+  count: { type: 'integer', minimum: 0 },
+  flag: { type: 'boolean' },
+  value: {},
+};
+
 function bodySchema(body: Route['body']): unknown {
   if (body === undefined) return {};
-  const properties = Object.entries(body).map(([name, description]) => [name, { description }] as const);
-  return { type: 'object', properties: Object.fromEntries(properties), additionalProperties: false };
+  const fields = Object.entries(body);
+  return {
+    type: 'object',
+    properties: Object.fromEntries(
+      fields.map(([name, { kind, description }]) => [name, { ...schemas[kind], description }]),
+    ),
+    required: fields.filter(([, { isRequired }]) => isRequired).map(([name]) => name),
+    additionalProperties: false,
+  };
 }
 
 function jsonOf(schema: unknown): unknown {

@@ -1,23 +1,31 @@
+import type { AdminArea } from '../spi/access.js';
+import type { Caller } from './access/caller.js';
 import type { Answer, ConsoleRequest } from './http-message.js';
+import type { Fields, RouteInput } from './route-input.js';
 
-/** One address of the HTTP interface. The OpenAPI document is made from it. */
+/** One address of the HTTP interface. The OpenAPI document, the check of rights and the audit log are made from it. */
 export interface Route {
   readonly method: 'GET' | 'POST';
   /** `/api/services/{service}`: a part in braces is a parameter. */
   readonly path: string;
   readonly summary: string;
-  /** What may follow the question mark: each name with what it means. */
-  readonly query?: Readonly<Record<string, string>>;
-  /** The fields of the JSON body: each name with what it means. Without it the body is any value, or none. */
-  readonly body?: Readonly<Record<string, string>>;
+  /** GET needs the right `view` for this area, POST needs `manage`. With `own`, the route itself asks the caller. */
+  readonly area: AdminArea | 'own';
+  /** A POST that only tries something. It is not in the audit log. */
+  readonly isTrial?: boolean;
+  /** What may follow the question mark. */
+  readonly query?: Fields;
+  /** The fields of the JSON body. Without it the body is any value, or none. */
+  readonly body?: Fields;
   run(call: RouteCall): Answer | Promise<Answer>;
 }
 
 /** A request that a route takes. */
 export interface RouteCall {
   readonly request: ConsoleRequest;
-  /** The parameters of the path, decoded. */
-  readonly path: Readonly<Record<string, string>>;
+  readonly caller: Caller;
+  /** The checked parameters of path, query and body. */
+  readonly input: RouteInput;
 }
 
 /** A route that matches a request. */

@@ -1,34 +1,14 @@
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import { type Address, addressToText, findAddress, isLoopbackHost } from '../core/address.js';
+import { after } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
 import type { Unlisten } from '../core/listeners.js';
-import { textToBytes } from '../core/text.js';
-import type { HttpListener } from '../console/http-listener.js';
-import type { ConsoleLogin, ConsoleUser } from '../console/request-guard.js';
 import { bindError } from '../transport/transport-errors.js';
 import type { ClusterNode } from './cluster-node.js';
-import { NodeSecrets } from './nodejs/node-secrets.js';
+import { type ConsoleOptions, hasLogin } from './console/console-options.js';
+import type { OpenConsole } from './console/open-console.js';
 import { checkConsoleOptions } from './options/option-kinds.js';
 import { checkRunning } from './running-node.js';
-
-/** How a node shows its cluster over HTTP. */
-export interface ConsoleOptions {
-  /** `host:port` to listen on. Port 0 takes any free port. @defaultValue 127.0.0.1:7780 */
-  readonly listen?: string;
-  /** Names and passwords of those who may use the console. Needed when other machines can reach it. */
-  readonly users?: Readonly<Record<string, string | ConsoleAccount>>;
-  /** Finds users elsewhere, instead of `users`. Returns `undefined` for a wrong name or password. */
-  readonly login?: ConsoleLogin;
-  /** Certificate and key as PEM texts: the console then speaks HTTPS. */
-  readonly tls?: { readonly cert: string; readonly key: string };
-}
-
-/** A user of the console. */
-export interface ConsoleAccount {
-  readonly password: string;
-  /** May publish, call services and change things. @defaultValue false */
-  readonly mayChange?: boolean;
-}
 
 /** The console of one node. */
 export interface NodeConsole {
@@ -42,9 +22,8 @@ export interface NodeConsole {
   stop(): Promise<void>;
 }
 
-/** Time of a client to send a whole request. */
-const requestMs = 30_000;
-const connectionsMax = 1000;
+/** Time for running requests when the console stops. */
+const lastAnswersMs = 2000;
 
 /**
  * Creates the console of a running node: its state for people, programs, probes and Prometheus. Throws `invalid-options`, `insecure-address`, `not-started`
@@ -53,7 +32,7 @@ const connectionsMax = 1000;
 export function createConsole(node: ClusterNode, options: ConsoleOptions = {}): NodeConsole {
   checkRunning(node);
   checkConsoleOptions(options);
-  return new ConsoleOnNode(node, checkListen(options), options);
+  return new ConsoleOnNode(node, checkListen(node, options), options);
 }
 
 class ConsoleOnNode implements NodeConsole {
@@ -61,7 +40,7 @@ class ConsoleOnNode implements NodeConsole {
   readonly #listen: Address;
   readonly #options: ConsoleOptions;
   readonly #forget: Unlisten;
-  #loading: Promise<HttpListener> | undefined;
+  #loading: Promise<OpenConsole> | undefined;
   #server: Server | undefined;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
@@ -95,13 +74,18 @@ class ConsoleOnNode implements NodeConsole {
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    (await this.#load()).handle(request, response);
+    const [loaded] = this.#stopping === undefined ? await Promise.allSettled([this.#load()]) : [];
+    if (loaded?.status === 'fulfilled') return loaded.value.listener.handle(request, response);
+    if (loaded !== undefined) {
+      this.#node.parts.logger.error('the console could not be loaded', { error: loaded.reason });
+    }
+    response.writeHead(503, { connection: 'close' }).end('the console does not run\n');
+    return undefined;
   }
 
   async #start(): Promise<void> {
     checkRunning(this.#node);
-    await this.#load();
-    const server = await createServer(this.#options.tls);
+    const server = await (await this.#load()).createServer();
     server.on('request', this.handler);
     await bind(server, this.#listen);
     this.#server = server;
@@ -110,31 +94,27 @@ class ConsoleOnNode implements NodeConsole {
   async #stop(): Promise<void> {
     this.#forget();
     // If the start failed, its caller has got the error.
-    await Promise.allSettled([this.#starting]);
-    (await this.#loading)?.stop();
+    const [loaded] = await Promise.allSettled([this.#loading, this.#starting]);
+    if (loaded.status === 'fulfilled') loaded.value?.stop();
     const server = this.#server;
     if (server === undefined) return;
+    const { clock } = this.#node.parts;
+    // Browsers open connections in advance, which never count as idle.
+    const cancel = clock.setTimer(after(clock.now(), lastAnswersMs), () => server.closeAllConnections());
     await new Promise<void>((resolve) => {
       server.close(() => resolve());
       server.closeIdleConnections();
     });
+    cancel();
   }
 
   /** Only nodes with a console load its modules. */
-  #load(): Promise<HttpListener> {
-    this.#loading ??= loadListener(this.#node, this.#options);
+  #load(): Promise<OpenConsole> {
+    this.#loading ??= import('./console/open-console.js').then(({ openConsole }) =>
+      openConsole(this.#node, this.#options),
+    );
     return this.#loading;
   }
-}
-
-async function loadListener(node: ClusterNode, { users, login: given }: ConsoleOptions): Promise<HttpListener> {
-  const [{ ConsoleApp }, { HttpListener: Listener }] = await Promise.all([
-    import('../console/console-app.js'),
-    import('../console/http-listener.js'),
-  ]);
-  const { clock, logger } = node.parts;
-  const login = given ?? (users === undefined ? undefined : createLogin(users));
-  return new Listener(new ConsoleApp({ node, clock, logger, login, page: new Map() }));
 }
 
 function bind(server: Server, listen: Address): Promise<void> {
@@ -148,43 +128,15 @@ function bind(server: Server, listen: Address): Promise<void> {
   });
 }
 
-async function createServer(tls: ConsoleOptions['tls']): Promise<Server> {
-  const limits = { requestTimeout: requestMs, headersTimeout: requestMs, keepAliveTimeout: 5000 };
-  const server =
-    tls === undefined
-      ? (await import('node:http')).createServer(limits)
-      : (await import('node:https')).createServer({ ...limits, ...tls });
-  server.maxConnections = connectionsMax;
-  return server;
-}
-
-function checkListen({ listen: text = '127.0.0.1:7780', users, login }: ConsoleOptions): Address {
+function checkListen(node: ClusterNode, options: ConsoleOptions): Address {
+  const { listen: text = '127.0.0.1:7780' } = options;
   const address = findAddress(text);
   if (address === undefined) {
     throw new ClusterError('invalid-options', `option listen is ${JSON.stringify(text)}: give host:port`);
   }
-  if (isLoopbackHost(address.host) || users !== undefined || login !== undefined) return address;
+  if (isLoopbackHost(address.host) || hasLogin(options, node.parts.access)) return address;
   throw new ClusterError(
     'insecure-address',
-    `other machines can reach ${text}, and everybody there could use the console: give users, or a loopback address`,
+    `other machines can reach ${text}, and everybody there could use the console: give an account the right view, or give users, or a loopback address`,
   );
-}
-
-/** Compares with the password of some user in any case, so that the time does not tell which names exist. */
-function createLogin(users: NonNullable<ConsoleOptions['users']>): ConsoleLogin {
-  const secrets = new NodeSecrets();
-  const pepper = secrets.randomBytes(32);
-  const hash = (password: string): Uint8Array => secrets.hmac(pepper, textToBytes(password));
-  const none = { digest: secrets.randomBytes(32), user: undefined };
-  const known = new Map(
-    Object.entries(users).map(([name, given]) => {
-      const { password, mayChange = false } = typeof given === 'string' ? { password: given, mayChange: true } : given;
-      const user: ConsoleUser = { name, mayChange };
-      return [name, { digest: hash(password), user }] as const;
-    }),
-  );
-  return (name, password) => {
-    const { digest, user } = known.get(name) ?? none;
-    return secrets.isEqual(digest, hash(password)) ? user : undefined;
-  };
 }

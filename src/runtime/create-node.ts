@@ -217,7 +217,7 @@ class AssembledNode implements ClusterNode {
       const parts = await startParts(this.#environment, this.#options, this.#stopAsked);
       this.#parts = parts;
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
-      this.#meter = serveGuests(parts, this.#streams, clock);
+      this.#meter = serveGuests(parts, this.#streams, this.#environment);
       // The first module stops last: the others may hold locks.
       this.#modules.add('registry', () => this.#registry.stop());
       await whenSettled(parts, clock, this.#stopAsked);

@@ -8,6 +8,7 @@ import type { SharedClient } from '../shared/shared-client.js';
 import type { Compressor } from '../spi/compressor.js';
 import type { Connections } from '../spi/connections.js';
 import type { Datagrams } from '../spi/datagrams.js';
+import type { ProcessUsage } from '../spi/node-summary.js';
 import type { Metrics } from '../spi/metrics.js';
 import type { ProcessFacts } from '../spi/registry.js';
 import type { Cipher, Secrets } from '../spi/secrets.js';
@@ -46,6 +47,8 @@ export interface NodeEnvironment {
   readonly hostTags?: Readonly<Record<string, string>>;
   /** What the service directory says about a simulated process. Default: the facts of this process. */
   readonly processFacts?: ProcessFacts;
+  /** Memory and CPU time of this process, for the console. */
+  readonly processUsage?: () => ProcessUsage;
   /** Finds the address by which others reach this machine. Used when a node listens on every address and has no `advertise`. */
   readonly publicHost: (seeds: readonly string[]) => string | Promise<string>;
 }

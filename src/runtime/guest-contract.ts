@@ -1,6 +1,7 @@
 import { call, defineService, type MethodDefinition, type ServiceContract, stream } from '../cluster/rpc/contract.js';
 import type { Explanation } from '../bus/explain.js';
 import type { BusEvent, Receipt } from '../spi/bus.js';
+import type { SummaryQuery } from '../spi/node-summary.js';
 import type { ServiceInstance } from '../spi/rpc.js';
 import type { NodeStats } from './node-stats.js';
 import type { MemberView } from './guest-node.js';
@@ -37,6 +38,12 @@ export interface GuestTap {
   readonly sample: number;
 }
 
+/** Asks who gets an event. With `similar`, the answer also lists subscriptions that nearly match. */
+export interface ExplainQuery {
+  readonly topic: string;
+  readonly similar?: boolean;
+}
+
 /** The methods that every node has for its guests. */
 export type GuestMethods = {
   readonly host: MethodDefinition<'call', void, MemberView>;
@@ -48,9 +55,9 @@ export type GuestMethods = {
   readonly invoke: MethodDefinition<'call', GuestCall, unknown>;
   readonly invokeStream: MethodDefinition<'stream', GuestCall, unknown>;
   readonly instances: MethodDefinition<'call', { readonly service?: string }, readonly ServiceInstance[]>;
-  readonly explain: MethodDefinition<'call', { readonly topic: string }, Explanation>;
+  readonly explain: MethodDefinition<'call', ExplainQuery, Explanation>;
   readonly tap: MethodDefinition<'stream', GuestTap, BusEvent>;
-  readonly stats: MethodDefinition<'call', void, NodeStats>;
+  readonly stats: MethodDefinition<'call', Partial<SummaryQuery> | void, NodeStats>;
 };
 
 /** The built-in service of every node; see docs/decisions/0005-guests.md. */
@@ -66,7 +73,7 @@ export const guestContract: ServiceContract<GuestMethods> = defineService('scale
     invoke: call<GuestCall, unknown>(),
     invokeStream: stream<GuestCall>(),
     instances: call<{ readonly service?: string }, readonly ServiceInstance[]>({ idempotent: true }),
-    explain: call<{ readonly topic: string }, Explanation>({ idempotent: true }),
+    explain: call<ExplainQuery, Explanation>({ idempotent: true }),
     tap: stream<GuestTap, BusEvent>(),
     stats: call<void, NodeStats>({ idempotent: true }),
   },

@@ -2,7 +2,6 @@ import { map } from 'rxjs/internal/operators/map';
 import { Observable } from 'rxjs/internal/Observable';
 import { type LossySource, withOverflow } from '../cluster/rpc/sources.js';
 import type { CallContext, ServiceHandlers } from '../cluster/rpc/service-types.js';
-import type { Clock } from '../core/clock.js';
 import type { BusEvent, PublishOptions, RequestOptions } from '../spi/bus.js';
 import type { Member } from '../spi/membership.js';
 import type { InvokeOptions } from '../spi/rpc.js';
@@ -10,6 +9,8 @@ import type { Streams } from '../spi/streams.js';
 import { streamAccessContract, streamAccessHandlers } from './streams/stream-access.js';
 import type { RunningParts } from './assemble.js';
 import { cancelOf } from './cancel-of.js';
+import { explainWithSimilar, readSummary } from './console/node-summary.js';
+import type { NodeEnvironment } from './environment.js';
 import { ForwardedItems } from './forwarded-items.js';
 import {
   guestContract,
@@ -20,22 +21,27 @@ import {
 } from './guest-contract.js';
 import type { MemberView } from './guest-node.js';
 import { TaggedMembers } from './member-tags.js';
-import { type NodeStats, readStats } from './node-stats.js';
+import { readStats } from './node-stats.js';
 import { TopicMeter } from './topic-meter.js';
 
 /**
  * Registers the built-in service through which guests use this node; see docs/decisions/0005-guests.md. The returned meter must stop before
  * the bus.
  */
-export function serveGuests(parts: RunningParts, streams: Streams, clock: Clock): TopicMeter {
-  const meter = new TopicMeter({ bus: parts.bus, clock });
-  parts.rpc.register(guestContract, guestHandlers(parts, meter), { id: 'node' });
+export function serveGuests(parts: RunningParts, streams: Streams, environment: NodeEnvironment): TopicMeter {
+  const meter = new TopicMeter({ bus: parts.bus, clock: environment.clock });
+  parts.rpc.register(guestContract, guestHandlers(parts, meter, environment), { id: 'node' });
   parts.rpc.register(streamAccessContract, streamAccessHandlers(streams), { id: 'node' });
   return meter;
 }
 
-function guestHandlers(parts: RunningParts, meter: TopicMeter): ServiceHandlers<GuestMethods> {
+function guestHandlers(
+  parts: RunningParts,
+  meter: TopicMeter,
+  environment: NodeEnvironment,
+): ServiceHandlers<GuestMethods> {
   const { bus, rpc, membership } = parts;
+  const sources = { parts, meter, environment };
   const tagged = new TaggedMembers(membership, rpc);
   return {
     host: () => selfView(parts, tagged),
@@ -53,10 +59,13 @@ function guestHandlers(parts: RunningParts, meter: TopicMeter): ServiceHandlers<
     invokeStream: (asked: GuestCall, context) =>
       rpc.invokeStream(asked.service, asked.method, asked.input, invokeOptions(asked, context)),
     instances: ({ service }) => rpc.instances(service),
-    explain: ({ topic }) => bus.explain(topic),
+    explain: ({ topic, similar }) => (similar === true ? explainWithSimilar(sources, topic) : bus.explain(topic)),
     tap: ({ pattern, sample }) =>
       withOverflow(bus.tap(pattern, { sample }).pipe(map(toPlain)), 'drop-oldest', guestQueueMax),
-    stats: (): NodeStats => readStats(parts, meter),
+    stats: (query) =>
+      query?.rowsMax === undefined
+        ? readStats(parts, meter)
+        : readSummary(sources, { rowsMax: query.rowsMax, metrics: query.metrics ?? [] }),
   };
 }
 

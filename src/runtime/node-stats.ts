@@ -14,7 +14,12 @@ export interface NodeStats {
 }
 
 /** Reads a node's counters. */
-export function readStats({ membership, links, bus }: RunningParts, meter: TopicMeter): NodeStats {
+export function readStats(parts: RunningParts, meter: TopicMeter): NodeStats {
+  return { ...readConnections(parts), subscriptions: parts.bus.subscriptions(), topics: meter.read() };
+}
+
+/** Reads what a node knows about the other nodes. */
+export function readConnections({ membership, links, bus }: RunningParts): Omit<NodeStats, 'subscriptions' | 'topics'> {
   return {
     name: membership.self.name,
     members: membership.members().map(({ name, status, address }) => ({ name, status, address })),
@@ -22,7 +27,5 @@ export function readStats({ membership, links, bus }: RunningParts, meter: Topic
       .links()
       .map((link) => ({ peer: link.peer.name, role: link.peer.role, bufferedBytes: link.bufferedBytes })),
     lanes: bus.links(),
-    subscriptions: bus.subscriptions(),
-    topics: meter.read(),
   };
 }

@@ -1,5 +1,6 @@
 import { after, type CancelTimer, type Clock } from '../core/clock.js';
 import { normalizeTopic } from '../core/topic.js';
+import { TopRows } from './console/top-rows.js';
 
 /** Counting ends after this time without a question. */
 export const meterIdleMs = 5000;
@@ -7,11 +8,22 @@ export const meterIdleMs = 5000;
 export const meteredTopicsMax = 10_000;
 /** Topics in an answer, the busiest first. */
 const shownTopicsMax = 50;
+/** A rate is the average of about this time. */
+const rateWindowMs = 3000;
 
 /** Events of one topic that this node has published since counting began. */
 export interface TopicRate {
   readonly topic: string;
   readonly count: number;
+}
+
+interface Counted {
+  readonly topic: string;
+  count: number;
+  /** `count` at the last question for rates. */
+  rated: number;
+  /** A count in which older events fade. It begins as a fraction, because V8 would otherwise convert all objects at the first question. */
+  recent: number;
 }
 
 /** The part of the bus that a meter needs. */
@@ -26,7 +38,10 @@ export interface MeteredBus {
 export class TopicMeter {
   readonly #bus: MeteredBus;
   readonly #clock: Clock;
-  readonly #counts = new Map<string, number>();
+  readonly #counts = new Map<string, Counted>();
+  #ratedAt = 0;
+  /** The time that `recent` of each topic belongs to. It fades in the same way. */
+  #recentMs = 0;
   #cancelIdle: CancelTimer | undefined;
 
   constructor(deps: { readonly bus: MeteredBus; readonly clock: Clock }) {
@@ -36,11 +51,37 @@ export class TopicMeter {
 
   /** The busiest topics since counting began. Empty on the first question. */
   read(): readonly TopicRate[] {
-    this.#cancelIdle?.();
-    this.#cancelIdle = this.#clock.setTimer(after(this.#clock.now(), meterIdleMs), () => this.stop());
-    this.#bus.onPublished = this.#count;
-    const all = Array.from(this.#counts, ([topic, count]) => ({ topic, count }));
-    return all.toSorted((left, right) => right.count - left.count).slice(0, shownTopicsMax);
+    this.#keepCounting();
+    const busiest = new TopRows<Counted>(shownTopicsMax);
+    for (const counted of this.#counts.values()) busiest.add(counted, counted.count);
+    return busiest.rows.map(({ topic, count }) => ({ topic, count }));
+  }
+
+  /** The busiest topics of the last seconds, and the rate of all topics together. */
+  readRates(topicsMax: number): {
+    readonly perSecond: number;
+    readonly topics: readonly (TopicRate & { readonly perSecond: number })[];
+  } {
+    this.#keepCounting();
+    const now = this.#clock.now();
+    const kept = Math.exp((this.#ratedAt - now) / rateWindowMs);
+    this.#recentMs = this.#recentMs * kept + now - this.#ratedAt;
+    this.#ratedAt = now;
+    const busiest = new TopRows<Counted>(topicsMax);
+    let all = 0;
+    for (const counted of this.#counts.values()) {
+      counted.recent = counted.recent * kept + counted.count - counted.rated;
+      counted.rated = counted.count;
+      all += counted.recent;
+      busiest.add(counted, counted.recent);
+      // A silent topic makes room for a new one.
+      if (counted.recent < 0.001 && this.#counts.size > meteredTopicsMax / 2) this.#counts.delete(counted.topic);
+    }
+    const seconds = Math.max(this.#recentMs, 1) / 1000;
+    return {
+      perSecond: all / seconds,
+      topics: busiest.rows.map(({ topic, count, recent }) => ({ topic, count, perSecond: recent / seconds })),
+    };
   }
 
   /** Ends counting. Idempotent. */
@@ -51,11 +92,20 @@ export class TopicMeter {
     this.#counts.clear();
   }
 
+  #keepCounting(): void {
+    if (this.#cancelIdle === undefined) [this.#ratedAt, this.#recentMs] = [this.#clock.now(), 0];
+    this.#cancelIdle?.();
+    this.#cancelIdle = this.#clock.setTimer(after(this.#clock.now(), meterIdleMs), () => this.stop());
+    this.#bus.onPublished = this.#count;
+  }
+
   readonly #count = (topic: string): void => {
     const normal = normalizeTopic(topic);
     const isOther = this.#counts.size >= meteredTopicsMax && !this.#counts.has(normal);
     const name = isOther ? otherTopics : normal;
-    this.#counts.set(name, (this.#counts.get(name) ?? 0) + 1);
+    const counted = this.#counts.get(name);
+    if (counted === undefined) this.#counts.set(name, { topic: name, count: 1, rated: 0, recent: Number.MIN_VALUE });
+    else counted.count += 1;
   };
 }
 

@@ -16,6 +16,10 @@ export interface Rights {
   readonly serve: readonly string[];
   /** Streams that it may read. */
   readonly follow: readonly string[];
+  /** Areas of the console that it may look at. */
+  readonly view: readonly string[];
+  /** Areas of the console in which it may also change things. */
+  readonly manage: readonly string[];
 }
 
 /** Says who may do what. Everything that lets in others than members asks it. */
@@ -37,3 +41,22 @@ export interface FixedAccess {
   /** Says whether an account has a right for one topic, service or stream. An invalid topic is not allowed. MUST NOT throw. */
   allows(account: string, right: keyof Rights, name: string): boolean;
 }
+
+/** What the rights `view` and `manage` can name. */
+export const adminAreas = [
+  'cluster',
+  'metrics',
+  'devices',
+  'alarms',
+  'rules',
+  'clients',
+  'streams',
+  'bridges',
+  'objects',
+  'registry',
+  'resources',
+  'audit',
+] as const;
+
+/** One of `adminAreas`. */
+export type AdminArea = (typeof adminAreas)[number];

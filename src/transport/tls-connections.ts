@@ -7,6 +7,7 @@ import {
   type PeerCertificate as NodeCertificate,
   type SecureContext,
   type SecureContextOptions,
+  type Server,
   type TLSSocket,
 } from 'node:tls';
 import { type Address, addressToText } from '../core/address.js';
@@ -59,9 +60,10 @@ export interface TlsConnectionsOptions {
  * fails.
  */
 export class TlsConnections implements Connections {
-  readonly #options: TlsConnectionsOptions;
+  #options: TlsConnectionsOptions;
   readonly #reading: ReadingShare;
-  readonly #context: SecureContext;
+  #context: SecureContext;
+  readonly #servers = new Set<Server>();
   readonly #failures: ListenFailures;
   readonly #handshakeFailures: Counter;
   readonly #faults: FaultLog;
@@ -77,6 +79,14 @@ export class TlsConnections implements Connections {
       'scalebus_tls_handshake_failed_total',
       'Incoming connections that were closed because their TLS handshake failed or took too long.',
     );
+  }
+
+  /** Uses these certificates for new connections. Throws `invalid-options`, and keeps the earlier ones, if they cannot be used. */
+  renew(certificates: Pick<TlsConnectionsOptions, 'certificate' | 'key' | 'authorities'>): void {
+    const options = { ...this.#options, ...certificates };
+    this.#context = createContext(secureOptions(options));
+    this.#options = options;
+    for (const server of this.#servers) server.setSecureContext(secureOptions(options));
   }
 
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
@@ -104,6 +114,7 @@ export class TlsConnections implements Connections {
       // A new port for each attempt would make each one a subject of its own.
       this.#report(socket.remoteAddress ?? 'unknown', error, socket);
     });
+    server.once('listening', () => this.#servers.add(server)).once('close', () => this.#servers.delete(server));
     return startListening(server, local, this.#failures);
   }
 

@@ -18,7 +18,7 @@ import {
 const documented: readonly (readonly [string, string, string])[] = [
   ['src/runtime/options/node-options.ts', 'NodeOptions', 'docs/reference/options.md'],
   ['src/runtime/mqtt-gateway.ts', 'MqttGatewayOptions', 'docs/reference/devices.md'],
-  ['src/runtime/console.ts', 'ConsoleOptions', 'docs/guide/console.md'],
+  ['src/runtime/console/console-options.ts', 'ConsoleOptions', 'docs/guide/console.md'],
   ['src/runtime/broker/mqtt-broker-options.ts', 'MqttBrokerOptions', 'docs/reference/mqtt-broker.md'],
   ['src/runtime/mqtt-broker.ts', 'MqttBroker', 'docs/reference/mqtt-broker.md'],
   ['src/broker/broker-options.ts', 'BrokerLimits', 'docs/reference/mqtt-broker.md'],

@@ -80,7 +80,7 @@ describe('options of gateways and rules', () => {
     );
     const ofConsole = new Set(known(() => createConsole(node, { none: 1 } as object)));
     assert.deepEqual(
-      membersOf('src/runtime/console.ts', 'ConsoleOptions').filter((name) => !ofConsole.has(name)),
+      membersOf('src/runtime/console/console-options.ts', 'ConsoleOptions').filter((name) => !ofConsole.has(name)),
       [],
     );
     const ofBroker = new Set(known(() => createMqttBroker(node, { none: 1 } as object)));

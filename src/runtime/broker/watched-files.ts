@@ -31,6 +31,16 @@ export class WatchedFiles {
     return () => value;
   }
 
+  /** Calls `use` with certificates and keys, now and after each change. Each is given as a PEM text or as a path. */
+  async watchPem(given: readonly string[], use: (...texts: string[]) => void): Promise<void> {
+    const paths = given.filter((value) => !isPem(value));
+    await this.watch(paths, (...texts) => {
+      // For an empty list of authorities, Node would trust all public ones.
+      if (!texts.every(isPem)) throw new TypeError('expected PEM text, which begins with -----BEGIN');
+      use(...given.map((value) => texts[paths.indexOf(value)] ?? value));
+    });
+  }
+
   /** Reads all files now. Rejects with `invalid-options`; what could not be read keeps its value. */
   async reload(): Promise<void> {
     await Promise.all(this.#watches.map(({ reload }) => reload()));

@@ -19,6 +19,7 @@ import type { NodeOptions, OptionSources, ResolvedNodeOptions } from '../options
 import { hostTagPrefix } from '../options/node-tags.js';
 import { protectMetrics } from '../safe-metrics.js';
 import { ProcessMetrics } from './process-metrics.js';
+import { createRenewedConnections } from './renewed-connections.js';
 import { findPublicHost, hostSources } from './public-host.js';
 import { deviceReading } from '../../transport/transport-defaults.js';
 
@@ -40,6 +41,10 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
     metrics,
     deviceConnections: new TcpConnections({ clock, metrics, logger, ...deviceReading, writesAtOnce: true }),
     hostTags: readHostTags(),
+    processUsage: () => {
+      const { user, system } = process.cpuUsage();
+      return { memoryBytes: process.memoryUsage.rss(), cpuMs: (user + system) / 1000, upMs: process.uptime() * 1000 };
+    },
     publicHost: (seeds) => findPublicHost(seeds, hostSources(logger)),
     ...chooseStorage(given, { clock, logger, metrics }),
   };
@@ -72,15 +77,10 @@ function createConnections(
   if (tls === undefined) return new TcpConnections({ ...parts, awake });
   const { key, cert, ca, mutual } = tls;
   // Hello compares the names in the certificate with the name of the node. The address does not matter.
-  return new TlsConnections({
-    ...parts,
-    awake,
-    key,
-    certificate: cert,
-    authorities: ca,
-    mutual,
-    checkHost: false,
-  });
+  const options = { ...parts, awake, mutual, checkHost: false };
+  return [cert, key, ca].every((text) => text.includes('-----BEGIN'))
+    ? new TlsConnections({ ...options, key, certificate: cert, authorities: ca })
+    : createRenewedConnections(options, [cert, key, ca]);
 }
 
 function readHostTags(): Readonly<Record<string, string>> {

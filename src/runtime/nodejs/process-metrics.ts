@@ -85,6 +85,22 @@ export class ProcessMetrics implements Metrics {
     return sum?.value ?? this.#histograms.find(name, labels)?.count;
   }
 
+  /** Counters and gauges summed over their labels, and as `name:value` for each value of the label `event`. */
+  totals(names: readonly string[]): Readonly<Record<string, number>> {
+    const totals: Record<string, number> = {};
+    for (const name of names) {
+      for (const {
+        labels: { event },
+        store,
+      } of [...this.#counters.seriesOf(name), ...this.#gauges.seriesOf(name)]) {
+        for (const key of event === undefined ? [name] : [name, `${name}:${event}`]) {
+          totals[key] = (totals[key] ?? 0) + store.value;
+        }
+      }
+    }
+    return totals;
+  }
+
   #claim(name: string, kind: MetricFamily['kind']): void {
     const known = this.#kinds.get(name);
     if (known === kind) return;
@@ -136,6 +152,10 @@ class SeriesTable<T> {
 
   forget(name: string, labels: MetricLabels): void {
     this.#families.get(name)?.byLabels.delete(labelsToKey(labels));
+  }
+
+  seriesOf(name: string): Iterable<Series<T>> {
+    return this.#families.get(name)?.byLabels.values() ?? [];
   }
 
   all(): readonly { readonly name: string; readonly help: string; readonly series: readonly Series<T>[] }[] {

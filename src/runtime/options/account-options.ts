@@ -1,7 +1,7 @@
 import { AccountAccess, type KnownAccount, noRights } from '../../access/account-access.js';
 import { isNodeName } from '../../core/ids.js';
 import { checkObject, checkOptionNames, optionError } from '../../core/option-checks.js';
-import type { FixedAccess, Rights } from '../../spi/access.js';
+import { adminAreas, type FixedAccess, type Rights } from '../../spi/access.js';
 import { resolveKey } from './node-key.js';
 import { checkTexts } from './option-kinds.js';
 
@@ -32,6 +32,10 @@ export interface Role {
   readonly serve?: readonly string[];
   /** Streams of this cluster that an edge may copy to its own, by name; `*` means every stream. @defaultValue none */
   readonly follow?: readonly string[];
+  /** Areas of the console that it may look at, such as `devices`; `*` means every area. @defaultValue none */
+  readonly view?: readonly string[];
+  /** Areas of the console that it may look at and change; `*` means every area. @defaultValue none */
+  readonly manage?: readonly string[];
 }
 
 /** One account. It has its own rights and those of its roles. */
@@ -75,6 +79,12 @@ function checkRights(option: string, given: Role, names: ReadonlySet<string>): v
   checkObject(option, "give an object of rights, such as { publish: ['/device/**'] }", given);
   checkOptionNames(given, names, option);
   for (const right of rightNames) if (given[right] !== undefined) checkTexts(`${option}.${right}`, '*', given[right]);
+  for (const right of ['view', 'manage'] as const) {
+    const unknown = given[right]?.find((name) => name !== '*' && !adminAreas.some((area) => area === name));
+    if (unknown !== undefined) {
+      throw optionError(`${option}.${right}`, `give * or some of ${adminAreas.join(', ')}`, unknown);
+    }
+  }
 }
 
 function findPrefix(option: string, { prefix }: Account): string | undefined {
@@ -105,5 +115,7 @@ function mergeRights(given: readonly Role[]): Rights {
     call: all('call'),
     serve: all('serve'),
     follow: all('follow'),
+    view: all('view'),
+    manage: all('manage'),
   };
 }

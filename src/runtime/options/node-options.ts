@@ -150,7 +150,8 @@ export interface NodeOptions {
 /** The RSocket implementation of a node's links. */
 export type EngineName = 'scalebus' | 'rsocket-js';
 
-/** Certificates of a node, as PEM texts. The common name or an alternative name of the certificate MUST be the name of the node. */
+/** Certificates of a node, as PEM texts or as paths of files that are read again when they change.
+ * The common name or an alternative name of the certificate MUST be the name of the node. */
 export interface TlsOptions {
   readonly key: string;
   readonly cert: string;
@@ -363,10 +364,10 @@ function resolveTls(tls: TlsOptions | undefined): Required<TlsOptions> | undefin
   checkTlsNames(tls);
   for (const part of ['key', 'cert', 'ca'] as const) {
     const text: unknown = tls[part];
-    if (typeof text === 'string' && text.includes('-----BEGIN')) continue;
+    if (typeof text === 'string' && /-----BEGIN|^\/.*$|^.*\..*$/.test(text)) continue;
     // An error never shows a key.
     const given = typeof text === 'string' ? `${text.length} characters` : typeof text;
-    throw invalid(`tls.${part}`, given, 'give a PEM text');
+    throw invalid(`tls.${part}`, given, 'give a PEM text, or a path such as ./node.pem');
   }
   if (tls.mutual !== undefined) checkFlag('option tls.mutual', tls.mutual);
   return { ...tls, mutual: tls.mutual ?? true };

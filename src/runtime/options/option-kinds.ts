@@ -175,8 +175,10 @@ const mqttGatewayKinds: Kinds = {
 const consoleKinds: Kinds = {
   listen: kindOf("give host:port, such as '127.0.0.1:7780'", isText),
   users: checkUsers,
+  accounts: checkFlag,
   login: checkFunction,
-  tls: secretOf('{ cert, key } with PEM texts'),
+  authenticate: checkFunction,
+  tls: secretOf('{ cert, key } with PEM texts or paths'),
 };
 
 /** The options of `createMqttBroker`. A test compares them with `MqttBrokerOptions`. */

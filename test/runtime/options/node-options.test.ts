@@ -198,7 +198,7 @@ function wrongOptions(): (readonly [string, NodeOptions, string])[] {
     ['key', { key: 'short' }, 'give 32 bytes, or a text of at least 16 characters'],
     ['key', { key: new Uint8Array(31) }, 'give 32 bytes'],
     ...(['key', 'cert', 'ca'] as const).map(
-      (part) => [`tls.${part}`, { tls: { ...pem, [part]: '/etc/file' } }, 'give a PEM text'] as const,
+      (part) => [`tls.${part}`, { tls: { ...pem, [part]: 'MIGHAgEAMBMG' } }, 'give a PEM text'] as const,
     ),
     ['metadata', { metadata: new Uint8Array(memberMetadataBytesMax + 1) }, 'give at most'],
     ...kindless().map(([option, value, todo]) => [option, { [option]: value }, todo] as const),

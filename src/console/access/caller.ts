@@ -1,0 +1,56 @@
+import { ClusterError } from '../../core/errors.js';
+import { type AdminArea, adminAreas, type FixedAccess, type Rights } from '../../spi/access.js';
+
+/** Who uses the console, as a login function says. */
+export interface ConsoleUser {
+  readonly name: string;
+  /** May do everything. Without it and without `account`, the user sees everything and changes nothing. @defaultValue false */
+  readonly mayChange?: boolean;
+  /** The user has the rights of this account of the cluster, and `mayChange` has no effect. @defaultValue none */
+  readonly account?: string;
+}
+
+const readRights: ReadonlySet<keyof Rights> = new Set<keyof Rights>(['view', 'subscribe', 'follow']);
+
+/** The sender of a request with its rights. It asks the accounts each time, so a changed role counts at once. */
+export class Caller {
+  readonly name: string;
+  readonly account: string | undefined;
+  readonly #mayChange: boolean;
+  readonly #access: FixedAccess;
+
+  constructor(user: ConsoleUser, access: FixedAccess) {
+    this.name = user.name;
+    this.account = user.account;
+    this.#mayChange = user.mayChange === true;
+    this.#access = access;
+  }
+
+  /** `name` is a topic without wildcards, a service, a stream or an area. */
+  allows(right: keyof Rights, name: string): boolean {
+    // Only the audit log publishes there.
+    if (right === 'publish' && /^\/*audit\/+console(\/|$)/.test(name)) return false;
+    const { account } = this;
+    if (account === undefined) return this.#mayChange || readRights.has(right);
+    // The built-in services check no rights, so they would open everything.
+    if (right === 'call' && name.startsWith('scalebus.')) return this.#access.allows(account, 'manage', '*');
+    if (right === 'view' && this.#access.allows(account, 'manage', name)) return true;
+    return this.#access.allows(account, right, name);
+  }
+
+  /** Throws `unauthorized` unless the caller has the right. */
+  require(right: keyof Rights, name: string): void {
+    if (this.allows(right, name)) return;
+    const text = `${this.name} lacks the right ${right} for ${JSON.stringify(name.slice(0, 200))}`;
+    throw new ClusterError('unauthorized', text, { ran: false });
+  }
+
+  /** Says whether the caller has a right for anything. */
+  hasAny(right: keyof Rights): boolean {
+    return this.account === undefined ? this.allows(right, '*') : this.#access.rightsOf(this.account)[right].length > 0;
+  }
+
+  areas(right: 'view' | 'manage'): readonly AdminArea[] {
+    return adminAreas.filter((area) => this.allows(right, area));
+  }
+}

@@ -1,0 +1,72 @@
+import { packageVersion } from '../../core/version.js';
+import type { AdminArea } from '../../spi/access.js';
+import type { ConsoleNode } from '../console-node.js';
+import { jsonAnswer, refusal } from '../error-answer.js';
+import type { ConsoleRequest, PlainAnswer } from '../http-message.js';
+import { required, RouteInput } from '../route-input.js';
+import type { GuardParts, RequestGuard } from './request-guard.js';
+
+/** What the page needs to know first. A client that has not logged in gets `null`. */
+export interface SessionInfo {
+  readonly user: string;
+  readonly needsLogin: boolean;
+  readonly node: string;
+  readonly version: string;
+  readonly view: readonly AdminArea[];
+  readonly manage: readonly AdminArea[];
+  readonly maySubscribe: boolean;
+  readonly mayPublish: boolean;
+  /** The built-in services that some node runs, without `scalebus.`. */
+  readonly modules: readonly string[];
+}
+
+interface SessionParts extends GuardParts {
+  readonly node: ConsoleNode;
+  readonly guard: RequestGuard;
+}
+
+type SessionAnswer = (parts: SessionParts, request: ConsoleRequest) => Promise<PlainAnswer>;
+
+/** The requests that the page sends without a login, by method and path. */
+export const sessionAnswers: ReadonlyMap<string, SessionAnswer> = new Map([
+  ['GET /api/session', describe],
+  ['POST /api/login', logIn],
+  ['POST /api/logout', logOut],
+]);
+
+async function describe({ node, guard, needsLogin }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
+  const caller = await guard.findCaller(request);
+  if (caller === undefined) return jsonAnswer(undefined);
+  const services = new Set(node.rpc.instances().map(({ service }) => service.name));
+  return jsonAnswer({
+    user: caller.name,
+    needsLogin: needsLogin(),
+    node: node.name,
+    version: packageVersion,
+    view: caller.areas('view'),
+    manage: caller.areas('manage'),
+    maySubscribe: caller.hasAny('subscribe'),
+    mayPublish: caller.hasAny('publish'),
+    modules: [...services].flatMap((name) => /^scalebus\.(.*)/.exec(name)?.[1] ?? []),
+  } satisfies SessionInfo);
+}
+
+async function logIn({ guard, cookies, audit }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
+  const input = new RouteInput(
+    { body: { name: required('name', 'the user'), password: required('text', 'the password') } },
+    request,
+  );
+  const known = await guard.checkPassword(input.text('name'), input.text('password'), request.from);
+  if (known === undefined) return refusal(403, 'wrong user or password');
+  audit.record({ user: known.user.name, from: request.from, action: 'login', subject: '', result: 'done' });
+  return { ...jsonAnswer(undefined), headers: { 'set-cookie': cookies.open(request, known) } };
+}
+
+async function logOut({ cookies, audit }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
+  const user = await cookies.find(request);
+  const cookie = await cookies.end(request);
+  if (user !== undefined) {
+    audit.record({ user: user.name, from: request.from, action: 'logout', subject: '', result: 'done' });
+  }
+  return { ...jsonAnswer(undefined), headers: { 'set-cookie': cookie } };
+}

@@ -1,0 +1,77 @@
+import type { Secrets } from '../../spi/secrets.js';
+import { askService, type ConsoleNode, consoleService, nodesOf } from '../console-node.js';
+import { type ConsoleRequest, readHeader } from '../http-message.js';
+import type { ConsoleUser } from './caller.js';
+import type { KnownUser, Logins, SessionUser } from './logins.js';
+import { sessionMs, type SessionTable } from './session-table.js';
+
+/** What cookies are made from. */
+export interface CookieParts {
+  readonly node: ConsoleNode;
+  readonly secrets: Secrets;
+  readonly logins: Logins;
+  readonly sessions: SessionTable;
+}
+
+/** A cookie names the node that keeps its session. So each node behind one address can check it, and a logout counts on all. */
+export class SessionCookies {
+  readonly #parts: CookieParts;
+
+  constructor(parts: CookieParts) {
+    this.#parts = parts;
+  }
+
+  /** Returns the header `set-cookie`. */
+  open(request: ConsoleRequest, known: KnownUser): string {
+    const { node, secrets, logins, sessions } = this.#parts;
+    const token = Array.from(secrets.randomBytes(32), (byte) => byte.toString(16).padStart(2, '0')).join('');
+    sessions.open(token, logins.toSession(known, token));
+    return toCookie(request, `${token}.${node.name}`, sessionMs / 1000);
+  }
+
+  async find(request: ConsoleRequest): Promise<ConsoleUser | undefined> {
+    const { node, logins, sessions } = this.#parts;
+    const cookie = this.#read(request);
+    if (cookie === undefined) return undefined;
+    const { token, home } = cookie;
+    const [found] =
+      home === node.name
+        ? [sessions.find(token)]
+        : await askService<readonly SessionUser[]>(node, `${consoleService}/findSession`, token, {
+            node: home,
+            timeoutMs: 3000,
+          });
+    return found === undefined ? undefined : logins.resume(found, token);
+  }
+
+  /** Returns the header `set-cookie`. */
+  async end(request: ConsoleRequest): Promise<string> {
+    const cookie = this.#read(request);
+    if (cookie !== undefined) {
+      await askService(this.#parts.node, `${consoleService}/endSession`, cookie.token, { node: cookie.home });
+    }
+    return toCookie(request, '', 0);
+  }
+
+  #read(request: ConsoleRequest): { readonly token: string; readonly home: string } | undefined {
+    const start = `${cookieName(request)}=`;
+    const cookie = readHeader(request, 'cookie')
+      ?.split(/; */)
+      .find((one) => one.startsWith(start));
+    const [, token, home = ''] = /^([\da-f]{64})\.(.+)$/.exec(cookie?.slice(start.length) ?? '') ?? [];
+    return token !== undefined && nodesOf(this.#parts.node, consoleService).includes(home)
+      ? { token, home }
+      : undefined;
+  }
+}
+
+/** Browsers share cookies among the ports of a host. */
+function cookieName(request: ConsoleRequest): string {
+  return `scalebus${/:(\d+)$/.exec(readHeader(request, 'host') ?? '')?.[1] ?? ''}`;
+}
+
+/** Without `Path`, the cookie counts for the folder `api`, wherever the console is mounted. */
+function toCookie(request: ConsoleRequest, value: string, seconds: number): string {
+  const isSecure = request.isSecure || readHeader(request, 'origin')?.startsWith('https:') === true;
+  return `${cookieName(request)}=${value}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`;
+}

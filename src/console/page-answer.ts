@@ -1,0 +1,36 @@
+import { refusal } from './error-answer.js';
+import { type ConsoleRequest, type PlainAnswer, readHeader } from './http-message.js';
+
+/** A file of the web page. */
+export interface PageFile {
+  readonly body: Uint8Array;
+  readonly gzip: Uint8Array;
+}
+
+const types: Readonly<Record<string, string>> = {
+  html: 'text/html',
+  js: 'text/javascript',
+  css: 'text/css',
+  svg: 'image/svg+xml',
+};
+
+/** Answers with a file of the page. The files hold no data, so they need no login. */
+export function pageAnswer(files: ReadonlyMap<string, PageFile>, request: ConsoleRequest): PlainAnswer {
+  const { method, path } = request;
+  if (method !== 'GET' && method !== 'HEAD') return { ...refusal(405, 'use GET'), headers: { allow: 'GET' } };
+  const name = path.slice(1) || 'index.html';
+  const file = files.get(name);
+  if (file === undefined) return refusal(404, `there is no ${path}`);
+  const isPacked = /\bgzip\b(?!; ?q=0(?!\.0*[1-9]))/.test(readHeader(request, 'accept-encoding') ?? '');
+  return {
+    status: 200,
+    type: `${types[name.slice(name.lastIndexOf('.') + 1)] ?? 'text/plain'}; charset=utf-8`,
+    body: isPacked ? file.gzip : file.body,
+    headers: {
+      vary: 'accept-encoding',
+      ...(isPacked ? { 'content-encoding': 'gzip' } : {}),
+      // The names of the other files change with their content.
+      ...(name === 'index.html' ? {} : { 'cache-control': 'public, max-age=31536000, immutable' }),
+    },
+  };
+}

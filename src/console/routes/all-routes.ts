@@ -1,0 +1,24 @@
+import type { Route } from '../route.js';
+import { busRoutes } from './bus-routes.js';
+import { clientRoutes, denyRoutes } from './client-routes.js';
+import { auditRoutes, clusterRoutes } from './cluster-routes.js';
+import { objectRoutes } from './object-routes.js';
+import { registryRoutes } from './registry-routes.js';
+import { resourceRoutes } from './resource-routes.js';
+import type { RouteParts } from './route-parts.js';
+import { streamRoutes } from './stream-routes.js';
+
+/** All addresses below `/api`. */
+export function allRoutes(parts: RouteParts): readonly Route[] {
+  return [
+    clusterRoutes,
+    busRoutes,
+    clientRoutes,
+    denyRoutes,
+    streamRoutes,
+    objectRoutes,
+    registryRoutes,
+    resourceRoutes,
+    auditRoutes,
+  ].flatMap((create) => create(parts));
+}

@@ -1,0 +1,93 @@
+import type { Explanation } from '../../bus/explain.js';
+import { after } from '../../core/clock.js';
+import { packageVersion } from '../../core/version.js';
+import type { NodeTotals, SimilarSubscription, SubscriptionSummary, SummaryQuery } from '../../spi/node-summary.js';
+import type { RunningParts } from '../assemble.js';
+import type { NodeEnvironment } from '../environment.js';
+import { type NodeStats, readConnections } from '../node-stats.js';
+import { ProcessMetrics } from '../nodejs/process-metrics.js';
+import type { TopicMeter } from '../topic-meter.js';
+import { findSimilar } from './similar-subscriptions.js';
+import { TopRows } from './top-rows.js';
+
+/** What a node answers the consoles from. */
+export interface SummarySources {
+  readonly parts: RunningParts;
+  readonly meter: TopicMeter;
+  readonly environment: NodeEnvironment;
+}
+
+/** Subscriptions between two looks at the clock. After 2 ms the node does other work. */
+const stepSize = 250;
+const matchesMax = 100;
+const similarMax = 10;
+
+/** The counters of a node with a limited number of rows. */
+export async function readSummary(
+  sources: SummarySources,
+  query: SummaryQuery,
+): Promise<NodeStats & { readonly totals: NodeTotals }> {
+  const { parts, meter, environment } = sources;
+  const { clock, metrics, processUsage } = environment;
+  const rowsMax = Math.min(query.rowsMax, 100);
+  const subscriptions = new TopRows<SubscriptionSummary>(rowsMax);
+  let count = 0;
+  await inSteps(sources, (step) => {
+    count += step.length;
+    for (const one of step) subscriptions.add(one, (one.queued + one.dropped + one.failed) * 1e12 + one.received);
+  });
+  const { links, lanes, ...rest } = readConnections(parts);
+  const rates = meter.readRates(rowsMax);
+  return {
+    ...rest,
+    links: links.toSorted((left, right) => right.bufferedBytes - left.bufferedBytes).slice(0, rowsMax),
+    lanes: lanes
+      .toSorted((left, right) => Number(left.linked) - Number(right.linked) || right.heldBytes - left.heldBytes)
+      .slice(0, rowsMax),
+    subscriptions: subscriptions.rows.map((one) => Object.assign(one, { patterns: one.patterns.slice(0, 5) })),
+    topics: rates.topics,
+    totals: {
+      nowMs: clock.now(),
+      version: packageVersion,
+      subscriptions: count,
+      publishedPerSecond: rates.perSecond,
+      metrics: metrics instanceof ProcessMetrics ? metrics.totals(query.metrics) : {},
+      ...(processUsage === undefined ? {} : { process: processUsage() }),
+    },
+  };
+}
+
+/** The explanation of a topic, with the subscriptions that nearly match it. */
+export async function explainWithSimilar(
+  sources: SummarySources,
+  topic: string,
+): Promise<Explanation & { readonly similar: readonly SimilarSubscription[] }> {
+  const explanation = sources.parts.bus.explain(topic);
+  const matching = new Set(explanation.subscriptions.map(({ id }) => id));
+  const matches: SimilarSubscription[] = [];
+  const others: SimilarSubscription[] = [];
+  await inSteps(sources, (step) => {
+    const wanted = others.length < similarMax ? step : step.filter(({ id }) => matching.has(id));
+    for (const one of findSimilar(wanted, explanation.topic, matching)) {
+      (one.difference === undefined ? matches : others).push(one);
+    }
+  });
+  const similar = [...matches.slice(0, matchesMax), ...others.slice(0, similarMax)];
+  return { ...explanation, subscriptions: explanation.subscriptions.slice(0, matchesMax), similar };
+}
+
+async function inSteps(
+  { parts, environment: { clock } }: SummarySources,
+  take: (step: readonly SubscriptionSummary[]) => void,
+): Promise<void> {
+  const step: SubscriptionSummary[] = [];
+  let pauseAt = after(clock.now(), 2);
+  for (const subscription of parts.bus.eachSubscription()) {
+    if (step.push(subscription) < stepSize) continue;
+    take(step.splice(0));
+    if (clock.now() < pauseAt) continue;
+    await new Promise<void>((resolve) => clock.afterTurn(resolve));
+    pauseAt = after(clock.now(), 2);
+  }
+  take(step);
+}

@@ -1,0 +1,79 @@
+import { createHash } from 'node:crypto';
+import { createServer as createHttpServer, type Server } from 'node:http';
+import { createServer as createHttpsServer } from 'node:https';
+import { Logins } from '../../console/access/logins.js';
+import { SessionCookies } from '../../console/access/session-cookies.js';
+import { ConsoleApp } from '../../console/console-app.js';
+import { HttpListener } from '../../console/http-listener.js';
+import { allRoutes } from '../../console/routes/all-routes.js';
+import { ClusterError } from '../../core/errors.js';
+import { WatchedFiles } from '../broker/watched-files.js';
+import type { ClusterNode } from '../cluster-node.js';
+import { NodeSecrets } from '../nodejs/node-secrets.js';
+import { type ConsoleOptions, hasLogin } from './console-options.js';
+import { serveConsole } from './console-service.js';
+
+/** A console that can answer requests. */
+export interface OpenConsole {
+  readonly listener: HttpListener;
+  /** A server with limits and certificates. It does not listen yet. */
+  createServer(): Promise<Server>;
+  stop(): void;
+}
+
+/** Time of a client to send a whole request. */
+const requestMs = 30_000;
+const connectionsMax = 1000;
+
+/** Creates the parts of a console and connects them. */
+export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenConsole {
+  const { clock, logger, metrics, access } = node.parts;
+  const { users = {}, login, authenticate } = options;
+  const { sessions, audit, sample } = serveConsole(node);
+  const secrets = new NodeSecrets();
+  const logins = new Logins({
+    users: login === undefined ? users : {},
+    login,
+    accounts: options.accounts === false ? undefined : access,
+    secrets,
+    sha256: (bytes) => createHash('sha256').update(bytes).digest(),
+  });
+  // It never turns false: deleting the last account must not open the console.
+  let needsLogin = hasLogin(options, access);
+  const unlisten = access.listen((account) => void (needsLogin ||= hasLogin(options, access, [account])));
+  const app = new ConsoleApp({
+    node,
+    clock,
+    logger,
+    metrics,
+    access,
+    logins,
+    audit,
+    authenticate,
+    needsLogin: () => needsLogin,
+    cookies: new SessionCookies({ node, secrets, logins, sessions }),
+    routes: allRoutes({ node, clock, sample }),
+    page: () => Promise.resolve(new Map()),
+  });
+  const listener = new HttpListener(app);
+  const files = new WatchedFiles(node.parts);
+  return {
+    listener,
+    createServer: async () => Object.assign(await createServer(options.tls, files), { maxConnections: connectionsMax }),
+    stop: () => {
+      unlisten();
+      files.stop();
+      listener.stop();
+    },
+  };
+}
+
+async function createServer(tls: ConsoleOptions['tls'], files: WatchedFiles): Promise<Server> {
+  const limits = { requestTimeout: requestMs, headersTimeout: requestMs, keepAliveTimeout: 5000 };
+  if (tls === undefined) return createHttpServer(limits);
+  const given: readonly unknown[] = [tls.cert, tls.key];
+  if (given.includes(undefined)) throw new ClusterError('invalid-options', 'option tls: give cert and key');
+  const server = createHttpsServer({ ...limits, handshakeTimeout: requestMs });
+  await files.watchPem(given.map(String), (cert, key) => server.setSecureContext({ cert, key }));
+  return server;
+}

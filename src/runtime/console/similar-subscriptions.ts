@@ -1,0 +1,48 @@
+import type { SimilarSubscription, SubscriptionSummary } from '../../spi/node-summary.js';
+
+/** The subscriptions that match a topic, given by their ids, and those that would match after one small change. */
+export function findSimilar(
+  subscriptions: readonly SubscriptionSummary[],
+  topic: string,
+  matching: ReadonlySet<string>,
+): readonly SimilarSubscription[] {
+  const segments = topic.split('/').slice(1);
+  return subscriptions.flatMap((subscription): SimilarSubscription[] => {
+    if (matching.has(subscription.id)) return [{ ...subscription, patterns: [] }];
+    for (const pattern of subscription.patterns) {
+      const difference = findDifference(pattern.split('/').filter(Boolean), segments);
+      if (difference !== undefined) return [{ ...subscription, patterns: [pattern], difference }];
+    }
+    return [];
+  });
+}
+
+/** Describes the one difference between a pattern and a topic. `undefined` if there are more, or if they have no word in common. */
+function findDifference(given: readonly string[], topic: readonly string[]): string | undefined {
+  const rest = given.indexOf('**');
+  const filled = Array.from({ length: rest < 0 ? 0 : topic.length - given.length + 1 }, () => '*');
+  const pattern = rest < 0 ? given : given.toSpliced(rest, 1, ...filled);
+  const wrong = topic.flatMap((segment, at) => (matches(pattern[at] ?? '*', segment) ? [] : [at]));
+  if (wrong.length > 1 || !topic.some((segment, at) => isAlike(pattern[at] ?? '', segment))) return undefined;
+  const [at] = wrong;
+  if (at !== undefined) {
+    return pattern.length === topic.length
+      ? `Segment ${at + 1} of the topic is "${topic[at]}", but the pattern wants "${pattern[at]}".`
+      : undefined;
+  }
+  if (pattern.length > topic.length) {
+    return `The topic ends where the pattern wants "${pattern.slice(topic.length).join('/')}".`;
+  }
+  return pattern.length < topic.length
+    ? `The pattern ends before "${topic.slice(pattern.length).join('/')}". Only ** matches several segments.`
+    : undefined;
+}
+
+function matches(wanted: string, segment: string): boolean {
+  return wanted === '*' || wanted === '**' || wanted.startsWith('{') || wanted.split(',').includes(segment);
+}
+
+/** Equal but for capitals and a plural. */
+function isAlike(left: string, right: string): boolean {
+  return left === right || left.toLowerCase().replace(/s$/, '') === right.toLowerCase().replace(/s$/, '');
+}
