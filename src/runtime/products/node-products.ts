@@ -3,13 +3,13 @@ import type { Product, Products } from '../../spi/product.js';
 import type { NodeParts } from '../node-parts.js';
 
 /** The products of a node. The table is empty until a resource or a file adds one, and loads no other code. */
-export function productsOf({ parts }: { readonly parts: NodeParts }): Products {
-  const table = tables.get(parts) ?? new ProductTable();
-  tables.set(parts, table);
+export function productsOf(node: { readonly parts: NodeParts }): Products {
+  const table = tables.get(node) ?? new ProductTable();
+  tables.set(node, table);
   return table;
 }
 
-const tables = new WeakMap<NodeParts, Products>();
+const tables = new WeakMap<object, Products>();
 
 class ProductTable implements Products {
   /** The newest of a name comes first. */
