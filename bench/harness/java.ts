@@ -32,6 +32,7 @@ export function buildJava({ project, files }: JavaSources): JavaBuild {
   if (maven.error !== undefined) return { missing: `Maven does not run (apt install maven): ${maven.error.message}` };
   if (maven.status !== 0) return { missing: `Maven did not get the libraries: ${maven.stdout.split('\n')[0] ?? ''}` };
   const classPath = `${target}${delimiter}${readFileSync(list, 'utf8')}`;
+  if (files.length === 0) return { classPath };
   const compiler = spawnSync('javac', ['-proc:none', '-cp', classPath, '-d', target, ...files], options);
   if (compiler.status !== 0) throw new Error(`${files.join(', ')} do not compile: ${compiler.stderr}`);
   return { classPath };

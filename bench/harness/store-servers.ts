@@ -64,7 +64,7 @@ export class StoreServer {
   readonly #killAtExit = (): void => this.signal('SIGKILL');
   #child: ChildProcess | undefined;
 
-  constructor({ folder, port }: Place, launch: Launch) {
+  constructor({ folder, port }: Pick<Place, 'folder' | 'port'>, launch: Launch) {
     this.port = port;
     this.#folder = folder;
     this.#launch = launch;

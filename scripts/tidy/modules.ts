@@ -48,6 +48,7 @@ export const innerModules: readonly string[] = [
   'registry/embedded',
   'access',
   'registry/external',
+  'bridge/ends',
   'bus',
   'bus/lanes',
   'bus/cluster',
@@ -95,6 +96,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'registry/embedded': [...base, 'protocol/log', 'protocol/raft', 'protocol/registry'],
   access: base,
   'registry/external': [...base, 'protocol/registry'],
+  'bridge/ends': base,
   bus: [...base, 'protocol/bus'],
   'bus/lanes': [...base, 'protocol/bus', 'bus'],
   'bus/cluster': [...base, 'protocol/bus', 'bus', 'bus/lanes'],
@@ -158,6 +160,11 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     { name: /^(node:(net|tls|https?|stream\/consumers)|yaml)$/ },
     { name: /^(mysql2\/promise|pg)$/, dynamic: true },
   ],
+  'bridge/ends': [
+    { name: /^node:(crypto|https?|net|tls|util|zlib)$/ },
+    { name: /^(@platformatic\/kafka|@nats-io\/.+|@redis\/client|mysql2\/promise|pg)$/, dynamic: true },
+    { name: /^(@grpc\/grpc-js$|rocketmq-client-nodejs\/|google-protobuf\/)/, dynamic: true },
+  ],
   runtime: [
     node,
     ...rxjs,
@@ -176,6 +183,7 @@ export const mayNameBuffer: ReadonlySet<string> = new Set([
   'codec',
   'transport',
   'registry/external',
+  'bridge/ends',
   // Its packet parser and generator take and return Buffers.
   'network',
 ]);

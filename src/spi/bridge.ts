@@ -3,6 +3,7 @@ import type { Clock } from '../core/clock.js';
 import type { Logger } from '../core/logger.js';
 import type { BusEvent } from './bus.js';
 import type { Connection } from './connections.js';
+import type { ReadDeviceHistory } from './devices.js';
 
 /** One kind of outside system. An end knows only its protocol. The bridge has the queue, the failover, the retries, the deadlines and the counters. */
 export interface BridgeEnd {
@@ -62,6 +63,12 @@ export interface BridgeConnector {
   connect(server: BridgeServer, context: BridgeContext): Promise<BridgeLink>;
   /** Checks a server while another one is in use, and MUST NOT disturb that link. @defaultValue `connect`, then `close` */
   probe?(server: BridgeServer, context: BridgeContext): Promise<void>;
+  /** Reads stored reports of a device over a connection of its own. `context.cancel` follows when the reader stops. */
+  history?(
+    server: BridgeServer,
+    context: BridgeContext,
+    ...query: Parameters<ReadDeviceHistory>
+  ): ReturnType<ReadDeviceHistory>;
 }
 
 /** One server of the ordered list, with its secrets read. */

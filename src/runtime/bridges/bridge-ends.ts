@@ -10,4 +10,40 @@ export interface EndEntry {
 }
 
 /** The built-in ends, by the field `type`. Without that field, the first end that has the scheme is used. */
-export const bridgeEnds: Readonly<Record<string, EndEntry>> = {};
+export const bridgeEnds: Readonly<Record<string, EndEntry>> = {
+  kafka: {
+    schemes: ['kafka'],
+    tlsSchemes: ['kafkas'],
+    load: async () => (await import('../../bridge/ends/kafka/kafka-end.js')).kafkaEnd,
+  },
+  http: {
+    schemes: ['http'],
+    tlsSchemes: ['https'],
+    load: async () => (await import('../../bridge/ends/http/http-end.js')).httpEnd,
+  },
+  postgresql: {
+    schemes: ['postgresql', 'postgres'],
+    tlsSchemes: [],
+    load: async () => (await import('../../bridge/ends/sql/sql-end.js')).postgresqlEnd,
+  },
+  mysql: {
+    schemes: ['mysql', 'mariadb'],
+    tlsSchemes: [],
+    load: async () => (await import('../../bridge/ends/sql/sql-end.js')).mysqlEnd,
+  },
+  rocketmq: {
+    schemes: ['rocketmq'],
+    tlsSchemes: [],
+    load: async () => (await import('../../bridge/ends/rocketmq/rocketmq-end.js')).rocketmqEnd,
+  },
+  jetstream: {
+    schemes: ['nats'],
+    tlsSchemes: [],
+    load: async () => (await import('../../bridge/ends/jetstream-end.js')).jetstreamEnd,
+  },
+  redis: {
+    schemes: ['redis'],
+    tlsSchemes: ['rediss'],
+    load: async () => (await import('../../bridge/ends/redis-end.js')).redisEnd,
+  },
+};

@@ -1,3 +1,4 @@
+import { findTlsMode, readDatabaseParameters } from '../../../core/database-parameters.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { StoreTls } from '../store-calls.js';
 
@@ -31,9 +32,7 @@ export interface DatabaseAddress {
 /** Reads a plain or JDBC URL. Parameters that only tune a Java driver are ignored. Errors never show the URL, which may have a password. */
 export function readDatabaseUrl({ url: text, username, password, tls }: DatabaseOptions): DatabaseAddress {
   const url = parseUrl(text);
-  const parameters = new Map(
-    [...url.searchParams].map(([name, value]) => [name.toLowerCase().replaceAll(/[-_]/g, ''), value]),
-  );
+  const parameters = readDatabaseParameters(url.searchParams);
   const verifies = tls === undefined ? findTlsMode(parameters) : true;
   return {
     host: url.hostname.replaceAll(/[[\]]/g, ''),
@@ -63,13 +62,4 @@ function decode(part: string): string {
   } catch (cause) {
     throw new ClusterError('invalid-options', 'write % as %25 in the url of the registry', { cause });
   }
-}
-
-/** `undefined`: no TLS. Otherwise it says whether the certificate is checked. An unknown mode gets the safe answer. */
-function findTlsMode(parameters: ReadonlyMap<string, string>): boolean | undefined {
-  const mode = parameters.get('sslmode')?.toLowerCase();
-  if (mode !== undefined) return /^(?:disable|prefer|allow)/.test(mode) ? undefined : !/^(?:require|trust)/.test(mode);
-  const isOn = (name: string): boolean => !/^(?:false|0|no|off)$/i.test(parameters.get(name) ?? 'false');
-  if (isOn('ssl') || isOn('tls') || isOn('verifyservercertificate')) return true;
-  return isOn('usessl') || isOn('requiressl') ? false : undefined;
 }
