@@ -35,7 +35,6 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   readonly user: string | undefined;
   readonly remote: string;
   readonly level: number;
-  readonly receiveMax: number;
   readonly connectedAt: MonotonicMs;
   readonly #deps: BrokerClientDeps;
   readonly #aliases: OutgoingAliases | undefined;
@@ -57,7 +56,6 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.user = connect.user;
     this.remote = connection.remote;
     this.level = connect.level;
-    this.receiveMax = terms.receiveMax;
     this.connectedAt = context.clock.now();
     this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax) : undefined;
     this.#device = context.devices && new DeviceView(this, rights, context.devices);
@@ -68,6 +66,16 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   get scheme(): string {
     return this.#deps.connection.scheme;
+  }
+
+  /** What the commands of a device leave of the client's Receive Maximum. They go first, because their callers wait. */
+  get receiveMax(): number {
+    return this.#deps.terms.receiveMax - (this.#device?.commandCount ?? 0);
+  }
+
+  /** What the messages of the session leave of it. */
+  get commandsMax(): number {
+    return this.#deps.terms.receiveMax - (this.#entry?.session.sentCount ?? 0);
   }
 
   get isFull(): boolean {
@@ -241,9 +249,13 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #onAcknowledgement(packet: AcknowledgePacket): 'more' | 'stop' {
     const { kind, packetId, code } = packet;
     if (kind === 'pubrel') this.#openIncoming().onPubrel(packetId);
-    else if (kind === 'puback' && packetId > packetIdMax) this.#device?.onPuback(packetId, code);
-    else if (this.#giveToSession(packet)) this.#requests?.proceed();
-    else if (this.#entry?.session.hasSent(packetId) === true) {
+    else if (kind === 'puback' && packetId > packetIdMax) {
+      this.#device?.onPuback(packetId, code);
+      this.onDrain();
+    } else if (this.#giveToSession(packet)) {
+      if (this.#device?.proceed() === true) this.onDrain();
+      else this.#requests?.proceed();
+    } else if (this.#entry?.session.hasSent(packetId) === true) {
       return this.#violate(
         codes.protocolError,
         `${kind.toUpperCase()} does not fit the message with its packet identifier`,

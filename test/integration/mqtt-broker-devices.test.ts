@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
+import { on } from 'node:events';
+import { connect } from 'node:net';
 import type { MqttClient } from 'mqtt';
+import { generate, type Packet, parser } from 'mqtt-packet';
 import { type LogFields, silentLogger } from '../../src/core/logger.js';
 import { eventually } from './process-fixture.js';
 import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
@@ -54,6 +57,37 @@ describe('devices on the port of an MQTT broker', function devices() {
         topics,
         [1, 2, 3].map(() => 'room/r1/command/fan'),
       );
+    });
+  }
+
+  for (const clean of [true, false]) {
+    it(`share the Receive Maximum between commands and other messages (clean: ${clean})`, async () => {
+      const { node, url } = await real.start({ devices: true });
+      const socket = connect(Number(new URL(url).port), '127.0.0.1');
+      real.onEnd(() => socket.destroy());
+      const reader = parser({ protocolVersion: 5 });
+      const packets = on(reader, 'packet');
+      socket.on('data', (bytes) => reader.parse(bytes));
+      const answerTo = async (packet?: Packet): Promise<Packet> => {
+        if (packet !== undefined) socket.write(generate(packet, { protocolVersion: 5 }));
+        return ((await packets.next()).value as [Packet])[0];
+      };
+      const properties = { receiveMaximum: 1, sessionExpiryInterval: clean ? 0 : 60 };
+      await answerTo({ cmd: 'connect', protocolVersion: 5, clientId: 'r1', clean, properties });
+      const subscriptions = ['news', 'room/r1/command/+'].map((topic) => ({ topic, qos: 1 as const }));
+      await answerTo({ cmd: 'subscribe', messageId: 1, subscriptions });
+      for (const text of ['1', '2']) node.bus.publish('/mqtt/news', text, { headers: { 'mqtt-qos': '1' } });
+      let open = await answerTo();
+      const command = codeOf(node.bus.request(fan, 1));
+      const topics: string[] = [];
+      while (topics.length < 2) {
+        assert.equal((await answerTo({ cmd: 'pingreq' })).cmd, 'pingresp');
+        open = await answerTo({ cmd: 'puback', messageId: open.messageId ?? 0 });
+        topics.push(open.cmd === 'publish' ? open.topic : open.cmd);
+      }
+      assert.deepEqual(topics.toSorted(), ['news', 'room/r1/command/fan']);
+      socket.destroy();
+      await command;
     });
   }
 

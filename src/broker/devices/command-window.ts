@@ -10,12 +10,16 @@ interface Command {
 
 /** The QoS 1 commands on their way to one client. They are not part of its session: a command must not arrive after its caller has given up. */
 export class CommandWindow {
-  readonly #sentMax: number;
+  readonly #sentMax: () => number;
   readonly #sent = new Map<number, Command>();
   readonly #waiting: Command[] = [];
 
-  constructor(receiveMax: number) {
-    this.#sentMax = Math.min(receiveMax, 0xffff - packetIdMax);
+  constructor(sentMax: () => number) {
+    this.#sentMax = sentMax;
+  }
+
+  get size(): number {
+    return this.#sent.size + this.#waiting.length;
   }
 
   /** Resolves when the client has acknowledged the command. */
@@ -25,7 +29,7 @@ export class CommandWindow {
     }
     return new Promise((resolve, reject) => {
       this.#waiting.push({ write, resolve, reject });
-      this.#proceed();
+      this.proceed();
     });
   }
 
@@ -34,7 +38,7 @@ export class CommandWindow {
     this.#sent.delete(packetId);
     if (code < 0x80) command?.resolve();
     else command?.reject(new ClusterError('rejected', `the client refused the command with 0x${code.toString(16)}`));
-    this.#proceed();
+    this.proceed();
   }
 
   /** The connection has ended. */
@@ -47,8 +51,9 @@ export class CommandWindow {
     }
   }
 
-  #proceed(): void {
-    while (this.#sent.size < this.#sentMax) {
+  /** Sends the commands that the client has room for. */
+  proceed(): void {
+    while (this.#sent.size < Math.min(this.#sentMax(), 0xffff - packetIdMax)) {
       const command = this.#waiting.shift();
       if (command === undefined) return;
       let packetId = packetIdMax + 1;

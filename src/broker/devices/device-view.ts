@@ -28,6 +28,7 @@ export interface BrokerDevices {
 }
 
 interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'remote' | 'user'> {
+  readonly commandsMax: number;
   close(code: number, why: string): void;
 }
 
@@ -58,6 +59,18 @@ export class DeviceView implements DeviceClient {
     this.#client = client;
     this.#grant = grant;
     this.#devices = devices;
+  }
+
+  /** Commands that wait to be sent or acknowledged. */
+  get commandCount(): number {
+    return this.#window?.size ?? 0;
+  }
+
+  /** The client has acknowledged a message of its session. Returns false if no command was open. */
+  proceed(): boolean {
+    if (this.commandCount === 0) return false;
+    this.#window?.proceed();
+    return true;
   }
 
   allows(device: DeviceRef): boolean {
@@ -91,7 +104,7 @@ export class DeviceView implements DeviceClient {
       return this.#client.publish(delivery, false);
     };
     if (qos > 0 && filters.some(([, filter]) => filter.qos > 0)) {
-      await (this.#window ??= new CommandWindow(this.#client.receiveMax)).send(write);
+      await (this.#window ??= new CommandWindow(() => this.#client.commandsMax)).send(write);
     } else if (!write(0)) throw commandTooLarge();
   }
 
