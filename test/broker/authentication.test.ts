@@ -27,12 +27,13 @@ function auth(reasonCode: number, text: string, method = 'echo'): IAuthPacket {
 }
 
 describe('enhanced authentication of a broker', () => {
-  it('[4.12.0-2 to -5] exchanges AUTH until the program has decided', async () => {
+  it('[3.15.2-1 to -3, 4.12.0-2 to -5] exchanges AUTH until the program has decided', async () => {
     const fixture = await new BrokerFixture({ authMethods: { echo } }).start();
     const client = await fixture.greet('ann', named);
     const [question] = client.packets.splice(0);
     assert.ok(question?.cmd === 'auth');
     assert.equal(question.reasonCode, 0x18);
+    assert.deepEqual(Object.keys(question.properties ?? {}), ['authenticationMethod', 'authenticationData']);
     assert.equal(question.properties?.authenticationData?.toString(), 'ann');
     client.send(auth(0x18, 'ANN'));
     await client.turn();
@@ -59,7 +60,7 @@ describe('enhanced authentication of a broker', () => {
     assert.deepEqual(await client.say({ cmd: 'pingreq' }), ['connack 0x82']);
   });
 
-  it('[4.12.1] lets a connected client authenticate again', async () => {
+  it('[4.12.1-2] lets a connected client authenticate again', async () => {
     const fixture = await new BrokerFixture({ authMethods: { echo } }).start();
     const client = await fixture.connect('ann', named);
     await client.say(auth(0x18, 'ANN'));

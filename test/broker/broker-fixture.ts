@@ -3,6 +3,7 @@ import type { IConnectPacket, IPublishPacket, QoS } from 'mqtt-packet';
 import type { BrokerAuthenticate, BrokerAuthMethod } from '../../src/broker/access.js';
 import { Broker } from '../../src/broker/broker.js';
 import { type BrokerLimits, resolveBrokerLimits } from '../../src/broker/broker-options.js';
+import type { BrokerDevices } from '../../src/broker/devices/device-view.js';
 import type { EventBus } from '../../src/bus/event-bus.js';
 import { silentLogger } from '../../src/core/logger.js';
 import { MqttServer } from '../../src/network/mqtt/mqtt-server.js';
@@ -18,6 +19,7 @@ import { createBrokerCounters } from '../../src/broker/broker-counters.js';
 export interface BrokerFixtureOptions extends BrokerLimits {
   readonly authenticate?: BrokerAuthenticate;
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>>;
+  readonly devices?: BrokerDevices;
   readonly packetBytesMax?: number;
 }
 
@@ -29,7 +31,7 @@ export class BrokerFixture {
   readonly #network = new MemoryNetwork({ clock: this.simulator, lingerMs: 300 });
   readonly #server: MqttServer;
 
-  constructor({ authenticate, authMethods, packetBytesMax = 100_000, ...limits }: BrokerFixtureOptions = {}) {
+  constructor({ authenticate, authMethods, devices, packetBytesMax = 100_000, ...limits }: BrokerFixtureOptions = {}) {
     const { simulator, bus } = this;
     const shared = { clock: simulator, random: simulator.random, logger: silentLogger };
     const counters = createBrokerCounters();
@@ -48,6 +50,7 @@ export class BrokerFixture {
         authMethods,
         logins: authenticate === undefined ? [] : [authenticate],
       }),
+      devices,
       isAlone: () => true,
     });
     const { connections } = this.#network.host('127.0.0.1');

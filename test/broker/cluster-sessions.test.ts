@@ -87,19 +87,22 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, 'c', client)).payloads, ['two', 'one']);
   });
 
-  it('store a message once on each node, however many absent clients wait for it', async () => {
+  it('store a message once on each node, although 10,000 absent clients wait for it', async () => {
     const brokers = await startBrokers({ slots: 32 }, { data: '/data' });
-    const clients = numbers(100).map((clientId) => new SimMqttClient(brokers.cluster, { ...me, clientId }));
-    for (const client of clients) client.connect('a');
-    await brokers.cluster.until(() => clients.every(({ state }) => state === 'connected'));
-    for (const client of clients) client.drop();
-    await publish(brokers, 'a', 't', ['x'.repeat(200_000)]);
+    const clients = numbers(10_000).map((clientId) => new SimMqttClient(brokers.cluster, { ...me, clientId }));
+    while (clients.length > 0) {
+      const some = clients.splice(0, 500);
+      for (const client of some) client.connect('a');
+      await brokers.cluster.until(() => some.every(({ state }) => state === 'connected'));
+      for (const client of some) client.drop();
+    }
+    await publish(brokers, 'a', 't', ['x'.repeat(1_000_000)]);
     await brokers.cluster.pass(500);
     for (const node of nodes) {
       const state = brokers.cluster.node(node).parts.storage?.state;
       assert.ok(state);
       const entries = [...state.tables()].flatMap((name) => Array.from(state.table(name).entries()));
-      assert.equal(Math.round(entries.reduce((sum, [, value]) => sum + value.length, 0) / 200_000), 1);
+      assert.equal(entries.filter(([, value]) => value.length > 1000).length, 1);
     }
   });
 

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import type { IPublishPacket } from 'mqtt-packet';
 import type { BusEvent } from '../../src/spi/bus.js';
 import type { RawClient } from '../network/mqtt/mqtt-fixture.js';
+import type { BrokerDevices } from '../../src/broker/devices/device-view.js';
+import { RecordingOwner } from '../network/mqtt/mqtt-fixture.js';
 import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
 
 describe('messages of a broker', () => {
@@ -84,6 +86,17 @@ describe('messages of a broker', () => {
     sender.bytes(raw);
     await sender.turn();
     assert.deepEqual(got, raw);
+  });
+
+  it('[MQTT 3.1.1, 4.8.0-2] end the connection without an acknowledgement if they cannot be taken now', async () => {
+    const devices: BrokerDevices = {
+      accept: (client) => Object.assign(new RecordingOwner(), { outcome: () => 'retry' as const }).take(client),
+      findCommandsIn: () => undefined,
+      reportUnwanted: () => undefined,
+    };
+    const fixture = await new BrokerFixture({ devices }).start();
+    const client = await fixture.connect('client', { protocolVersion: 4 });
+    assert.deepEqual([await client.say(message('a', 'x', 1)), client.closed], [[], true]);
   });
 
   it('expire while they wait, and carry the rest of their time', async () => {

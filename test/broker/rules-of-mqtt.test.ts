@@ -1,17 +1,7 @@
 import assert from 'node:assert/strict';
 import type { RawClient } from '../network/mqtt/mqtt-fixture.js';
 import { BrokerFixture, subscribed } from './broker-fixture.js';
-
-/** A packet from its first byte, and numbers, and texts with their length. */
-function packet(head: number, ...parts: readonly (number | string | readonly number[])[]): Uint8Array {
-  const body = parts.flatMap((part) => {
-    if (typeof part !== 'string') return part;
-    const bytes = [...Buffer.from(part)];
-    return [bytes.length >> 8, bytes.length & 0xff, ...bytes];
-  });
-  assert.ok(body.length < 0x80);
-  return Uint8Array.of(head, body.length, ...body);
-}
+import { bytesOf as packet } from './statements/statement-fixture.js';
 
 /** CONNECT with flags, properties (without their length) and the fields of the payload behind the client id. */
 function connect(level: 4 | 5, flags: number, properties: readonly number[], ...rest: readonly string[]): Uint8Array {

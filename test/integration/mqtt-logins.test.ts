@@ -8,6 +8,7 @@ import { hashSync } from 'bcryptjs';
 import { SignJWT } from 'jose';
 import type { MqttClient } from 'mqtt';
 import { createMqttBroker } from '../../src/index.js';
+import { eventually } from './process-fixture.js';
 import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
 
 const password = 'pässword';
@@ -136,6 +137,17 @@ describe('the logins of an MQTT broker', function logins() {
     });
     assert.deepEqual(await publishCodes(await login(url, "o'hara"), 'a', 'b'), [0, 0x87]);
     assert.deepEqual([await codeOf(login(url, "o'hara", 'x')), await codeOf(login(url, 'ben'))], [0x86, 0x86]);
+  });
+
+  it('disconnect a client when its account gets another key', async () => {
+    const { node, url } = await real.start({ logins: [{ kind: 'accounts' }] }, { registry: true });
+    const ann = { username: 'ann', password: 'the first long secret' };
+    await node.resources.apply([real.file('a.yaml', `{ kind: account, name: ann, key: ${ann.password} }`)]);
+    await eventually('the account exists', () => node.parts.access.accounts.has('ann'));
+    const end = nextDisconnect(await real.connect(url, ann));
+    await node.resources.apply([real.file('a.yaml', '{ kind: account, name: ann, key: the second long secret }')]);
+    assert.equal((await end).reasonCode, 0x87);
+    assert.equal(await codeOf(real.connect(url, ann)), 0x86);
   });
 
   it('refuse options that would leave the broker open', async () => {

@@ -6,7 +6,7 @@ import type { TLSSocket } from 'node:tls';
 import { generate } from 'mqtt-packet';
 import { WebSocket } from 'ws';
 import { eventually } from './process-fixture.js';
-import { nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
+import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
 
 const pem = (name: string): string => readFileSync(`test/fixtures/tls/${name}.pem`, 'utf8');
 const identity = (name: string): { cert: string; key: string } => ({ cert: pem(name), key: pem(`${name}-key`) });
@@ -97,6 +97,18 @@ describe('the listeners of an MQTT broker', function listeners() {
       await assert.rejects(real.connect(url, { ca }));
     });
   }
+
+  it('refuse a certificate as soon as the list of its authority revokes it', async () => {
+    const { url } = await real.start({
+      listen: 'mqtts://127.0.0.1:0',
+      tls: { ...identity('node-a'), ca: pem('device-ca'), crl: real.file('crl', pem('empty-crl')), mutual: true },
+      logins: [{ kind: 'certificate' }],
+    });
+    const attempt = (): Promise<unknown> => codeOf(real.connect(url, { ca, ...identity('revoked') }));
+    assert.equal(await attempt(), 0);
+    real.file('crl', pem('device-crl'));
+    await eventually('the certificate is refused', async () => (await attempt()) !== 0);
+  });
 
   it('[6.0.0-1, -2, -4] read packets across frames, close at a text frame, and refuse foreign pages', async () => {
     const { url } = await real.start({ listen: 'ws://127.0.0.1:0/mqtt' });
