@@ -336,6 +336,7 @@ export type { RuleExtensions } from './rule/rule-compiler.js';
 export type { Cipher, Secrets } from './spi/secrets.js';
 export type { ConnectionHandlers, DialOptions, PeerCertificate } from './spi/connections.js';
 export type { CloseReason, DeviceClientHandlers, DeviceFault, MessageOutcome, TransportMessage } from './spi/device.js';
+export type { TelemetryOptions } from './runtime/telemetry/telemetry-options.js';
 export type { MetricLabels } from './spi/metrics.js';
 export type { DatagramHandler } from './spi/datagrams.js';
 export type {

@@ -5,6 +5,7 @@ import { textToBytes, utf8Length } from '../core/text.js';
 import { Message } from '../protocol/mqtt/message.js';
 import type { MessageProperties, Qos, UserProperty } from '../protocol/mqtt/packets.js';
 import type { BusEvent, PublishOptions } from '../spi/bus.js';
+import { traceTopicHeader } from '../spi/tracing.js';
 
 /** The group by which one broker takes each message of a program. Messages of clients leave it out: their own broker has them. */
 export const intakeGroup = 'mqtt-intake';
@@ -108,6 +109,8 @@ function headersToProperties(headers: Readonly<Record<string, string>>): Message
   const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = {};
   const user: UserProperty[] = [];
   for (const [name, value] of Object.entries(headers)) {
+    // It may name a topic that this client must not see.
+    if (name === traceTopicHeader) continue;
     if (!name.startsWith('mqtt-')) user.push([name, value]);
     else if (name === 'mqtt-payload-format' && (value === '0' || value === '1')) found.payloadFormat = Number(value);
     else if (name === 'mqtt-content-type') found.contentType = value;

@@ -48,6 +48,9 @@ import {
 } from './publish-from.js';
 import { createDroppedCounter } from './bus-metrics.js';
 import { BusRequests } from './bus-requests.js';
+import type { Tracing } from '../spi/tracing.js';
+import { traceSend } from './bus-spans.js';
+import { Followers } from './followers.js';
 import { Responder } from './responder.js';
 import { noSubscribeOptions, resolveSubscribeOptions } from './subscribe-options.js';
 import { SourceCapacity } from './source-capacity.js';
@@ -67,6 +70,8 @@ export class BusCore implements EventBus {
    * MUST NOT throw.
    */
   onPublished: ((topic: string) => void) | undefined;
+  readonly followers: Followers = new Followers();
+  tracing: Tracing | undefined;
   readonly #deps: EventBusDeps;
   readonly #hooks: BusHooks;
   readonly #outlet: Outlet | undefined;
@@ -99,6 +104,7 @@ export class BusCore implements EventBus {
     this.requests = new BusRequests(shared);
     this.#host = {
       clock: deps.clock,
+      tracing: undefined,
       dropped: createDroppedCounter(deps.metrics),
       onFault: (fault) => this.reportFault(fault),
       onOverflow: (full, error) => {
@@ -125,9 +131,25 @@ export class BusCore implements EventBus {
 
   publish(topic: string, value: unknown, options: PublishOptions = noOptions): Receipt {
     if (this.#stopped) this.#refuseStopped();
-    const receipt = this.#publisher.publish(topic, value, options);
+    const { tracing } = this;
+    const receipt =
+      tracing === undefined
+        ? this.#publisher.publish(topic, value, options)
+        : this.#publishTraced(tracing, topic, value, options);
     if (this.onPublished !== undefined) this.onPublished(topic);
     return receipt;
+  }
+
+  #publishTraced(tracing: Tracing, topic: string, value: unknown, options: PublishOptions): Receipt {
+    return traceSend(tracing, { operation: 'publish', topic, options }, (traced) =>
+      this.#publisher.publish(topic, value, traced),
+    );
+  }
+
+  /** Begins or ends making spans. */
+  setTracing(tracing: Tracing | undefined): void {
+    this.tracing = tracing;
+    this.#host.tracing = tracing;
   }
 
   broadcast(pattern: string, value: unknown, options: PublishOptions = noOptions): Receipt {
@@ -154,7 +176,10 @@ export class BusCore implements EventBus {
     if (this.#stopped) this.#refuseStopped();
     const { clock, self } = this.#deps;
     const deps = { clock, deadlines: this.#deadlines, self: self.name };
-    return publishConfirmed(this.#publisher, deps, { topic, value }, options);
+    if (this.tracing === undefined) return publishConfirmed(this.#publisher, deps, { topic, value }, options);
+    return traceSend(this.tracing, { operation: 'publish', topic, options }, (traced) =>
+      publishConfirmed(this.#publisher, deps, { topic, value }, traced),
+    );
   }
 
   async publishFrom(topic: string, source: EventSource, options: PublishFromOptions = {}): Promise<PublishFromReport> {
@@ -190,7 +215,10 @@ export class BusCore implements EventBus {
 
   request(topic: string, value: unknown, options: BusRequestOptions = noOptions): Promise<BusEvent> {
     if (this.#stopped) return Promise.reject(new ClusterError('stopped', this.#stopReason));
-    return this.requests.request(topic, value, options);
+    if (this.tracing === undefined) return this.requests.request(topic, value, options);
+    return traceSend(this.tracing, { operation: 'request', topic, options }, (traced) =>
+      this.requests.request(topic, value, traced),
+    );
   }
 
   requestMany(topic: string, value: unknown, options: BusRequestManyOptions = noOptions): AsyncIterable<BusEvent> {
@@ -206,7 +234,7 @@ export class BusCore implements EventBus {
     checkFunction('the handler', handler);
     if (this.#stopped) this.#refuseStopped();
     const { resolved, filter, order } = this.#admission.admit('respond', patterns, options);
-    const responder = new Responder(handler, { clock: this.#deps.clock, options: resolved, order, filter });
+    const responder = new Responder(handler, { host: this.#host, options: resolved, order, filter });
     this.requests.add(responder);
     if (resolved.broker) this.#outlet?.responding(responder);
     return new SubscriptionHandle(responder, this.#responderOwner);
@@ -351,6 +379,7 @@ export class BusCore implements EventBus {
     const subscriber = new Subscriber(this.#host, meter?.wrap(hooked) ?? hooked, setup);
     this.#subscribers.add(subscriber);
     this.delivery.add(subscriber);
+    this.followers.set(subscriber, filter.patterns);
     this.#capacity.subscriptionsChanged();
     if (resolved.broker) this.#outlet?.subscribed(subscriber);
     return new SubscriptionHandle(subscriber, this.#subscriberOwner);
@@ -359,6 +388,7 @@ export class BusCore implements EventBus {
   #close(subscriber: Subscriber): void {
     if (!this.#subscribers.delete(subscriber)) return;
     this.delivery.remove(subscriber);
+    this.followers.delete(subscriber);
     if (subscriber.options.broker) this.#outlet?.unsubscribed(subscriber);
     this.#admission.leave('subscribe', subscriber.options);
     subscriber.stop();
@@ -369,6 +399,7 @@ export class BusCore implements EventBus {
     const filter = this.#admission.admitUpdate('subscribe', patterns, only);
     this.#admission.assertTravels(subscriber.options, filter);
     this.delivery.update(subscriber, filter);
+    this.followers.set(subscriber, filter.patterns);
     this.#capacity.subscriptionsChanged();
     if (subscriber.options.broker) this.#outlet?.updated(subscriber, before);
   }

@@ -1,6 +1,8 @@
 import { CancelSource, type CancelToken } from '../core/cancel.js';
 import type { Clock } from '../core/clock.js';
 import { ClusterError, withoutCode } from '../core/errors.js';
+import type { Tracing } from '../spi/tracing.js';
+import { traceHandler } from './bus-spans.js';
 import { OwnEvent, type SharedEvent } from './event.js';
 import { answerCredit, type AnswerSink, type AnswerSource } from './answers.js';
 import { closeSource, type Failure, SourceReader, type SourceSink } from './source-reader.js';
@@ -19,12 +21,12 @@ export class Responder {
   dropped = 0;
   failed = 0;
   inFlight = 0;
-  readonly #clock: Clock;
+  readonly #host: ResponderSetup['host'];
   readonly #handler: BusRespondHandler;
   #idleWaiters: (() => void)[] = [];
 
   constructor(handler: BusRespondHandler, setup: ResponderSetup) {
-    this.#clock = setup.clock;
+    this.#host = setup.host;
     this.#handler = handler;
     this.options = setup.options;
     this.order = setup.order;
@@ -48,7 +50,7 @@ export class Responder {
 
   /** Runs the handler for one request. The sink never gets an answer before this method returns. */
   answer(event: SharedEvent, sink: AnswerSink): AnswerSource {
-    const run = new AnswerRun(this.#clock, sink);
+    const run = new AnswerRun(this.#host.clock, sink);
     this.received += 1;
     if (this.inFlight >= this.options.concurrencyMax) {
       this.dropped += 1;
@@ -68,7 +70,13 @@ export class Responder {
       const decode = this.options.decode;
       const value = decode === undefined ? event.value : decode(event.value);
       const own = new OwnEvent(event, value, this.filter.patterns);
-      await run.pump(() => this.#handler(own, new AnswerContext(run.cancelled)));
+      const handle = (): unknown => this.#handler(own, new AnswerContext(run.cancelled));
+      const { tracing } = this.#host;
+      await run.pump(
+        tracing === undefined
+          ? handle
+          : () => traceHandler(tracing, { kind: 'server', id: this.id, filter: this.filter }, own, handle),
+      );
       this.handled += 1;
     } catch (error) {
       this.failed += 1;
@@ -88,7 +96,7 @@ export class Responder {
 
 /** Dependencies of a responder. */
 export interface ResponderSetup {
-  readonly clock: Clock;
+  readonly host: { readonly clock: Clock; readonly tracing?: Tracing | undefined };
   readonly options: ResolvedSubscribeOptions;
   readonly order: number;
   readonly filter: SubscriptionFilter;

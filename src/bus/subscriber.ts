@@ -11,6 +11,8 @@ import type {
   SubscriptionTiming,
 } from '../spi/bus.js';
 import type { Counter } from '../spi/metrics.js';
+import type { Tracing } from '../spi/tracing.js';
+import { traceHandler } from './bus-spans.js';
 import { OwnEvent, type SharedEvent } from './event.js';
 import type { Barrier } from './barrier.js';
 import type { HandlerMeter } from './handler-meter.js';
@@ -22,6 +24,7 @@ import type { SubscriptionFilter } from './subscription-filter.js';
 /** What a subscription needs from its bus. */
 export interface SubscriberHost {
   readonly clock: Clock;
+  tracing?: Tracing | undefined;
   /** Reports an error that no caller can catch. MUST NOT throw. */
   onFault(fault: BusFault): void;
   /** Counts events that were dropped because a queue was full or the subscription ended. */
@@ -208,7 +211,8 @@ export class Subscriber implements SubscriptionStats {
     let result: unknown;
     let isLater: boolean;
     try {
-      result = this.#handler(event);
+      const { tracing } = this.#host;
+      result = tracing === undefined ? this.#handler(event) : this.#runTraced(tracing, event);
       isLater = isThenable(result);
     } catch (error) {
       this.#fail(event, error, done);
@@ -233,6 +237,10 @@ export class Subscriber implements SubscriptionStats {
         this.#fail(event, error, done);
       },
     );
+  }
+
+  #runTraced(tracing: Tracing, event: BusEvent): unknown {
+    return traceHandler(tracing, { kind: 'consumer', id: this.id, filter: this.#filter }, event, this.#handler);
   }
 
   #finish(): void {

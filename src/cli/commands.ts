@@ -127,6 +127,7 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     .option('--registry [VOTERS]', 'HOST:PORT of 1, 3 or 5 voters, separated by commas; alone: be the only voter')
     .option('--registry-config <FILE>', 'YAML file whose block registry names a ZooKeeper, etcd or database')
     .option('--registry-accept-damage', 'let the only voter start with the readable part of damaged data')
+    .option('--trace', 'give spans to the OpenTelemetry SDK of this process')
     .option('--edge', 'run as an edge: keep records and send them to a hub')
     .option('--hub <HOST:PORT>', 'nodes of the hub, separated by commas')
     .option('--hub-account <NAME>', 'account at the hub; the name of this node by default')

@@ -24,6 +24,7 @@ const configKeys = {
   hubAccount: 'text',
   hubKey: 'text',
   insecure: 'switch',
+  trace: 'switch',
   mqtt: 'text',
   mqttPasswords: 'text',
   mqttAcl: 'text',

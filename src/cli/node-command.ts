@@ -119,6 +119,7 @@ function toNodeOptions(config: NodeConfig): NodeOptions {
     tags,
     ...toAccounts(config),
     insecure,
+    telemetry: { sdk: config.trace === true },
   };
 }
 

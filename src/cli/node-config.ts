@@ -29,6 +29,7 @@ export interface NodeConfig {
   /** Set for an edge. */
   readonly edge: EdgeConfig | undefined;
   readonly insecure: boolean;
+  readonly trace?: boolean;
   /** The MQTT broker, with the gateway for devices. */
   readonly mqtt: MqttBrokerOptions | undefined;
   /** Where the console listens. */
@@ -69,6 +70,7 @@ export interface NodeFlags {
   readonly hubAccount?: string;
   readonly hubKey?: string;
   readonly insecure?: boolean;
+  readonly trace?: boolean;
   readonly mqtt?: string;
   readonly mqttPasswords?: string;
   readonly mqttAcl?: string;
@@ -102,6 +104,7 @@ export function resolveNodeConfig(flags: NodeFlags, env: Environment): NodeConfi
     data: flags.data ?? readVariable(env, 'SCALEBUS_DATA') ?? file?.findFile('data'),
     edge: findEdge(flags, env, file),
     insecure,
+    ...(findTrace({ flags, env, file }) ? { trace: true } : {}),
     mqtt: findMqtt({ flags, env, file }, insecure),
     http: toAddress(find('http')),
     ...findHttpOptions({ flags, env, file }),
@@ -238,6 +241,10 @@ function checkKey(key: Given | undefined): string | undefined {
   if (key === undefined || key.value.length >= 16) return key?.value;
   const { length } = key.value;
   throw new ClusterError('invalid-options', `${key.from} has ${length} characters; expected at least 16`);
+}
+
+function findTrace({ flags, env, file }: Sources): boolean {
+  return flags.trace ?? readSwitch(env, 'SCALEBUS_TRACE') ?? file?.findSwitch('trace') ?? false;
 }
 
 function findMqtt(sources: Sources, insecure: boolean): MqttBrokerOptions | undefined {

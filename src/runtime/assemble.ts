@@ -33,6 +33,7 @@ import { type NodePorts, openNodePorts } from './node-ports.js';
 import { createMembership, type NodeMembership } from './node-membership.js';
 import type { ResolvedNodeOptions } from './options/node-options.js';
 import { StopSteps } from './stop-steps.js';
+import { startTelemetry } from './telemetry/start-telemetry.js';
 import { UndoStack } from './undo-stack.js';
 
 /** The parts of a running node, connected to each other. */
@@ -50,6 +51,7 @@ export interface RunningParts {
   readonly registryTable: SharedTable;
   readonly rpc: NodeRpc;
   readonly bus: ClusterBus;
+  readonly stopTelemetry: () => void;
 }
 
 /**
@@ -92,10 +94,7 @@ export async function startParts(
     const tables = new SharedTables(shared);
     const foreignCodecs = [jsonCodec, createPlainMsgpackCodec()];
     const tags = { ...environment.hostTags, ...options.tags };
-    const streamTable = tables.open('streams');
-    const registryTable = tables.open('registry');
-    const placementTable = tables.open('placement');
-    placementTable.set(nodeRow, nodeRowValue(false));
+    const opened = openTables(tables);
     const rpc = new NodeRpc({ ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, tags }, options.rpc);
     const { exposeStacks } = options;
     const bus = createClusterBus(
@@ -103,13 +102,14 @@ export async function startParts(
       options.bus,
     );
     logBusFaults(bus, logger, metrics);
+    const stopTelemetry = startTelemetry(bus, environment, options);
     await rpc.start();
     undo.push(() => rpc.stop());
     await bus.start();
     undo.push(() => bus.stop());
     await tables.start();
     undo.push(() => tables.stop());
-    return { ports, address, membership, links, tables, streamTable, placementTable, registryTable, rpc, bus };
+    return { ports, address, membership, links, tables, ...opened, rpc, bus, stopTelemetry };
   } catch (error) {
     await undo.run();
     throw error;
@@ -132,6 +132,7 @@ export async function stopParts(parts: RunningParts, drainMs: number, logger: Lo
   ]);
   await steps.step('rpc', () => rpc.refuse());
   await Promise.all([steps.step('rpc', () => rpc.finish(drainMs)), steps.step('bus', () => bus.finish(drainMs))]);
+  parts.stopTelemetry();
   await steps.step('links', () => links.withdraw());
   await steps.step('bus', () => bus.sayFinal(Math.min(finalMsMax, drainMs)));
   await steps.step('membership', () => membership.leave(Math.min(leaveMsMax, drainMs)));
@@ -149,6 +150,14 @@ export async function stopParts(parts: RunningParts, drainMs: number, logger: Lo
 const withdrawMsMax = 1000;
 const finalMsMax = 1000;
 const leaveMsMax = 1000;
+
+function openTables(tables: SharedTables): Pick<RunningParts, 'streamTable' | 'registryTable' | 'placementTable'> {
+  const streamTable = tables.open('streams');
+  const registryTable = tables.open('registry');
+  const placementTable = tables.open('placement');
+  placementTable.set(nodeRow, nodeRowValue(false));
+  return { streamTable, registryTable, placementTable };
+}
 
 function chooseBusCodec(base: LaneCodec, { codec = 'msgpack' }: NodeBusOptions): LaneCodec {
   if (codec === 'msgpack') return base;

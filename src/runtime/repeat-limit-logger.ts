@@ -95,17 +95,17 @@ function isNew(series: Series, notice: Notice): boolean {
   return true;
 }
 
-/** A notice as one line of text. */
+/** A notice as one line of text. The printer says which node it is from. */
 export function noticeToLine({ level, text, fields, repeats }: Notice): string {
   const shown = Object.entries(fields)
-    .filter(([, value]) => value !== undefined)
+    .filter(([name, value]) => value !== undefined && name !== 'nodeName')
     .map(([name, value]) => `${name}=${fieldToText(value)}`);
   const more = repeats === 0 ? [] : [`(${repeats} more like this in the last minute)`];
   return [level === 'warn' ? 'warning' : level, text, ...shown, ...more].join('  ');
 }
 
 /** Never throws, whatever a program has thrown or logged. */
-function fieldToText(value: unknown): string {
+export function fieldToText(value: unknown): string {
   if (typeof value === 'string') return value;
   if (isError(value)) return [errorText(value), ...placeOf(value)].join(' ');
   try {

@@ -1,8 +1,11 @@
 import type { CancelToken } from '../core/cancel.js';
 import type { ClusterError } from '../core/errors.js';
+import type { Tracing } from './tracing.js';
 
 /** The event bus as gateways, rules and guests see it. The public `EventBus` adds the RxJS forms. */
 export interface BusApi {
+  /** Present while this node makes spans. */
+  readonly tracing?: Tracing | undefined;
   /**
    * Publishes on a plain topic, synchronously. `value` may be a function: it is called at most once, and only if
    * somebody subscribed. Throws `invalid-topic`, and `invalid-options` or `too-large` for options that no receiver would

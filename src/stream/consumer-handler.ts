@@ -2,6 +2,7 @@ import type { ClusterError } from '../core/errors.js';
 import type { Logger } from '../core/logger.js';
 import { isThenable } from '../core/thenable.js';
 import type { StreamEvent } from '../spi/streams.js';
+import { messagingAttributes } from '../spi/tracing.js';
 import { ConsumedEvent } from './consumed-event.js';
 import { MemberSession, type SessionUser } from './member-session.js';
 import type { NodeStreamParts } from './stream-context.js';
@@ -17,6 +18,7 @@ interface SettledGroup {
 export class ConsumerHandler implements SessionUser {
   readonly #handle: (event: StreamEvent) => unknown;
   readonly #session: MemberSession;
+  readonly #bus: NodeStreamParts['bus'];
   readonly #logger: Logger;
   readonly #fields: { readonly stream: string; readonly consumer: string };
   /** Events whose settlement the home has not answered. */
@@ -32,6 +34,7 @@ export class ConsumerHandler implements SessionUser {
     concurrencyMax: number,
   ) {
     this.#handle = handle;
+    this.#bus = parts.bus;
     this.#logger = parts.logger;
     this.#fields = { stream: request.stream, consumer: request.consumer };
     this.#session = new MemberSession(request, parts, this);
@@ -47,7 +50,8 @@ export class ConsumerHandler implements SessionUser {
       return;
     }
     try {
-      const result = this.#handle(new ConsumedEvent(event, attempt, this.#session));
+      const consumed = new ConsumedEvent(event, attempt, this.#session);
+      const result = this.#bus?.tracing === undefined ? this.#handle(consumed) : this.#handleTraced(consumed);
       if (isThenable(result)) void this.#await(sequence, result);
       else this.#settle({ kind: 'done', sequence });
     } catch (error) {
@@ -66,6 +70,18 @@ export class ConsumerHandler implements SessionUser {
       else this.#onIdle = resolve;
     }).then(() => this.#session.stop());
     return this.#stopped;
+  }
+
+  #handleTraced(event: StreamEvent): unknown {
+    const { stream, consumer } = this.#fields;
+    const { topic, headers, sequence } = event;
+    const attributes = {
+      ...messagingAttributes('process', 'process', stream),
+      'messaging.consumer.group.name': consumer,
+      'messaging.message.id': String(sequence),
+    };
+    const span = this.#bus?.tracing?.start({ name: `process ${stream}`, kind: 'consumer', topic, headers, attributes });
+    return span === undefined ? this.#handle(event) : span.run(() => this.#handle(event));
   }
 
   async #await(sequence: number, result: PromiseLike<unknown>): Promise<void> {

@@ -10,6 +10,7 @@ import type {
   StreamInfo,
   StreamReading,
 } from '../spi/streams.js';
+import { messagingAttributes } from '../spi/tracing.js';
 import { AppendLine } from './append-line.js';
 import { checkAppendOptions } from './append-options.js';
 import { checkConsumerOptions, type ConsumerSettings } from './consumer-options.js';
@@ -36,7 +37,10 @@ export class NodeStream implements EventStream {
   append(value: unknown, options: AppendOptions = {}): Promise<AppendReceipt> {
     try {
       this.#line ??= new AppendLine(this.name, this.#parts);
-      return this.#line.append(this.#toRecord(value, options));
+      const record = this.#toRecord(value, options);
+      return this.#parts.bus?.tracing === undefined
+        ? this.#line.append(record)
+        : this.#appendTraced(this.#line, record);
     } catch (error) {
       return Promise.reject(ClusterError.from(error, 'invalid-value'));
     }
@@ -75,6 +79,20 @@ export class NodeStream implements EventStream {
 
   async info(): Promise<StreamInfo> {
     return this.#parts.hostOf(this.name).info(this.name);
+  }
+
+  #appendTraced(line: AppendLine, record: NewRecord): Promise<AppendReceipt> {
+    const { topic, head } = record;
+    const attributes = messagingAttributes('send', 'append', this.name);
+    const span = this.#parts.bus?.tracing?.start({
+      name: `append ${this.name}`,
+      kind: 'producer',
+      topic,
+      headers: head.headers,
+      attributes,
+    });
+    if (span === undefined) return line.append(record);
+    return span.run(() => line.append({ ...record, head: { ...head, headers: span.headers } }));
   }
 
   #toRecord(value: unknown, options: AppendOptions): NewRecord {

@@ -16,7 +16,7 @@ import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
 /** What the streams of a node are built on. */
-export interface NodeStreamsParts {
+export interface NodeStreamsParts extends Pick<NodeStreamParts, 'bus'> {
   readonly self: string;
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
@@ -56,6 +56,7 @@ export class NodeStreams implements Streams {
     const { self, edge, codec, decoder, clock, logger } = parts;
     const hasCopies = (stream: string): boolean => this.definitionOf(stream)?.copies === 2;
     this.#streamParts = {
+      bus: parts.bus,
       self,
       edge,
       codec,

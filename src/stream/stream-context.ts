@@ -33,6 +33,7 @@ export interface LocalStreamsParts {
 
 /** What every stream of a node uses. */
 export interface NodeStreamParts {
+  readonly bus?: Pick<BusApi, 'tracing'> | undefined;
   readonly self: string;
   /** The name that events of this node carry as their edge. */
   readonly edge: string | undefined;

@@ -19,6 +19,7 @@ import { NodeSecrets } from '../runtime/nodejs/node-secrets.js';
 import { type NodeOptions, resolveNodeOptions } from '../runtime/options/node-options.js';
 import { lan } from '../runtime/options/node-profiles.js';
 import { SharedClient } from '../shared/shared-client.js';
+import { NodeLogger } from '../runtime/telemetry/node-logger.js';
 import { noMetrics } from '../spi/no-metrics.js';
 import type { Secrets } from '../spi/secrets.js';
 import { openDataFolder } from '../storage/data-folder.js';
@@ -159,7 +160,7 @@ export class SimCluster {
       connections: machine.connections,
       deviceConnections: machine.connections,
       // Simulated nodes print nothing by themselves.
-      logger: completeLogger(given.logger || silentLogger, rethrow),
+      logger: new NodeLogger(completeLogger(given.logger || silentLogger, rethrow), name, machine.clock),
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
       processFacts: simulatedFacts(name),

@@ -104,6 +104,7 @@ export class ClusterOutlet implements Outlet {
   }
 
   start(): void {
+    this.#peers.routes.followers = this.#core.followers;
     const { links, membership } = this.#deps;
     this.#isRunning = true;
     this.#unlisten = [

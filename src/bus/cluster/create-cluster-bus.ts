@@ -30,7 +30,8 @@ export interface ClusterBusDeps extends EventBusDeps {
  * A bus that reaches other nodes. To stop it in order, call `withdraw`, `finish`, `sayFinal`, `stop`. Each step MAY be
  * left out; `stop` alone loses events like a crash.
  */
-export interface ClusterBus extends EventBus, Startable, Pick<BusCore, 'onPublished' | 'eachSubscription'> {
+export interface ClusterBus
+  extends EventBus, Startable, Pick<BusCore, 'onPublished' | 'followers' | 'setTracing' | 'eachSubscription'> {
   /**
    * Withdraws the interest of this node. Resolves when every peer knows, or after `timeoutMs`. Events of this node are
    * still delivered here.

@@ -14,6 +14,7 @@ import {
 import { isFreeStrategy } from '../../protocol/bus/group.js';
 import { TopicTrie } from '../../protocol/bus/topic-trie.js';
 import type { CurrentGroupStrategy } from '../../spi/bus.js';
+import type { Followers } from '../followers.js';
 import type { NumberedTopic } from '../lanes/event-encoder.js';
 import type { RemoteResponder, Route, RouteGroup, RouteLane, RouteMember } from '../outlet.js';
 import type { Peer, PeerInterest } from './peer.js';
@@ -37,6 +38,7 @@ export interface PeerRouteGroup extends RouteGroup {
 
 /** Finds the nodes that subscribed to a topic: an index of all peers' interest rows. */
 export class Routes {
+  followers: Followers | undefined;
   readonly #events = new TopicTrie<PeerInterest, PeerRoute>(buildRoute);
   readonly #requests = new TopicTrie<PeerInterest, readonly PeerInterest[]>((wants) => wants);
   /** The value of the last pattern row, and its decoded form. */
@@ -86,7 +88,9 @@ export class Routes {
       return;
     }
     peer.interest.set(keyText, want);
-    for (const pattern of patternsOf(want)) this.#trieOf(key).add(pattern, want);
+    const patterns = patternsOf(want);
+    for (const pattern of patterns) this.#trieOf(key).add(pattern, want);
+    if (key.kind !== 'requests') this.followers?.set(want, patterns);
   }
 
   remove(peer: Peer, keyText: string): void {
@@ -98,6 +102,7 @@ export class Routes {
     const want = peer.interest.get(keyText);
     if (want === undefined || key === undefined) return;
     peer.interest.delete(keyText);
+    this.followers?.delete(want);
     for (const pattern of patternsOf(want)) this.#trieOf(key).remove(pattern, want);
   }
 
@@ -106,6 +111,7 @@ export class Routes {
     for (const [key, want] of peer.interest) {
       const trie = findInterestKey(key)?.kind === 'requests' ? this.#requests : this.#events;
       for (const pattern of patternsOf(want)) trie.remove(pattern, want);
+      this.followers?.delete(want);
     }
     peer.interest.clear();
   }

@@ -5,6 +5,7 @@ import type { RuleContext, RuleMessage, RuleNode } from '../../spi/rule.js';
 import { createRuleCounters } from '../rule-counters.js';
 import { ignoreOutput, wait } from '../steps/step-parts.js';
 import type { FlowPlan, RetryPlan, StepPlan } from './flow-plan.js';
+import { withSpans } from './step-spans.js';
 
 /** Runs all actions of a rule. It never throws or rejects, and returns a promise only if a step waits. */
 export type RunActions = (message: RuleMessage) => Promise<void> | undefined;
@@ -81,7 +82,7 @@ class FlowBuilder {
     }
     // The event has been counted already, so a filter between steps must not count it again.
     if (work.kind === 'filter') return this.#node(plan, work.create({ ...context, counters: createRuleCounters() }));
-    const node = work.create(context);
+    const node = withSpans(work.create(context), context, plan.name ?? path);
     return this.#node(plan, retry === undefined ? node : this.#withRetries(plan, node, retry));
   }
 

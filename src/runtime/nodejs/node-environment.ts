@@ -18,6 +18,7 @@ import { NodeSecrets } from './node-secrets.js';
 import type { NodeOptions, OptionSources, ResolvedNodeOptions } from '../options/node-options.js';
 import { hostTagPrefix } from '../options/node-tags.js';
 import { protectMetrics } from '../safe-metrics.js';
+import { NodeLogger } from '../telemetry/node-logger.js';
 import { ProcessMetrics } from './process-metrics.js';
 import { createRenewedConnections } from './renewed-connections.js';
 import { findPublicHost, hostSources } from './public-host.js';
@@ -26,7 +27,7 @@ import { deviceReading } from '../../transport/transport-defaults.js';
 /** The environment of this process: real sockets, time and random numbers. */
 export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeOptions): NodeEnvironment {
   const clock = new NodeClock();
-  const logger = chooseLogger(given.logger, options.name);
+  const logger = new NodeLogger(chooseLogger(given.logger, options.name), options.name, clock);
   const metrics = chooseMetrics(given.metrics, logger);
   return {
     clock,

@@ -21,6 +21,7 @@ import { resolveKey } from './node-key.js';
 import { checkTags } from './node-tags.js';
 import { type RegistryOptions, type ResolvedRegistryOptions, resolveRegistry } from './registry-options.js';
 import { checkResourceOptions, type ResourceOptions } from '../resources/resource-options.js';
+import { resolveTelemetry, type TelemetryOptions } from '../telemetry/telemetry-options.js';
 
 /** Options of `createNode`. All are optional: two processes on one machine find each other without any. */
 export interface NodeOptions {
@@ -143,6 +144,8 @@ export interface NodeOptions {
    * @defaultValue prints faults that a person must know on standard error, a few lines of one kind a minute
    */
   readonly logger?: GivenLogger | false;
+  /** Where spans and log lines go. @defaultValue to those who subscribe to `/trace/**` and `/logging/**` */
+  readonly telemetry?: TelemetryOptions;
   /** Gets all counters. `ProcessMetrics` keeps them in memory. @defaultValue the node keeps them, see `node.metricsText()` */
   readonly metrics?: Metrics;
 }
@@ -190,6 +193,7 @@ export interface ResolvedNodeOptions {
   readonly exposeStacks: boolean;
   readonly rpc: RpcOptions;
   readonly bus: NodeBusOptions;
+  readonly telemetry: Required<TelemetryOptions>;
   readonly codeGeneration: boolean;
   readonly compiledShapes: boolean;
 }
@@ -250,6 +254,7 @@ export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): 
     exposeStacks: given.exposeStacks,
     rpc: checkRpc({ exposeStacks: given.exposeStacks, ...options.rpc }),
     bus: checkBusOptions(options.bus ?? {}),
+    telemetry: resolveTelemetry(options.telemetry),
     codeGeneration: given.codeGeneration,
     compiledShapes: given.compiledShapes,
   };

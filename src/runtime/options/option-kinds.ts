@@ -104,6 +104,7 @@ const optionKinds: Kinds = {
   accounts: secretOf("an object of names and keys, such as { edge1: 'a long secret text' }"),
   roles: objectOf("an object of roles, such as { hall: { publish: ['/device/**'] } }"),
   edge: secretOf('{ hub, name, key, bytesPerSecond }'),
+  telemetry: objectOf('{ sdk, follow }'),
   resources: objectOf('{ codeKey, steps, functions, protocol }'),
   registry: kindOf('give true, { voters } or a back end', (value) => ['boolean', 'object'].includes(typeof value)),
   tags: objectOf("an object of texts, such as { zone: 'a' }"),

@@ -195,6 +195,6 @@ function createStreams(
   };
   const checkSources = (stream: string, definition: StreamDefinition): Promise<void> => paths.check(stream, definition);
   const decoder = new LayoutDecoder(codec, options.codeGeneration && canGenerate());
-  const streams = new NodeStreams({ ...shared, decoder, local, findHost, checkSources });
+  const streams = new NodeStreams({ ...shared, bus: parts.bus, decoder, local, findHost, checkSources });
   return streams;
 }
