@@ -144,6 +144,8 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     )
     .option('--mqtt-passwords <FILE>', 'password file of the broker, in the format of mosquitto')
     .option('--mqtt-acl <FILE>', 'ACL file of the broker, in the format of mosquitto')
+    .option('--devices <PROTOCOL>', 'what devices of --mqtt speak: a name such as tasmota, or a file', gather)
+    .option('--product <FILE>', 'model of a product, for checking its values; can be repeated', gather)
     .option('--rule <FILE>', 'rule file to run; can be repeated', gather)
     .option(
       '--load <FILE>',

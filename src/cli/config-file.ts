@@ -34,6 +34,8 @@ const configKeys = {
   httpAccounts: 'switch',
   httpCert: 'text',
   httpKey: 'text',
+  devices: 'texts',
+  products: 'texts',
   rules: 'texts',
   load: 'texts',
 } as const;

@@ -54,7 +54,8 @@ async function loadExtension(file: string): Promise<NodeExtension> {
   return extension;
 }
 
-async function importModule(file: string): Promise<object> {
+/** Imports a module of the user. Rejects with `invalid-options`. */
+export async function importModule(file: string): Promise<object> {
   try {
     const exported: object = await import(pathToFileURL(resolve(file)).href);
     return exported;

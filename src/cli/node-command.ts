@@ -8,6 +8,8 @@ import { createMqttBroker } from '../runtime/mqtt-broker.js';
 import type { NodeOptions } from '../runtime/options/node-options.js';
 import { checkRules, startRules } from '../runtime/node-rules.js';
 import { lan } from '../runtime/options/node-profiles.js';
+import { loadProducts } from '../runtime/products/load-products.js';
+import { loadProtocols } from './protocols/load-protocols.js';
 import { tagTexts } from './members-table.js';
 import { loadExtensions, type NodeExtensions } from './load-extensions.js';
 import { type NodeConfig, readVariable } from './node-config.js';
@@ -20,7 +22,7 @@ import { withoutUndefined } from '../core/option-checks.js';
 export async function runNode(given: NodeConfig, terminal: Terminal, json: boolean): Promise<void> {
   const config = await withRegistryFile(given, terminal);
   const say: Say = (kind, fields) => terminal.line(json ? toJson({ kind, ...fields }) : `${kind} ${describe(fields)}`);
-  const extensions = await loadExtensions(config.load);
+  const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
   const resources = withoutUndefined({
     steps,
@@ -30,6 +32,7 @@ export async function runNode(given: NodeConfig, terminal: Terminal, json: boole
   });
   const node = createNode({ ...toNodeOptions(config), resources, logger: terminalLogger(terminal, json) });
   // A mistake in a file is reported before any other node sees this one.
+  if (config.products !== undefined) await loadProducts(node, config.products);
   await checkRules(node, config.rules, extensions);
   try {
     if (!(await startNode(node, terminal.signal))) return;
@@ -95,6 +98,12 @@ async function startModules(
   const broker = createMqttBroker(node, { ...mqtt, devices: gateway });
   await broker.start();
   for (const url of broker.urls) say('mqtt', { address: url.replace('mqtt://', '') });
+}
+
+async function withDevices(extensions: NodeExtensions, { devices, mqtt }: NodeConfig): Promise<NodeExtensions> {
+  if (devices === undefined) return extensions;
+  if (mqtt === undefined) throw new ClusterError('invalid-options', '--devices needs a broker: give --mqtt HOST:PORT');
+  return { ...extensions, protocol: await loadProtocols([extensions.protocol ?? [], devices].flat()) };
 }
 
 async function withRegistryFile(config: NodeConfig, { env }: Terminal): Promise<NodeConfig> {

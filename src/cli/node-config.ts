@@ -38,6 +38,10 @@ export interface NodeConfig {
   readonly httpUsers: Readonly<Record<string, string>>;
   /** More options of the console. */
   readonly httpOptions?: Pick<ConsoleOptions, 'accounts' | 'tls'>;
+  /** Protocols of the devices of the broker: names, profiles and modules. */
+  readonly devices?: readonly string[];
+  /** Files with products. */
+  readonly products?: readonly string[];
   readonly rules: readonly string[];
   /** Modules that extend the node. */
   readonly load: readonly string[];
@@ -79,6 +83,8 @@ export interface NodeFlags {
   readonly httpAccounts?: boolean;
   readonly httpCert?: string;
   readonly httpKey?: string;
+  readonly devices?: readonly string[];
+  readonly product?: readonly string[];
   readonly rule?: readonly string[];
   readonly load?: readonly string[];
 }
@@ -109,6 +115,7 @@ export function resolveNodeConfig(flags: NodeFlags, env: Environment): NodeConfi
     http: toAddress(find('http')),
     ...findHttpOptions({ flags, env, file }),
     ...findRegistry({ flags, env, file }),
+    ...findDevices({ flags, env, file }),
     ...resolveLists(flags, env, file),
     ...resolveAccounts(flags, env, file),
   };
@@ -157,6 +164,14 @@ function toTls(cert: string | undefined, key: string | undefined): ConsoleOption
   if (cert !== undefined && key !== undefined) return { cert, key };
   if ((cert ?? key) === undefined) return undefined;
   throw new ClusterError('invalid-options', 'HTTPS needs both --http-cert and --http-key');
+}
+
+function findDevices({ flags, env, file }: Sources): Pick<NodeConfig, 'devices' | 'products'> {
+  const written = file?.findTexts('devices')?.map((text) => (/[./\\]/.test(text) ? file.toPath(text) : text));
+  return withoutUndefined({
+    devices: splitList(flags.devices?.join(',')) ?? readList(env, 'SCALEBUS_DEVICES') ?? written,
+    products: flags.product ?? readList(env, 'SCALEBUS_PRODUCTS') ?? file?.findFiles('products'),
+  });
 }
 
 function findRegistry({ flags, env, file }: Sources): Pick<NodeConfig, 'registry' | 'registryConfig'> {

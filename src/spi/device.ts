@@ -233,6 +233,8 @@ export interface DeviceProtocol {
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined;
   /** Grants a filter that names no single device: the commands of many devices, or a topic that devices insist on. */
   grantsFilter?(filter: string, client: DeviceClient): boolean;
+  /** Among several protocols of a listener: the filter is for topics of this one, so that later ones do not take it for a device. */
+  claimsFilter?(filter: string): boolean;
   /** Writes a command as a message for the client that carries the device. Returns a fault if it cannot carry the name or input. */
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault;
   /** Reads the credentials of the transport. `undefined`: they do not have the form of this protocol. */

@@ -53,6 +53,8 @@ export interface ProductPolicy {
   readonly onlineForMs?: number;
   /** A connected device is silent after this time without a message. */
   readonly silentAfterMs?: number;
+  /** Its devices may log in with the MD5 signature of JetLinks. */
+  readonly login?: 'jetlinks';
 }
 
 /** A product as plain data. */

@@ -140,8 +140,12 @@ async function openDevices({ node, settings, onStop }: BrokerPlan): Promise<Brok
   const { devices: given = false } = settings.options;
   if (given === false) return undefined;
   const options = given === true ? {} : given;
+  const { protocol } = options;
+  const hasJson = protocol === undefined || protocol.name.split('+').includes('json');
   const findCommandsIn = (filter: string): string | undefined =>
-    options.protocol === undefined && /^[^/]+\/[^/]+\/#$/.test(filter) ? `${filter.slice(0, -1)}command/#` : undefined;
+    hasJson && /^[^/]+\/[^/]+\/#$/.test(filter) && protocol?.claimsFilter?.(filter) !== true
+      ? `${filter.slice(0, -1)}command/#`
+      : undefined;
   // Only once, because a message without a subscriber is normal for a broker.
   let hasReported = false;
   const reportUnwanted = (topic: string): void => {

@@ -10,6 +10,7 @@ import { resolveBrokerSettings } from '../broker/broker-settings.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { createMqttBroker } from '../mqtt-broker.js';
 import { createMqttGateway, toMqttAddress } from '../mqtt-gateway.js';
+import { protocolOfDocument } from '../products/document-protocol.js';
 import { importCode } from './resource-code.js';
 import type { ResourceOptions } from './resource-options.js';
 
@@ -25,7 +26,7 @@ interface ListenerPlan {
 /** The kind `mqtt-gateway`. Its fields are the options of `createMqttGateway`. */
 export function createGatewayKind(node: ClusterNode, { codeKey, protocol }: ResourceOptions): ResourceKind {
   return createListenerKind(node, async (document) => {
-    const options = withoutUndefined({ protocol, ...(await withCode(document, codeKey)) });
+    const options = withoutUndefined({ protocol, ...(await withCode(node, document, codeKey)) });
     return {
       addresses: [toMqttAddress(createMqttGateway(node, options).address)],
       open: () => start(createMqttGateway(node, options)),
@@ -36,7 +37,7 @@ export function createGatewayKind(node: ClusterNode, { codeKey, protocol }: Reso
 /** The kind `mqtt-broker`. Its fields are the options of `createMqttBroker`, and `protocol` for its devices. */
 export function createBrokerKind(node: ClusterNode, resources: ResourceOptions): ResourceKind {
   return createListenerKind(node, async (document) => {
-    const { protocol, ...options } = await withCode(document, resources.codeKey);
+    const { protocol, ...options } = await withCode(node, document, resources.codeKey);
     const devices = options['devices'] ?? protocol !== undefined;
     if (devices === true || typeof devices === 'object') {
       options['devices'] = withoutUndefined({
@@ -52,9 +53,11 @@ export function createBrokerKind(node: ClusterNode, resources: ResourceOptions):
 }
 
 /** The fields, with the exports of the modules that they name. */
-async function withCode(document: ResourceDocument, codeKey: string | undefined): Promise<Options> {
+async function withCode(node: ClusterNode, document: ResourceDocument, codeKey: string | undefined): Promise<Options> {
   const options = { ...document.fields };
-  for (const field of ['protocol', 'authenticate'].filter((name) => name in options)) {
+  if ('protocol' in options) options['protocol'] = await protocolOfDocument(document, node.parts.clock, codeKey);
+  const field = 'authenticate';
+  if (field in options) {
     const exported = await importCode(document, field, codeKey);
     options[field] = readField(exported, field) ?? readField(readField(exported, 'default'), field);
     if (options[field] === undefined) throw new ClusterError('invalid-options', `${field}: the module must export it`);

@@ -11,6 +11,7 @@ import type { ResourceKind } from '../../spi/resource-kind.js';
 import type { Resources } from '../../spi/resources.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { checkTexts } from '../options/option-kinds.js';
+import { createProductKind } from '../products/product-kind.js';
 import { checkRunning } from '../running-node.js';
 import { createAccountKinds } from './account-kinds.js';
 import type { RunningResources } from './lazy-resources.js';
@@ -73,6 +74,7 @@ function createKinds({ node, options, loadStreams }: ResourcesDeps): Map<string,
     ['rule', createRuleKind(node, options.resources)],
     ['mqtt-broker', createBrokerKind(node, options.resources)],
     ['mqtt-gateway', createGatewayKind(node, options.resources)],
+    ['product', createProductKind(node)],
     ['stream', createStreamKind(node)],
     ...Object.entries(createAccountKinds(options.access, loadStreams)),
   ]);

@@ -1,0 +1,87 @@
+import type {
+  ConnectAttempt,
+  Decoded,
+  DeviceClient,
+  DeviceCommand,
+  DeviceFault,
+  DeviceLogin,
+  DeviceProtocol,
+  DeviceRef,
+  EncodedCommand,
+  TransportMessage,
+} from '../../spi/device.js';
+import { ClientMemory } from './client-memory.js';
+import { widestFilters } from './topic-filters.js';
+
+/** Several protocols on one listener. The first that knows a topic reads it, and also writes the commands of that device. */
+export class CombinedProtocol implements DeviceProtocol {
+  readonly name: string;
+  readonly filters: readonly string[];
+  readonly needsLogin: boolean;
+  readonly #protocols: readonly DeviceProtocol[];
+  readonly #unknownTopic: DeviceFault;
+  /** Most clients speak one protocol, and need no entry for each device. */
+  readonly #usual = new WeakMap<DeviceClient, DeviceProtocol>();
+  readonly #others = new ClientMemory<DeviceProtocol>();
+
+  constructor(protocols: readonly DeviceProtocol[]) {
+    this.name = [...new Set(protocols.map(({ name }) => name))].join('+');
+    this.filters = widestFilters(protocols.flatMap(({ filters = [] }) => filters));
+    this.needsLogin = protocols.some(({ needsLogin }) => needsLogin === true);
+    this.#protocols = protocols;
+    this.#unknownTopic = { fault: 'topic-invalid', why: `it is no topic of ${this.name}` };
+  }
+
+  decode(message: TransportMessage, client: DeviceClient): Decoded {
+    for (const protocol of this.#protocols) {
+      const decoded = protocol.decode(message, client);
+      if ('fault' in decoded) {
+        if (decoded.fault === 'topic-invalid') continue;
+      } else if (this.#usual.get(client) !== protocol) {
+        for (const item of [decoded].flat()) {
+          if ('device' in item) this.#remember(client, item.device, protocol);
+          if ('via' in item && item.via !== undefined) this.#remember(client, item.via, protocol);
+        }
+      }
+      return decoded;
+    }
+    return this.#unknownTopic;
+  }
+
+  findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
+    for (const protocol of this.#protocols) {
+      const device = protocol.findCommandTarget(filter, client);
+      if (device !== undefined) this.#remember(client, device, protocol);
+      if (device !== undefined || protocol.claimsFilter?.(filter) === true) return device;
+    }
+    return undefined;
+  }
+
+  claimsFilter(filter: string): boolean {
+    return this.#protocols.some((protocol) => protocol.claimsFilter?.(filter) === true);
+  }
+
+  grantsFilter(filter: string, client: DeviceClient): boolean {
+    return this.#protocols.some((protocol) => protocol.grantsFilter?.(filter, client) === true);
+  }
+
+  encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
+    const protocol = this.#others.find(client, `${device.product}/${device.id}`) ?? (client && this.#usual.get(client));
+    return (
+      protocol?.encode(device, command, client) ?? {
+        fault: 'topic-invalid',
+        why: 'the device has sent no message that shows its protocol',
+      }
+    );
+  }
+
+  login(attempt: ConnectAttempt): DeviceLogin | undefined {
+    return this.#protocols.map((protocol) => protocol.login?.(attempt)).find((login) => login !== undefined);
+  }
+
+  #remember(client: DeviceClient, { product, id }: DeviceRef, protocol: DeviceProtocol): void {
+    const usual = this.#usual.get(client);
+    if (usual === undefined) this.#usual.set(client, protocol);
+    else if (usual !== protocol) this.#others.set(client, `${product}/${id}`, protocol);
+  }
+}

@@ -1,0 +1,135 @@
+import { deepEqual, match, ok, rejects } from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { speak } from '../protocols/speaker.js';
+
+const profile = (topics: string) => ({ file: 'p.yaml', text: `product: p\ntopics:${topics}` });
+
+describe('a profile', () => {
+  // Bytes and values: vendor/dragino/lht65-codec.yaml of The Things Network's LoRaWAN device repository (MIT).
+  it('decodes the published uplink of a Dragino LHT65', async () => {
+    const { hear } = await speak(
+      profile(`
+  - topic: v3/+/devices/{device}/up
+    where: value.uplink_message.f_port == 2
+    payload: fromBase64(value.uplink_message.frm_payload)
+    report:
+      BatV: bits(payload.uint16(0), 0, 14) / 1000
+      Bat_status: bits(payload.uint8(0), 6, 2)
+      TempC_SHT: payload.int16(2) / 100
+      Hum_SHT: payload.uint16(4) / 10
+      TempC_DS: payload.int16(7) / 100`),
+    );
+    const up = (f_port: number, hex: string) =>
+      hear('v3/a/devices/d/up', {
+        uplink_message: { f_port, frm_payload: Buffer.from(hex, 'hex').toString('base64') },
+      });
+    deepEqual(up(2, 'CBF60B0D0376010ADD7FFF'), [
+      ['report', 'p/d', { BatV: 3.062, Bat_status: 3, TempC_SHT: 28.29, Hum_SHT: 88.6, TempC_DS: 27.81 }],
+    ]);
+    match(up(42, 'CBF60B0D0376010ADD7FFF').join(), /no entry of p fits/);
+    match(up(2, 'CBF60B').join(), /payload.int16\(2\).*only 3 bytes/);
+  });
+
+  // The vector "valid data" that Ruuvi publishes for its data format 5.
+  it('decodes the published advertisement of a RuuviTag', async () => {
+    const { hear } = await speak(
+      profile(`
+  - topic: '#'
+    where: payload.uint8(0) == 5
+    device: payload.hex().substring(36)
+    report:
+      temperature: payload.int16(1) / 200
+      humidity: payload.uint16(3) / 400
+      pressure: payload.uint16(5) + 50000
+      acceleration: [payload.int16(7) / 1000, payload.int16(9) / 1000, payload.int16(11) / 1000]
+      volts: (bits(payload.uint16(13), 5, 11) + 1600) / 1000
+      dBm: bits(payload.uint16(13), 0, 5) * 2 - 40`),
+      'hex',
+    );
+    deepEqual(hear('', '0512FC5394C37C0004FFFC040CAC364200CDCBB8334C884F'), [
+      [
+        'report',
+        'p/cbb8334c884f',
+        {
+          temperature: 24.3,
+          humidity: 53.49,
+          pressure: 100_044,
+          acceleration: [0.004, -0.004, 1.036],
+          volts: 2.977,
+          dBm: 4,
+        },
+      ],
+    ]);
+  });
+
+  it('reads several children with their times from one message, and leaves out missing values', async () => {
+    const { hear } = await speak(
+      profile(`
+  - { topic: 'gw/{via}', each: value, device: item.id, time: timestamp(item.at), report: { t: item.?t } }`),
+    );
+    deepEqual(
+      hear('gw/g', [
+        { id: 7, at: '1970-01-01T00:00:01Z', t: 2 },
+        { id: 'b', at: '1970-01-01T00:00:02Z' },
+      ]),
+      [
+        ['report', 'p/7 via g', { t: 2 }, 1000],
+        ['report', 'p/b via g', {}, 2000],
+      ],
+    );
+  });
+
+  it('names the place of each mistake', async () => {
+    const mistakes: [string, RegExp][] = [
+      ['a/{device}\n    reprot: value', /p.yaml:4:13: topics\[0\].reprot: there is no such field/],
+      ['a/{device}\n    event: alarm', /p.yaml:4:12: .*write a text as/],
+      ['a/{device}\n    online: !value.off', /p.yaml:4:.*needs quotes/],
+      ['a/b\n    report: value', /p.yaml:3:12: .*name the device/],
+      ['a/x{device}', /whole levels/],
+      ['a/{value}', /cannot use the name \{value\}/],
+      ["a/{device}\ncommands: [{ topic: 'a/{room}' }]", /commands\[0\].topic/],
+      ['a/{device}\ncommands: [{ topic: a, reply: id }]', /commands\[0\].reply: give one of none/],
+    ];
+    for (const [text, error] of mistakes) await rejects(speak(profile(`\n  - topic: ${text}`)), error);
+    await rejects(speak('tasmotta'), /give tasmota, zigbee2mqtt/);
+  });
+
+  it('answers any payload with messages or a fault', async () => {
+    const { hear } = await speak(['tasmota', 'zigbee2mqtt', 'shelly', 'things-stack', 'jetlinks', 'homeassistant']);
+    const topics = [
+      'stat/t/RESULT',
+      'zigbee2mqtt/a',
+      'zigbee2mqtt/bridge/event',
+      's/events/rpc',
+      'shellies/s/__proto__',
+      'v3/a/devices/d/up',
+      '/p/d/properties/report',
+      'homeassistant/device/d/config',
+    ];
+    const keys = fc.constantFrom(
+      'constructor',
+      '__proto__',
+      'action',
+      'type',
+      'method',
+      'params',
+      'properties',
+      'cmps',
+      'dev',
+      'avty',
+    );
+    fc.assert(
+      fc.property(
+        fc.constantFrom(...topics),
+        fc.oneof(fc.string(), fc.json(), fc.dictionary(keys, fc.jsonValue())),
+        (topic, value) => {
+          for (const [kind, , properties] of hear(topic, value)) {
+            ok(kind !== 'report' || Object.getPrototypeOf(properties) === Object.prototype);
+          }
+        },
+      ),
+      { seed: 1, numRuns: 1500 },
+    );
+    match(hear('tele/t/SENSOR', `{"a":${'['.repeat(50_000)}${']'.repeat(50_000)}}`).join(), /^payload-invalid/);
+  });
+});

@@ -1,0 +1,150 @@
+import { deepEqual, equal, match } from 'node:assert/strict';
+import { speak } from '../protocols/speaker.js';
+
+describe('ready profiles', () => {
+  // Messages from the page "MQTT" of Tasmota's documentation.
+  it('tasmota reads telemetry, availability and results', async () => {
+    const { hear } = await speak('tasmota');
+    const sensor = { Time: '2017-02-16T10:13:52', DS18B20: { Temperature: 20.6 } };
+    deepEqual(hear('tele/t/SENSOR', sensor), [['report', 'tasmota/t', sensor]]);
+    deepEqual(hear('stat/t/RESULT', '{"POWER":"OFF"}'), [
+      ['report', 'tasmota/t', { POWER: 'OFF' }],
+      ['reply', 'tasmota/t', undefined, true, { POWER: 'OFF' }],
+    ]);
+    deepEqual(hear('stat/t/POWER', 'OFF'), [['report', 'tasmota/t', { POWER: 'OFF' }]]);
+    deepEqual(hear('tele/t/POWER_LOW', 'ON'), [['event', 'tasmota/t', 'POWER_LOW', 'ON']]);
+    deepEqual(
+      [...hear('tele/t/LWT', 'Online'), ...hear('tele/t/LWT', 'Offline')],
+      [
+        ['online', 'tasmota/t'],
+        ['offline', 'tasmota/t'],
+      ],
+    );
+    deepEqual(hear('stat/t/RESULT', { Command: 'Unknown' }), [
+      ['reply', 'tasmota/t', undefined, false, { Command: 'Unknown' }],
+    ]);
+    deepEqual(hear('stat/t/STATUS10', { StatusSNS: sensor })[0], ['report', 'tasmota/t', sensor]);
+    deepEqual(hear('stat/t/STATUS6', { StatusMQT: {} }), [['reply', 'tasmota/t', undefined, true, { StatusMQT: {} }]]);
+    deepEqual(hear('tele/t/SENSOR', ''), []);
+  });
+
+  it('tasmota writes commands, and a value cannot add one', async () => {
+    const { command } = await speak('tasmota');
+    deepEqual(command('tasmota/t', 'Power', 'TOGGLE'), ['cmnd/t/Power', 'TOGGLE', 'next']);
+    deepEqual(command('tasmota/t', 'Power'), ['cmnd/t/Power', '', 'next']);
+    deepEqual(command('tasmota/t', 'read'), ['cmnd/t/Status', '10', 'next']);
+    deepEqual(command('tasmota/t', 'write', { Power: 'ON', Dimmer: 40 }), [
+      'cmnd/t/Backlog',
+      'Power ON; Dimmer 40',
+      'none',
+    ]);
+    match(command('tasmota/t', 'write', { Power: 'ON; Reset 1' }).join(), /no command 'write' with this input/);
+    match(command('tasmota/t', 'a/b').join(), /cannot be 'a\/b'/);
+  });
+
+  // Messages from the page "MQTT Topics and Messages" of Zigbee2MQTT's documentation.
+  it('zigbee2mqtt has children of the bridge, whose names may have slashes', async () => {
+    const { hear, command, protocol } = await speak('zigbee2mqtt');
+    const light = 'zigbee2mqtt/kitchen/floor_light';
+    for (const state of [
+      { temperature: 27.34, humidity: 44.72 },
+      { occupancy: true },
+      { state: 'ON', brightness: 215, color_temp: 325 },
+    ]) {
+      deepEqual(hear(light, state), [
+        ['report', `${light} via bridge`, state],
+        ['reply', `${light} via bridge`, undefined, true, state],
+      ]);
+    }
+    deepEqual(hear(light, { action: 'single' })[1], ['event', `${light} via bridge`, 'single', { action: 'single' }]);
+    deepEqual(hear(`${light}/availability`, { state: 'offline' }), [['offline', `${light} via bridge`]]);
+    deepEqual(hear('zigbee2mqtt/bridge/state', 'online'), [['online', 'zigbee2mqtt/bridge']]);
+    for (const topic of [`${light}/set`, `${light}/set/color`, `${light}/get`, 'zigbee2mqtt/bridge/info']) {
+      deepEqual(hear(topic, { x: 1 }), []);
+    }
+    deepEqual(command(light, 'write', { state: 'ON' }), [`${light}/set`, '{"state":"ON"}', 'next']);
+    equal(command(light, 'brightness', 9)[1], '{"brightness":9}');
+    deepEqual(command(light, 'read', ['state']), [`${light}/get`, '{"state":""}', 'next']);
+    deepEqual(command('zigbee2mqtt/bridge', 'permit_join', { value: true }), [
+      'zigbee2mqtt/bridge/request/permit_join',
+      '{"value":true,"transaction":"c1"}',
+      'id',
+    ]);
+    const response = 'zigbee2mqtt/bridge/response/permit_join';
+    deepEqual(hear(response, { data: { value: true }, status: 'ok', transaction: 23 }), [
+      ['reply', 'zigbee2mqtt/bridge', '23', true, { value: true }],
+    ]);
+    deepEqual(hear(response, { data: {}, status: 'ok' }), []);
+    deepEqual(protocol.filters, ['zigbee2mqtt/#']);
+  });
+
+  // NotifyStatus is the first example of the page "Notifications" of Shelly's documentation.
+  it('shelly reads both generations on one connection, and commands each in its own way', async () => {
+    const { hear, command } = await speak('shelly');
+    const src = 'shellypro4pm-f008d1d8b8b8';
+    const status = { 'switch:0': { id: 0, output: true, source: 'button' } };
+    deepEqual(
+      hear(`${src}/events/rpc`, {
+        src,
+        dst: 'user_1',
+        method: 'NotifyStatus',
+        params: { ts: 1631186545.04, ...status },
+      }),
+      [['report', `shelly/${src}`, status]],
+    );
+    deepEqual(hear('s2/status/switch:0', status['switch:0']), [['report', 'shelly/s2', status]]);
+    const push = { component: 'input:0', event: 'single_push' };
+    deepEqual(hear('s2/events/rpc', { method: 'NotifyEvent', params: { events: [push] } }), [
+      ['event', 'shelly/s2', 'single_push', push],
+    ]);
+    deepEqual(hear('s2/online', 'false'), [['offline', 'shelly/s2']]);
+    deepEqual(hear('shellies/s1/relay/0', 'on'), [['report', 'shelly/s1', { relay_0: true }]]);
+    deepEqual(hear('shellies/s1/relay/0/power', '61.50'), [['report', 'shelly/s1', { relay_0_power: 61.5 }]]);
+    deepEqual(hear('shellies/s1/input_event/0', { event: 'S' }), [
+      ['event', 'shelly/s1', 'S', { event: 'S', channel: 0 }],
+    ]);
+    deepEqual(hear('shellies/s1/relay/0/command', 'on'), []);
+    deepEqual(command('shelly/s1', 'relay/0', false), ['shellies/s1/relay/0/command', 'off', 'none']);
+    deepEqual(command('shelly/s2', 'Switch.Set', { id: 0, on: true }), [
+      's2/rpc',
+      '{"id":"c1","src":"s2/scalebus","method":"Switch.Set","params":{"id":0,"on":true}}',
+      'id',
+    ]);
+    deepEqual(hear('s2/scalebus/rpc', { id: 'c1', error: { code: -105 } }), [
+      ['reply', 'shelly/s2', 'c1', false, { code: -105 }],
+    ]);
+  });
+
+  it('things-stack sends a downlink to the application of the last uplink', async () => {
+    const { hear, command } = await speak('things-stack');
+    const base = 'v3/farm@ttn/devices/d1';
+    const raw = { f_port: 2, frm_payload: 'AQI=' };
+    deepEqual(hear(`${base}/up`, { uplink_message: raw }), [['report', 'things-stack/d1', raw]]);
+    deepEqual(hear(`${base}/up`, { uplink_message: { ...raw, decoded_payload: { t: 1 } } }), [
+      ['report', 'things-stack/d1', { t: 1 }],
+    ]);
+    deepEqual(command('things-stack/d1', 'push', raw), [
+      `${base}/down/push`,
+      JSON.stringify({ downlinks: [{ ...raw, correlation_ids: ['scalebus:c1'] }] }),
+      'id',
+    ]);
+    const downlink = { correlation_ids: ['as:1', 'scalebus:c1'] };
+    deepEqual(hear(`${base}/down/queued`, { downlink_queued: downlink }), [
+      ['reply', 'things-stack/d1', 'c1', true, 'queued'],
+    ]);
+    deepEqual(hear(`${base}/down/failed`, { downlink_failed: { downlink, error: { name: 'x' } } })[1], [
+      'reply',
+      'things-stack/d1',
+      'c1',
+      false,
+      { name: 'x' },
+    ]);
+  });
+
+  it('beside JSON, the group topic of Tasmota is no device', async () => {
+    const { protocol, client } = await speak(['json', 'homeassistant', 'shelly', 'tasmota']);
+    equal(protocol.findCommandTarget('cmnd/tasmotas/#', client), undefined);
+    equal(protocol.grantsFilter?.('cmnd/tasmotas/#', client), true);
+    deepEqual(protocol.findCommandTarget('boiler/b1/#', client), { product: 'boiler', id: 'b1' });
+  });
+});

@@ -1,0 +1,108 @@
+import { deepEqual, match, ok } from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { readMetricValue, writeMetricValue } from '../../../src/device/protocols/sparkplug/metric-values.js';
+import { WireMessage, writeField } from '../../../src/device/protocols/sparkplug/protobuf.js';
+import { speak } from './speaker.js';
+
+/** Our own values, encoded by sparkplug-payload 1.0.3 of Eclipse Tahu. */
+const tahu = {
+  nbirth: '0880d2e5ecb833120b0a0562645365712008580312100a05566f6c747310012009659a9941411800',
+  dbirth:
+    '0880d2e5ecb83312110a054c6576656c1002200250e9ffffff0f120b0a0352756e1003200b700012160a05436f756e741004200858ffffffffffffffffff01120d0a044d6f6465200c7a0365636f12260a04526f777320108a011b0802120161120162180c1803220d0a033201780a0608ffffffff0f12230a054d6f746f72201392011712100a0372706d200a69000000000000f83f22014d28001801',
+  ddata: '0880d2e5ecb833120f10021898cae5ecb833200228015005120a1002200250f9ffffff0f12061003200b70011802',
+  death2: '0880d2e5ecb833120b0a05626453657120085802',
+  death3: '0880d2e5ecb833120b0a05626453657120085803',
+  rebirth: '0880d2e5ecb833121a0a144e6f646520436f6e74726f6c2f52656269727468200b7001',
+  write: '0880d2e5ecb83312110a054c6576656c1002200250fbffffff0f120e0a044d6f6465200c7a0466756c6c',
+};
+const atMs = 1_767_607_200_000;
+const pump = 'g/n/d via n';
+const rebirth = ['send', 'spBv1.0/g/NCMD/n', tahu.rebirth];
+
+async function born() {
+  const speaker = await speak('sparkplug', 'hex');
+  const births = [
+    ...speaker.hear('spBv1.0/g/NBIRTH/n', tahu.nbirth),
+    ...speaker.hear('spBv1.0/g/DBIRTH/n/d', tahu.dbirth),
+  ];
+  return { ...speaker, births };
+}
+
+describe('Sparkplug B', () => {
+  it('reads births, and then aliases and stored values', async () => {
+    const { hear, births } = await born();
+    deepEqual(births, [
+      ['online', 'g/n'],
+      ['report', 'g/n', { Volts: 12.1 }, atMs],
+      ['online', pump],
+      [
+        'report',
+        pump,
+        {
+          Level: -23,
+          Run: false,
+          Count: '18446744073709551615',
+          Mode: 'eco',
+          Rows: [{ a: 'x', b: -1 }],
+          Motor: { rpm: 1.5 },
+        },
+        atMs,
+      ],
+    ]);
+    deepEqual(hear('spBv1.0/g/DDATA/n/d', tahu.ddata), [
+      ['report', pump, { Level: 5 }, atMs - 1000],
+      ['report', pump, { Level: -7, Run: true }, atMs],
+    ]);
+    deepEqual(hear('spBv1.0/g/DDATA/n/d', tahu.ddata)[0], rebirth, 'the sequence number is wrong');
+  });
+
+  it('asks for a missing birth at most every five seconds', async () => {
+    const { hear, time } = await speak('sparkplug', 'hex');
+    deepEqual(hear('spBv1.0/g/DDATA/n/d', tahu.ddata), [rebirth]);
+    match(hear('spBv1.0/g/DDATA/n/d', tahu.ddata).join(), /birth is not known/);
+    time.nowMs += 5000;
+    match(hear('spBv1.0/g/DDATA/n/d', tahu.ddata).join(), /^send/);
+  });
+
+  it('ignores the death of an earlier connection', async () => {
+    const { hear } = await born();
+    deepEqual(hear('spBv1.0/g/NDEATH/n', tahu.death2), []);
+    deepEqual(hear('spBv1.0/g/DDEATH/n/d', '1802'), [['offline', pump]]);
+    deepEqual(hear('spBv1.0/g/NDEATH/n', tahu.death3), [['offline', 'g/n']]);
+  });
+
+  it('writes the same bytes as Eclipse Tahu, with the types of the birth', async () => {
+    const { command } = await born();
+    deepEqual(command('g/n/d', 'write', { Level: -5, Mode: 'full' }), ['spBv1.0/g/DCMD/n/d', tahu.write, 'none']);
+    deepEqual(command('g/n/d', 'Level', 40_000), ['40000 does not fit the data type of Level']);
+    match(command('g/n/d', 'Other', 1).join(), /has no metric/);
+  });
+
+  it('reads arrays, and every 64-bit integer that it writes', () => {
+    const read = (bytes: number[] | undefined, type: number) =>
+      readMetricValue(new WireMessage(Uint8Array.from(bytes ?? [])), type);
+    deepEqual(read(writeField(16, [0xff, 0xff, 2, 0]), 23), [-1, 2]);
+    deepEqual(read(writeField(16, [3, 0, 0, 0, 0xa0]), 32), [true, false, true]);
+    deepEqual(read(writeField(16, [97, 0, 98, 0]), 33), ['a', 'b']);
+    fc.assert(
+      fc.property(
+        fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n),
+        (value) => String(read(writeMetricValue(value, 4), 4)) === String(value),
+      ),
+      { seed: 1 },
+    );
+  });
+
+  it('answers a cut or changed payload with messages or a fault', async () => {
+    const { hear } = await born();
+    const place = fc.nat(tahu.dbirth.length / 2);
+    fc.assert(
+      fc.property(place, fc.nat(255), fc.option(place, { nil: undefined }), (at, byte, end) => {
+        const bytes = Buffer.from(tahu.dbirth, 'hex');
+        bytes[at] = byte;
+        ok(hear('spBv1.0/g/DBIRTH/n/d', bytes.subarray(0, end).toString('hex')).length > 0);
+      }),
+      { seed: 1, numRuns: 3000 },
+    );
+  });
+});
