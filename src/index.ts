@@ -217,6 +217,32 @@ export type {
   JobWaitOptions,
 } from './spi/jobs.js';
 export type {
+  BridgeConnector,
+  BridgeContext,
+  BridgeEnd,
+  BridgeFailure,
+  BridgeLink,
+  BridgeMessage,
+  BridgePlan,
+  BridgeServer,
+  BridgeSettings,
+  BridgeTls,
+  ReceivedMessage,
+} from './spi/bridge.js';
+export type {
+  BridgeCounters,
+  BridgeDropReason,
+  BridgeInfo,
+  BridgeIntakeCounters,
+  BridgePage,
+  BridgePartInfo,
+  BridgeReceiveCounters,
+  Bridges,
+  BridgeSendOptions,
+  BridgeServerInfo,
+  BridgeState,
+} from './spi/bridges.js';
+export type {
   LocalMap,
   SharedCollection,
   SharedCounter,

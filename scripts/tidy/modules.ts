@@ -103,7 +103,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   bus: [...base, 'protocol/bus'],
   'bus/lanes': [...base, 'protocol/bus', 'bus'],
   'bus/cluster': [...base, 'protocol/bus', 'bus', 'bus/lanes'],
-  network: base,
+  network: [...base, 'protocol/mqtt'],
   broker: [...base, 'protocol/mqtt'],
   bridge: [...base, 'protocol/bridge', 'protocol/mqtt'],
   'device/session': base,

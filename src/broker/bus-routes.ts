@@ -8,9 +8,9 @@ import { findRecipient, findTopicFault } from '../protocol/mqtt/topic-filter.js'
 import type { BusApi, BusEvent, BusSubscription, PublishOptions, Receipt } from '../spi/bus.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { Outcome } from './cluster/outcome.js';
-import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from './event-message.js';
+import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from '../protocol/mqtt/event-message.js';
 import { Interest } from './interest.js';
-import { findBusTopic, findMqttTopic } from './topic-map.js';
+import { findBusTopic, findMqttTopic } from '../protocol/mqtt/topic-map.js';
 
 /** What the routes need. */
 export interface BusRoutesDeps {

@@ -3,7 +3,7 @@ import { codes } from '../protocol/mqtt/reason-codes.js';
 import { findReasonText } from '../protocol/mqtt/reason-texts.js';
 import { findTopicFault } from '../protocol/mqtt/topic-filter.js';
 import type { ResolvedBrokerLimits } from './broker-options.js';
-import { findBusTopic } from './topic-map.js';
+import { findBusTopic } from '../protocol/mqtt/topic-map.js';
 import { variableLength } from '../protocol/mqtt/write-packet.js';
 
 /** What a client and the broker agreed on for one connection. */

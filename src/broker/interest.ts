@@ -1,5 +1,5 @@
 import type { BusApi, BusSubscription, EventHandler } from '../spi/bus.js';
-import { filterToPattern } from './topic-map.js';
+import { filterToPattern } from '../protocol/mqtt/topic-map.js';
 
 /**
  * The one subscription of the broker on the bus. Every other node keeps its patterns, so it must stay small, whatever the clients subscribe to. It has the first

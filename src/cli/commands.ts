@@ -8,6 +8,7 @@ import { defaultPort } from '../runtime/options/node-profiles.js';
 import { addStreamCommands, type StreamCommandParts } from './add-stream-commands.js';
 import { addBrokerCommands } from './broker-commands.js';
 import { addRegistryCommands } from './add-registry-commands.js';
+import { addBridgeCommands } from './bridge-commands.js';
 import { CommandFailure, exitCodeOf, exitCodes } from './exit-code.js';
 import { addObjectCommands } from './object-commands.js';
 import {
@@ -106,6 +107,7 @@ function buildCommands(context: CommandContext): Command {
   addRegistryCommands(program, parts, terminal);
   addObjectCommands(program, parts);
   addResourceCommands(program, parts);
+  addBridgeCommands(program, parts);
   addBrokerCommands(program, parts);
   return program;
 }

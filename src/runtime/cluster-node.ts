@@ -1,6 +1,7 @@
 import type { Observable } from 'rxjs';
 import type { EventBus } from '../bus/event-bus.js';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
+import type { Bridges } from '../spi/bridges.js';
 import type { Jobs } from '../spi/jobs.js';
 import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/membership.js';
 import type { KeyedObjects } from '../spi/objects.js';
@@ -36,6 +37,8 @@ export interface ClusterNode {
   readonly shared: SharedData;
   /** Work that runs on one node, by a schedule or once for each id. It needs the registry. */
   readonly jobs: Jobs;
+  /** Bridges to other brokers and to databases. `defineEnd` works before `start()`. */
+  readonly bridges: Bridges;
   /** Keys that all nodes agree on, with locks, elections and a service directory. Some node needs the option `registry`. */
   readonly registry: Registry;
   /** Documents that change the running cluster. They need a registry. */

@@ -21,6 +21,7 @@ import type { NodeEnvironment, OpenStorage } from './environment.js';
 import { createLazyShared } from './placement/lazy-shared.js';
 import type { RunningPlacement } from './placement/start-placement.js';
 import { awaitFirstSession } from './registry/first-session.js';
+import { LazyBridges } from './bridges/lazy-bridges.js';
 import { LazyJobs } from './registry/lazy-jobs.js';
 import { LazyObjects } from './objects/lazy-objects.js';
 import { LazyRegistry, type RunningRegistry } from './registry/lazy-registry.js';
@@ -57,6 +58,7 @@ export function createNodeIn(environment: NodeEnvironment, options: ResolvedNode
 class AssembledNode implements ClusterNode {
   readonly startup: NodeStartup;
   readonly resources: LazyResources;
+  readonly bridges: LazyBridges;
   readonly config: ClusterConfig;
   readonly #environment: NodeEnvironment;
   readonly #options: ResolvedNodeOptions;
@@ -90,9 +92,10 @@ class AssembledNode implements ClusterNode {
     this.#jobs = new LazyJobs(environment, options, this.#registry);
     this.#modules = new NodeModules(environment.clock);
     this.startup = new NodeStartup(environment);
+    this.bridges = new LazyBridges(this, environment, () => this.#loadStreams(), options.resources.functions);
     this.resources = new LazyResources(async () => {
       const { startResources } = environment.modules ?? (await import('./resources/start-resources.js'));
-      return startResources({ node: this, options, loadStreams: () => this.#loadStreams() });
+      return startResources({ node: this, bridges: this.bridges, options, loadStreams: () => this.#loadStreams() });
     }, this.startup);
     this.config = this.resources;
   }
@@ -262,6 +265,8 @@ class AssembledNode implements ClusterNode {
       registry: this.#registry,
     });
     this.#modules.add('streams', () => running.stop());
+    // Bridges stop just before their queues, and so after the listeners that feed them.
+    this.#modules.add('bridges', () => this.bridges.stopAll());
     return running.streams;
   }
 

@@ -12,6 +12,7 @@ import type { ProcessUsage } from '../spi/node-summary.js';
 import type { Metrics } from '../spi/metrics.js';
 import type { ProcessFacts } from '../spi/registry.js';
 import type { Cipher, Secrets } from '../spi/secrets.js';
+import type { NodeBridges } from './bridges/node-bridges.js';
 import type { StartObjects } from './objects/start-objects.js';
 import type { StartPlacement } from './placement/start-placement.js';
 import type { StartRegistry } from './registry/start-registry.js';
@@ -56,6 +57,7 @@ export interface NodeEnvironment {
 /** Modules that are loaded already. */
 export interface LoadedModules {
   readonly SharedClient: typeof SharedClient;
+  readonly NodeBridges: typeof NodeBridges;
   readonly NodeJobs: typeof NodeJobs;
   readonly startRegistry: StartRegistry;
   readonly startResources: StartResources;

@@ -104,6 +104,8 @@ export interface BridgeContext {
   /** Which part of a bridge that is split by key, from 0. A part keeps its number when it moves to another node. */
   readonly part: number;
   readonly parts: number;
+  /** Tells this bridge from bridges of the same name in other clusters. It lasts as long as the queue. */
+  readonly origin?: string;
   readonly connectTimeoutMs: number;
   readonly sendTimeoutMs: number;
   /** Cancelled when the bridge gives up this attempt or link: destroy its sockets at once. */
@@ -118,6 +120,8 @@ export interface BridgeContext {
 export interface BridgeLink {
   /** Calls of `send` that may run together. Above 1, the server MUST get the batches in the order of the calls. @defaultValue 1 */
   readonly batchesMax?: number;
+  /** The link itself notices a silent server, so `send` may take longer than `sendTimeoutMs` on a slow line. @defaultValue false */
+  readonly hasDeadlines?: boolean;
   /**
    * Sends messages in order. Resolves when the server has confirmed them, with those that it did not take. A rejection means that the server or
    * the login has failed: the bridge closes the link and sends the whole batch again, without a limit of attempts.

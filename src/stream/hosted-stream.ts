@@ -22,6 +22,9 @@ export type BuryIn = (stream: string, record: NewRecord, source: StreamDefinitio
 
 const noConsumers: ReadonlyMap<string, ConsumerHome> = new Map();
 
+/** No consumer has this name. */
+const ownerKey = '$owner';
+
 /** The reason of a dead letter must fit into a header. */
 const reasonLengthMax = 1000;
 
@@ -229,6 +232,17 @@ export class HostedStream implements MeteredStream {
     await this.home.log.close();
   }
 
+  /** What a module has stored that reads the stream at its home without a consumer. The copy has it too. */
+  loadOwnerState(): Uint8Array | undefined {
+    return this.#positions.get(ownerKey);
+  }
+
+  async saveOwnerState(bytes: Uint8Array): Promise<void> {
+    if (this.#endError !== undefined) throw this.#endError;
+    this.#positions.put(ownerKey, bytes);
+    await this.#state.stored();
+  }
+
   /** A hub has stored more of this stream. */
   sent(): void {
     this.#trim(true);
@@ -237,6 +251,7 @@ export class HostedStream implements MeteredStream {
   /** Deletes the positions of a stream that is removed. */
   forget(): void {
     this.#origins.forget();
+    if (this.#positions.has(ownerKey)) this.#positions.delete(ownerKey);
     for (const name of this.#consumers.keys()) {
       this.#positions.delete(name);
       this.#settings.delete(name);

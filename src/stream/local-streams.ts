@@ -131,6 +131,10 @@ export class LocalStreams implements StreamHost {
     this.#streams.get(name)?.sent();
   }
 
+  findHosted(name: string): HostedStream | undefined {
+    return this.#streams.get(name);
+  }
+
   findLog(name: string): Log | undefined {
     return this.#streams.get(name)?.home.log;
   }

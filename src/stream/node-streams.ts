@@ -139,6 +139,11 @@ export class NodeStreams implements Streams {
     return this.#parts.local;
   }
 
+  /** For modules that work at the home of a stream. */
+  get parts(): NodeStreamsParts {
+    return this.#parts;
+  }
+
   async open(name: string): Promise<EventStream> {
     checkStreamName('the name of a stream', name);
     await this.#forgetRemoved(name);

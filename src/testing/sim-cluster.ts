@@ -5,6 +5,7 @@ import type { WireVersions } from '../core/limits.js';
 import { completeLogger, silentLogger } from '../core/logger.js';
 import type { Random } from '../core/random.js';
 import { NodeJobs } from '../registry/jobs/node-jobs.js';
+import { NodeBridges } from '../runtime/bridges/node-bridges.js';
 import type { ClusterNode } from '../runtime/cluster-node.js';
 import { createNodeIn } from '../runtime/create-node.js';
 import { startObjects } from '../runtime/objects/start-objects.js';
@@ -164,7 +165,16 @@ export class SimCluster {
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
       processFacts: simulatedFacts(name),
-      modules: { SharedClient, NodeJobs, startObjects, startRegistry, startResources, startStreams, startPlacement },
+      modules: {
+        SharedClient,
+        NodeBridges,
+        NodeJobs,
+        startObjects,
+        startRegistry,
+        startResources,
+        startStreams,
+        startPlacement,
+      },
       compressor: deflateAtOnce,
       ...(given.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, given) }),
     };

@@ -15,6 +15,7 @@ import { after, type Clock } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
 import { FaultLog } from '../core/fault-log.js';
 import { type Logger, silentLogger } from '../core/logger.js';
+import type { BridgeTls } from '../spi/bridge.js';
 import type { Connection, Connections, ConnectionServer, DialOptions, PeerCertificate } from '../spi/connections.js';
 import type { Counter, Metrics } from '../spi/metrics.js';
 import { noMetrics } from '../spi/no-metrics.js';
@@ -43,6 +44,8 @@ export interface TlsConnectionsOptions {
    * certificates name nodes instead of addresses; the caller then compares `certificate.names`. @defaultValue true
    */
   readonly checkHost?: boolean;
+  /** For dialing a server outside of the cluster, which may have only TLS 1.2. */
+  readonly outside?: BridgeTls;
   /** Time that a client has to finish the handshake. @defaultValue 10000 */
   readonly handshakeMs?: number;
   /** How long an ended connection waits for the other side. @defaultValue 5000 */
@@ -71,7 +74,7 @@ export class TlsConnections implements Connections {
   constructor(options: TlsConnectionsOptions) {
     this.#options = options;
     this.#reading = new ReadingShare(options.clock, readingMsMax);
-    this.#context = createContext(secureOptions(options));
+    this.#context = createContext(options.outside ?? secureOptions(options));
     const metrics = options.metrics ?? noMetrics;
     this.#faults = new FaultLog(options.clock, options.logger ?? silentLogger);
     this.#failures = { counter: countAcceptFailures(metrics), faults: this.#faults };
@@ -155,7 +158,7 @@ export class TlsConnections implements Connections {
     };
     if (isIP(to.host) === 0) options.servername = to.host;
     if (this.#options.checkHost === false) options.checkServerIdentity = () => undefined;
-    return options;
+    return { ...options, ...this.#options.outside };
   }
 
   #wrap(socket: TLSSocket, remote: string, reset: () => void): SocketConnection {

@@ -1,7 +1,7 @@
 import { parsePattern, segmentToText } from '../../core/topic.js';
 import type { Access } from '../../spi/access.js';
 import type { BrokerRights } from '../access.js';
-import { findBusTopic } from '../topic-map.js';
+import { findBusTopic } from '../../protocol/mqtt/topic-map.js';
 import { rulesToRights, type TopicRule } from './topic-rules.js';
 
 /** The rights of an account of the cluster. They name bus topics: `/mqtt/room/**` is `room/#`. */

@@ -2,7 +2,7 @@ import type { Packet } from 'mqtt-packet';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../core/clock.js';
 import type { Connection, ConnectionHandlers } from '../../spi/connections.js';
 import { type MqttVersion, packetToBytes, PacketReader } from './mqtt-packets.js';
-import { type FrameAnswer, PacketFramer } from './packet-framer.js';
+import { type FrameAnswer, PacketFramer } from '../../protocol/mqtt/packet-framer.js';
 import { whenOverdue } from './when-overdue.js';
 import { writeJoined } from './write-joined.js';
 

@@ -23,7 +23,7 @@ import type { ResolvedMqttOptions } from './mqtt-options.js';
 import { MqttOutgoing } from './mqtt-outgoing.js';
 import { bytesToPayload, isPacketId, isTopicFilter, packetToBytes } from './mqtt-packets.js';
 import { type MqttReason, noSubscriptionCode, reasonCodes, subscribeFailureCode } from './mqtt-reasons.js';
-import type { FrameAnswer } from './packet-framer.js';
+import type { FrameAnswer } from '../../protocol/mqtt/packet-framer.js';
 
 /** What an admitted client needs. */
 export interface MqttClientDeps {

@@ -10,7 +10,7 @@ import { type ConnectRequest, type ConnectVerdict, findVersionRefusal, judgeConn
 import type { MqttCounters } from './mqtt-counters.js';
 import type { MqttVersion } from './mqtt-packets.js';
 import { findReturnCode, type MqttReason, reasonCodes } from './mqtt-reasons.js';
-import type { FrameAnswer } from './packet-framer.js';
+import type { FrameAnswer } from '../../protocol/mqtt/packet-framer.js';
 import { whenOverdue } from './when-overdue.js';
 
 /** What the first phase of a connection needs. */

@@ -12,7 +12,7 @@ import {
   readPublishStart,
 } from './mqtt-packets.js';
 import { type MqttReason, noPacketCode, noSubscribersCode, reasonCodes } from './mqtt-reasons.js';
-import type { FrameAnswer } from './packet-framer.js';
+import type { FrameAnswer } from '../../protocol/mqtt/packet-framer.js';
 import { PacketIdSet } from './packet-id-set.js';
 
 /** What receiving messages needs. */

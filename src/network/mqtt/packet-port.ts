@@ -4,7 +4,7 @@ import type { PeerCertificate } from '../../spi/connections.js';
 import type { PacketConnection, PacketHandlers, PacketLimits, PacketOwner } from '../../spi/packet-owner.js';
 import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
 import type { MqttCounters } from './mqtt-counters.js';
-import type { FrameAnswer } from './packet-framer.js';
+import type { FrameAnswer } from '../../protocol/mqtt/packet-framer.js';
 import { whenOverdue } from './when-overdue.js';
 
 /** What a connection of a packet owner needs. */

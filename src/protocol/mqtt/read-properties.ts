@@ -5,6 +5,7 @@ import { isIntact, readBinary, readText, readVariable } from './read-fields.js';
 /** Where properties can be. `will` is the part of CONNECT about the will. */
 export type PropertyPlace =
   | 'connect'
+  | 'connack'
   | 'will'
   | 'publish'
   | 'acknowledge'
@@ -48,6 +49,9 @@ const userPropertyId = 0x26;
 
 const allowedIds: Readonly<Record<PropertyPlace, ReadonlySet<number>>> = {
   connect: new Set([0x11, 0x15, 0x16, 0x17, 0x19, 0x21, 0x22, 0x26, 0x27]),
+  connack: new Set([
+    0x11, 0x12, 0x13, 0x15, 0x16, 0x1a, 0x1c, 0x1f, 0x21, 0x22, 0x24, 0x25, 0x26, 0x27, 0x28, 0x29, 0x2a,
+  ]),
   will: new Set([0x01, 0x02, 0x03, 0x08, 0x09, 0x18, 0x26]),
   publish: new Set([0x01, 0x02, 0x03, 0x08, 0x09, 0x0b, 0x23, 0x26]),
   acknowledge: new Set([0x1f, 0x26]),
@@ -63,7 +67,26 @@ function readProperty(reader: ByteReader, id: number, found: Draft): boolean {
     (found.userProperties ??= []).push([readText(reader), readText(reader)]);
     return true;
   }
-  return readFlagOrNumber(reader, id, found) ?? readTextOrBytes(reader, id, found);
+  return readFlagOrNumber(reader, id, found) ?? readServerTerm(reader, id, found) ?? readTextOrBytes(reader, id, found);
+}
+
+const serverFlags = new Map<number, 'qosMax' | `${'retain' | 'wildcards' | 'subscriptionIds' | 'shared'}Available`>([
+  [0x24, 'qosMax'],
+  [0x25, 'retainAvailable'],
+  [0x28, 'wildcardsAvailable'],
+  [0x29, 'subscriptionIdsAvailable'],
+  [0x2a, 'sharedAvailable'],
+]);
+
+/** Properties that only CONNACK has. */
+function readServerTerm(reader: ByteReader, id: number, found: Draft): boolean | undefined {
+  const flag = serverFlags.get(id);
+  if (flag !== undefined) found[flag] = reader.u8();
+  else if (id === 0x12) found.assignedClientId = readText(reader);
+  else if (id === 0x13) found.serverKeepAlive = reader.u16();
+  else if (id === 0x1a) found.responseInformation = readText(reader);
+  else return undefined;
+  return true;
 }
 
 function readFlagOrNumber(reader: ByteReader, id: number, found: Draft): boolean | undefined {

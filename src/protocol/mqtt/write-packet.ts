@@ -1,5 +1,5 @@
 import { ByteWriter } from '../../core/bytes.js';
-import { textToBytes } from '../../core/text.js';
+import { textInto } from '../../core/text.js';
 import type { MqttLevel, Properties } from './packets.js';
 import { findReturnCode } from './reason-codes.js';
 
@@ -94,7 +94,8 @@ export function writeReason(kind: 'disconnect' | 'auth', code: number, propertie
 /** One buffer for all packets: writing is synchronous. */
 const body = new ByteWriter(1024);
 
-function frame(head: number, write: (writer: ByteWriter) => void): Uint8Array {
+/** Writes a packet from its first byte and its body. */
+export function frame(head: number, write: (writer: ByteWriter) => void): Uint8Array {
   body.reset();
   write(body);
   const { length } = body;
@@ -126,9 +127,11 @@ export function putVariable(bytes: Uint8Array, start: number, value: number): nu
   return at + 1;
 }
 
+const fields = new ByteWriter(256);
+
 /** Writes properties with their length. User properties keep their order. */
 export function writeProperties(writer: ByteWriter, properties: Properties): void {
-  const fields = new ByteWriter(64);
+  fields.reset();
   for (const [name, id, type] of propertyList) {
     const value = properties[name];
     if (value !== undefined) writeValue(fields, id, type, value);
@@ -191,10 +194,18 @@ function writeValue(writer: ByteWriter, id: number, type: PropertyType, value: n
   else writer.u32(value);
 }
 
-function writeText(writer: ByteWriter, text: string): void {
-  const bytes = textToBytes(text);
-  writer.u16(bytes.length);
-  writer.bytes(bytes);
+/** Writes a text with its length in two bytes. */
+export function writeText(writer: ByteWriter, text: string): void {
+  const start = writer.open(2 + text.length * 3) + 2;
+  const { buffer } = writer;
+  let length = 0;
+  // ASCII is faster without the encoder.
+  for (; length < text.length && text.charCodeAt(length) < 0x80; length += 1) {
+    buffer[start + length] = text.charCodeAt(length);
+  }
+  if (length < text.length) length = textInto(text, buffer.subarray(start));
+  writer.close(start + length);
+  writer.patchU16(start - 2, length);
 }
 
 function writeVariable(writer: ByteWriter, value: number): void {

@@ -45,6 +45,11 @@ export function readValues(
   return { fields, texts: document.toJS() };
 }
 
+/** Whether a document has the field `nodes`. */
+export function selectsNodes({ source }: ResourceDocument): boolean {
+  return parseDocument(source, yamlOptions).has('nodes');
+}
+
 /** The fields that belong to the kind, sorted by name. */
 export function ownFields(fields: ResourceDocument['fields']): ResourceDocument['fields'] {
   const names = Object.keys(fields).filter((name) => !commonFields.has(name));

@@ -33,7 +33,7 @@ export interface RunningResources {
 export class LazyResources implements Resources, ClusterConfig {
   readonly #create: () => Promise<RunningResources>;
   readonly #startup: Startup;
-  readonly #kinds = new Set(['rule', 'mqtt-broker', 'mqtt-gateway', 'stream', 'account', 'role', 'config']);
+  readonly #kinds = new Set(['rule', 'mqtt-broker', 'mqtt-gateway', 'stream', 'bridge', 'account', 'role', 'config']);
   /** Kinds and watchers that came before the module. */
   readonly #early = new Set<(running: RunningResources) => void>();
   #loading: Promise<RunningResources> | undefined;

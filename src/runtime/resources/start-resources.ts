@@ -9,6 +9,8 @@ import { ResourceRunner } from '../../registry/resources/resource-runner.js';
 import { kindOf } from '../../registry/resources/stored-resource.js';
 import type { ResourceKind } from '../../spi/resource-kind.js';
 import type { Resources } from '../../spi/resources.js';
+import { createBridgeKind } from '../bridges/bridge-kind.js';
+import type { LazyBridges } from '../bridges/lazy-bridges.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { checkTexts } from '../options/option-kinds.js';
 import { createProductKind } from '../products/product-kind.js';
@@ -27,6 +29,7 @@ import { createStreamKind } from './stream-kind.js';
 export interface ResourcesDeps {
   readonly node: ClusterNode;
   readonly options: { readonly access: LiveAccess; readonly resources: ResourceOptions };
+  readonly bridges: LazyBridges;
   readonly loadStreams: () => Promise<unknown>;
 }
 
@@ -69,12 +72,13 @@ export function startResources(deps: ResourcesDeps): RunningResources {
   };
 }
 
-function createKinds({ node, options, loadStreams }: ResourcesDeps): Map<string, ResourceKind> {
+function createKinds({ node, options, bridges, loadStreams }: ResourcesDeps): Map<string, ResourceKind> {
   return new Map([
     ['rule', createRuleKind(node, options.resources)],
     ['mqtt-broker', createBrokerKind(node, options.resources)],
     ['mqtt-gateway', createGatewayKind(node, options.resources)],
     ['product', createProductKind(node)],
+    ['bridge', createBridgeKind(bridges)],
     ['stream', createStreamKind(node)],
     ...Object.entries(createAccountKinds(options.access, loadStreams)),
   ]);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { matchesSegments, topicToSegments } from '../../../src/core/topic.js';
-import { filterToPattern, findBusTopic, findMqttTopic } from '../../../src/broker/topic-map.js';
+import { filterToPattern, findBusTopic, findMqttTopic } from '../../../src/protocol/mqtt/topic-map.js';
 import { FilterTree } from '../../../src/protocol/mqtt/filter-tree.js';
 import { matchesFilter, parseFilter } from '../../../src/protocol/mqtt/topic-filter.js';
 

@@ -1,5 +1,5 @@
-import { topicLengthMax, topicSegmentsMax } from '../core/limits.js';
-import { segmentToText, topicSegment } from '../core/topic.js';
+import { topicLengthMax, topicSegmentsMax } from '../../core/limits.js';
+import { segmentToText, topicSegment } from '../../core/topic.js';
 
 /**
  * The bus topic of an MQTT topic: `a/b` is `/mqtt/a/b`. Characters that have a meaning in bus topics, and empty levels, are escaped, so that every topic has one

@@ -1,11 +1,11 @@
-import { emptyBytes } from '../core/bytes.js';
-import { after, type MonotonicMs } from '../core/clock.js';
-import { headersBytesMax, headersMax, waitMaxMs } from '../core/limits.js';
-import { textToBytes, utf8Length } from '../core/text.js';
-import { Message } from '../protocol/mqtt/message.js';
-import type { MessageProperties, Qos, UserProperty } from '../protocol/mqtt/packets.js';
-import type { BusEvent, PublishOptions } from '../spi/bus.js';
-import { traceTopicHeader } from '../spi/tracing.js';
+import { emptyBytes } from '../../core/bytes.js';
+import { after, type MonotonicMs } from '../../core/clock.js';
+import { headersBytesMax, headersMax, waitMaxMs } from '../../core/limits.js';
+import { textToBytes, utf8Length } from '../../core/text.js';
+import { Message } from './message.js';
+import type { MessageProperties, Qos, UserProperty } from './packets.js';
+import type { BusEvent, PublishOptions } from '../../spi/bus.js';
+import { traceTopicHeader } from '../../spi/tracing.js';
 
 /** The group by which one broker takes each message of a program. Messages of clients leave it out: their own broker has them. */
 export const intakeGroup = 'mqtt-intake';
@@ -40,7 +40,8 @@ const sharedOptions: readonly PublishOptions[] = [
   { headers: { 'mqtt-qos': '2', 'mqtt-retain': '1' }, exceptGroups },
 ];
 
-function propertiesToHeaders(properties: MessageProperties): Record<string, string> {
+/** The headers that carry the properties of a message. */
+export function propertiesToHeaders(properties: MessageProperties): Record<string, string> {
   const { payloadFormat, contentType, responseTopic, correlationData, userProperties = [] } = properties;
   const headers: Record<string, string> = Object.fromEntries(
     userProperties.filter(([name]) => !name.startsWith('mqtt-')),
@@ -105,7 +106,8 @@ function hasProperties(headers: Readonly<Record<string, string>>): boolean {
   return false;
 }
 
-function headersToProperties(headers: Readonly<Record<string, string>>): MessageProperties | undefined {
+/** The properties that headers carry. */
+export function headersToProperties(headers: Readonly<Record<string, string>>): MessageProperties | undefined {
   const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = {};
   const user: UserProperty[] = [];
   for (const [name, value] of Object.entries(headers)) {

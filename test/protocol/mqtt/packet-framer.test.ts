@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { type FrameAnswer, PacketFramer } from '../../../src/network/mqtt/packet-framer.js';
+import { type FrameAnswer, PacketFramer } from '../../../src/protocol/mqtt/packet-framer.js';
 
 describe('a packet framer', () => {
   it('gives the same packets however the bytes are cut', () => {

@@ -1,0 +1,79 @@
+import { withoutHeaders } from '../protocol/bridge/marks.js';
+import type { Progress } from '../protocol/bridge/progress.js';
+import type { StreamDefinition, StreamEvent } from '../spi/streams.js';
+import type { BridgeParts } from './bridge-parts.js';
+import { QueueWriter } from './queue-writer.js';
+
+const reasonHeader = 'dead-letter-reason';
+
+/** The stream with the messages that one part of a bridge has given up. It is made by the first one. */
+export class DeadLetters {
+  readonly name: string;
+  readonly #parts: BridgeParts;
+  readonly #definition: StreamDefinition;
+  readonly #writer: QueueWriter;
+  #defining: Promise<void> | undefined;
+
+  constructor(queue: string, { copies = 1 }: StreamDefinition, parts: BridgeParts) {
+    this.name = `${queue}.dead`;
+    this.#parts = parts;
+    this.#definition = { copies, retention: { bytes: 1024 ** 3 } };
+    // These records are counted elsewhere.
+    this.#writer = new QueueWriter(this.name, { ...parts, intake: { arriving: 0, filtered: 0, looped: 0, missed: 0 } });
+  }
+
+  /** Resolves when the letter is stored. */
+  async add(
+    letter: Pick<StreamEvent, 'topic' | 'value' | 'headers' | 'source' | 'id' | 'key'>,
+    reason: string,
+  ): Promise<void> {
+    const { queues, log, newId, name: bridge } = this.#parts;
+    const { topic, source, key } = letter;
+    if (this.#defining === undefined && !queues.has(this.name)) {
+      this.#defining = queues.define(this.name, this.#definition).finally(() => (this.#defining = undefined));
+    }
+    await this.#defining;
+    // A stream stores an id once, and a replayed message can fail again.
+    const id = `${letter.id ?? newId()} ${newId()}`;
+    await this.#writer.write({
+      topic,
+      source,
+      key,
+      id,
+      headers: { ...letter.headers, [reasonHeader]: reason },
+      value: queues.encode(letter.value),
+    });
+    log.warn('a bridge has given up a message; it is in the dead letters', {
+      bridge,
+      topic,
+      reason,
+      stream: this.name,
+    });
+  }
+
+  /** The letters from a position until now, as they were before, in groups. */
+  async *read([known, position]: Progress['replay']): AsyncGenerator<{
+    readonly letters: readonly StreamEvent[];
+    readonly next: Progress['replay'];
+  }> {
+    const { queues } = this.#parts;
+    if (!queues.has(this.name)) return;
+    const stream = await queues.open(this.name);
+    const { id = '', next: end = 0 } = await stream.info();
+    const letters: StreamEvent[] = [];
+    for await (const letter of stream.read({ from: id === known ? { sequence: position } : 'start', untilNow: true })) {
+      if (letter.sequence >= end) break;
+      letters.push({
+        ...letter,
+        id: (letter.id ?? '').replace(/ \S+$/, ''),
+        headers: withoutHeaders(letter.headers, [reasonHeader]),
+      });
+      if (letters.length === 256) yield { letters: letters.splice(0), next: [id, letter.sequence + 1] };
+    }
+    if (letters.length > 0) yield { letters, next: [id, end] };
+  }
+
+  stop(): void {
+    this.#writer.stop();
+  }
+}
