@@ -72,7 +72,9 @@ export { segmentToText, topicSegment } from './core/topic.js';
 export { packageVersion } from './core/version.js';
 export type { GatewayOptions } from './device/gateway/device-gateway.js';
 export type { GatewayCounters, GatewayStats, RefusedMessage } from './device/gateway/gateway-counters.js';
-export type { RuleStats } from './rule/rule-runner.js';
+export type { RuleStats } from './rule/runner-options.js';
+export { clusterAlarms } from './runtime/rules/cluster-alarms.js';
+export type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, Alarms, AlarmSeverity } from './spi/rule-state.js';
 export type { NodeBusOptions } from './runtime/options/bus-options.js';
 export type { ClusterNode, NodeState } from './runtime/cluster-node.js';
 export { connectGuest, type GuestOptions } from './runtime/connect-guest.js';
@@ -266,7 +268,7 @@ export type { BreakerOptions } from './protocol/rpc/breaker.js';
 export type { RetryOptions } from './protocol/rpc/retry-policy.js';
 export type { MethodKind } from './spi/rpc.js';
 export type { NodeId } from './core/ids.js';
-export type { RuleRunnerOptions } from './rule/rule-runner.js';
+export type { RuleRunnerOptions } from './rule/runner-options.js';
 
 // Names of earlier releases.
 export {

@@ -35,7 +35,7 @@ export function revisionToLine({ revision, atMs, note, changes }: ResourceRevisi
   return `${revision}  ${pc.dim(timeToText(atMs))}  ${note}: ${shown.join(', ')}${more}`;
 }
 
-/** A node, and below it everything that is starting or has failed. */
+/** A node, and below it everything that is starting, has failed or has a note. */
 export function reportToLines({ node, state, revision, parts, resources }: NodeReport): readonly string[] {
   if (state === 'unused') return [`${node}: runs no resources, because it has no registry or is of an older release`];
   const head =
@@ -43,7 +43,10 @@ export function reportToLines({ node, state, revision, parts, resources }: NodeR
       ? pc.red(state)
       : `${(state === 'ready' ? pc.green : pc.yellow)(state)} at revision ${revision}`;
   const details = [...parts, ...resources]
-    .filter((one) => one.state === 'starting' || one.state === 'failed')
+    .filter(
+      (one) =>
+        one.state === 'starting' || one.state === 'failed' || (one.state === 'ready' && one.reason !== undefined),
+    )
     .map(
       (one) => `  ${'id' in one ? one.id : one.name} ${one.state}${one.reason === undefined ? '' : `: ${one.reason}`}`,
     );

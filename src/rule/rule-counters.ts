@@ -14,5 +14,16 @@ export function createRuleCounters(): RuleCounters {
     suppressed: 0,
     failed: 0,
     lost: 0,
+    filtered: 0,
+    held: 0,
+    late: 0,
+    out: 0,
+    fired: 0,
+    actionsFailed: 0,
+    future: 0,
+    truncated: 0,
+    forgotten: 0,
+    reset: 0,
+    paused: 0,
   };
 }

@@ -3,6 +3,8 @@ import type { Clock } from '../core/clock.js';
 import { ClusterError, errorText } from '../core/errors.js';
 import { isThenable } from '../core/thenable.js';
 import type { RuleFunctions, RuleMessage, RuleValue } from '../spi/rule.js';
+import { builtInFunctions } from './built-in-functions.js';
+import { collectNames, compileFast, type FastValue, isScalar } from './fast-expression.js';
 import { findMistake, repairSpaces, runtimeHint } from './expression-mistakes.js';
 import type { PlacedText, ReportFault } from './rule-fault.js';
 import { toData, toReadable } from './rule-values.js';
@@ -22,13 +24,16 @@ export interface ExpressionScope {
  * `source`, `nowMs` and the names that the rule's patterns capture.
  */
 export class ExpressionCompiler {
+  /** The names in the expressions so far, also in those of `withVariables`. */
+  readonly used: Set<string>;
   readonly #environment: Environment;
   readonly #scope: ExpressionScope;
   readonly #report: ReportFault;
   readonly #clock: Clock;
   readonly #names: readonly string[];
 
-  constructor(scope: ExpressionScope, report: ReportFault) {
+  constructor(scope: ExpressionScope, report: ReportFault, used: Set<string> = new Set()) {
+    this.used = used;
     const { captures = [], variables = [], functions, clock } = scope;
     this.#scope = scope;
     this.#report = report;
@@ -38,7 +43,8 @@ export class ExpressionCompiler {
     for (const name of this.#names.slice(builtInNames.length)) {
       this.#environment.registerVariable(name, variables.includes(name) ? 'dyn' : 'string');
     }
-    for (const [name, run] of Object.entries(functions)) addFunction(this.#environment, name, run);
+    const builtIn = builtInFunctions.filter(([name]) => !Object.hasOwn(functions, name));
+    for (const [name, run] of [...builtIn, ...Object.entries(functions)]) addFunction(this.#environment, name, run);
   }
 
   /** The names that expressions can use. */
@@ -49,7 +55,7 @@ export class ExpressionCompiler {
   /** A compiler that knows these names too. Their values are in `variables` of the message. */
   withVariables(names: readonly string[]): ExpressionCompiler {
     const { variables = [] } = this.#scope;
-    return new ExpressionCompiler({ ...this.#scope, variables: [...variables, ...names] }, this.#report);
+    return new ExpressionCompiler({ ...this.#scope, variables: [...variables, ...names] }, this.#report, this.used);
   }
 
   /** Returns the expression. If it is wrong, reports where and why, and returns `undefined`. */
@@ -90,13 +96,38 @@ export class ExpressionCompiler {
 
   #run(text: string): RuleValue {
     const run = this.#environment.parse(text);
-    const evaluate = (message: RuleMessage): unknown => toData(run(toContext(message, this.#clock)) as unknown);
+    collectNames(run.ast, this.used);
+    const fast = compileFast(run.ast, (name) => this.#nameToValue(name));
+    const full = this.#runInLibrary(text, run);
+    if (fast === undefined) return full;
+    return (message) => {
+      const result = fast(message);
+      return isScalar(result) ? result : full(message);
+    };
+  }
+
+  #nameToValue(name: string): FastValue {
+    const clock = this.#clock;
+    if (name === 'value') return (message) => message.value;
+    if (name === 'nowMs') return () => clock.wallMs();
+    if (name === 'topic' || name === 'headers' || name === 'source') return (message) => message[name];
+    if (this.#scope.variables?.includes(name) === true) return (message) => message.variables?.[name];
+    return (message) => message.captures[name];
+  }
+
+  #runInLibrary(text: string, run: (context: Record<string, unknown>) => unknown): RuleValue {
+    const evaluate = (message: RuleMessage): unknown => toData(run(toContext(message, this.#clock)));
     return (message) => {
       try {
         return evaluate(message);
       } catch (error) {
         const value = toReadable(message.value);
-        if (value !== message.value) return this.#retry(text, () => evaluate({ ...message, value }));
+        const variables = Object.entries(message.variables ?? {}).map(
+          ([name, one]) => [name, toReadable(one)] as const,
+        );
+        if (value !== message.value || variables.some(([name, one]) => one !== message.variables?.[name])) {
+          return this.#retry(text, () => evaluate({ ...message, value, variables: Object.fromEntries(variables) }));
+        }
         throw toFailure(text, error);
       }
     };

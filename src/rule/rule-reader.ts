@@ -2,26 +2,30 @@ import type { ParsedNode } from 'yaml';
 import type { Clock } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
 import { parsePattern, type TopicPattern } from '../core/topic.js';
-import type { RuleContext, RuleFunctions, RuleNode, RuleStep, RuleSteps, RuleValue } from '../spi/rule.js';
+import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, RuleValue } from '../spi/rule.js';
 import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
-import { type CreateNode, readStep } from './flow/flow-plan.js';
+import { type CreateNode, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
 import { builtInNames, ExpressionCompiler } from './rule-expression.js';
 import type { PlacedText, ReportFault } from './rule-fault.js';
-import type { RuleBranch } from './rule-graph.js';
+import { PlanReader, type RuleMemory, stateFields } from './fields/plan-reader.js';
+import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
+import { to } from './steps/to.js';
 import { TemplateCompiler } from './rule-template.js';
 import { YamlField, type FieldScope } from './yaml-field.js';
 import type { YamlFields, YamlReader } from './yaml-reader.js';
 
 /** A rule that has been read and checked completely. */
-export interface CompiledRule {
+export interface CompiledRule extends RuleMemory {
   readonly name: string;
   readonly file: string;
   readonly from: readonly string[];
   readonly placement: RulePlacement;
-  /** Makes the steps for one run of the rule, with their own state. */
-  build(context: Omit<RuleContext, 'rule' | 'key' | 'select'>, fail: OnFailure): RuleBranch;
+  /** The key of what the rule publishes. */
+  readonly key: RuleValue<string> | undefined;
+  /** The filters that `plan` does not have: `everyMs` without `each`, and those of the program. */
+  readonly filters: readonly CreateNode[];
   /** Makes all actions, with their conditions, retries and failure paths. */
   buildActions(context: RuleContext, fail: OnFailure): RunActions;
   /** The YAML of this rule. */
@@ -68,46 +72,41 @@ export class RuleReader {
       'select',
       ...flowFields(this.#deps.steps),
       'placement',
+      ...stateFields,
       ...otherFields,
     ];
     const fields = yaml.fields(node, 'a rule: a map with name, from, and to or command', known);
     if (fields === undefined) return undefined;
-    const name = this.#readName(fields);
-    const from = this.#readFrom(fields);
-    const patterns = from.flatMap((placed) => this.#parse(placed));
-    const scope = this.#createScope(patterns, from);
-    const field = (of: string): YamlField | undefined => {
-      const found = fields.find(of);
-      return found === undefined ? undefined : new YamlField(scope, found);
-    };
+    const name = this.#readName(fields) ?? '';
+    const { steps, report } = this.#deps;
+    // A step of the program wins over a newer field of the same name.
+    const find: YamlFields['find'] = (of) =>
+      stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : fields.find(of);
+    const isTimed = find('at') !== undefined;
+    const from = isTimed ? [] : this.#readFrom(fields);
+    const scope = this.#createScope(from, isTimed);
+    const reader = new PlanReader((of, expressions) => toField(find(of), scope, expressions), scope.expressions);
+    const field = (of: string): YamlField | undefined => toField(fields.find(of), scope, reader.outputExpressions);
+    const hasEach = find('each') !== undefined;
     const keyOf = field('key')?.expression('an expression that gives a text');
     const key: RuleValue<string> | undefined = keyOf === undefined ? undefined : (message) => String(keyOf(message));
-    const select = field('select')?.value();
-    const filters = readSteps(this.#filters, field);
-    const flow = readFlow(this.#deps.steps, field);
-    const placement = yaml.choice(fields.find('placement'), ['one', 'spread']);
-    if (flow.actions.length === 0) {
-      this.#deps.report(fields.place, 'an action, such as "to", "command" or "steps"', 'none');
-    }
-    if (name === undefined) return undefined;
-    const buildActions: CompiledRule['buildActions'] = (context, fail) => buildFlow(flow, context, fail);
-    const build: CompiledRule['build'] = (parts, fail) => {
-      const context = { ...parts, rule: name, key, select };
-      const ends = [{ node: { kind: 'actions', handle: buildActions(context, fail) }, next: [] }];
-      return chain(
-        filters.map((create) => create(context)),
-        ends,
-      );
-    };
+    const unplanned = this.#filters.filter((one) => one.name !== 'where' && (one.name !== 'everyMs' || !hasEach));
+    const filters = readSteps(unplanned, field);
+    const flow = readFlow(steps, field);
+    const actions =
+      find('alarm') !== undefined && find('to') === undefined ? [publishAlarm(name), ...flow.actions] : flow.actions;
+    if (actions.length === 0) report(fields.place, 'an action, such as "to", "command" or "steps"', 'none');
     return {
+      ...reader.finish(name),
       name,
       file,
       from: from.map(({ text }) => text),
-      placement,
-      build,
-      buildActions,
+      placement: yaml.choice(fields.find('placement'), ['one', 'spread']),
+      key: key ?? (hasEach ? stateKeyOf : undefined),
+      filters,
+      buildActions: (context, fail) => buildFlow({ ...flow, actions }, context, fail),
       text: yaml.documentOf(node),
-      explainWhere: explainCondition(fields.find('where'), scope.expressions),
+      explainWhere: explainCondition(fields.find('where'), reader.eventExpressions),
     };
   }
 
@@ -149,10 +148,11 @@ export class RuleReader {
     }
   }
 
-  #createScope(patterns: readonly TopicPattern[], from: readonly PlacedText[]): FieldScope {
+  #createScope(from: readonly PlacedText[], isTimed: boolean): FieldScope {
+    const patterns = from.flatMap((placed) => this.#parse(placed));
     const { yaml, report, clock, functions } = this.#deps;
     // Without a correct pattern the names are unknown. Expressions then accept every name, because more faults would only hide the first one.
-    const captures = patterns.length === 0 ? undefined : this.#readCaptures(patterns, from);
+    const captures = patterns.length === 0 && !isTimed ? undefined : this.#readCaptures(patterns, from);
     const expressions = new ExpressionCompiler({ captures, functions, clock }, report);
     return { yaml, report, expressions, templates: new TemplateCompiler(expressions, report), patterns };
   }
@@ -168,6 +168,16 @@ export class RuleReader {
     }
     return names.filter((name) => !taken.includes(name));
   }
+}
+
+function toField(
+  node: ParsedNode | undefined,
+  scope: FieldScope,
+  expressions: ExpressionCompiler,
+): YamlField | undefined {
+  return (
+    node && new YamlField({ ...scope, expressions, templates: new TemplateCompiler(expressions, scope.report) }, node)
+  );
 }
 
 interface NamedStep {
@@ -188,11 +198,8 @@ function readSteps(steps: readonly NamedStep[], field: (name: string) => YamlFie
   });
 }
 
-/** Each filter gives its messages to the next one, and the last one to all actions. */
-function chain(filters: readonly RuleNode[], actions: readonly RuleBranch[]): RuleBranch {
-  const [first, ...others] = filters;
-  if (first === undefined) return { node: passAll, next: actions };
-  return { node: first, next: others.length === 0 ? actions : [chain(others, actions)] };
+/** What an alarm without `to` does besides its other actions. */
+function publishAlarm(rule: string): StepPlan {
+  const step = { ...to, default: (message: RuleMessage) => alarmTopic(rule, stateKeyOf(message)) };
+  return { path: 'to', work: { kind: 'action', create: readStep('to', step, undefined) } };
 }
-
-const passAll: RuleNode = { kind: 'all', handle: (message, output) => output(message) };

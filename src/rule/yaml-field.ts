@@ -38,7 +38,8 @@ export class YamlField implements RuleField {
     return this.#compile(what, (text) => this.#scope.templates.compileText(text, escape)) ?? (() => '');
   }
 
-  topic(what: string): RuleValue<string> {
+  topic(what: string, options?: { readonly isPublished: boolean }): RuleValue<string> {
+    if (options?.isPublished === false) return new YamlField({ ...this.#scope, patterns: [] }, this.#node).topic(what);
     return this.#compile(what, (text) => this.#compileTopic(text)) ?? (() => '');
   }
 

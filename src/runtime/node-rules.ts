@@ -5,9 +5,8 @@ import type { Clock } from '../core/clock.js';
 import type { RuleExtensions, RuleSource } from '../rule/rule-compiler.js';
 import type { RuleFault } from '../rule/rule-fault.js';
 import type { CompiledRule } from '../rule/rule-reader.js';
-import type { RuleRunnerOptions, RuleStats } from '../rule/rule-runner.js';
+import type { RuleRunnerOptions, RuleStats } from '../rule/runner-options.js';
 import type { ClusterNode } from './cluster-node.js';
-import { CounterMetrics, type CounterReading } from './counter-metrics.js';
 import { checkRuleOptions, checkTexts } from './options/option-kinds.js';
 import { checkRunning } from './running-node.js';
 
@@ -19,7 +18,7 @@ export interface NodeRules {
   readonly names: readonly string[];
   /** Counters and the last error of each rule at this node. */
   stats(): readonly RuleStats[];
-  /** Unsubscribes and lets running commands finish. Idempotent. When the node stops, it stops its rules first. */
+  /** Unsubscribes, lets running actions finish, and hands the state over. Idempotent. When the node stops, it stops its rules first. */
   stop(): Promise<void>;
 }
 
@@ -34,33 +33,22 @@ export async function startRules(
 ): Promise<NodeRules> {
   checkRunning(node);
   checkRuleOptions(options);
-  const { parts, bus } = node;
-  const { clock, logger } = parts;
-  const [rules, { RuleRunner }, { actionServicesOf }] = await Promise.all([
-    compileFiles(files, clock, options),
-    import('../rule/rule-runner.js'),
-    import('./rules/action-services.js'),
+  const { parts } = node;
+  const [rules, { startRunner }] = await Promise.all([
+    compileFiles(files, parts.clock, options),
+    import('./rules/node-runners.js'),
   ]);
-  // The node may have stopped while the files were read.
+  // The node may have stopped while the files were read, or while the rules started.
   checkRunning(node);
-  const runner = new RuleRunner({ bus, clock, logger, services: actionServicesOf(node) }, rules, options);
-  await runner.start();
-  const metrics = new CounterMetrics(parts, () => runner.stats().map((stats) => ruleToReading(stats)));
-  const stop = async (): Promise<void> => {
+  const started = await startRunner(node, rules, options);
+  if (node.state !== 'running') await started.stop();
+  checkRunning(node);
+  const stop = (): Promise<void> => {
     forget();
-    await runner.stop();
-    metrics.stop();
+    return started.stop();
   };
-  let stopping: Promise<void> | undefined;
-  const stopOnce = (): Promise<void> => (stopping ??= stop());
-  const forget = parts.onStop('rules', stopOnce);
-  return { names: rules.map((rule) => rule.name), stats: () => runner.stats(), stop: stopOnce };
-}
-
-/** The counters of a rule as a metric. */
-export function ruleToReading({ name, counters }: RuleStats): CounterReading {
-  const help = 'What a rule did at this node, by event';
-  return { name: 'scalebus_rule_events_total', help, labels: { rule: name }, events: { ...counters } };
+  const forget = parts.onStop('rules', stop);
+  return { names: rules.map((rule) => rule.name), stats: () => started.runner.stats(), stop };
 }
 
 /** Reads and checks rule files like `startRules`, but starts nothing. It also works before the node has started. */

@@ -65,6 +65,8 @@ export interface PlacementRole {
   isShared?(key: string): boolean;
   /** This node owns the slot from now on, and has all of its records. */
   loaded?(slot: number): void;
+  /** The slot is about to be handed over, and no call runs. The module writes what it has only in memory. It MUST NOT throw. */
+  flush?(slot: number): void;
   /**
    * This node does not own the slot any more: what the module has in memory of it is void. `handed-over`: running calls have ended.
    * `lost`: another node took over; writes of calls that still run are refused.
@@ -119,6 +121,8 @@ export interface PlacedRole {
   records(slot: number): Iterable<readonly [key: string, value: Uint8Array]>;
   /** Hands all slots over to other nodes, and resolves when they have them. Without another node of the role it resolves at once. Idempotent. */
   leave(): Promise<void>;
+  /** Leaves at once, and deletes this node's records from memory and from its data folder. For a role that ends on every node. */
+  erase(): Promise<void>;
 }
 
 /** What a confirmed change is worth. */

@@ -22,6 +22,8 @@ export interface ResourceDocument {
 export interface RunningResource {
   /** Takes a new version. If it throws, the old version SHOULD go on. Without this method, the resource is stopped and started. */
   update?(document: ResourceDocument): void | Promise<void>;
+  /** What the person who applied the running version should know. */
+  note?(): string | undefined;
   /** `removed`: the document was deleted, or no longer selects this node. */
   stop(reason: 'removed' | 'replaced' | 'node-stops'): void | Promise<void>;
 }

@@ -62,7 +62,7 @@ export interface ResourceRevision extends ResourceCommit {
 export interface ResourceState {
   readonly id: string;
   readonly state: 'starting' | 'ready' | 'failed' | 'unused';
-  /** The error, or what it waits for. */
+  /** The error, what it waits for, or a note about its last change. */
   readonly reason?: string;
 }
 
@@ -97,7 +97,7 @@ export interface Resources {
   status(): Promise<readonly NodeReport[]>;
   /**
    * Waits until each member has applied the revision or failed, at most `timeoutMs` (default 10000). The reports list only the resources that
-   * are starting or have failed.
+   * are starting, have failed or have a note.
    */
   wait(revision: number, timeoutMs?: number): Promise<readonly NodeReport[]>;
   /** Adds a kind on this node. The returned function removes it and stops its resources. */

@@ -81,8 +81,8 @@ export interface RuleField {
   expression(what: string): RuleValue;
   /** A text that may contain `{expressions}`. `escape` gets the result of each. */
   text(what: string, escape?: (text: string) => string): RuleValue<string>;
-  /** A topic that may contain `{expressions}`. Each of them becomes one segment. */
-  topic(what: string): RuleValue<string>;
+  /** A topic that may contain `{expressions}`. Each of them becomes one segment. A rule may not publish to itself. */
+  topic(what: string, options?: { readonly isPublished: boolean }): RuleValue<string>;
   /** A value made of maps, lists, numbers, true, false and null; each text in it is an expression. */
   value(): RuleValue;
   /** A whole number of at least 1. */
@@ -136,7 +136,7 @@ export interface RuleContext {
   readonly services?: RuleServices | undefined;
 }
 
-/** Counters of one rule at this node. */
+/** Counters of one rule at this node. `in` = `filtered` + `throttled` + `held` + `late` + `failed` + `out`. */
 export interface RuleCounters {
   /** Events that this node got. Other nodes with the same rule count their own. */
   in: number;
@@ -156,8 +156,30 @@ export interface RuleCounters {
   retried: number;
   /** Messages of `notify` that its repeat limit held back. */
   suppressed: number;
-  /** Steps that failed: an expression without its value, an impossible topic, a command without a reply. */
+  /** Events for which an expression failed. In a rule without state also those for which an action failed. */
   failed: number;
   /** Events that this node's queue dropped, or that were lost on their way to this node. */
   lost: number;
+  /** Events that `where` or a filter of the program did not pass. */
+  filtered: number;
+  /** Events that went into a window or an alarm without an output. */
+  held: number;
+  /** Events whose `time` was too old. */
+  late: number;
+  /** Events that led to an output at once. */
+  out: number;
+  /** Outputs of timers, and of people who acknowledge or clear alarms. */
+  fired: number;
+  /** Actions that failed, and expressions that failed outside of an event. */
+  actionsFailed: number;
+  /** Events whose `time` was more than a minute ahead. They counted as now. */
+  future: number;
+  /** Events that did not fit into the list of `collect` or `distinct`. */
+  truncated: number;
+  /** Idle keys that made room for new ones. */
+  forgotten: number;
+  /** Keys whose state started again, because the rule changed its meaning. */
+  reset: number;
+  /** Events that were dropped while the rule was paused. */
+  paused: number;
 }

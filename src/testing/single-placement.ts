@@ -155,6 +155,10 @@ class SingleRole implements PlacedRole {
     return this.#recordsOf(slot).entries();
   }
 
+  erase(): Promise<void> {
+    return this.leave();
+  }
+
   leave(): Promise<void> {
     this.#forget();
     for (const slot of this.#records.keys()) {

@@ -67,7 +67,7 @@ describe('a rule with steps and functions of the program', () => {
     ]);
   });
 
-  it('is refused when a step throws while it reads its field, or makes nothing that runs', () => {
+  it('is refused when a step throws while it reads its field, or makes nothing that runs', async () => {
     const odd = defineRuleStep({
       read: () => {
         throw Object.create(null);
@@ -82,7 +82,7 @@ describe('a rule with steps and functions of the program', () => {
     const empty = compile({ odd: { read: () => 1, compile: () => ({}) as never } });
     assert.ok(empty.kind === 'rules');
     const bus = new PlainCluster(simulator).bus('n1');
-    assert.throws(() => new RuleRunner({ bus, clock: simulator, logger: silentLogger }, empty.rules), {
+    await assert.rejects(new RuleRunner({ bus, clock: simulator, logger: silentLogger }, empty.rules).start(), {
       code: 'invalid-options',
     });
   });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../src/core/logger.js';
 import { compileRules } from '../../src/rule/rule-compiler.js';
+import { createRuleCounters } from '../../src/rule/rule-counters.js';
 import type { CompiledRule } from '../../src/rule/rule-reader.js';
 import { RuleRunner } from '../../src/rule/rule-runner.js';
 import type { BusApi, SubscribeOptions } from '../../src/spi/bus.js';
@@ -30,7 +31,10 @@ describe('running rules', () => {
     assert.deepEqual(
       { ...stats?.counters },
       {
+        ...createRuleCounters(),
         in: 4,
+        filtered: 1,
+        out: 2,
         matched: 2,
         throttled: 0,
         published: 2,

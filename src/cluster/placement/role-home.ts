@@ -182,6 +182,12 @@ export class RoleHome implements PlacedRole {
     return left;
   }
 
+  async erase(): Promise<void> {
+    this.#leaving ??= { left: Promise.resolve(), untilMs: this.#deps.clock.now() };
+    if (this.#deps.machine.roles.get(this.name) === this.#machine) this.end();
+    await this.#store?.erase();
+  }
+
   serve(call: ArrivedCall): void {
     this.#calls.serve(this.slotOf(call.key), call);
   }

@@ -184,6 +184,7 @@ export class SlotCalls {
 
   #checkDrained(slot: number): void {
     if (!this.#draining.has(slot) || this.#running[slot] !== 0) return;
+    this.#parts.role.flush?.(slot);
     this.#parts.changes.flush(slot);
     this.#parts.machine.drained(slot, this.#parts.clock.now());
   }

@@ -105,7 +105,7 @@ export class LocalResource {
     try {
       await (kind === undefined ? this.#stopRunning('removed') : this.#start(kind));
       // `want` sets a time if another version came during the call.
-      if (this.#dueAt === undefined) this.report(kind === undefined ? 'unused' : 'ready');
+      if (this.#dueAt === undefined) this.report(kind === undefined ? 'unused' : 'ready', this.#running?.note?.());
     } catch (error) {
       if (this.#dueAt !== undefined) return;
       const isWaiting = readField(error, 'code') === 'unavailable' && this.#tries < waitingTriesMax;

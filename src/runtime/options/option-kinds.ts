@@ -228,6 +228,7 @@ const mqttBrokerKinds: Kinds = {
 };
 
 const ruleKinds: Kinds = {
+  keysMax: count,
   concurrencyMax: count,
   queueMax: count,
   drainMs: (option, value) => checkInteger(option, value, 0, Number.MAX_SAFE_INTEGER),

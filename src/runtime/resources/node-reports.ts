@@ -26,7 +26,12 @@ export async function reportHere(sources: ReportSources, { revision, waitMs = 0 
   if (revision === undefined) return readReport(sources, mirror.log.revision);
   await waitUntil(node.parts.clock, runner.changes, () => readReport(sources, revision).state !== 'starting', waitMs);
   const report = readReport(sources, revision);
-  return { ...report, resources: report.resources.filter(({ state }) => state === 'starting' || state === 'failed') };
+  return {
+    ...report,
+    resources: report.resources.filter(({ state, reason }) =>
+      state === 'ready' ? reason !== undefined : state !== 'unused',
+    ),
+  };
 }
 
 function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: number): NodeReport {

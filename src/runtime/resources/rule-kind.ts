@@ -1,18 +1,22 @@
 import { must } from '../../core/assert.js';
+import { base64ToBytes } from '../../core/base64.js';
 import { ClusterError } from '../../core/errors.js';
+import { decodeTextFile } from '../../core/text-file.js';
 import { compileRules, type RuleExtensions } from '../../rule/rule-compiler.js';
 import type { CompiledRule } from '../../rule/rule-reader.js';
-import { RuleRunner } from '../../rule/rule-runner.js';
+import type { RuleTable } from '../../rule/state/rule-host.js';
 import type { ResourceDocument, ResourceKind } from '../../spi/resource-kind.js';
 import type { ClusterNode } from '../cluster-node.js';
-import { CounterMetrics, type CounterReading } from '../counter-metrics.js';
-import { ruleToReading } from '../node-rules.js';
-import { actionServicesOf } from '../rules/action-services.js';
+import { startRunner } from '../rules/node-runners.js';
+import { readTable } from '../rules/rule-tables.js';
 
 /** The kind `rule`. Its fields are those of a rule file. */
-export function createRuleKind(node: ClusterNode, extensions: RuleExtensions): ResourceKind {
-  const { bus, parts } = node;
-  const { clock, logger } = parts;
+export function createRuleKind(
+  node: ClusterNode,
+  extensions: RuleExtensions,
+  exists: (id: string) => boolean,
+): ResourceKind {
+  const { clock } = node.parts;
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
   const compile = (document: ResourceDocument): CompiledRule => {
     const source = { file: `rule/${document.name}`, text: document.source, otherFields: ['kind', 'nodes', 'needs'] };
@@ -27,27 +31,41 @@ export function createRuleKind(node: ClusterNode, extensions: RuleExtensions): R
   };
   const ruleOf = (document: ResourceDocument): CompiledRule => compiled.get(document) ?? compile(document);
   return {
-    check: (document) => void compiled.set(document, compile(document)),
+    check: (document) => {
+      const rule = compile(document);
+      for (const { kind, source } of rule.joins) if (kind === 'table') tableOf(document, source);
+      compiled.set(document, rule);
+    },
     start: async (first) => {
-      const runner = new RuleRunner({ bus, clock, logger, services: actionServicesOf(node) }, [ruleOf(first)]);
-      await runner.start();
-      const metrics = new CounterMetrics(parts, readIfChanged(runner));
+      let newest = first;
+      const started = await startRunner(
+        node,
+        [ruleOf(first)],
+        {},
+        { openTable: async (name) => tableOf(newest, name) },
+      );
       return {
-        update: (document) => runner.replace(ruleOf(document)),
-        stop: () => runner.stop().finally(() => metrics.stop()),
+        update: (document) => {
+          newest = document;
+          return started.runner.replace(ruleOf(document));
+        },
+        note: () => started.runner.stats()[0]?.note,
+        // A rule that only moves to other nodes takes its state along.
+        stop: (reason) => started.stop(reason === 'removed' && !exists(`rule/${first.name}`) ? 'deleted' : undefined),
       };
     },
   };
 }
 
-/** Copying the counters of 10,000 idle rules would take half a core. */
-function readIfChanged(runner: RuleRunner): () => readonly CounterReading[] {
-  let known = -1;
-  return () => {
-    const stats = must(runner.stats()[0], 'the rule of a document');
-    const total = Object.values(stats.counters).reduce((sum, count) => sum + count, 0);
-    if (total === known) return [];
-    known = total;
-    return [ruleToReading(stats)];
-  };
+function tableOf({ files }: ResourceDocument, name: string): RuleTable {
+  const file = files.get(name);
+  if (file === undefined) {
+    throw new ClusterError('invalid-options', `with: write "table: !file ${name}", so that every node gets the file`);
+  }
+  const read = decodeTextFile(base64ToBytes(file.base64));
+  if (read.kind !== 'text') {
+    throw new ClusterError('invalid-options', `with: ${name}, line ${read.line}: expected ${read.expected}`);
+  }
+  const rows = readTable(read.text);
+  return { rows: () => rows, close: () => undefined };
 }

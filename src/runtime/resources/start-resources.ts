@@ -42,7 +42,7 @@ export function startResources(deps: ResourcesDeps): RunningResources {
   checkRunning(node);
   const { registry, startup, parts } = node;
   const { clock, logger, storage } = parts;
-  const kinds = createKinds(deps);
+  const kinds = createKinds(deps, (id) => mirror.log.resources.has(id));
   const checker = createChecker(node, kinds);
   const mirror = new ResourceMirror({ registry, clock, logger, store: storage?.state });
   const runner = new ResourceRunner({ ...checker, startup, target: () => mirror.log });
@@ -72,9 +72,12 @@ export function startResources(deps: ResourcesDeps): RunningResources {
   };
 }
 
-function createKinds({ node, options, bridges, loadStreams }: ResourcesDeps): Map<string, ResourceKind> {
+function createKinds(
+  { node, options, bridges, loadStreams }: ResourcesDeps,
+  exists: (id: string) => boolean,
+): Map<string, ResourceKind> {
   return new Map([
-    ['rule', createRuleKind(node, options.resources)],
+    ['rule', createRuleKind(node, options.resources, exists)],
     ['mqtt-broker', createBrokerKind(node, options.resources)],
     ['mqtt-gateway', createGatewayKind(node, options.resources)],
     ['product', createProductKind(node)],

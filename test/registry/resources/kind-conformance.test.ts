@@ -22,7 +22,7 @@ checkResourceKind(runner, 'rule', async () => {
   const { node, close } = await startNode();
   const rule = (from: string): string => `{ kind: rule, name: r, from: ${from}, to: /out }`;
   return {
-    kind: createRuleKind(node, {}),
+    kind: createRuleKind(node, {}, () => false),
     first: rule('/first'),
     second: rule('/second'),
     wrong: rule('[]'),

@@ -98,6 +98,28 @@ export class RoleStore {
     this.#isClosed = true;
   }
 
+  /** Deletes the tables of a closed store. */
+  async erase(): Promise<void> {
+    const { state } = this.#deps;
+    const tables: string[] = [];
+    for (let slot = 0; slot < this.#facts.slots; slot += 1) {
+      tables.push(this.#format.recordTable(slot, 0), this.#format.recordTable(slot, 1));
+    }
+    tables.push(this.#format.sharedTable, this.#format.headTable);
+    // A write that waits for the store comes first.
+    await state.ready();
+    const filled = new Set(state.tables());
+    const plan = new WritePlan();
+    for (const table of tables.filter((name) => filled.has(name))) {
+      for (const [key] of state.table(table).entries()) plan.add([{ table, key }]);
+    }
+    for (const changes of plan.writes) {
+      await state.ready();
+      state.write(changes);
+    }
+    await state.stored();
+  }
+
   #unstoredOf({ index, contents }: SlotState): UnstoredSlot {
     let unstored = this.#unstored.get(index);
     if (unstored === undefined) {

@@ -1,0 +1,36 @@
+import type { KeyState } from '../../protocol/rule/key-state.js';
+import type { KeyOutput } from '../../protocol/rule/rule-effects.js';
+import type { SlotChange } from './rule-role.js';
+
+/** An output whose actions have not ended. */
+export interface PendingOutput {
+  readonly slot: OwnedSlot;
+  readonly key: string;
+  /** Later outputs of a slot have higher numbers. */
+  readonly number: number;
+  readonly output: KeyOutput;
+}
+
+/** What a rule has in memory of a slot, for as long as this node owns it without a break. */
+export class OwnedSlot {
+  readonly index: number;
+  /** `new`: its records are not read yet. */
+  phase: 'new' | 'loaded' | 'released' = 'new';
+  /** Timers wait until then, so that the events which waited for the slot go first. */
+  quietUntilMs: number = 0;
+  keyCount: number = 0;
+  outputCount: number = 0;
+  /** The keys that changed since the last write. All others exist only as records. */
+  changed: Map<string, KeyState> = new Map();
+  /** Other changes for the next write. */
+  changes: SlotChange[] = [];
+  /** The outputs that the confirmation of the next write releases. */
+  unconfirmed: PendingOutput[] = [];
+  readonly pending: Set<PendingOutput> = new Set();
+  /** The keys with an active alarm. */
+  readonly alarms: Set<string> = new Set();
+
+  constructor(index: number) {
+    this.index = index;
+  }
+}

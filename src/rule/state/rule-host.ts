@@ -1,0 +1,30 @@
+import type { Codec } from '../../spi/codec.js';
+import type { Placement } from '../../spi/placement.js';
+import type { LocalMap } from '../../spi/shared.js';
+
+/** What rules with state or with `with` take from their node. */
+export interface RuleHost {
+  readonly codec: Codec;
+  /** Without it the state stays in this process. */
+  cluster?(): Promise<RuleCluster>;
+  /** Opens a CSV file that `ruleFile` names. Rejects with `invalid-options`. */
+  openTable(name: string, ruleFile: string, onChange: () => void): Promise<RuleTable>;
+  openMap(name: string): Promise<Pick<LocalMap, 'get' | 'close'>>;
+}
+
+/** The other nodes that run rules. */
+export interface RuleCluster {
+  readonly placement: Pick<Placement, 'join' | 'call'>;
+  /** Slots of each rule. */
+  readonly slots: number;
+  /** The id of this node's clock. */
+  readonly clockId: number;
+  /** By how many milliseconds this node's clock is ahead of another one; 0 if that is unknown. */
+  aheadOf(clockId: number): number;
+}
+
+/** Rows by their first column. */
+export interface RuleTable {
+  rows(): ReadonlyMap<string, unknown>;
+  close(): void;
+}
