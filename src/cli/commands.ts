@@ -6,6 +6,7 @@ import { connectGuest, type GuestOptions } from '../runtime/connect-guest.js';
 import type { GuestNode } from '../runtime/guest-node.js';
 import { defaultPort } from '../runtime/options/node-profiles.js';
 import { addStreamCommands, type StreamCommandParts } from './add-stream-commands.js';
+import { addAlarmCommands } from './alarm-commands.js';
 import { addBrokerCommands } from './broker-commands.js';
 import { addRegistryCommands } from './add-registry-commands.js';
 import { addBridgeCommands } from './bridge-commands.js';
@@ -106,6 +107,7 @@ function buildCommands(context: CommandContext): Command {
   addStreamCommands(program, parts);
   addRegistryCommands(program, parts, terminal);
   addObjectCommands(program, parts);
+  addAlarmCommands(program, parts);
   addResourceCommands(program, parts);
   addBridgeCommands(program, parts);
   addBrokerCommands(program, parts);

@@ -1,0 +1,83 @@
+import type { Command } from 'commander';
+import pc from 'picocolors';
+import type { MethodInput, MethodOutput } from '../cluster/rpc/rpc-manager.js';
+import { ClusterError } from '../core/errors.js';
+import { toJson } from '../core/plain-json.js';
+import { timeToText } from '../runtime/date-text.js';
+import { alarmsContract, type AlarmsMethods } from '../runtime/rules/alarms-contract.js';
+import type { Alarm } from '../spi/rule-state.js';
+import type { StreamCommandParts } from './add-stream-commands.js';
+import type { GuestFlags, GuestWork } from './guest-commands.js';
+
+interface Flags extends GuestFlags {
+  readonly by?: string;
+  readonly note?: string;
+}
+
+/** Adds `scalebus alarm …`. */
+export function addAlarmCommands(
+  program: Command,
+  { command, run }: Pick<StreamCommandParts, 'command' | 'run'>,
+): void {
+  const alarms = program.command('alarm').description('list, acknowledge and clear the alarms of rules');
+  command(alarms, 'ls [rule]', 'list the active alarms').action((rule: string | undefined, flags: Flags) =>
+    run(flags, (work) => list(work, rule)),
+  );
+  const wishes = [
+    ['ack', 'acknowledge', 'mark an alarm as seen, which ends its repetitions'],
+    ['clear', 'clear', 'end an alarm by hand'],
+  ] as const;
+  for (const [name, method, description] of wishes) {
+    command(alarms, `${name} <rule> <key>`, description)
+      .option('--by <NAME>', 'who does it (default: the user of this shell)')
+      .option('--note <TEXT>', 'a note that is published with the change')
+      .action((rule: string, key: string, flags: Flags) =>
+        run(flags, async (work) => {
+          const { env } = work.terminal;
+          const { by = env['USER'] ?? env['USERNAME'], note } = flags;
+          print(work, await ask(work, method, { rule, key, by, note }));
+        }),
+      );
+  }
+}
+
+async function list(work: GuestWork, rule: string | undefined): Promise<void> {
+  let isPartial = false;
+  for (let after: string | undefined = ''; after !== undefined;) {
+    const page: MethodOutput<AlarmsMethods['list']> = await ask(work, 'list', { rule, after, limit: 1000 });
+    for (const alarm of page.alarms) print(work, alarm);
+    if (page.total === 0 && !work.json) work.terminal.note('no alarm is active');
+    isPartial ||= page.partial;
+    after = page.next;
+  }
+  if (isPartial) work.terminal.note('partial: a node has failed or cannot be reached, so alarms may be missing');
+}
+
+function print({ terminal, json }: GuestWork, alarm: Alarm): void {
+  if (json) return terminal.line(toJson(alarm));
+  const { rule, key, severity, active, seen, by, raisedMs, value } = alarm;
+  const state = active ? (seen ? 'seen' : pc.red('unseen')) : 'cleared';
+  const who = by === undefined ? '' : ` by ${toShown(by)}`;
+  const since = `since ${timeToText(raisedMs)}`;
+  return terminal.line(
+    [`${pc.cyan(rule)} ${toShown(key)}`, severity, state + who, since, toJson(value).slice(0, 200)].join('  '),
+  );
+}
+
+/** Devices choose keys, and must not control the terminal. */
+function toShown(text: string): string {
+  return text.replaceAll(/\p{Cc}/gu, '?');
+}
+
+async function ask<Name extends keyof AlarmsMethods>(
+  { guest, timeoutMs }: GuestWork,
+  method: Name,
+  input: MethodInput<AlarmsMethods[Name]>,
+): Promise<MethodOutput<AlarmsMethods[Name]>> {
+  if ((await guest.instances(alarmsContract.name)).length === 0) {
+    throw new ClusterError('not-found', 'no node runs a rule with an alarm; see scalebus rule ls');
+  }
+  const answer = await guest.invoke(alarmsContract.name, method, input, { timeoutMs });
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the node serves this contract
+  return answer as MethodOutput<AlarmsMethods[Name]>;
+}
