@@ -147,6 +147,25 @@ export type {
 } from './spi/bus.js';
 export type { Admission, Authenticate, ConnectAttempt } from './spi/device.js';
 export type {
+  DeviceCommandFailure,
+  DeviceCommandOptions,
+  DeviceCommandOutcome,
+  DeviceCommandResult,
+  DeviceEntry,
+  DeviceFilter,
+  DeviceHistoryOptions,
+  DeviceInfo,
+  DeviceLogEntry,
+  DeviceName,
+  DevicePage,
+  DevicePoint,
+  DeviceQuery,
+  Devices,
+  DeviceState,
+  DeviceStatus,
+  DeviceValues,
+} from './spi/devices.js';
+export type {
   ClusterWatch,
   Gossip,
   GossipMessage,

@@ -27,6 +27,7 @@ const protocols = [
   'protocol/raft',
   'protocol/registry',
   'protocol/mqtt',
+  'protocol/presence',
   'protocol/bridge',
 ];
 /** The modules with a job of their own. `runtime`, `cli` and `testing` may import all of them. */
@@ -56,6 +57,7 @@ export const innerModules: readonly string[] = [
   'network',
   'broker',
   'bridge',
+  'device/directory',
   'device/session',
   'device/gateway',
   'device/models',
@@ -82,6 +84,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'protocol/raft': base,
   'protocol/registry': base,
   'protocol/mqtt': base,
+  'protocol/presence': base,
   'protocol/bridge': base,
   codec: base,
   transport: base,
@@ -108,6 +111,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   network: [...base, 'protocol/mqtt'],
   broker: [...base, 'protocol/mqtt'],
   bridge: [...base, 'protocol/bridge', 'protocol/mqtt'],
+  'device/directory': [...base, 'protocol/presence'],
   'device/session': base,
   'device/gateway': base,
   'device/models': base,

@@ -17,6 +17,7 @@ export const noRights: Rights = {
   call: [],
   serve: [],
   follow: [],
+  devices: [],
   view: [],
   manage: [],
 };

@@ -44,10 +44,8 @@ export function commandTopic(device: DeviceName, name: string): string {
   return `${deviceTopic(device)}/command/${topicSegment(name)}`;
 }
 
-/** The pattern that the gateway of a connected device answers. */
-export function commandPattern(device: DeviceName): string {
-  return `${deviceTopic(device)}/command/{name}`;
-}
+/** The pattern that every node with a gateway answers. */
+export const commandPattern = '/device/{product}/{device}/command/{name}';
 
 /** The pattern by which gateways learn that a device has connected to another gateway. */
 export const onlinePattern = '/device/{product}/{device}/online';

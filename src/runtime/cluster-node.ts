@@ -2,6 +2,7 @@ import type { Observable } from 'rxjs';
 import type { EventBus } from '../bus/event-bus.js';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import type { Bridges } from '../spi/bridges.js';
+import type { Devices } from '../spi/devices.js';
 import type { Jobs } from '../spi/jobs.js';
 import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/membership.js';
 import type { KeyedObjects } from '../spi/objects.js';
@@ -49,6 +50,8 @@ export interface ClusterNode {
   readonly startup: Startup;
   /** Keyed objects: one object for each key, whose state survives the failure of its node. */
   readonly objects: KeyedObjects;
+  /** The devices of the cluster: their directory, state, latest values and commands. */
+  readonly devices: Devices;
   /** Typed calls between nodes. */
   readonly rpc: RpcManager;
   /** All members of the cluster, including this node. */

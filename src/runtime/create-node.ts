@@ -7,6 +7,7 @@ import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import { CancelSource } from '../core/cancel.js';
 import { createMsgpackCodec } from '../codec/msgpack-codec.js';
 import { ClusterError, withoutCode } from '../core/errors.js';
+import type { Devices } from '../spi/devices.js';
 import type { Jobs } from '../spi/jobs.js';
 import type { ClusterWatch, Gossip, Member, PartitionState } from '../spi/membership.js';
 import type { Placement } from '../spi/placement.js';
@@ -17,6 +18,7 @@ import type { Streams } from '../spi/streams.js';
 import type { NodeStreams } from '../stream/node-streams.js';
 import { type RunningParts, startParts, stopParts } from './assemble.js';
 import type { ClusterNode, NodeState } from './cluster-node.js';
+import { createLazyDevices } from './devices/lazy-devices.js';
 import type { NodeEnvironment, OpenStorage } from './environment.js';
 import { createLazyShared } from './placement/lazy-shared.js';
 import type { RunningPlacement } from './placement/start-placement.js';
@@ -56,6 +58,7 @@ export function createNodeIn(environment: NodeEnvironment, options: ResolvedNode
 }
 
 class AssembledNode implements ClusterNode {
+  readonly devices: Devices;
   readonly startup: NodeStartup;
   readonly resources: LazyResources;
   readonly bridges: LazyBridges;
@@ -97,6 +100,7 @@ class AssembledNode implements ClusterNode {
       const { startResources } = environment.modules ?? (await import('./resources/start-resources.js'));
       return startResources({ node: this, bridges: this.bridges, options, loadStreams: () => this.#loadStreams() });
     }, this.startup);
+    this.devices = createLazyDevices(this, environment);
     this.config = this.resources;
   }
 

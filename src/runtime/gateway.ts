@@ -2,10 +2,12 @@ import { type Address, addressToText } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import type { Unlisten } from '../core/listeners.js';
 import type { DeviceGateway, GatewayOptions } from '../device/gateway/device-gateway.js';
+import type { CheckLogin } from '../device/gateway/device-inbox.js';
 import { createGatewayCounters, type GatewayStats } from '../device/gateway/gateway-counters.js';
 import type { DeviceProtocol, NetworkComponent, Sessions } from '../spi/device.js';
 import type { ClusterNode } from './cluster-node.js';
 import { CounterMetrics } from './counter-metrics.js';
+import { loadDevices } from './devices/lazy-devices.js';
 import type { NodeParts } from './node-parts.js';
 import { checkGatewayOptions } from './options/option-kinds.js';
 import { checkRunning } from './running-node.js';
@@ -89,6 +91,11 @@ export class GatewayOnNode implements NodeGateway {
     try {
       await this.#node.startup.whenReady();
       this.#open = await openGateway(this.#node, this.#options);
+      // Again, so that the node stops the gateway before the device directory, which it has just loaded.
+      if (this.#node.state === 'running') {
+        this.#forget();
+        this.#forget = this.#node.parts.onStop('gateway', () => this.stop());
+      }
       // It may have been stopped while it was loading.
       if (this.#stopping === undefined) await this.#open.start();
     } catch (error) {
@@ -120,13 +127,18 @@ export async function openGateway(node: ClusterNode, options: NodeGatewayOptions
     import('../device/session/session-table.js'),
   ]);
   const { component: given, protocol = new JsonProtocol(), ...rest } = options;
-  const { parts, bus, name: nodeName } = node;
+  const { parts, bus } = node;
+  const devices = await loadDevices(node);
+  const login: CheckLogin = async (claimed) => {
+    const verdict = await devices.login(claimed);
+    return verdict === 'admitted' ? undefined : verdict;
+  };
   const { clock, random, logger } = parts;
   const component = typeof given === 'function' ? await given(parts) : given;
   const sessions = sessionsOf.get(node) ?? new SessionTable();
   sessionsOf.set(node, sessions);
   const gateway = new Gateway(
-    { bus, component, protocol, sessions, clock, random: random.fork('gateway'), logger, nodeName },
+    { bus, component, protocol, sessions, clock, random: random.fork('gateway'), logger, host: devices.host, login },
     rest,
   );
   let metrics: CounterMetrics | undefined;

@@ -7,6 +7,7 @@ import type { MqttBrokerOptions } from './broker/mqtt-broker-options.js';
 import type { OpenBroker } from './broker/open-broker.js';
 import type { DenyReport } from './broker/shared-deny-list.js';
 import type { ClusterNode } from './cluster-node.js';
+import { loadDevices } from './devices/lazy-devices.js';
 import { checkRunning } from './running-node.js';
 import { UndoStack } from './undo-stack.js';
 
@@ -112,6 +113,7 @@ class BrokerOnNode implements MqttBroker {
     checkRunning(node);
     // Placement first, so that the node stops it after the broker.
     await node.parts.placement();
+    if ((this.#settings.options.devices ?? false) !== false) await loadDevices(node);
     checkRunning(node);
     const report = (error: unknown): void =>
       node.parts.logger.error('a part of the MQTT broker failed to stop', { error });

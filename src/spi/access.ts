@@ -16,6 +16,8 @@ export interface Rights {
   readonly serve: readonly string[];
   /** Streams that it may read. */
   readonly follow: readonly string[];
+  /** Devices that it may see and command: `*`, `product/*`, `product/id` or `label=value`. */
+  readonly devices: readonly string[];
   /** Areas of the console that it may look at. */
   readonly view: readonly string[];
   /** Areas of the console in which it may also change things. */

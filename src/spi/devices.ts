@@ -1,4 +1,5 @@
 import type { CancelToken } from '../core/cancel.js';
+import type { Unlisten } from '../core/listeners.js';
 import type { Authenticate, DeviceRef } from './device.js';
 
 /** The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives `invalid-value`. */
@@ -198,20 +199,15 @@ export interface DeviceLogEntry {
   readonly text: string;
 }
 
-/** What a product says about its devices. */
-export interface DevicePolicy {
-  /** `open`: any device may connect. `listed`: only those in the directory. `self`: a new device gets an entry. @defaultValue 'open' */
-  readonly registration?: 'open' | 'listed' | 'self' | undefined;
-  /** What happens if the entry may be in a part of the cluster that is out of reach. @defaultValue 'refuse' */
-  readonly ifUnsure?: 'refuse' | 'accept' | undefined;
-  /** A device is online for this time after each message, with or without a connection. Then it is silent. */
-  readonly onlineForMs?: number | undefined;
-}
-
 /** What the gateways of a node tell the cluster. It publishes `online` and `offline`, and answers the command topics. */
 export interface DeviceHost {
-  /** Says whether a device may come online; at once for an open product. Logs a refusal. Never rejects. */
-  admit(device: DeviceRef, via?: DeviceRef): DeviceVerdict | Promise<DeviceVerdict>;
+  /** A gateway starts. It calls the returned function when it stops. */
+  open(): Unlisten;
+  /**
+   * Says whether a device may come online; at once if its product accepts every device. With `needsParent`, its entry must name `via` as its
+   * parent. Logs a refusal. Never rejects.
+   */
+  admit(device: DeviceRef, via?: DeviceRef, needsParent?: boolean): DeviceVerdict | Promise<DeviceVerdict>;
   /** Checks a login with the secrets of a device. Logs a refusal. Never rejects. */
   login(device: DeviceRef, verify: (secrets: Readonly<Record<string, string>>) => boolean): Promise<DeviceVerdict>;
   /** The device is online at this node. A second call replaces the port, without `drop`; the earlier handle then does nothing. */
@@ -250,8 +246,10 @@ export interface PortCommand {
 
 /** A device that is online at this node. */
 export interface AttachedDevice {
-  /** A message of the device has arrived; a report has properties. `timeMs` is this node's wall time. */
-  heard(timeMs: number, properties?: Readonly<Record<string, unknown>>): void;
+  /** A message of the device has arrived. */
+  heard(): void;
+  /** Keeps the properties of a report as the latest values. */
+  report(properties: Readonly<Record<string, unknown>>, timeMs: number): void;
   /** Its connection has ended. With `onlineForMs` it stays online, unless the reason is `reported` (it said so) or `stopping`. */
   close(reason: string): void;
 }

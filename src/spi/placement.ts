@@ -44,6 +44,8 @@ export interface PlacementRole {
   readonly lease?: boolean;
   /** Keeps the records in the data folder, on nodes that have one. @defaultValue true */
   readonly stored?: boolean;
+  /** `false`: listeners for devices do not wait until every slot of the role has an owner. @defaultValue true */
+  readonly delaysStartup?: boolean;
   /** `false`: an owner without another node of the role confirms nothing, so its changes wait. @defaultValue true */
   readonly confirmAlone?: boolean;
   /**

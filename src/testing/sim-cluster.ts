@@ -8,6 +8,7 @@ import { NodeJobs } from '../registry/jobs/node-jobs.js';
 import { NodeBridges } from '../runtime/bridges/node-bridges.js';
 import type { ClusterNode } from '../runtime/cluster-node.js';
 import { createNodeIn } from '../runtime/create-node.js';
+import { startDevices } from '../runtime/devices/start-devices.js';
 import { startObjects } from '../runtime/objects/start-objects.js';
 import { startPlacement } from '../runtime/placement/start-placement.js';
 import { startRegistry } from '../runtime/registry/start-registry.js';
@@ -40,6 +41,8 @@ const patienceMs = 60_000;
 export class SimCluster {
   readonly simulator: Simulator;
   readonly network: SimNetwork;
+  /** Slots of the device directory. Few make a simulation fast. Set it before the first node starts. */
+  deviceSlots = 8;
   readonly #nodes = new Map<string, ClusterNode>();
   readonly #lives = new Map<string, number>();
   readonly #names: readonly string[];
@@ -168,6 +171,7 @@ export class SimCluster {
       modules: {
         SharedClient,
         NodeBridges,
+        startDevices: (node, given) => startDevices(node, given, this.deviceSlots),
         NodeJobs,
         startObjects,
         startRegistry,

@@ -1,20 +1,18 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { commandPattern, commandTopic, eventTopic, onlinePattern, onlineTopic } from '../../src/core/device-topic.js';
-import { matchesSegments, parsePattern, readCaptures, segmentToText, topicToSegments } from '../../src/core/topic.js';
+import { parsePattern, readCaptures, segmentToText } from '../../src/core/topic.js';
 
 const name = fc.string({ minLength: 1, maxLength: 64, unit: 'binary' });
 
 describe('device topics', () => {
   it('lead each command to its device and to no other, whatever the names are', () => {
     fc.assert(
-      fc.property(name, name, name, name, (product, id, command, other) => {
-        const [pattern] = parsePattern(commandPattern({ product, id }));
+      fc.property(name, name, name, (product, id, command) => {
+        const [pattern] = parsePattern(commandPattern);
         assert.ok(pattern !== undefined);
         const topic = commandTopic({ product, id }, command);
-        assert.equal(segmentToText(readCaptures(pattern, topic)['name'] ?? ''), command);
-        const stranger = topicToSegments(commandTopic({ product, id: other }, command));
-        assert.equal(matchesSegments(pattern.segments, stranger), other === id);
+        assert.deepEqual(Object.values(readCaptures(pattern, topic)).map(segmentToText), [product, id, command]);
       }),
     );
   });

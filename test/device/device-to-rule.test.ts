@@ -13,6 +13,7 @@ import { compileRules } from '../../src/rule/rule-compiler.js';
 import { RuleRunner } from '../../src/rule/rule-runner.js';
 import { Simulator } from '../../src/testing/simulator.js';
 import { connectPacket, RawClient } from '../network/mqtt/mqtt-fixture.js';
+import { createPlainHost } from './plain-host.js';
 
 describe("a device's message", () => {
   it('is not confused with 2,000 others that connect, report, get commands and disconnect', async function many() {
@@ -116,7 +117,13 @@ async function openDoor(): Promise<Door> {
     { ...shared, connections },
     { listen: { host: '127.0.0.1', port: 1883 }, connectingMax: 4000 },
   );
-  const parts = { bus, component, protocol: new JsonProtocol(), sessions: new SessionTable(), nodeName: 'n1' };
+  const parts = {
+    bus,
+    component,
+    protocol: new JsonProtocol(),
+    sessions: new SessionTable(),
+    host: createPlainHost(bus, simulator, 'n1'),
+  };
   const gateway = new DeviceGateway({ ...shared, ...parts });
   await simulator.settle(gateway.start(), 100);
   return { simulator, network, bus, gateway, component, shared };

@@ -1,6 +1,7 @@
 import { CancelSource, type CancelToken } from '../../src/core/cancel.js';
 import { after, type Clock } from '../../src/core/clock.js';
 import { ClusterError } from '../../src/core/errors.js';
+import { PushQueue } from '../../src/core/push-queue.js';
 import {
   matchesSegments,
   normalizeTopic,
@@ -108,9 +109,10 @@ export class PlainCluster {
       const pattern = entry.patterns.find(({ segments }) => matchesSegments(segments, topicToSegments(topic)));
       if (pattern === undefined || entry.respond === undefined) continue;
       const cancel = new CancelSource();
-      const answer = Promise.resolve(
-        entry.respond(toEvent({ source: node, topic, value: asked.value, pattern }), { cancel }),
-      );
+      const given = entry.respond(toEvent({ source: node, topic, value: asked.value, pattern }), { cancel });
+      // That is how a gateway says that it does not have the device.
+      if (given instanceof PushQueue) continue;
+      const answer = Promise.resolve(given);
       return new Promise((resolve, reject) => {
         const stop = this.#clock.setTimer(after(this.#clock.now(), asked.timeoutMs), () => {
           reject(new ClusterError('deadline-exceeded', topic));

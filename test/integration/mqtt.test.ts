@@ -14,6 +14,7 @@ import type { MqttOptions } from '../../src/network/mqtt/mqtt-options.js';
 import { MqttServer } from '../../src/network/mqtt/mqtt-server.js';
 import { SessionTable } from '../../src/device/session/session-table.js';
 import { NodeClock } from '../../src/runtime/nodejs/node-clock.js';
+import { createPlainHost } from '../device/plain-host.js';
 
 const run = promisify(execFile);
 const hasMosquitto = spawnSync('mosquitto_pub', ['--help']).error === undefined;
@@ -191,7 +192,13 @@ async function openGateway(options: Partial<MqttOptions> = {}): Promise<OpenGate
   const bus = createLocalBus({ clock, random, name: 'n1' });
   const connections = new TcpConnections({ clock, lingerMs: 300 });
   const component = new MqttServer({ ...shared, connections }, { listen: { host: '127.0.0.1', port: 0 }, ...options });
-  const parts = { bus, component, protocol: new JsonProtocol(), sessions: new SessionTable(), nodeName: 'n1' };
+  const parts = {
+    bus,
+    component,
+    protocol: new JsonProtocol(),
+    sessions: new SessionTable(),
+    host: createPlainHost(bus, clock, 'n1'),
+  };
   const gateway = new DeviceGateway({ ...shared, ...parts });
   const seen: string[] = [];
   bus.subscribe('/device/**', ({ topic }) => void seen.push(topic));

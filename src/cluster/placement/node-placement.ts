@@ -163,7 +163,8 @@ export class NodePlacement implements Placement {
     table.set(nodeRow, nodeRowValue(true));
     home.nodesChanged();
     // A role that needs a second node or the registry must not keep the first node of a cluster from becoming ready.
-    if (!view.strict && role.confirmAlone !== false) this.#deps.startup.add(`placement of ${name}`, home.ready);
+    if (!view.strict && role.confirmAlone !== false && role.delaysStartup !== false)
+      this.#deps.startup.add(`placement of ${name}`, home.ready);
     return home;
   }
 

@@ -2,8 +2,7 @@ import { assert } from '../../core/assert.js';
 import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
-import { segmentToText } from '../../core/topic.js';
-import type { BusApi, BusEvent, ConfirmLevel, RespondContext } from '../../spi/bus.js';
+import type { BusApi, ConfirmLevel } from '../../spi/bus.js';
 import type {
   DeviceClient,
   DeviceProtocol,
@@ -13,6 +12,7 @@ import type {
   Sessions,
   SubscribeOutcome,
 } from '../../spi/device.js';
+import type { DeviceHost, PortCommand } from '../../spi/devices.js';
 import type { Startable } from '../../spi/life-cycle.js';
 import { DeviceCommands } from './device-commands.js';
 import { type CheckLogin, DeviceInbox, type InboxDeps } from './device-inbox.js';
@@ -36,8 +36,7 @@ export interface GatewayDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** The name of this node, as in `BusEvent.source`. */
-  readonly nodeName: string;
+  readonly host: DeviceHost;
   /** Checks the `login` items of the protocol. Without it every login is accepted. */
   readonly login?: CheckLogin;
 }
@@ -82,7 +81,7 @@ export class DeviceGateway implements Startable {
   #stopping: Promise<void> | undefined;
 
   constructor(deps: GatewayDeps, options: GatewayOptions = {}) {
-    const { bus, clock, random, logger, nodeName, sessions } = deps;
+    const { bus, clock, random, logger, host, sessions } = deps;
     const counters = this.#counters;
     this.#deps = deps;
     this.partName = `gateway ${deps.component.kind}`;
@@ -101,13 +100,10 @@ export class DeviceGateway implements Startable {
       { level: options.acknowledge ?? 'accepted', timeoutMs: options.acknowledgeTimeoutMs ?? 5000 },
     );
     this.#devices = new OnlineDevices({
-      bus,
-      clock,
-      logger,
-      nodeName,
+      host,
       sessions,
       counters,
-      createResponder: (session) => (event, context) => this.#onCommand(session, event, context),
+      command: (session, command) => this.#onCommand(session, command),
       onGone: (session) => this.#commands.abandon(session),
     });
     this.#inboxes = {
@@ -119,6 +115,7 @@ export class DeviceGateway implements Startable {
       commands: this.#commands,
       publisher,
       counters,
+      host,
       login: deps.login,
       refuse: (...refused) => this.#refuse(...refused),
     };
@@ -137,7 +134,7 @@ export class DeviceGateway implements Startable {
   async start(): Promise<void> {
     assert(!this.#started, 'a gateway that was not started before');
     this.#started = true;
-    this.#devices.start(`${this.partName} takeover`);
+    this.#devices.start();
     try {
       await this.#deps.component.start((client) => this.#onClient(client));
     } catch (error) {
@@ -164,10 +161,7 @@ export class DeviceGateway implements Startable {
       onSubscribe: (filter) => this.#onSubscribe(client, inbox, filter),
       // Filters of one device may overlap, so its session ends with the connection and not with a filter.
       onUnsubscribe: () => undefined,
-      onClosed: (end) => {
-        inbox.close();
-        this.#devices.remove(client, end);
-      },
+      onClosed: (end) => inbox.close(() => this.#devices.remove(client, end)),
     });
   }
 
@@ -178,14 +172,21 @@ export class DeviceGateway implements Startable {
       if (device !== undefined || this.#deps.component.isShared !== true) this.#counters.filtersRefused += 1;
       return 'not-authorized';
     }
-    const session = this.#deps.sessions.open(device, client);
-    return session !== undefined && this.#devices.find(session) !== undefined ? 'granted' : 'overloaded';
+    return inbox.takeOver(device);
   }
 
   #refuse(client: DeviceClient, topic: string, outcome: MessageOutcome, why: string): MessageOutcome {
     this.#counters.messagesRefused += 1;
     const { clientId, remote } = client;
     this.#lastRefused = { clientId, remote, topic, outcome, why, timeMs: this.#deps.clock.wallMs() };
+    const [session, other] = this.#deps.sessions.of(client);
+    if (session !== undefined && other === undefined) {
+      this.#deps.host.log(
+        session.device,
+        outcome.endsWith('-invalid') ? 'unreadable' : 'refused',
+        `${topic} ${why}`.trim(),
+      );
+    }
     if (this.#warned.has(client)) return outcome;
     // One line for each connection is enough: a device that is wrong once is wrong with every message.
     this.#warned.add(client);
@@ -193,12 +194,11 @@ export class DeviceGateway implements Startable {
     return outcome;
   }
 
-  async #onCommand(session: DeviceSession, event: BusEvent, context: RespondContext): Promise<unknown> {
+  async #onCommand(session: DeviceSession, command: PortCommand): Promise<unknown> {
     this.#counters.commands += 1;
-    const name = segmentToText(event.captures['name'] ?? '');
     try {
       const via = this.#devices.find(session)?.via;
-      const output = await this.#commands.run({ session, via, name, input: event.value, cancel: context.cancel });
+      const output = await this.#commands.run({ session, via, ...command });
       this.#counters.commandsAnswered += 1;
       return output;
     } catch (error) {

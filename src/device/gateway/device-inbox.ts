@@ -1,3 +1,4 @@
+import { findDataFault } from '../../core/data.js';
 import { errorText } from '../../core/errors.js';
 import type {
   DecodedItem,
@@ -9,8 +10,10 @@ import type {
   DeviceSession,
   MessageOutcome,
   Sessions,
+  SubscribeOutcome,
   TransportMessage,
 } from '../../spi/device.js';
+import type { DeviceHost, DeviceVerdict } from '../../spi/devices.js';
 import type { DeviceCommands } from './device-commands.js';
 import type { DevicePublisher } from './device-publisher.js';
 import type { GatewayCounters } from './gateway-counters.js';
@@ -24,6 +27,7 @@ export interface InboxDeps {
   readonly protocol: DeviceProtocol;
   readonly needsLogin: boolean;
   readonly isShared: boolean;
+  readonly host: DeviceHost;
   readonly sessions: Sessions;
   readonly devices: OnlineDevices;
   readonly commands: DeviceCommands;
@@ -34,6 +38,7 @@ export interface InboxDeps {
   readonly refuse: (client: DeviceClient, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
 }
 
+type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' }>;
 type Outcome = MessageOutcome | Promise<MessageOutcome>;
 
 /** Handles the messages of one client, in order. */
@@ -45,6 +50,8 @@ export class DeviceInbox {
   /** The end of the last message that later ones must wait for. */
   #tail: Promise<MessageOutcome> | undefined;
   #waiting = 0;
+  /** How often the directory was asked. */
+  #admissions = 0;
   #isClosed = false;
 
   constructor(deps: InboxDeps, client: DeviceClient) {
@@ -52,16 +59,46 @@ export class DeviceInbox {
     this.#client = client;
   }
 
-  /** Messages that still wait must not open a session for a client that has gone. */
-  close(): void {
-    this.#isClosed = true;
+  /** The client has gone. Calls `done` after its messages that still wait: many devices send one and hang up. */
+  close(done: () => void): void {
+    const end = (): void => {
+      this.#isClosed = true;
+      done();
+    };
+    if (this.#tail === undefined) end();
+    else void this.#tail.then(end, end);
+  }
+
+  /** The client asks for the commands of a device. If the directory must be asked, it gets them after the answer. */
+  takeOver(device: DeviceRef): SubscribeOutcome {
+    const { host, devices, counters, isShared } = this.#deps;
+    if (this.#waiting >= waitingMax) return 'overloaded';
+    const open = (verdict: DeviceVerdict): SubscribeOutcome => {
+      if (verdict === 'admitted') {
+        return devices.open({ device }, this.#client) === undefined ? 'overloaded' : 'granted';
+      }
+      counters.filtersRefused += 1;
+      return 'not-authorized';
+    };
+    const verdict = host.admit(device);
+    if (typeof verdict === 'string') return open(verdict);
+    const finish = async (): Promise<MessageOutcome> => {
+      const [answer] = await Promise.all([verdict, this.#tail]);
+      // On a broker, a client that is no known device may still watch the topics.
+      const mayStay = open(answer) === 'granted' || (isShared && answer === 'not-authorized');
+      if (!mayStay) this.#client.close(answer === 'not-authorized' ? answer : 'overloaded');
+      return 'taken';
+    };
+    void this.#hold(finish());
+    return 'granted';
   }
 
   /** Whether the client may speak for a device, or get its commands. */
   allows({ device, via }: DeviceOrigin): boolean {
     const identity = this.#identity;
     if (identity === undefined ? this.#deps.needsLogin : !isSameDevice(identity, via ?? device)) return false;
-    return this.#client.allows(device);
+    // For a child the directory decides, see `#admit`.
+    return this.#client.allows(via ?? device);
   }
 
   onMessage(message: TransportMessage): Outcome {
@@ -89,8 +126,12 @@ export class DeviceInbox {
       const isOtherTopic = decoded.fault === 'topic-invalid' && this.#deps.isShared;
       return isOtherTopic ? decoded.fault : this.#refuse(message, decoded.fault, decoded.why);
     }
-    if ('kind' in decoded && decoded.kind !== 'login') return this.#onItem(decoded, message);
-    const outcome = this.#onItems('kind' in decoded ? [decoded] : decoded, message, 0, 'taken');
+    const isPlain = 'kind' in decoded && decoded.kind !== 'login';
+    const admissions = this.#admissions;
+    const outcome = isPlain
+      ? this.#onItem(decoded, message)
+      : this.#onItems('kind' in decoded ? [decoded] : decoded, message, 0, 'taken');
+    if (isPlain && admissions === this.#admissions) return outcome;
     return typeof outcome === 'string' || this.#tail !== undefined ? outcome : this.#hold(outcome);
   }
 
@@ -114,13 +155,18 @@ export class DeviceInbox {
     if (this.#isClosed) return this.#refuse(message, 'retry', 'the connection ended before the message was handled');
     if (item.kind === 'send') return this.#send(item.message);
     if (item.kind === 'login') return this.#logIn(item, message);
-    const { sessions, devices, publisher, commands, counters } = this.#deps;
+    const { sessions, devices } = this.#deps;
     if (item.kind === 'offline') {
       const session = sessions.find(item.device);
       // The will of an old connection must not end the session of a new one.
       if (session?.client === this.#client) devices.leave(session);
       return 'taken';
     }
+    return this.#onVerdict(this.#admit(item), item, message);
+  }
+
+  #onAdmitted(item: DeviceItem, message: TransportMessage): Outcome {
+    const { devices, publisher, commands, counters } = this.#deps;
     const session = this.#sessionFor(item, item.kind === 'online' || this.#client.takesOver === true);
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
     devices.heard(session, item);
@@ -130,6 +176,34 @@ export class DeviceInbox {
     if (match === 'late') counters.repliesLate += 1;
     else if (match === 'unknown') counters.repliesUnknown += 1;
     return 'taken';
+  }
+
+  /** Asks about a device that is not online here, and about its parent. */
+  #admit(origin: DeviceOrigin): DeviceVerdict | Promise<DeviceVerdict> {
+    const { sessions, host } = this.#deps;
+    const { device, via } = origin;
+    const session = sessions.find(device);
+    // `#sessionFor` refuses what the client may not send.
+    if ((session !== undefined && via === undefined) || !this.allows(origin)) return 'admitted';
+    const own = (parent: DeviceVerdict): DeviceVerdict | Promise<DeviceVerdict> =>
+      parent !== 'admitted' || session?.client === this.#client
+        ? parent
+        : host.admit(device, via, !this.#client.allows(device));
+    const parent = via === undefined ? 'admitted' : this.#admit({ device: via });
+    return typeof parent === 'string' ? own(parent) : parent.then(own);
+  }
+
+  #onVerdict(verdict: DeviceVerdict | Promise<DeviceVerdict>, item: DeviceItem, message: TransportMessage): Outcome {
+    if (verdict === 'admitted') return this.#onAdmitted(item, message);
+    const name = `${item.device.product}/${item.device.id}`;
+    if (verdict === 'unavailable') return this.#refuse(message, 'retry', `the record of ${name} is out of reach`);
+    if (typeof verdict === 'string') {
+      return this.#refuse(message, 'not-authorized', `the device directory refuses ${name}`);
+    }
+    this.#admissions += 1;
+    // Bytes in the item may be a part of the payload, which is valid only during this call.
+    const kept = findDataFault(item) === undefined ? structuredClone(item) : item;
+    return verdict.then((answer) => this.#onVerdict(answer, kept, message));
   }
 
   /** The device's session; a new one if it has none. */
@@ -145,7 +219,7 @@ export class DeviceInbox {
     if (session?.client === this.#client) return session;
     if (!this.allows(origin)) return 'not-authorized';
     if (session !== undefined && !takesOver && origin.via === undefined) return session;
-    return sessions.open(origin.device, this.#client) ?? 'overloaded';
+    return devices.open(origin, this.#client) ?? 'overloaded';
   }
 
   async #logIn(login: DecodedItem & { kind: 'login' }, message: TransportMessage): Promise<MessageOutcome> {
@@ -155,7 +229,7 @@ export class DeviceInbox {
       : 'the client may not speak for it';
     if (why === undefined) {
       this.#identity = device;
-      return this.#onItem({ kind: 'online', device }, message);
+      return this.#onAdmitted({ kind: 'online', device }, message);
     }
     if (refusal !== undefined) this.#send(refusal);
     return this.#turnAway(message, `the login of ${device.product}/${device.id} was refused: ${why}`);

@@ -52,6 +52,7 @@ export class DevicePublisher {
       decoded.kind === 'report'
         ? { product, device: id, timeMs, properties: decoded.properties }
         : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
+    this.#keep(known, decoded, timeMs);
     const options = { key: known?.orderKey ?? orderKeyOf(session.device), headers: message.headers };
     try {
       if (message.qos > 0 && this.#acknowledge.level !== 'accepted') {
@@ -64,6 +65,13 @@ export class DevicePublisher {
     } catch (error) {
       return this.#onFault(session, topic, error);
     }
+  }
+
+  #keep(known: OnlineDevice | undefined, decoded: PublishedMessage, timeMs: number): void {
+    if (decoded.kind !== 'report') return;
+    // A device whose clock is ahead must not hide its later values.
+    const keptMs = decoded.timeMs === undefined ? timeMs : Math.min(timeMs, this.#deps.clock.wallMs());
+    known?.attached.report(decoded.properties, keptMs);
   }
 
   async #confirm(

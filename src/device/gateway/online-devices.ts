@@ -1,8 +1,4 @@
-import { after, type Clock } from '../../core/clock.js';
-import { commandPattern, onlinePattern, reportTopic } from '../../core/device-topic.js';
-import { ClusterError } from '../../core/errors.js';
-import { segmentToText } from '../../core/topic.js';
-import type { BusEvent, BusSubscription, RespondHandler } from '../../spi/bus.js';
+import { reportTopic } from '../../core/device-topic.js';
 import type {
   ClientEnd,
   DeviceClient,
@@ -12,15 +8,15 @@ import type {
   SessionEvent,
   Sessions,
 } from '../../spi/device.js';
+import type { AttachedDevice, DeviceHost, PortCommand } from '../../spi/devices.js';
 import type { GatewayCounters } from './gateway-counters.js';
-import { announceOffline, announceOnline, type PresenceDeps } from './presence.js';
 
 /** What the online devices of a gateway need. */
-export interface OnlineDevicesDeps extends PresenceDeps {
+export interface OnlineDevicesDeps {
+  readonly host: DeviceHost;
   readonly sessions: Sessions;
   readonly counters: GatewayCounters;
-  /** Makes the handler for the commands of one device. */
-  readonly createResponder: (session: DeviceSession) => RespondHandler;
+  readonly command: (session: DeviceSession, command: PortCommand) => Promise<unknown>;
   /** A device has gone: its commands cannot be answered any more. */
   readonly onGone: (session: DeviceSession) => void;
 }
@@ -29,20 +25,15 @@ export interface OnlineDevicesDeps extends PresenceDeps {
 export interface OnlineDevice {
   readonly reportTopic: string;
   readonly orderKey: string;
-  via?: DeviceRef | undefined;
+  readonly via: DeviceRef | undefined;
+  readonly attached: AttachedDevice;
 }
 
-/**
- * The devices that a gateway's clients carry. Each of them is announced on the bus and has a responder for its commands. Only the node
- * that holds the device has that responder, so a command to a device that is not connected fails at once with `no-responders`.
- *
- * When a device appears at another node, it is dropped here. If two nodes got it within `concurrentMs` of each other, each by its own
- * clock, the node with the greater name keeps it.
- */
+/** The devices that a gateway's clients carry. It keeps the session table and the node's device host in step. */
 export class OnlineDevices {
   readonly #deps: OnlineDevicesDeps;
   readonly #clients = new Set<DeviceClient>();
-  readonly #states = new Map<DeviceSession, DeviceState>();
+  readonly #states = new Map<DeviceSession, OnlineDevice>();
   readonly #releases: (() => void)[] = [];
 
   constructor(deps: OnlineDevicesDeps) {
@@ -53,12 +44,12 @@ export class OnlineDevices {
     return this.#states.size;
   }
 
-  /** Begins to follow the sessions and the devices of other nodes. `id` names the bus subscription. */
-  start(id: string): void {
-    const { bus, sessions } = this.#deps;
-    this.#releases.push(sessions.listen((event) => this.#onSession(event)));
-    const elsewhere = bus.subscribe(onlinePattern, (event) => this.#onOnlineElsewhere(event), { id, local: false });
-    this.#releases.push(() => elsewhere.stop());
+  start(): void {
+    const { host, sessions } = this.#deps;
+    this.#releases.push(
+      host.open(),
+      sessions.listen((event) => this.#onSession(event)),
+    );
   }
 
   /** Ends the sessions of clients that a component has left connected, because other gateways of the node may use the same table. */
@@ -74,25 +65,31 @@ export class OnlineDevices {
 
   /** A client has gone, and its devices with it. */
   remove(client: DeviceClient, end: ClientEnd): void {
-    for (const session of this.#deps.sessions.of(client)) {
-      const state = this.#states.get(session);
-      if (state !== undefined) state.end = end;
-      this.#deps.sessions.close(session);
-    }
+    for (const session of this.#deps.sessions.of(client)) this.#close(session, end);
     this.#clients.delete(client);
+  }
+
+  /** Gives a device to a client. Returns `undefined` if there is no room, or the client has gone. */
+  open(origin: DeviceOrigin, client: DeviceClient): DeviceSession | undefined {
+    const session = this.#clients.has(client) ? this.#deps.sessions.open(origin.device, client) : undefined;
+    if (session === undefined || this.#states.has(session)) return session;
+    this.#deps.counters.online += 1;
+    this.#attach(session, origin);
+    return session;
   }
 
   /** A device has sent something. */
   heard(session: DeviceSession, origin: DeviceOrigin): void {
-    const state = origin.via === undefined ? undefined : this.#states.get(session);
-    if (state !== undefined) state.via = origin.via;
+    const state = this.#states.get(session);
+    const { via } = origin;
+    if (state === undefined) return;
+    if (via === undefined || (via.id === state.via?.id && via.product === state.via.product)) state.attached.heard();
+    else this.#attach(session, origin);
   }
 
   /** A device is offline by a message, while its client stays. */
   leave(session: DeviceSession): void {
-    const state = this.#states.get(session);
-    if (state !== undefined) state.end = 'left';
-    this.#deps.sessions.close(session);
+    this.#close(session, 'reported');
   }
 
   /** What is kept for a device; `undefined` if another gateway of this node carries it. */
@@ -101,81 +98,46 @@ export class OnlineDevices {
   }
 
   #onSession(event: SessionEvent): void {
-    if (event.kind === 'closed') {
-      this.#detach(event.session, true);
-      return;
-    }
-    if (event.kind === 'replaced') {
-      this.#detach(event.previous, false);
-      this.#disconnect(event.previous.client);
-    }
-    if (this.#clients.has(event.session.client)) this.#attach(event.session);
+    if (event.kind !== 'replaced' || !this.#states.delete(event.previous)) return;
+    this.#deps.onGone(event.previous);
+    this.#disconnect(event.previous.client, 'taken-over');
   }
 
-  #attach(session: DeviceSession): void {
-    const { clock, sessions, logger, counters } = this.#deps;
-    const { device } = session;
-    const responder = this.#respond(session);
-    if (responder instanceof ClusterError) {
-      // A device that cannot get commands is not online. Its next message tries again.
-      logger.error('the bus refused the commands of a device', { device, error: responder });
-      sessions.close(session);
-      return;
-    }
-    this.#states.set(session, {
-      responder,
-      reportTopic: reportTopic(device),
-      orderKey: orderKeyOf(device),
-      openedAt: clock.now(),
-      end: 'lost',
-      moved: false,
+  #attach(session: DeviceSession, { via, onlineForMs }: DeviceOrigin): void {
+    const { device, client } = session;
+    const attached = this.#deps.host.attach(device, {
+      clientId: client.clientId,
+      remote: client.remote,
+      via,
+      onlineForMs: onlineForMs ?? client.onlineForMs,
+      command: (command) => this.#deps.command(session, command),
+      drop: (reason) => {
+        this.#close(session, reason);
+        if (reason === 'moved' || reason === 'kicked') {
+          this.#disconnect(client, reason === 'moved' ? 'taken-over' : 'not-authorized');
+        }
+      },
     });
-    counters.online += 1;
-    announceOnline(this.#deps, session);
+    // A subscriber of `online` may have ended the session already.
+    if (this.#deps.sessions.find(device) !== session) return attached.close('lost');
+    this.#states.set(session, { attached, via, reportTopic: reportTopic(device), orderKey: orderKeyOf(device) });
   }
 
-  #respond(session: DeviceSession): BusSubscription | ClusterError {
-    try {
-      return this.#deps.bus.respond(commandPattern(session.device), this.#deps.createResponder(session));
-    } catch (error) {
-      return ClusterError.from(error, 'internal');
-    }
-  }
-
-  #detach(session: DeviceSession, isOffline: boolean): void {
+  #close(session: DeviceSession, reason: string): void {
+    const { sessions, counters, onGone } = this.#deps;
     const state = this.#states.get(session);
-    if (state === undefined) return;
+    if (!sessions.close(session)) return;
     this.#states.delete(session);
-    state.responder.stop();
-    this.#deps.onGone(session);
-    // A device that is online at another node must not be announced as offline.
-    if (!isOffline || state.moved) return;
-    this.#deps.counters.offline += 1;
-    announceOffline(this.#deps, session, state.end);
+    onGone(session);
+    counters[reason === 'moved' ? 'moved' : 'offline'] += 1;
+    state?.attached.close(reason);
   }
 
-  /** Disconnects a client whose last device another client has taken over. A client with more devices stays. */
-  #disconnect(client: DeviceClient): void {
+  /** Disconnects a client that has lost its last device. A client with more devices stays. */
+  #disconnect(client: DeviceClient, reason: 'taken-over' | 'not-authorized'): void {
     if (!this.#clients.has(client) || this.#deps.sessions.of(client).length > 0) return;
-    this.#deps.counters.takenOver += 1;
-    client.close('taken-over');
-  }
-
-  #onOnlineElsewhere(event: BusEvent): void {
-    const { sessions, clock, nodeName, counters } = this.#deps;
-    const { product = '', device = '' } = event.captures;
-    const session = sessions.find({ product: segmentToText(product), id: segmentToText(device) });
-    const state = session === undefined ? undefined : this.#states.get(session);
-    if (session === undefined || state === undefined || event.source === nodeName) return;
-    const isConcurrent = clock.now() < after(state.openedAt, concurrentMs);
-    if (isConcurrent && nodeName > event.source) {
-      announceOnline(this.#deps, session);
-      return;
-    }
-    state.moved = true;
-    counters.moved += 1;
-    sessions.close(session);
-    this.#disconnect(session.client);
+    if (reason === 'taken-over') this.#deps.counters.takenOver += 1;
+    client.close(reason);
   }
 }
 
@@ -183,15 +145,3 @@ export class OnlineDevices {
 export function orderKeyOf({ product, id }: DeviceRef): string {
   return `${product}/${id}`;
 }
-
-interface DeviceState extends OnlineDevice {
-  readonly responder: BusSubscription;
-  readonly openedAt: ReturnType<Clock['now']>;
-  /** How the device's client has ended. */
-  end: ClientEnd;
-  /** The device is online at another node. */
-  moved: boolean;
-}
-
-/** Longer than an event needs to reach every node, and shorter than a device needs to move away and come back. */
-const concurrentMs = 1000;

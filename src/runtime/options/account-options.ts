@@ -32,6 +32,8 @@ export interface Role {
   readonly serve?: readonly string[];
   /** Streams of this cluster that an edge may copy to its own, by name; `*` means every stream. @defaultValue none */
   readonly follow?: readonly string[];
+  /** Devices that the account may see and command: `*`, `boiler/*`, `boiler/b1`, or a label such as `site=north`. @defaultValue none */
+  readonly devices?: readonly string[];
   /** Areas of the console that it may look at, such as `devices`; `*` means every area. @defaultValue none */
   readonly view?: readonly string[];
   /** Areas of the console that it may look at and change; `*` means every area. @defaultValue none */
@@ -115,6 +117,7 @@ function mergeRights(given: readonly Role[]): Rights {
     call: all('call'),
     serve: all('serve'),
     follow: all('follow'),
+    devices: all('devices'),
     view: all('view'),
     manage: all('manage'),
   };

@@ -15,6 +15,7 @@ import type {
 } from '../../../src/spi/device.js';
 import { FakeComponent } from '../fake-client.js';
 import { PlainCluster } from '../plain-bus.js';
+import { createPlainHost } from '../plain-host.js';
 
 describe('a device gateway', () => {
   it('publishes reports and events where rules look for them', async () => {
@@ -25,7 +26,10 @@ describe('a device gateway', () => {
     client.say('boiler/b1/event/opened', '');
     const shared = { product: 'boiler', device: 'b1', timeMs: 1_767_225_600_000 };
     assert.deepEqual(told(), [
-      ['/device/boiler/b1/online', { ...shared, node: 'n1', clientId: 'any name', remote: '10.0.0.9:5000' }],
+      [
+        '/device/boiler/b1/online',
+        { ...shared, node: 'n1', clientId: 'any name', remote: '10.0.0.9:5000', version: 1_767_225_600_000_002 },
+      ],
       ['/device/boiler/b1/message/property/report', { ...shared, properties: { temperature: 21.5 } }],
       ['/device/boiler/b1/message/event/overheat', { ...shared, event: 'overheat', data: { limit: 90 } }],
       ['/device/boiler/b1/message/event/opened', { ...shared, event: 'opened', data: undefined }],
@@ -350,7 +354,7 @@ describe('a device gateway', () => {
         ['b1/online', 'b1/online', 'b2/online', 'b2/message/property/report', 'b1/online'],
       );
       assert.equal(gateway.counters.takenOver, 1);
-      assert.deepEqual(cluster.responders(), ['/device/boiler/b2/command/*', '/device/boiler/b1/command/*']);
+      assert.deepEqual(cluster.responders(), ['/device/*/*/command/*']);
     });
 
     it('fails the commands that wait at the old client', async () => {
@@ -379,7 +383,6 @@ describe('a device gateway', () => {
       );
       assert.deepEqual([one.gateway.counters.devices, two.gateway.counters.devices], [0, 1]);
       assert.equal(one.gateway.counters.moved, 1);
-      assert.deepEqual(one.cluster.responders(), ['/device/boiler/b1/command/*']);
     });
 
     it('stays at one node when two take the device up at the same moment', async () => {
@@ -393,7 +396,7 @@ describe('a device gateway', () => {
         two.component.connect('b').ask('boiler/b1/command/+');
         const holders = [one, two].filter(({ gateway }) => gateway.counters.devices === 1);
         assert.equal(holders.length, 1);
-        assert.equal(holders[0]?.name, 'n2');
+        assert.equal(holders[0]?.name, second);
       }
     });
   });
@@ -416,7 +419,6 @@ describe('a device gateway', () => {
     cluster.refuse = new ClusterError('stopped', 'the bus has stopped');
     const client = component.connect('c');
     assert.equal(client.say('boiler/b1/report', {}), 'retry');
-    assert.equal(gateway.counters.devices, 0);
     cluster.refuse = undefined;
     assert.equal(client.say('boiler/b1/report', {}), 'no-subscribers');
     assert.equal(gateway.counters.devices, 1);
@@ -430,7 +432,13 @@ describe('a device gateway', () => {
     const sessions = new SessionTable();
     const { random } = simulator;
     const shared = { bus: cluster.bus('n1'), protocol: new JsonProtocol(), sessions, clock: simulator };
-    const gateway = new DeviceGateway({ ...shared, component, random, logger: silentLogger, nodeName: 'n1' });
+    const gateway = new DeviceGateway({
+      ...shared,
+      component,
+      random,
+      logger: silentLogger,
+      host: createPlainHost(shared.bus, simulator, 'n1'),
+    });
     await assert.rejects(gateway.start(), { code: 'address-in-use' });
     assert.equal(cluster.bus('n2').publish('/device/a/b/online', 1).nodes, 0);
     await gateway.stop();
@@ -483,7 +491,7 @@ async function startGateway(options: GatewayOptions = {}, parts: GatewayParts = 
     clock: simulator,
     random: simulator.random,
     logger,
-    nodeName: name,
+    host: createPlainHost(cluster.bus(name), simulator, name),
   };
   const gateway = new DeviceGateway(deps, options);
   await gateway.start();
