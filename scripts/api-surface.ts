@@ -10,6 +10,7 @@ export type ReadText = (path: string) => string | undefined;
 export const entryPoints: Readonly<Record<string, string>> = {
   scalebus: 'src/index.ts',
   'scalebus/testing': 'src/testing/index.ts',
+  'scalebus/browser': 'src/clients/browser/index.ts',
   'scalebus/nestjs': 'src/clients/nestjs/index.ts',
   'scalebus/nestjs/microservices': 'src/clients/nestjs/microservices.ts',
 };

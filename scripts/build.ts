@@ -10,6 +10,7 @@ execFileSync(process.execPath, ['node_modules/typescript-native/bin/tsc', '-p', 
 writeCommonjsTypes([
   'dist/index',
   'dist/testing/index',
+  'dist/clients/browser/index',
   'dist/clients/nestjs/index',
   'dist/clients/nestjs/microservices',
 ]);

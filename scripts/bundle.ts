@@ -140,6 +140,20 @@ for (const format of ['esm', 'cjs'] as const) {
   });
 }
 
+// One file without imports, so that a page can also load it without a bundler.
+for (const format of ['esm', 'cjs'] as const) {
+  await build({
+    absWorkingDir: checkout,
+    entryPoints: ['src/clients/browser/index.ts'],
+    outfile: join(outdir, `clients/browser/index.${format === 'cjs' ? 'cjs' : 'js'}`),
+    bundle: true,
+    format,
+    platform: 'browser',
+    target: 'es2022',
+    logLevel: 'warning',
+  });
+}
+
 function usePublicEntry(bundler: PluginBuild): void {
   bundler.onResolve({ filter: /^\.\.\// }, () => ({ path: 'scalebus', external: true }));
 }

@@ -84,6 +84,7 @@ export { createNode } from './runtime/create-node.js';
 export type { GuestNode, MemberView } from './runtime/guest-node.js';
 export type { KeyRing } from './runtime/key-ring.js';
 export type { MembersEvent } from './runtime/members-stream.js';
+export { type DefinedEvent, defineEvent, type EventDefinition } from './bus/define-event.js';
 export { loadProducts } from './runtime/products/load-products.js';
 export { loadDeviceProtocol, type ProtocolSource } from './runtime/products/load-protocol.js';
 export type { CommandModel, EventModel, ProductModel, ProductPolicy, ThingModel, ValueModel } from './spi/product.js';

@@ -122,6 +122,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   runtime: [...base, ...protocols, ...innerModules],
   cli: [...base, ...protocols, ...innerModules, 'runtime'],
   testing: [...base, ...protocols, ...innerModules, 'runtime'],
+  'clients/browser': [...base, 'bus', 'cluster/rpc'],
   'clients/nestjs': [...base, 'cluster/rpc', 'runtime'],
   // src/index.ts
   '.': [...base, ...protocols, ...innerModules, 'runtime'],
@@ -168,7 +169,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
   stream: [...rxjs],
   network: [{ name: /^mqtt-packet$/ }],
   rule: [{ name: /^@marcbachmann\/cel-js(\/|$)/ }, { name: /^yaml$/ }, { name: /^croner$/ }],
-  console: [{ name: /^node:http$/ }],
+  console: [{ name: /^(node:(http|stream)|ws)$/ }],
   'registry/external': [
     { name: /^(node:(net|tls|https?|stream\/consumers)|yaml)$/ },
     { name: /^(mysql2\/promise|pg)$/, dynamic: true },
@@ -207,7 +208,7 @@ export const mayNameBuffer: ReadonlySet<string> = new Set([
 export const loadsModules: RegExp = /^src\/(cli\/load-extensions|runtime\/resources\/resource-code)\.ts$/;
 
 /** Files that may read the real clock and real randomness. */
-export const realTime: RegExp = /^src\/(runtime\/|testing\/(sim-cli|real-[\w-]+)\.ts$)/;
+export const realTime: RegExp = /^src\/(runtime\/|clients\/browser\/|testing\/(sim-cli|real-[\w-]+)\.ts$)/;
 
 /**
  * The module that a file of `src` belongs to: the longest folder that `mayImport` names, `.` for `src/index.ts`,

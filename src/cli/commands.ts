@@ -139,6 +139,7 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     .option('--insecure', 'listen beyond loopback without a key, and let in every device')
     .option('--http <HOST:PORT>', 'show the cluster to browsers, probes and Prometheus on this address')
     .option('--http-accounts', 'the console always needs a login, also before an account has rights for it')
+    .option('--http-origin <URL>', 'another site whose pages may use scalebus/browser; can be repeated', gather)
     .option('--http-cert <FILE>', 'certificate for HTTPS; it is read again when it changes')
     .option('--http-key <FILE>', 'private key of --http-cert')
     .option('--http-user <NAME=PASSWORD>', 'user of --http; SCALEBUS_HTTP_USERS is safer; can be repeated', gather)

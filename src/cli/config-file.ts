@@ -32,6 +32,7 @@ const configKeys = {
   http: 'text',
   httpUsers: 'pairs',
   httpAccounts: 'switch',
+  httpOrigins: 'texts',
   httpCert: 'text',
   httpKey: 'text',
   devices: 'texts',

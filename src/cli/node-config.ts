@@ -37,7 +37,7 @@ export interface NodeConfig {
   /** Users of the console with their passwords. */
   readonly httpUsers: Readonly<Record<string, string>>;
   /** More options of the console. */
-  readonly httpOptions?: Pick<ConsoleOptions, 'accounts' | 'tls'>;
+  readonly httpOptions?: Pick<ConsoleOptions, 'accounts' | 'tls' | 'origins'>;
   /** Protocols of the devices of the broker: names, profiles and modules. */
   readonly devices?: readonly string[];
   /** Files with products. */
@@ -81,6 +81,7 @@ export interface NodeFlags {
   readonly http?: string;
   readonly httpUser?: readonly string[];
   readonly httpAccounts?: boolean;
+  readonly httpOrigin?: readonly string[];
   readonly httpCert?: string;
   readonly httpKey?: string;
   readonly devices?: readonly string[];
@@ -157,7 +158,9 @@ function findHttpOptions({ flags, env, file }: Sources): Pick<NodeConfig, 'httpO
     flags.httpCert ?? readVariable(env, 'SCALEBUS_HTTP_CERT') ?? file?.findFile('httpCert'),
     flags.httpKey ?? readVariable(env, 'SCALEBUS_HTTP_KEY') ?? file?.findFile('httpKey'),
   );
-  return (accounts ?? tls) === undefined ? {} : { httpOptions: withoutUndefined({ accounts, tls }) };
+  const origins = flags.httpOrigin ?? readList(env, 'SCALEBUS_HTTP_ORIGINS') ?? file?.findTexts('httpOrigins');
+  const httpOptions = withoutUndefined({ accounts, tls, origins });
+  return Object.keys(httpOptions).length === 0 ? {} : { httpOptions };
 }
 
 function toTls(cert: string | undefined, key: string | undefined): ConsoleOptions['tls'] {

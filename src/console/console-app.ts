@@ -6,6 +6,7 @@ import type { Metrics } from '../spi/metrics.js';
 import { Caller } from './access/caller.js';
 import { type GuardParts, RequestGuard } from './access/request-guard.js';
 import { sessionAnswers } from './access/session-answers.js';
+import { describeServices } from './clients/service-paths.js';
 import type { ConsoleNode } from './console-node.js';
 import { errorToAnswer, jsonAnswer, refusal, textAnswer } from './error-answer.js';
 import { type Answer, type ConsoleRequest, type LiveAnswer, type PlainAnswer, readHeader } from './http-message.js';
@@ -74,7 +75,9 @@ export class ConsoleApp {
   async #answerApi(request: ConsoleRequest, caller: Caller): Promise<Answer> {
     const { routes } = this.#parts;
     const { method, path } = request;
-    if (path === '/api/openapi.json') return jsonAnswer(describeRoutes(routes));
+    if (path === '/api/openapi.json') {
+      return jsonAnswer(describeRoutes(routes, await describeServices(this.#parts.node, caller)));
+    }
     const found = findRoute(routes, method, path);
     if ('methods' in found) {
       const allowed = found.methods.join(', ');

@@ -17,6 +17,7 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
   overloaded: 429,
   remote: 502,
   'link-lost': 502,
+  'not-executed': 503,
   stopped: 503,
   'not-started': 503,
   unavailable: 503,
@@ -26,9 +27,14 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
 
 /** An answer that says in JSON what went wrong, and in `ran` whether the work may have been done. */
 export function errorToAnswer(error: unknown): PlainAnswer {
+  const body = errorToBody(error);
+  return jsonAnswer({ error: body }, statuses[body.code] ?? 500);
+}
+
+/** What a client learns of an error. */
+export function errorToBody(error: unknown): Pick<ClusterError, 'code' | 'message' | 'details' | 'ran'> {
   const { code, message, details, ran } = ClusterError.from(error, 'internal');
-  const body = { error: { code, message: withoutCode(message), details, ran } };
-  return jsonAnswer(body, statuses[code] ?? 500);
+  return { code, message: withoutCode(message), details, ran };
 }
 
 /** An answer with a value as JSON. */

@@ -1,10 +1,11 @@
 import { packageVersion } from '../core/version.js';
+import type { ServicePaths } from './clients/service-paths.js';
 import type { Route } from './route.js';
 import type { Field } from './route-input.js';
 
 /** Describes the routes as an OpenAPI 3.1 document. */
-export function describeRoutes(routes: readonly Route[]): unknown {
-  const paths: Record<string, Record<string, unknown>> = {};
+export function describeRoutes(routes: readonly Route[], services: ServicePaths): unknown {
+  const paths: Record<string, Record<string, unknown>> = { ...services.paths };
   for (const route of routes) {
     const methods = (paths[route.path] ??= {});
     methods[route.method.toLowerCase()] = describeRoute(route);
@@ -15,7 +16,10 @@ export function describeRoutes(routes: readonly Route[]): unknown {
     servers: [{ url: '..' }],
     security: [{ password: [] }, {}],
     paths,
-    components: { schemas: { Error: errorSchema }, securitySchemes: { password: { type: 'http', scheme: 'basic' } } },
+    components: {
+      schemas: { ...services.schemas, Error: errorSchema },
+      securitySchemes: { password: { type: 'http', scheme: 'basic' } },
+    },
   };
 }
 

@@ -1,4 +1,5 @@
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
+import type { Duplex } from 'node:stream';
 import { type Address, addressToText, findAddress, isLoopbackHost } from '../core/address.js';
 import { after } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
@@ -16,6 +17,8 @@ export interface NodeConsole {
   readonly url: string;
   /** Answers requests in a server of the program: `app.use('/console', console.handler)`. It needs no `start`. */
   readonly handler: RequestListener;
+  /** Takes the clients of `scalebus/browser` in a server of the program: `server.on('upgrade', console.upgrade)`. */
+  readonly upgrade: (request: IncomingMessage, socket: Duplex, head: Uint8Array) => void;
   /** Starts to listen. Rejects with `address-in-use`. */
   start(): Promise<void>;
   /** Ends all answers and stops listening. Idempotent. The node does it when it stops. */
@@ -63,6 +66,19 @@ class ConsoleOnNode implements NodeConsole {
 
   readonly handler: RequestListener = (request, response) => void this.#handle(request, response);
 
+  readonly upgrade: NodeConsole['upgrade'] = (request, socket, head) => {
+    // Node's server has removed its own listener, and a reset would end the process.
+    socket.on('error', () => socket.destroy());
+    if (this.#stopping === undefined) {
+      this.#load()
+        .then(({ sockets }) => sockets.upgrade(request, socket, head))
+        .catch((error: unknown) => {
+          this.#node.parts.logger.error('the console could not take a WebSocket client', { error });
+          socket.destroy();
+        });
+    } else socket.destroy();
+  };
+
   start(): Promise<void> {
     this.#starting ??= this.#start();
     return this.#starting;
@@ -86,7 +102,7 @@ class ConsoleOnNode implements NodeConsole {
   async #start(): Promise<void> {
     checkRunning(this.#node);
     const server = await (await this.#load()).createServer();
-    server.on('request', this.handler);
+    server.on('request', this.handler).on('upgrade', this.upgrade);
     await bind(server, this.#listen);
     this.#server = server;
   }

@@ -1,5 +1,6 @@
 import { map } from 'rxjs/internal/operators/map';
 import { Observable } from 'rxjs/internal/Observable';
+import { call, defineService } from '../cluster/rpc/contract.js';
 import { type LossySource, withOverflow } from '../cluster/rpc/sources.js';
 import type { CallContext, ServiceHandlers } from '../cluster/rpc/service-types.js';
 import type { BusEvent, PublishOptions, RequestOptions } from '../spi/bus.js';
@@ -10,6 +11,7 @@ import { streamAccessContract, streamAccessHandlers } from './streams/stream-acc
 import type { RunningParts } from './assemble.js';
 import { cancelOf } from './cancel-of.js';
 import { explainWithSimilar, readSummary } from './console/node-summary.js';
+import { readSchemas } from './console/read-schemas.js';
 import type { NodeEnvironment } from './environment.js';
 import { ForwardedItems } from './forwarded-items.js';
 import {
@@ -30,10 +32,17 @@ import { TopicMeter } from './topic-meter.js';
  */
 export function serveGuests(parts: RunningParts, streams: Streams, environment: NodeEnvironment): TopicMeter {
   const meter = new TopicMeter({ bus: parts.bus, clock: environment.clock });
-  parts.rpc.register(guestContract, guestHandlers(parts, meter, environment), { id: 'node' });
+  const handlers = { ...guestHandlers(parts, meter, environment), schemas: () => readSchemas(parts) };
+  parts.rpc.register(servedContract, handlers, { id: 'node' });
   parts.rpc.register(streamAccessContract, streamAccessHandlers(streams), { id: 'node' });
   return meter;
 }
+
+/** Only consoles ask for schemas. The contract of guests lacks the method, so that it also fits older nodes. */
+const servedContract = defineService(guestContract.name, {
+  version: guestContract.version,
+  methods: { ...guestContract.methods, schemas: call<void, unknown>({ idempotent: true }) },
+});
 
 function guestHandlers(
   parts: RunningParts,

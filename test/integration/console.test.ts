@@ -56,7 +56,7 @@ describe('the console over HTTP', function overHttp() {
     assert.match(await metrics.text(), /^# HELP scalebus_[^]*\n$/);
   });
 
-  it('publishes, requests and calls services', async () => {
+  it('publishes and requests, but calls no built-in service', async () => {
     const node = await startNode('one');
     await open(node);
     node.bus.respond('/double', ({ value }) => Number(value) * 2);
@@ -69,8 +69,7 @@ describe('the console over HTTP', function overHttp() {
     });
     const answer = (await (await post('api/request', { topic: '/double', value: 21 })).json()) as { value: unknown };
     assert.equal(answer.value, 42);
-    const host = (await (await post('api/services/scalebus.node/host', null)).json()) as { name: string };
-    assert.equal(host.name, 'one');
+    assert.equal((await post('api/services/scalebus.node/host', null)).status, 403);
   });
 
   it('says in its errors what to do', async () => {

@@ -80,7 +80,7 @@ export class NodeRpc implements RpcManager, Startable {
   readonly #server: RpcServer;
   readonly #serving: ServingContext;
   readonly #calling: CallingContext;
-  readonly #registrations = new Set<Registration>();
+  readonly #registrations = new Map<Registration, ServiceContract>();
   readonly #clients: RpcClients;
   #whenIdle: (() => void) | undefined;
   #unlisten: Unlisten[] = [];
@@ -177,9 +177,14 @@ export class NodeRpc implements RpcManager, Startable {
       const text = `${contract.name} is registered here already with id ${registration.id}; give another id`;
       throw new ClusterError('invalid-options', text);
     }
-    this.#registrations.add(registration);
+    this.#registrations.set(registration, contract);
     this.#directory.add(registration);
     return { id: registration.id, stop: () => this.#unregister(registration) };
+  }
+
+  /** The contracts that this node serves, with their schemas. */
+  contracts(): readonly ServiceContract[] {
+    return [...new Set(this.#registrations.values())];
   }
 
   client<Methods extends ContractMethods>(
@@ -274,7 +279,7 @@ export class NodeRpc implements RpcManager, Startable {
   }
 
   withdraw(timeoutMs: number): Promise<boolean> {
-    for (const registration of this.#registrations) this.#directory.remove(registration);
+    for (const registration of this.#registrations.keys()) this.#directory.remove(registration);
     const { clock } = this.#deps;
     return new Promise((resolve) => {
       const unlisten = this.#directory.whenKnown(() => {
@@ -313,7 +318,7 @@ export class NodeRpc implements RpcManager, Startable {
     if (this.#stopped) return Promise.resolve();
     this.#stopped = true;
     this.refuse();
-    for (const registration of this.#registrations) this.#unregister(registration);
+    for (const registration of this.#registrations.keys()) this.#unregister(registration);
     this.#endServed('the node stopped');
     this.#clients.stop(reason);
     const stopped = new ClusterError('stopped', reason);

@@ -1,5 +1,7 @@
 import { ClusterError } from '../../core/errors.js';
 import { normalizeTopic, parsePattern } from '../../core/topic.js';
+import { describeEvents } from '../clients/async-api.js';
+import { allowCall, callToAnswer } from '../clients/service-calls.js';
 import { jsonAnswer } from '../error-answer.js';
 import type { LiveAnswer } from '../http-message.js';
 import { LiveFeed } from '../live-feed.js';
@@ -60,13 +62,23 @@ export function busRoutes(parts: RouteParts): readonly Route[] {
       area: 'own',
       summary: 'Calls a method of a service. The body is its input',
       query: { node: optional('name', 'the node that is called; any unless given'), timeoutMs },
-      run: async ({ request, input, caller }) => {
-        caller.require('call', input.text('service'));
+      run: ({ request, input, caller }) => {
         const options = callOptions(request, input.text('node'));
-        return jsonAnswer(
-          await node.rpc.invoke(input.text('service'), input.text('method'), readJson(request), options),
-        );
+        const call = {
+          service: input.text('service'),
+          method: input.text('method'),
+          input: readJson(request),
+          options,
+        };
+        return callToAnswer(allowCall(node, caller, call), parts.clock);
       },
+    },
+    {
+      method: 'GET',
+      path: '/api/asyncapi.json',
+      area: 'own',
+      summary: 'The events that programs have defined, as an AsyncAPI document',
+      run: async ({ caller }) => jsonAnswer(await describeEvents(node, caller)),
     },
   ];
 }

@@ -17,6 +17,10 @@ export interface ConsoleOptions {
   readonly login?: ConsoleLogin;
   /** Finds the user of a request by its headers. With `undefined` the console asks for a password. */
   readonly authenticate?: ConsoleAuthenticate;
+  /** Other sites whose pages may use `scalebus/browser`, such as `https://app.example.com`. @defaultValue none */
+  readonly origins?: readonly string[];
+  /** WebSocket clients at a time. @defaultValue 10000 */
+  readonly socketsMax?: number;
   /** Certificate and key, as PEM texts or as paths of files that are read again when they change. The console then speaks HTTPS. */
   readonly tls?: { readonly cert: string; readonly key: string };
 }

@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto';
-import { createServer as createHttpServer, type Server } from 'node:http';
+import { createServer as createHttpServer, type IncomingMessage, type Server } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { Logins } from '../../console/access/logins.js';
 import { SessionCookies } from '../../console/access/session-cookies.js';
+import { SocketListener, WebSocketOnlyMessage } from '../../console/clients/socket-listener.js';
 import { ConsoleApp } from '../../console/console-app.js';
 import { HttpListener } from '../../console/http-listener.js';
 import { allRoutes } from '../../console/routes/all-routes.js';
@@ -16,6 +17,7 @@ import { serveConsole } from './console-service.js';
 /** A console that can answer requests. */
 export interface OpenConsole {
   readonly listener: HttpListener;
+  readonly sockets: SocketListener;
   /** A server with limits and certificates. It does not listen yet. */
   createServer(): Promise<Server>;
   stop(): void;
@@ -56,20 +58,30 @@ export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenCon
     page: () => Promise.resolve(new Map()),
   });
   const listener = new HttpListener(app);
+  const { origins = [], socketsMax = 10_000 } = options;
+  const sockets = new SocketListener({ node, clock, logger, metrics, audit, guard: app.guard, origins, socketsMax });
   const files = new WatchedFiles(node.parts);
   return {
     listener,
-    createServer: async () => Object.assign(await createServer(options.tls, files), { maxConnections: connectionsMax }),
+    sockets,
+    createServer: async () =>
+      Object.assign(await createServer(options.tls, files), { maxConnections: connectionsMax + socketsMax }),
     stop: () => {
       unlisten();
       files.stop();
       listener.stop();
+      sockets.stop();
     },
   };
 }
 
 async function createServer(tls: ConsoleOptions['tls'], files: WatchedFiles): Promise<Server> {
-  const limits = { requestTimeout: requestMs, headersTimeout: requestMs, keepAliveTimeout: 5000 };
+  const limits = {
+    IncomingMessage: WebSocketOnlyMessage as typeof IncomingMessage,
+    requestTimeout: requestMs,
+    headersTimeout: requestMs,
+    keepAliveTimeout: 5000,
+  };
   if (tls === undefined) return createHttpServer(limits);
   const given: readonly unknown[] = [tls.cert, tls.key];
   if (given.includes(undefined)) throw new ClusterError('invalid-options', 'option tls: give cert and key');

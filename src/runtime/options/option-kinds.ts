@@ -176,6 +176,11 @@ const mqttGatewayKinds: Kinds = {
 const consoleKinds: Kinds = {
   listen: kindOf("give host:port, such as '127.0.0.1:7780'", isText),
   users: checkUsers,
+  origins: kindOf(
+    "give a list of sites without a path or a final slash, such as ['https://app.example.com']",
+    (value) => isListOf(value, (one) => typeof one === 'string' && /^[a-z][a-z\d+.-]*:\/\/[a-z\d_.:[\]-]+$/.test(one)),
+  ),
+  socketsMax: (option, value) => checkInteger(option, value, 0, 1_000_000),
   accounts: checkFlag,
   login: checkFunction,
   authenticate: checkFunction,

@@ -4,12 +4,12 @@ import type { NodeParts } from '../node-parts.js';
 
 /** The products of a node. The table is empty until a resource or a file adds one, and loads no other code. */
 export function productsOf(node: { readonly parts: NodeParts }): Products {
-  const table = tables.get(node) ?? new ProductTable();
-  tables.set(node, table);
-  return table;
+  if (!(tableKey in node)) Reflect.defineProperty(node, tableKey, { value: new ProductTable() });
+  return Reflect.get(node, tableKey);
 }
 
-const tables = new WeakMap<object, Products>();
+/** The node holds the table, because a process may have loaded this file twice. */
+const tableKey = Symbol.for('scalebus.products');
 
 class ProductTable implements Products {
   /** The newest of a name comes first. */

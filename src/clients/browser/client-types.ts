@@ -1,0 +1,76 @@
+import type { ContractMethods, MethodDefinition, ServiceContract } from '../../cluster/rpc/contract.js';
+import type { ClusterError } from '../../core/errors.js';
+import type { BusEvent, PublishOptions, Receipt } from '../../spi/bus.js';
+
+/** `closed` is final: after `close()`, or when the node refuses the login. */
+export type BrowserState = 'connected' | 'reconnecting' | 'closed';
+
+/** What the client uses of a WebSocket. */
+export interface WebSocketLike {
+  readonly bufferedAmount: number;
+  send(text: string): void;
+  close(): void;
+  addEventListener(type: 'open' | 'message' | 'error' | 'close', listener: (event: unknown) => void): void;
+}
+
+/** Options of `connect`. Without credentials, the cookies of the page count. */
+export interface BrowserOptions {
+  /** An account of the cluster, or a user of the console. */
+  readonly user?: string;
+  readonly password?: string;
+  /** The function `authenticate` of the console gets it as `authorization: Bearer …`. A function is asked for each connection. */
+  readonly token?: string | (() => string | Promise<string>);
+  /** Called for each change after `connect` has resolved. */
+  readonly onState?: (state: BrowserState, error: ClusterError | undefined) => void;
+  /** Errors that no caller can catch: of handlers, and of subscriptions that were refused. @defaultValue console.error */
+  readonly onError?: (error: ClusterError) => void;
+  /** For places without a global one, such as Node 20 with the package `ws`. */
+  readonly WebSocket?: new (url: string) => WebSocketLike;
+}
+
+/** Options of a call or a stream. */
+export interface BrowserCallOptions {
+  /** @defaultValue 10000; a stream has no limit */
+  readonly timeoutMs?: number;
+  readonly signal?: AbortSignal;
+  /** Calls only this node. */
+  readonly node?: string;
+}
+
+/** A subscription. It goes on after a new connection. */
+export interface BrowserSubscription {
+  /** Resolves when the nodes know it. Rejects with `unauthorized` or `invalid-topic`, and with `cancelled` if it was stopped before. */
+  ready(): Promise<void>;
+  stop(): void;
+}
+
+/** A function for each method of a contract. Channels are not possible. */
+export type BrowserService<Methods extends ContractMethods> = {
+  readonly [Name in keyof Methods]: Methods[Name] extends MethodDefinition<infer Kind, infer In, infer Out>
+    ? Kind extends 'channel'
+      ? never
+      : (input: In, options?: BrowserCallOptions) => Kind extends 'stream' ? AsyncIterable<Out> : Promise<Out>
+    : never;
+};
+
+type EventOptions = Pick<PublishOptions, 'headers' | 'key'>;
+
+/** A connection to a node. Nothing is sent twice or late: without a connection, everything but `subscribe` rejects with `unavailable`. */
+export interface BrowserClient {
+  readonly state: BrowserState;
+  /** `onGap` says that events were missed, with their number if it is known. */
+  subscribe(
+    patterns: string | readonly string[],
+    handler: (event: BusEvent) => unknown,
+    options?: { readonly onGap?: (count: number | undefined) => void },
+  ): BrowserSubscription;
+  publish(topic: string, value: unknown, options?: EventOptions): Promise<Receipt>;
+  /** Resolves with the first answer. */
+  request(topic: string, value?: unknown, options?: EventOptions & Omit<BrowserCallOptions, 'node'>): Promise<BusEvent>;
+  call(service: string, method: string, input?: unknown, options?: BrowserCallOptions): Promise<unknown>;
+  /** The service sends no faster than the items are read. Leaving the loop cancels it. */
+  stream(service: string, method: string, input?: unknown, options?: BrowserCallOptions): AsyncIterable<unknown>;
+  /** `call` and `stream` with the types of a contract. */
+  service<Methods extends ContractMethods>(contract: ServiceContract<Methods>): BrowserService<Methods>;
+  close(): void;
+}

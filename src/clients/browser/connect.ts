@@ -1,0 +1,229 @@
+import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contract.js';
+import { base64ToBytes } from '../../core/base64.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { checkFunction, checkOptionNames, optionError } from '../../core/option-checks.js';
+import type {
+  BrowserCallOptions,
+  BrowserClient,
+  BrowserOptions,
+  BrowserService,
+  BrowserState,
+} from './client-types.js';
+import { askMany, askOnce } from './exchanges.js';
+import { SocketLink } from './socket-link.js';
+
+/**
+ * Connects to the console of a node, or to the first of several that answers. A URL may be relative to the page. Rejects with `unavailable`
+ * or `unauthorized`. After that the client connects again by itself.
+ *
+ * @example
+ * const client = await connect('http://127.0.0.1:7780');
+ * client.subscribe('/device/**', ({ topic, value }) => show(topic, value));
+ */
+export async function connect(urls: string | readonly string[], options: BrowserOptions = {}): Promise<BrowserClient> {
+  checkOptionNames(options, new Set(['user', 'password', 'token', 'onState', 'onError', 'WebSocket']), 'connect');
+  const globals: Pick<BrowserOptions, 'WebSocket'> = globalThis;
+  const Socket = options.WebSocket ?? globals.WebSocket;
+  if (Socket === undefined) throw optionError('WebSocket', 'give a class, such as that of the package ws', Socket);
+  const { user, password, token } = options;
+  const credentials = async (): Promise<object> => ({
+    user,
+    password,
+    token: typeof token === 'function' ? await token() : token,
+  });
+  const addresses = [urls].flat().map(toSocketUrl);
+  if (addresses.length === 0) throw new ClusterError('invalid-options', 'give at least one URL');
+  let tries = 0;
+  const dial = (): SocketLink => new SocketLink(new Socket(addresses[tries++ % addresses.length] ?? ''), credentials);
+  for (;;) {
+    const link = dial();
+    try {
+      await link.ready;
+      return new Client(link, dial, options);
+    } catch (error) {
+      if (tries === addresses.length || link.error?.code === 'unauthorized') throw error;
+    }
+  }
+}
+
+function toSocketUrl(given: string): string {
+  const page = readField(readField(globalThis, 'location'), 'href');
+  const base = typeof page === 'string' ? page : undefined;
+  if (!/^(?:http|ws)s?:\/\//.test(given) && (base === undefined || !/^[./]/.test(given))) {
+    throw optionError('the URL', 'give that of the console, such as http://127.0.0.1:7780', given);
+  }
+  const { origin, pathname } = new URL(given, base);
+  return `${origin.replace(/^http/, 'ws')}${pathname.replace(/\/?(?:api\/socket)?$/, '/api/socket')}`;
+}
+
+const pauseMsMax = 10_000;
+
+class Client implements BrowserClient {
+  state: BrowserState = 'connected';
+  readonly #dial: () => SocketLink;
+  readonly #options: BrowserOptions;
+  readonly #subscriptions = new Set<{ attach(): void; stop(): void }>();
+  #link: SocketLink;
+  #failures = 0;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(link: SocketLink, dial: () => SocketLink, options: BrowserOptions) {
+    this.#link = link;
+    this.#dial = dial;
+    this.#options = options;
+    link.onEnd = (error) => this.#onEnd(error);
+    if (link.error !== undefined) this.#onEnd(link.error);
+  }
+
+  readonly subscribe: BrowserClient['subscribe'] = (topic, handler, options = {}) => {
+    checkFunction('the handler', handler);
+    checkOptionNames(options, new Set(['onGap']), 'subscribe');
+    if (this.state === 'closed') throw this.#notConnected();
+    let settle: ((error?: ClusterError) => void) | undefined;
+    const first = new Promise<ClusterError | undefined>((resolve) => void (settle = resolve));
+    let [hasGap, isAwaited] = [this.state !== 'connected', false];
+    let detach: (() => void) | undefined;
+    const stop = (): void => {
+      this.#subscriptions.delete(own);
+      detach?.();
+      settle?.(new ClusterError('cancelled', 'the subscription was stopped'));
+    };
+    const attach = (): void => {
+      const link = this.#link;
+      const id = link.open(
+        { type: 'subscribe', topic },
+        {
+          take: ({ type, value, count }) => {
+            if (type === 'result') settle?.();
+            if (type === 'event') this.#guard(() => handler(value));
+            else if (type === 'gap' || hasGap) this.#guard(() => options.onGap?.(count));
+          },
+          fail: (error) => {
+            if (link.error !== undefined) hasGap = true;
+            else {
+              settle?.(error);
+              stop();
+              if (hasGap || !isAwaited) this.#report(error);
+            }
+          },
+        },
+      );
+      detach = () => link.cancel(id);
+    };
+    const own = { attach, stop };
+    if (this.state === 'connected') attach();
+    this.#subscriptions.add(own);
+    const ready = async (): Promise<void> => {
+      isAwaited = true;
+      const error = await first;
+      if (error !== undefined) throw error;
+    };
+    return { ready, stop };
+  };
+
+  readonly publish: BrowserClient['publish'] = async (topic, value, options) =>
+    askOnce(this.#use(options, 'headers', 'key'), { ...options, type: 'publish', topic, value });
+
+  readonly request: BrowserClient['request'] = async (topic, value, options) =>
+    askOnce(this.#use(options, 'headers', 'key', 'timeoutMs', 'signal'), { type: 'request', topic, value }, options);
+
+  readonly call: BrowserClient['call'] = async (service, method, input, options) =>
+    askOnce(this.#use(options, 'node', 'timeoutMs', 'signal'), { type: 'call', service, method, input }, options);
+
+  async *stream(service: string, method: string, input?: unknown, options?: BrowserCallOptions): AsyncGenerator {
+    yield* askMany(
+      this.#use(options, 'node', 'timeoutMs', 'signal'),
+      { type: 'stream', service, method, input },
+      options,
+    );
+  }
+
+  service<Methods extends ContractMethods>({ name, methods }: ServiceContract<Methods>): BrowserService<Methods> {
+    const entries = Object.entries(methods).map(
+      ([
+        method,
+        {
+          kind,
+          options: { raw },
+        },
+      ]) => {
+        const read = (value: unknown): unknown =>
+          raw === true && value !== undefined ? base64ToBytes(String(readField(value, 'base64'))) : value;
+        const run = (input: unknown, options?: BrowserCallOptions): unknown =>
+          kind === 'stream'
+            ? mapItems(this.stream(name, method, input, options), read)
+            : this.call(name, method, input, options).then(read);
+        return [method, run];
+      },
+    );
+    return Object.fromEntries(entries);
+  }
+
+  close(): void {
+    this.#close(undefined);
+  }
+
+  #close(error: ClusterError | undefined): void {
+    if (this.state === 'closed') return;
+    clearTimeout(this.#timer);
+    this.#setState('closed', error);
+    this.#link.end(new ClusterError('stopped', 'the client was closed'));
+    for (const subscription of this.#subscriptions) subscription.stop();
+    if (error !== undefined && this.#options.onState === undefined) this.#report(error);
+  }
+
+  /** A login that has ended is tried once more, because the token or cookie may be a new one. */
+  #onEnd(error: ClusterError): void {
+    if (this.state === 'closed' || (this.state === 'reconnecting' && error.code === 'unauthorized')) {
+      this.#close(error);
+      return;
+    }
+    // The random part keeps the clients of a node from coming back at the same moment.
+    const pauseMs = Math.min(pauseMsMax, 250 * 2 ** this.#failures++) * (0.5 + Math.random() / 2);
+    this.#timer = setTimeout(() => this.#guard(() => this.#reconnect()), pauseMs);
+    if (this.state === 'connected') this.#setState('reconnecting', error);
+  }
+
+  async #reconnect(): Promise<void> {
+    const link = (this.#link = this.#dial());
+    link.onEnd = (error) => this.#onEnd(error);
+    await Promise.allSettled([link.ready]);
+    if (link.error !== undefined) return;
+    this.#failures = 0;
+    for (const subscription of this.#subscriptions) this.#guard(() => subscription.attach());
+    this.#setState('connected', undefined);
+  }
+
+  #setState(state: BrowserState, error: ClusterError | undefined): void {
+    this.state = state;
+    this.#guard(() => this.#options.onState?.(state, error));
+  }
+
+  #use(options: object | undefined, ...names: string[]): SocketLink {
+    if (options !== undefined) checkOptionNames(options, new Set(names), 'this method');
+    if (this.state !== 'connected') throw this.#notConnected();
+    return this.#link;
+  }
+
+  #notConnected(): ClusterError {
+    return new ClusterError(this.state === 'closed' ? 'stopped' : 'unavailable', `the client is ${this.state}`, {
+      ran: false,
+    });
+  }
+
+  /** An error of the page's code reaches no other handler. */
+  #guard(run: () => unknown): void {
+    new Promise((resolve) => resolve(run())).catch((error: unknown) =>
+      this.#report(ClusterError.from(error, 'handler-failed')),
+    );
+  }
+
+  #report(error: ClusterError): void {
+    // oxlint-disable-next-line no-console -- a page has no other log
+    (this.#options.onError ?? console.error)(error);
+  }
+}
+
+async function* mapItems(items: AsyncIterable<unknown>, read: (item: unknown) => unknown): AsyncGenerator {
+  for await (const item of items) yield read(item);
+}

@@ -1,0 +1,80 @@
+import { ClusterError } from '../../core/errors.js';
+import type { BrowserCallOptions } from './client-types.js';
+import type { Receiver, SocketLink } from './socket-link.js';
+
+/** The node's own timeout comes first, because it knows more. */
+const graceMs = 1000;
+/** Half of the items that the node may send ahead. */
+const creditStep = 32;
+
+/** Asks a question with one answer. */
+export function askOnce<T>(link: SocketLink, question: object, options: BrowserCallOptions = {}): Promise<T> {
+  return new Promise((resolve, fail) => {
+    begin(
+      link,
+      question,
+      { ...options, timeoutMs: options.timeoutMs ?? 10_000 },
+      { take: ({ value }) => resolve(value), fail },
+    );
+  });
+}
+
+/** Asks a question with many answers, and allows more as they are read. */
+export async function* askMany(link: SocketLink, question: object, options: BrowserCallOptions = {}): AsyncGenerator {
+  const waiting: (ClusterError | { readonly type: string; readonly value: unknown })[] = [];
+  let wake: (() => void) | undefined;
+  const take = (message: (typeof waiting)[number]): void => {
+    waiting.push(message);
+    wake?.();
+  };
+  const sleep = (resolve: () => void): void => void (wake = resolve);
+  const { id, stop } = begin(link, question, options, { take, fail: take });
+  try {
+    for (let count = 1; ; count += 1) {
+      if (waiting.length === 0) await new Promise<void>(sleep);
+      const next = options.signal?.aborted === true ? cancelled() : waiting.shift();
+      if (next instanceof ClusterError) throw next;
+      if (next?.type !== 'item') return;
+      if (count % creditStep === 0) link.send({ type: 'more', id, count: creditStep });
+      yield next.value;
+    }
+  } finally {
+    stop();
+  }
+}
+
+function begin(
+  link: SocketLink,
+  question: object,
+  { signal, ...options }: BrowserCallOptions,
+  receiver: Receiver,
+): { id: number; stop: () => void } {
+  if (signal?.aborted === true) throw cancelled();
+  const stop = (): void => {
+    clearTimeout(timer);
+    signal?.removeEventListener('abort', abort);
+    link.cancel(id);
+  };
+  const fail = (error: ClusterError): void => {
+    stop();
+    receiver.fail(error);
+  };
+  const abort = (): void => fail(cancelled());
+  const take: Receiver['take'] = (message) => {
+    if (message.type === 'result') {
+      link.forget(id);
+      stop();
+    }
+    receiver.take(message);
+  };
+  const id = link.open({ ...options, ...question }, { take, fail });
+  const { timeoutMs } = options;
+  const expire = (): void => fail(new ClusterError('deadline-exceeded', `no answer within ${timeoutMs} ms`));
+  const timer = timeoutMs === undefined ? undefined : setTimeout(expire, Math.min(timeoutMs + graceMs, 2 ** 31 - 1));
+  signal?.addEventListener('abort', abort);
+  return { id, stop };
+}
+
+function cancelled(): ClusterError {
+  return new ClusterError('cancelled', 'the signal was aborted');
+}

@@ -1,0 +1,128 @@
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core/errors.js';
+import { toJson } from '../../core/plain-json.js';
+import type { WebSocketLike } from './client-types.js';
+
+/** A message of the node. */
+export interface NodeMessage {
+  readonly type: 'result' | 'error' | 'event' | 'item' | 'gap' | 'ping' | 'closed';
+  readonly id: number;
+  /** Its type follows from the question, so the receiver names it. */
+  readonly value: never;
+  readonly count?: number;
+  readonly error: {
+    readonly code: ErrorCode;
+    readonly message: string;
+    readonly details?: unknown;
+    readonly ran?: boolean;
+  };
+}
+
+/** Gets the messages of one id. After `fail` nothing follows. */
+export interface Receiver {
+  take(message: NodeMessage): void;
+  fail(error: ClusterError): void;
+}
+
+const connectMs = 15_000;
+/** The node sends a ping every ten seconds. */
+const silenceMs = 25_000;
+const messageBytesMax = 1024 * 1024;
+const waitingBytesMax = 16 * 1024 * 1024;
+
+/** One WebSocket, from its login to its end. */
+export class SocketLink {
+  readonly ready: Promise<void>;
+  /** Why it has ended. */
+  error: ClusterError | undefined;
+  onEnd: ((error: ClusterError) => void) | undefined;
+  readonly #socket: WebSocketLike;
+  readonly #receivers = new Map<number, Receiver>();
+  #lastId = 0;
+  #hasHeard = false;
+  #timer = this.#watch(connectMs);
+
+  constructor(socket: WebSocketLike, credentials: () => Promise<object>) {
+    this.#socket = socket;
+    this.ready = new Promise((resolve, reject) => {
+      this.#receivers.set(0, { take: () => resolve(), fail: () => reject(this.error) });
+    });
+    let why = 'no connection: check the address, and for a page of another site the option origins of the console';
+    socket.addEventListener('open', () => {
+      why = 'the connection has ended';
+      credentials()
+        .then((given) => this.send({ type: 'hello', id: 0, ...given }))
+        .catch((error: unknown) => this.end(ClusterError.from(error, 'unavailable')));
+    });
+    socket.addEventListener('message', (event) => this.#read(String(readField(event, 'data'))));
+    for (const type of ['error', 'close'] as const) {
+      socket.addEventListener(type, (event) =>
+        this.end(new ClusterError('unavailable', why, { cause: readField(event, 'error') })),
+      );
+    }
+  }
+
+  /** Sends a question and returns its id. Throws if nothing was sent. */
+  open(question: object, receiver: Receiver): number {
+    const id = ++this.#lastId;
+    const text = toJson({ ...question, id });
+    if (text.length * 3 > messageBytesMax && new TextEncoder().encode(text).length > messageBytesMax) {
+      throw new ClusterError('too-large', 'a message has at most 1 MiB', { ran: false });
+    }
+    if (this.#socket.bufferedAmount > waitingBytesMax) {
+      throw new ClusterError('overloaded', '16 MiB wait to be sent; await the earlier messages', { ran: false });
+    }
+    this.#socket.send(text);
+    this.#receivers.set(id, receiver);
+    return id;
+  }
+
+  send(message: object): void {
+    if (this.error === undefined) this.#socket.send(JSON.stringify(message));
+  }
+
+  /** The node has answered for the last time. */
+  forget(id: number): void {
+    this.#receivers.delete(id);
+  }
+
+  cancel(id: number): void {
+    if (this.#receivers.delete(id)) this.send({ type: 'cancel', id });
+  }
+
+  end(error: ClusterError): void {
+    if (this.error !== undefined) return;
+    this.error = error;
+    clearTimeout(this.#timer);
+    this.#socket.close();
+    const lost = new ClusterError('link-lost', `no answer, and it may have run: ${withoutCode(error.message)}`, {
+      cause: error,
+    });
+    for (const receiver of this.#receivers.values()) receiver.fail(lost);
+    this.#receivers.clear();
+    this.onEnd?.(error);
+  }
+
+  #read(text: string): void {
+    this.#hasHeard = true;
+    try {
+      const message: NodeMessage = JSON.parse(text);
+      const { type, id, error } = message;
+      const receiver = this.#receivers.get(id);
+      if (type === 'closed') this.end(new ClusterError(error.code, error.message));
+      else if (type === 'error') {
+        this.forget(id);
+        receiver?.fail(new ClusterError(error.code, error.message, error));
+      } else receiver?.take(message);
+    } catch (cause) {
+      this.end(new ClusterError('protocol', 'the other side is no console of scalebus', { cause }));
+    }
+  }
+
+  #watch(delayMs: number): ReturnType<typeof setTimeout> {
+    return setTimeout(() => {
+      if (this.#hasHeard) this.#timer = this.#watch(silenceMs);
+      else this.end(new ClusterError('unavailable', 'the node does not answer'));
+      this.#hasHeard = false;
+    }, delayMs);
+  }
+}

@@ -1,0 +1,49 @@
+import { packageVersion } from '../../core/version.js';
+import type { Caller } from '../access/caller.js';
+import { askEach, type ConsoleNode } from '../console-node.js';
+import { addSchema, type NodeSchemas, takeName } from './node-schemas.js';
+
+/** Describes the defined events of all nodes as an AsyncAPI 3.0 document. The cluster sends what the caller may subscribe to. */
+export async function describeEvents(node: ConsoleNode, caller: Caller): Promise<unknown> {
+  const { answers, missing } = await askEach<NodeSchemas>(node, 'scalebus.node/schemas', undefined, {});
+  const events = new Map(answers.flatMap(({ answer }) => answer.events).map((event) => [event.topic, event]));
+  const channels: Record<string, unknown> = {};
+  const operations: Record<string, unknown> = {};
+  const schemas: Record<string, unknown> = {};
+  const taken = new Set<string>();
+  for (const { topic, description, payload } of [...events.values()].toSorted((left, right) =>
+    left.topic < right.topic ? -1 : 1,
+  )) {
+    const allowed = actions.filter(
+      ({ right }) => caller.allows('view', 'cluster') || caller.allows(right, topic.replaceAll(/[{}]/g, '%')),
+    );
+    if (allowed.length === 0) continue;
+    const name = takeName(taken, topic);
+    const names = Array.from(topic.matchAll(/\{([^}]+)\}/g), ([, one]) => [one, {}]);
+    const messages = { [name]: { name, payload: addSchema(schemas, name, payload) } };
+    channels[name] = {
+      address: topic,
+      description,
+      messages,
+      ...(names.length > 0 && { parameters: Object.fromEntries(names) }),
+    };
+    for (const { action } of allowed) {
+      operations[takeName(taken, `${action} ${name}`)] = { action, channel: { $ref: `#/channels/${name}` } };
+    }
+  }
+  const without =
+    missing.length === 0 ? '' : ` These nodes have not answered: ${missing.map((one) => one.node).join(', ')}.`;
+  return {
+    asyncapi: '3.0.0',
+    info: { title: 'scalebus', version: packageVersion, description: `The events of a cluster.${without}` },
+    defaultContentType: 'application/json',
+    channels,
+    operations,
+    components: { schemas },
+  };
+}
+
+const actions = [
+  { action: 'send', right: 'subscribe' },
+  { action: 'receive', right: 'publish' },
+] as const;

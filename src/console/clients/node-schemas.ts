@@ -1,0 +1,55 @@
+import { errorText, readField } from '../../core/errors.js';
+
+/** The JSON Schemas that one node knows. */
+export interface NodeSchemas {
+  readonly methods: readonly MethodSchemas[];
+  readonly events: readonly {
+    readonly topic: string;
+    readonly description: string | undefined;
+    readonly payload: object;
+  }[];
+}
+
+/** The JSON Schemas of one method. */
+export interface MethodSchemas {
+  readonly service: string;
+  readonly version: string;
+  readonly method: string;
+  readonly input: object;
+  readonly output: object;
+}
+
+/** Converts a schema by Standard JSON Schema. Without one, any value fits, and the description says why. */
+export function toJsonSchema(schema: unknown, side: 'input' | 'output', target: 'draft-2020-12' | 'draft-07'): object {
+  if (schema === undefined) return {};
+  const converter = readField(readField(schema, '~standard'), 'jsonSchema');
+  const convert = readField(converter, side);
+  if (typeof convert !== 'function') {
+    return { description: 'It is checked by a schema that offers no Standard JSON Schema.' };
+  }
+  try {
+    const { $schema: _dialect, ...rest } = JSON.parse(JSON.stringify(Reflect.apply(convert, converter, [{ target }])));
+    return rest;
+  } catch (error) {
+    return { description: `It is checked by a schema that JSON Schema cannot express: ${errorText(error)}` };
+  }
+}
+
+/** Puts a schema into `components.schemas` of a document, and returns the reference. Its own references then begin there. */
+export function addSchema(schemas: Record<string, unknown>, name: string, schema: object): object {
+  const $ref = `#/components/schemas/${name}`;
+  schemas[name] = JSON.parse(JSON.stringify(schema), (key, value: unknown) =>
+    key === '$ref' && typeof value === 'string' ? value.replace(/^#(?=\/|$)/, $ref) : value,
+  );
+  return { $ref };
+}
+
+/** A name for generated code, such as `boilerIdReport`, that is not in `taken` yet. */
+export function takeName(taken: Set<string>, text: string): string {
+  const base =
+    text.replace(/^\W+/, '').replaceAll(/\W+(\w?)/g, (_all, letter: string) => letter.toUpperCase()) || 'event';
+  let name = base;
+  for (let count = 2; taken.has(name); count += 1) name = `${base}${count}`;
+  taken.add(name);
+  return name;
+}

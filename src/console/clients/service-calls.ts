@@ -1,0 +1,90 @@
+import { base64ToBytes } from '../../core/base64.js';
+import type { CancelToken } from '../../core/cancel.js';
+import { after, type Clock } from '../../core/clock.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import type { InvokeOptions } from '../../spi/rpc.js';
+import type { Caller } from '../access/caller.js';
+import type { ConsoleNode } from '../console-node.js';
+import { errorToBody, jsonAnswer } from '../error-answer.js';
+import type { Answer } from '../http-message.js';
+import { toMessage } from '../live-feed.js';
+
+/** A call of a client without Node. */
+export interface ServiceCall {
+  readonly service: string;
+  readonly method: string;
+  readonly input: unknown;
+  readonly options: InvokeOptions;
+}
+
+/** A call that its caller may make. */
+export interface AllowedCall {
+  readonly isStream: boolean;
+  once(): Promise<unknown>;
+  items(cancel: CancelToken): AsyncIterable<unknown>;
+}
+
+/** The built-in services check no rights, so no client may call them by name. */
+export function mayCall(caller: Caller, service: string): boolean {
+  return !service.startsWith('scalebus.') && caller.allows('call', service);
+}
+
+/** Checks the rights, and tells the handler the user. Throws `unauthorized` or `invalid-value`. */
+export function allowCall({ rpc }: ConsoleNode, caller: Caller, call: ServiceCall): AllowedCall {
+  const { service, method } = call;
+  caller.require('call', service);
+  if (!mayCall(caller, service)) {
+    throw new ClusterError(
+      'unauthorized',
+      `${service} is built in; /api/openapi.json lists the addresses that use it`,
+      { ran: false },
+    );
+  }
+  const known = rpc
+    .instances(service)
+    .map((one) => one.service.methods[method])
+    .find((one) => one !== undefined);
+  const input = known?.raw === true ? toBytes(call.input) : call.input;
+  const options = { ...call.options, headers: { 'scalebus-user': caller.name } };
+  return {
+    isStream: known?.kind === 'stream',
+    once: () => rpc.invoke(service, method, input, options),
+    async *items(cancel) {
+      for await (const item of rpc.invokeStream(service, method, input, { ...options, cancel })) {
+        caller.require('call', service);
+        yield item;
+      }
+    },
+  };
+}
+
+function toBytes(input: unknown): Uint8Array {
+  const text = readField(input, 'base64');
+  if (typeof text === 'string' && text.length % 4 === 0 && /^[A-Za-z\d+/]*={0,2}$/.test(text)) {
+    return base64ToBytes(text);
+  }
+  throw new ClusterError('invalid-value', 'the method takes bytes: give { "base64": "…" }', { ran: false });
+}
+
+/** A call as an HTTP answer. A stream becomes the server-sent events `item`, and then `end` or `failed`. */
+export async function callToAnswer(call: AllowedCall, clock: Clock): Promise<Answer> {
+  if (!call.isStream) return jsonAnswer(await call.once());
+  return {
+    run: async (send, end) => {
+      const write = async (name: string, data: unknown): Promise<void> => {
+        const text = toMessage(name, data);
+        while (!end.cancelled && !send(text)) {
+          await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), slowClientPauseMs), resolve));
+        }
+      };
+      try {
+        for await (const item of call.items(end)) await write('item', item);
+        await write('end', null);
+      } catch (error) {
+        await write('failed', errorToBody(error));
+      }
+    },
+  };
+}
+
+const slowClientPauseMs = 20;

@@ -1,0 +1,102 @@
+import type { MethodDescription, ServiceDescription } from '../../spi/rpc.js';
+import type { Caller } from '../access/caller.js';
+import { askEach, type ConsoleNode } from '../console-node.js';
+import { addSchema, type NodeSchemas, takeName } from './node-schemas.js';
+import { mayCall } from './service-calls.js';
+
+/** A part of an OpenAPI document. */
+export interface ServicePaths {
+  readonly paths: Readonly<Record<string, Record<string, unknown>>>;
+  readonly schemas: Readonly<Record<string, unknown>>;
+}
+
+/** Describes each method that the caller may call, in the newest version of its service. */
+export async function describeServices(node: ConsoleNode, caller: Caller): Promise<ServicePaths> {
+  const services = newestOf(
+    node.rpc
+      .instances()
+      .map(({ service }) => service)
+      .filter(({ name }) => mayCall(caller, name)),
+  );
+  const { answers } = await askEach<NodeSchemas>(node, 'scalebus.node/schemas', undefined, {});
+  const known = new Map(
+    answers.flatMap(({ answer }) => answer.methods).map((one) => [`${one.service} ${one.version} ${one.method}`, one]),
+  );
+  const paths: Record<string, Record<string, unknown>> = {};
+  const schemas: Record<string, unknown> = {};
+  const taken = new Set<string>();
+  for (const { name, version, methods } of services) {
+    for (const [method, description] of Object.entries(methods).filter(([, { kind }]) => kind !== 'channel')) {
+      const operationId = takeName(taken, `call ${name} ${method}`);
+      const found = description.raw ? { input: bytes, output: bytes } : known.get(`${name} ${version} ${method}`);
+      const input = addSchema(schemas, `${operationId}Input`, found?.input ?? unanswered);
+      const output = addSchema(schemas, `${operationId}Output`, found?.output ?? unanswered);
+      const head = { operationId, tags: [name], summary: `${method} of ${name} ${version}` };
+      paths[`/api/services/${name}/${method}`] = { post: { ...head, ...describeMethod(description, input, output) } };
+    }
+  }
+  return { paths, schemas };
+}
+
+function newestOf(services: readonly ServiceDescription[]): Iterable<ServiceDescription> {
+  const { compare } = new Intl.Collator('en', { numeric: true });
+  const sorted = services.toSorted(
+    (left, right) => compare(left.name, right.name) || compare(left.version, right.version),
+  );
+  return new Map(sorted.map((service) => [service.name, service])).values();
+}
+
+function describeMethod({ kind, idempotent }: MethodDescription, input: object, output: object): object {
+  const done =
+    kind === 'stream'
+      ? {
+          description: 'An event `item` for each item, and then `end` or `failed`',
+          content: { 'text/event-stream': { schema: output } },
+        }
+      : { description: kind === 'one-way' ? 'It was sent' : 'The output', content: jsonOf(output) };
+  return {
+    description: idempotent ? 'It may be repeated.' : 'Repeat it only after an error with `ran: false`.',
+    parameters: [
+      {
+        name: 'node',
+        in: 'query',
+        description: 'the node that is called; any unless given',
+        schema: { type: 'string' },
+      },
+      {
+        name: 'timeoutMs',
+        in: 'query',
+        description: 'milliseconds until it fails',
+        schema: { type: 'integer', minimum: 1 },
+      },
+    ],
+    requestBody: { content: jsonOf(input) },
+    responses: { 200: done, ...failures },
+  };
+}
+
+function jsonOf(schema: object): object {
+  return { 'application/json': { schema } };
+}
+
+const bytes = {
+  type: 'object',
+  properties: { base64: { type: 'string', contentEncoding: 'base64' } },
+  required: ['base64'],
+};
+const unanswered = { description: 'No node with this service has sent its schema.' };
+
+const failures = Object.fromEntries(
+  Object.entries({
+    400: 'The input is wrong',
+    401: 'A login is needed',
+    403: 'The user lacks the right',
+    404: 'There is no such method, or the handler found nothing',
+    409: 'A conflict',
+    429: 'The service is overloaded',
+    502: 'The handler failed, or its node went away',
+    503: 'The service is not available',
+    504: 'The time was over; the call may have run',
+    default: 'Another error',
+  }).map(([status, description]) => [status, { description, content: jsonOf({ $ref: '#/components/schemas/Error' }) }]),
+);

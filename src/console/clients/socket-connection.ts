@@ -1,0 +1,159 @@
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { ClusterError, errorText } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { toJson } from '../../core/plain-json.js';
+import { textToBytes } from '../../core/text.js';
+import type { Caller } from '../access/caller.js';
+import type { RequestGuard } from '../access/request-guard.js';
+import { errorToBody } from '../error-answer.js';
+import type { ConsoleRequest } from '../http-message.js';
+import { SocketFrame } from './socket-frame.js';
+import { type SessionParts, SocketSession } from './socket-session.js';
+
+/** What a connection uses of its WebSocket. */
+export interface ClientSocket {
+  readonly bufferedAmount: number;
+  send(text: string, written: () => void): void;
+  ping(): void;
+  close(code: number, reason: string): void;
+  terminate(): void;
+}
+
+/** What all connections share. */
+export interface ConnectionParts extends Pick<SessionParts, 'node' | 'audit' | 'dropped'> {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource'>;
+}
+
+/** Time for the first message, and between two pings and two checks of the login. */
+const tickMs = 10_000;
+const silentTicksMax = 3;
+/** Above it, events are dropped and streams wait. */
+const fullBytes = 1024 * 1024;
+/** Answers are never dropped. A client that does not read them is disconnected. */
+const waitingBytesMax = 16 * 1024 * 1024;
+
+/** The login and the life of one WebSocket client. */
+export class SocketConnection {
+  readonly #parts: ConnectionParts;
+  readonly #socket: ClientSocket;
+  readonly #onAdmitted: () => void;
+  #request: ConsoleRequest;
+  #phase: 'new' | 'greeted' | 'ended' = 'new';
+  #caller: Caller | undefined;
+  #session: SocketSession | undefined;
+  #cancelTick: CancelTimer;
+  #silentTicks = 0;
+  #wasFull = false;
+
+  constructor(parts: ConnectionParts, socket: ClientSocket, request: ConsoleRequest, onAdmitted: () => void) {
+    this.#parts = parts;
+    this.#socket = socket;
+    this.#request = request;
+    this.#onAdmitted = onAdmitted;
+    this.#cancelTick = this.#planTick();
+  }
+
+  onMessage(text: string): void {
+    if (this.#phase === 'ended') return;
+    this.onPong();
+    try {
+      const frame = new SocketFrame(text);
+      if (this.#session !== undefined) this.#session.take(frame);
+      else if (frame.type === 'hello' && this.#phase === 'new') {
+        this.#phase = 'greeted';
+        this.#request = withCredentials(this.#request, frame);
+        void this.#checkLogin((caller) => this.#admit(caller, frame.id));
+      } else throw new ClusterError('protocol', 'send {"type":"hello","id":0} first, and wait for its result');
+    } catch (error) {
+      this.end(error);
+    }
+  }
+
+  onPong(): void {
+    this.#silentTicks = 0;
+  }
+
+  onClosed(): void {
+    this.#phase = 'ended';
+    this.#cancelTick();
+    this.#session?.close();
+  }
+
+  /** Tells the client why, and closes. */
+  end(cause: unknown): void {
+    if (this.#phase === 'ended') return;
+    const error = errorToBody(cause);
+    this.#send({ type: 'closed', error });
+    this.onClosed();
+    this.#socket.close(error.code === 'stopped' ? 1001 : 1008, error.code);
+    const { clock } = this.#parts;
+    this.#cancelTick = clock.setTimer(after(clock.now(), 1000), () => this.#socket.terminate());
+  }
+
+  async #checkLogin(onFound: (caller: Caller) => void): Promise<void> {
+    try {
+      const caller = await this.#parts.guard.findCaller(this.#request);
+      const why =
+        this.#session === undefined ? 'the user, password or token is missing or wrong' : 'the login has ended';
+      if (caller === undefined) this.end(new ClusterError('unauthorized', why));
+      else if (this.#phase !== 'ended') onFound(caller);
+    } catch (error) {
+      if (errorToBody(error).code !== 'overloaded') {
+        this.#parts.logger.warn('the login of a WebSocket client failed', { error });
+      }
+      this.end(new ClusterError('unavailable', errorText(error)));
+    }
+  }
+
+  #admit(first: Caller, id: number): void {
+    this.#session = new SocketSession({
+      ...this.#parts,
+      from: this.#request.from,
+      caller: () => this.#caller ?? first,
+      send: (message) => this.#send(message),
+      isFull: () => (this.#wasFull ||= this.#socket.bufferedAmount > fullBytes),
+    });
+    this.#onAdmitted();
+    this.#send({ type: 'result', id, value: { version: 1, node: this.#parts.node.name, user: first.name } });
+  }
+
+  #send(message: object): void {
+    if (this.#socket.bufferedAmount > waitingBytesMax) this.#socket.terminate();
+    else this.#socket.send(toJson(message), this.#onWritten);
+  }
+
+  readonly #onWritten = (): void => {
+    if (!this.#wasFull || this.#socket.bufferedAmount > fullBytes / 2) return;
+    this.#wasFull = false;
+    this.#session?.onRoom();
+  };
+
+  #planTick(): CancelTimer {
+    const { clock } = this.#parts;
+    return clock.setTimer(after(clock.now(), tickMs), () => {
+      this.#cancelTick = this.#planTick();
+      this.#silentTicks += 1;
+      if (this.#phase === 'new' || this.#silentTicks > silentTicksMax) {
+        this.end(new ClusterError('deadline-exceeded', 'the client was silent for too long'));
+      } else if (this.#session !== undefined) {
+        // A browser answers this ping also in a sleeping tab, but only shows a message to its page.
+        this.#socket.ping();
+        this.#send({ type: 'ping' });
+        void this.#checkLogin((caller) => void (this.#caller = caller));
+      }
+    });
+  }
+}
+
+/** A browser cannot set headers for a WebSocket, and a URL would appear in logs. So the first message has the credentials. */
+function withCredentials(request: ConsoleRequest, hello: SocketFrame): ConsoleRequest {
+  const [user, password = '', token] = ['user', 'password', 'token'].map((name) => hello.findText(name));
+  if ((user ?? token) === undefined) return request;
+  const secret = token ?? `${user}:${password}`;
+  if (secret.length > 8192) throw new ClusterError('unauthorized', 'the credentials have more than 8192 characters');
+  const authorization =
+    token === undefined ? `Basic ${btoa(String.fromCharCode(...textToBytes(secret)))}` : `Bearer ${token}`;
+  return { ...request, headers: { ...request.headers, authorization } };
+}

@@ -1,0 +1,217 @@
+import { CancelSource } from '../../core/cancel.js';
+import { findDataFault } from '../../core/data.js';
+import { ClusterError } from '../../core/errors.js';
+import { optionError, withoutUndefined } from '../../core/option-checks.js';
+import { normalizeTopic, parsePattern } from '../../core/topic.js';
+import type { BusEvent } from '../../spi/bus.js';
+import type { Counter } from '../../spi/metrics.js';
+import type { AuditLog } from '../access/audit-log.js';
+import type { Caller } from '../access/caller.js';
+import type { ConsoleNode } from '../console-node.js';
+import { errorToBody } from '../error-answer.js';
+import { allowCall, type AllowedCall } from './service-calls.js';
+import type { SocketFrame } from './socket-frame.js';
+
+/** What a session is made from. */
+export interface SessionParts {
+  readonly node: ConsoleNode;
+  readonly audit: Pick<AuditLog, 'record'>;
+  readonly dropped: Counter;
+  readonly from: string;
+  /** The user, as the last check of the login has found it. */
+  readonly caller: () => Caller;
+  readonly send: (message: object) => void;
+  /** Too much waits for the client. */
+  readonly isFull: () => boolean;
+}
+
+/** A subscription, request, call or stream that has not ended. */
+interface Operation {
+  readonly end: CancelSource;
+  /** Items that a stream may still send. */
+  credit: number;
+  wake?: () => void;
+}
+
+const operationsMax = 1000;
+const patternsMax = 1000;
+const firstCredit = 64;
+
+/** What one WebSocket client does after its login. It knows no socket. */
+export class SocketSession {
+  readonly #parts: SessionParts;
+  readonly #operations = new Map<number, Operation>();
+  /** Events that a subscription has missed and that the client was not told of. `undefined`: their number is not known. */
+  readonly #gaps = new Map<number, number | undefined>();
+  #patterns = 0;
+
+  constructor(parts: SessionParts) {
+    this.#parts = parts;
+  }
+
+  /** Throws `protocol` if the id is in use. */
+  take(frame: SocketFrame): void {
+    const open = this.#operations.get(frame.id);
+    if (frame.type === 'cancel') open?.end.cancel('the client has cancelled');
+    else if (frame.type === 'more') {
+      if (open !== undefined) open.credit += frame.findCount('count') ?? 1;
+      open?.wake?.();
+    } else if (open === undefined) void this.#answer(frame);
+    else throw new ClusterError('protocol', `the id ${frame.id} is in use`);
+  }
+
+  /** The client has read what waited for it. */
+  onRoom(): void {
+    this.#sendGaps();
+    for (const { wake } of this.#operations.values()) wake?.();
+  }
+
+  close(): void {
+    for (const { end } of this.#operations.values()) end.cancel('the client has gone');
+  }
+
+  async #answer(frame: SocketFrame): Promise<void> {
+    const { id, type } = frame;
+    const { send } = this.#parts;
+    const operation: Operation = { end: new CancelSource(), credit: firstCredit };
+    const { end } = operation;
+    this.#operations.set(id, operation);
+    end.listen(() => {
+      this.#operations.delete(id);
+      this.#gaps.delete(id);
+      operation.wake?.();
+    });
+    let result = 'done';
+    try {
+      const value = await this.#run(frame, operation);
+      if (!end.cancelled) send({ type: 'result', id, value });
+      if (type === 'subscribe') return;
+    } catch (cause) {
+      const error = errorToBody(cause);
+      result = error.code;
+      if (!end.cancelled) send({ type: 'error', id, error });
+    }
+    end.cancel('it has ended');
+    this.#record(frame, result);
+  }
+
+  #record(frame: SocketFrame, result: string): void {
+    const { audit, caller, from } = this.#parts;
+    const names = ['topic', 'service', 'method']
+      .map((name) => frame.value(name))
+      .filter((name) => typeof name === 'string');
+    audit.record({ user: caller().name, from, action: `socket/${frame.type}`, subject: names.join(' '), result });
+  }
+
+  #run(frame: SocketFrame, operation: Operation): unknown {
+    const { type } = frame;
+    if (this.#operations.size > operationsMax) throw tooMany(`${operationsMax} open subscriptions and calls`);
+    if (type === 'subscribe') return this.#subscribe(frame, operation);
+    if (type === 'call') return this.#allow(frame, operation).once();
+    if (type === 'stream') return this.#stream(frame, operation);
+    if (type !== 'publish' && type !== 'request') {
+      throw optionError('type', 'give subscribe, publish, request, call, stream, more or cancel', type);
+    }
+    const { node, caller } = this.#parts;
+    const topic = normalizeTopic(frame.text('topic'));
+    caller().require(type, topic);
+    const value = checked(frame.value('value'));
+    const options = withoutUndefined({ headers: frame.headers(), key: frame.findText('key') });
+    if (type === 'publish') return node.bus.publish(topic, value, options);
+    const timeoutMs = frame.findCount('timeoutMs') ?? 10_000;
+    return node.bus.request(topic, value, { ...options, timeoutMs, cancel: operation.end }).then(toPlain);
+  }
+
+  #allow(frame: SocketFrame, { end }: Operation): AllowedCall {
+    const options = withoutUndefined({
+      node: frame.findText('node'),
+      timeoutMs: frame.findCount('timeoutMs'),
+      cancel: end,
+    });
+    const call = {
+      service: frame.text('service'),
+      method: frame.text('method'),
+      input: checked(frame.value('input')),
+      options,
+    };
+    return allowCall(this.#parts.node, this.#parts.caller(), call);
+  }
+
+  async #stream(frame: SocketFrame, operation: Operation): Promise<void> {
+    const { send, isFull, caller } = this.#parts;
+    const { end } = operation;
+    for await (const value of this.#allow(frame, operation).items(end)) {
+      while (!end.cancelled && (operation.credit === 0 || isFull())) {
+        await new Promise<void>((resolve) => void (operation.wake = resolve));
+      }
+      if (end.cancelled) return;
+      caller().require('call', frame.text('service'));
+      operation.credit -= 1;
+      send({ type: 'item', id: frame.id, value });
+    }
+  }
+
+  async #subscribe(frame: SocketFrame, { end }: Operation): Promise<void> {
+    const { id } = frame;
+    const caller = this.#parts.caller();
+    const patterns = frame.texts('topic');
+    let count = 0;
+    for (const pattern of patterns) {
+      count += parsePattern(pattern).length;
+      if (this.#patterns + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
+      // With wildcards, the caller gets the events that it may see.
+      if (!/[*{,]/.test(pattern)) caller.require('subscribe', normalizeTopic(pattern));
+      else if (!caller.hasAny('subscribe')) caller.require('subscribe', pattern);
+    }
+    const subscription = this.#parts.node.bus.subscribe(patterns, (event) => this.#deliver(id, event), {
+      onGap: () => this.#miss(id, undefined),
+      onDropped: (dropped) => this.#miss(id, dropped),
+    });
+    this.#patterns += count;
+    end.listen(() => {
+      this.#patterns -= count;
+      subscription.stop();
+    });
+    // One slow node must not cost the events of the others.
+    await subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).catch(() => this.#miss(id, undefined));
+  }
+
+  #deliver(id: number, event: BusEvent): void {
+    const { caller, isFull, send } = this.#parts;
+    if (!caller().allows('subscribe', event.topic)) return;
+    if (isFull()) this.#miss(id, 1);
+    else {
+      this.#sendGaps();
+      send({ type: 'event', id, value: toPlain(event) });
+    }
+  }
+
+  #miss(id: number, count: number | undefined): void {
+    if (!this.#operations.has(id)) return;
+    this.#parts.dropped.add(count ?? 0);
+    const before = this.#gaps.has(id) ? this.#gaps.get(id) : 0;
+    this.#gaps.set(id, before === undefined || count === undefined ? undefined : before + count);
+    if (!this.#parts.isFull()) this.#sendGaps();
+  }
+
+  #sendGaps(): void {
+    if (this.#gaps.size === 0) return;
+    for (const [id, count] of this.#gaps) this.#parts.send({ type: 'gap', id, count });
+    this.#gaps.clear();
+  }
+}
+
+function toPlain({ topic, value, headers, source, captures }: BusEvent): BusEvent {
+  return { topic, value, headers, source, captures };
+}
+
+/** A value that no other node could get must not reach the handlers of this one. */
+function checked(value: unknown): unknown {
+  const fault = findDataFault(value);
+  if (fault !== undefined) throw new ClusterError('invalid-value', fault.why, { ran: false });
+  return value;
+}
+
+function tooMany(what: string): ClusterError {
+  return new ClusterError('overloaded', `a connection has at most ${what}; end some, or use wildcards`, { ran: false });
+}

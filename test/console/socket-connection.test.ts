@@ -1,0 +1,110 @@
+import { deepEqual, equal, ok } from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { Caller } from '../../src/console/access/caller.js';
+import { SocketConnection } from '../../src/console/clients/socket-connection.js';
+import type { ConsoleNode } from '../../src/console/console-node.js';
+import type { ConsoleRequest } from '../../src/console/http-message.js';
+import { silentLogger } from '../../src/core/logger.js';
+import { createLocalBus } from '../../src/index.js';
+import type { FixedAccess } from '../../src/spi/access.js';
+import { Simulator } from '../../src/testing/simulator.js';
+
+function open() {
+  const clock = new Simulator({ seed: 1 });
+  const bus = createLocalBus({ clock, random: clock.random });
+  const sent: { type: string; count?: number; error?: { code: string } }[] = [];
+  const login = { isValid: true };
+  const socket = {
+    bufferedAmount: 0,
+    end: '',
+    written: (): void => undefined,
+    send(text: string, written: () => void) {
+      sent.push(JSON.parse(text));
+      this.written = written;
+    },
+    ping: () => undefined,
+    close: (_code: number, reason: string): void => void (socket.end = reason),
+    terminate: (): void => void (socket.end ||= 'terminated'),
+  };
+  const findCaller = async () =>
+    login.isValid ? new Caller({ name: 'ann', mayChange: true }, {} as FixedAccess) : undefined;
+  const parts = {
+    node: { name: 'n', bus } as unknown as ConsoleNode,
+    clock,
+    logger: silentLogger,
+    audit: { record: () => undefined },
+    dropped: { add: () => undefined },
+    guard: { findCaller, checkSource: () => undefined },
+  };
+  const connection = new SocketConnection(parts, socket, { from: 'test' } as ConsoleRequest, () => undefined);
+  const say = async (...messages: object[]) => {
+    for (const message of messages) connection.onMessage(JSON.stringify(message));
+    await clock.runAsync(1);
+  };
+  return { clock, bus, sent, login, socket, say };
+}
+
+async function subscribed() {
+  const opened = open();
+  await opened.say({ type: 'hello', id: 0 });
+  await opened.say({ type: 'subscribe', id: 1, topic: '/a' });
+  deepEqual(
+    opened.sent.splice(0).map(({ type }) => type),
+    ['result', 'result'],
+  );
+  return opened;
+}
+
+describe('the connection of a WebSocket client', () => {
+  it('ends without a login', async () => {
+    const [silent, early] = [open(), open()];
+    await silent.clock.runAsync(10_001);
+    await early.say({ type: 'subscribe', id: 1, topic: '/a' });
+    deepEqual([silent.socket.end, early.socket.end, early.bus.subscriptions()], ['deadline-exceeded', 'protocol', []]);
+  });
+
+  it('ends with its subscriptions when the login ends or the client is gone', async () => {
+    const [revoked, gone] = [await subscribed(), await subscribed()];
+    revoked.login.isValid = false;
+    await revoked.clock.runAsync(10_001);
+    await gone.clock.runAsync(40_001);
+    deepEqual([revoked.socket.end, gone.socket.end], ['unauthorized', 'deadline-exceeded']);
+    deepEqual([...revoked.bus.subscriptions(), ...gone.bus.subscriptions()], []);
+  });
+
+  it('tells a slow client how many events it has missed, and ends one that reads no answers', async () => {
+    const { socket, bus, sent, say } = await subscribed();
+    socket.bufferedAmount = 2_000_000;
+    for (let index = 0; index < 5000; index += 1) bus.publish('/a', index);
+    socket.bufferedAmount = 0;
+    socket.written();
+    deepEqual(sent, [{ type: 'gap', id: 1, count: 5000 }]);
+    socket.bufferedAmount = 20_000_000;
+    await say({ type: 'publish', id: 2, topic: '/b' });
+    equal(socket.end, 'terminated');
+  });
+
+  it('limits subscriptions', async () => {
+    const { bus, sent, say } = await subscribed();
+    await say(...Array.from({ length: 1000 }, (_, index) => ({ type: 'subscribe', id: index + 2, topic: '/b' })));
+    deepEqual([bus.subscriptions().length, sent.flatMap(({ error }) => error?.code ?? [])], [1000, ['overloaded']]);
+  });
+
+  it('answers any fields with a result or an error of the client', async () => {
+    const { sent, say } = await subscribed();
+    const field = fc.oneof(fc.constant('/b'), fc.jsonValue());
+    const fields = fc.dictionary(fc.constantFrom('topic', 'value', 'headers', 'key', 'timeoutMs'), field);
+    await fc.assert(
+      fc.asyncProperty(fc.constantFrom('publish', 'subscribe', 'request', 'other'), fields, async (type, rest) => {
+        await say({ type, id: 2, ...rest });
+        const last = sent.splice(0).at(-1);
+        ok(
+          last?.type === 'result' || (last?.type === 'error' && last.error?.code !== 'internal'),
+          JSON.stringify(last),
+        );
+        await say({ type: 'cancel', id: 2 });
+      }),
+      { seed: 1, numRuns: 500 },
+    );
+  });
+});

@@ -1,0 +1,230 @@
+import { deepEqual, equal, match, ok, rejects } from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, get, type IncomingMessage } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { WebSocket } from 'ws';
+import { z } from 'zod';
+import { type BrowserClient, type BrowserOptions, connect } from '../../../src/clients/browser/index.js';
+import {
+  call,
+  ClusterError,
+  type ClusterNode,
+  createConsole,
+  createNode,
+  defineEvent,
+  defineService,
+  stream,
+} from '../../../src/index.js';
+import { eventually } from '../process-fixture.js';
+
+const tree = z.object({
+  get children() {
+    return z.array(tree);
+  },
+});
+const shop = defineService('shop', {
+  version: '1.0.0',
+  methods: {
+    price: call({ input: z.object({ item: z.string() }), output: z.number() }),
+    user: call<void, string | undefined>(),
+    walk: call({ input: tree }),
+    hang: call(),
+    echo: call<Uint8Array, Uint8Array>({ raw: true }),
+    count: stream<number, number>(),
+  },
+});
+const sold = defineEvent('/shop/{id}/sold', z.object({ pieces: z.number() }));
+const ann = { user: 'ann', password: 'a password of ann: ä' };
+
+describe('clients without Node', function suite() {
+  this.timeout(30_000);
+  const clients: BrowserClient[] = [];
+  const served = { items: 0, ended: 0, hanging: 0 };
+  let front: ClusterNode;
+  let back: ClusterNode;
+  let url = '';
+
+  const openConsole = async (node: ClusterNode) => {
+    const opened = createConsole(node, {
+      listen: '127.0.0.1:0',
+      origins: ['https://app.test'],
+      authenticate: ({ headers }) =>
+        headers['authorization'] === 'Bearer good' ? { name: 'bob', account: 'ann' } : undefined,
+    });
+    await opened.start();
+    return opened;
+  };
+  const join = async (options: BrowserOptions = ann, urls = [url]) => {
+    const client = await connect(urls, { WebSocket, ...options });
+    clients.push(client);
+    return client;
+  };
+  const headers = { authorization: 'Bearer good', 'content-type': 'application/json' };
+  const post = (path: string, input: unknown) =>
+    fetch(`${url}api/services/${path}`, { method: 'POST', headers, body: JSON.stringify(input) });
+  const read = async (path: string) => JSON.parse(await (await fetch(url + path, { headers })).text());
+
+  before(async () => {
+    const mine = ['/shop/**'];
+    const accounts = { ann: { key: ann.password, subscribe: mine, publish: mine, request: mine, call: ['shop'] } };
+    front = createNode({ name: 'front', port: 0, seeds: [], logger: false, accounts });
+    await front.start();
+    back = createNode({ name: 'back', port: 0, seeds: [front.address], logger: false, accounts });
+    await back.start();
+    back.rpc.register(defineService('secret', { version: '1.0.0', methods: { read: call() } }), {
+      read: () => undefined,
+    });
+    back.rpc.register(shop, {
+      price: ({ item }) => {
+        if (item === 'tea') return 3;
+        throw item === 'bug' ? new Error('a bug') : new ClusterError('not-found', 'no such item');
+      },
+      user: (_input, context) => context.headers['scalebus-user'],
+      walk: () => undefined,
+      hang: async (_input, { signal }) => {
+        served.hanging += 1;
+        await once(signal, 'abort');
+        served.hanging -= 1;
+      },
+      echo: (bytes) => bytes,
+      async *count(end) {
+        try {
+          for (served.items = 0; served.items < end;) yield served.items++;
+        } finally {
+          served.ended += 1;
+        }
+      },
+    });
+    await back.bus.respond('/shop/double', ({ value }) => Number(value) * 2).ready({ scope: 'cluster' });
+    await front.rpc.whenAvailable(shop);
+    ({ url } = await openConsole(front));
+  });
+  afterEach(() => clients.splice(0).forEach((client) => client.close()));
+  after(() => Promise.all([front.stop(), back.stop()]));
+
+  it('subscribe, publish, request and call through any node', async () => {
+    const client = await join();
+    const got: number[] = [];
+    await sold.subscribe(client, ({ value }) => got.push(value.pieces)).ready();
+    await Promise.all(Array.from({ length: 1500 }, (_, pieces) => sold.publish(client, { id: 'a' }, { pieces })));
+    sold.publish(back.bus, { id: 'b' }, { pieces: 1500 });
+    await eventually('all events', () => got.length === 1501);
+    ok(got.every((pieces, index) => pieces === index));
+    equal((await client.request('/shop/double', 21)).value, 42);
+    const typed = client.service(shop);
+    deepEqual(
+      [await typed.price({ item: 'tea' }), await typed.user(), await typed.echo(Buffer.of(0, 255))],
+      [3, 'ann', Uint8Array.of(0, 255)],
+    );
+    await rejects(client.call('shop', 'price', {}), { code: 'invalid-value', ran: false });
+    await rejects(client.publish('/shop/a', 'x'.repeat(2_000_000)), { code: 'too-large' });
+  });
+
+  it('have the rights of their account, and are in the audit log', async () => {
+    await rejects(join({}), { code: 'unauthorized' });
+    await rejects(join({ ...ann, password: 'wrong' }), { code: 'unauthorized' });
+    const audited: string[] = [];
+    const audit = front.bus.subscribe('/audit/console', ({ value }) => audited.push(JSON.stringify(value)));
+    const client = await join({ token: async () => 'good' });
+    const topics: string[] = [];
+    await client.subscribe('/**', ({ topic }) => topics.push(topic)).ready();
+    const tries = [
+      client.publish('/other', 1),
+      client.request('/other'),
+      client.call('secret', 'read'),
+      client.call('scalebus.node', 'host'),
+      client.subscribe('/other', () => 0).ready(),
+    ];
+    await Promise.all(tries.map((tried) => rejects(tried, { code: 'unauthorized' })));
+    front.bus.publish('/other', 1);
+    await client.publish('/shop/a', 1);
+    deepEqual(topics, ['/shop/a']);
+    match(audited[0] ?? '', /"bob".*"socket\/publish".*"\/other".*"unauthorized"/);
+    audit.stop();
+  });
+
+  it('come only from sites that the console names', async () => {
+    const from = (origin: string) => new WebSocket(`${url.replace('http', 'ws')}api/socket`, { origin });
+    await rejects(once(from('https://other.test'), 'open'), /403/);
+    const listed = from('https://app.test');
+    await once(listed, 'open');
+    listed.close();
+  });
+
+  it('read a stream at their own pace, and cancel handlers', async () => {
+    const typed = (await join()).service(shop);
+    const { ended } = served;
+    for await (const item of typed.count(1e9)) {
+      await typed.user();
+      if (item === 200) break;
+    }
+    await eventually('the stream has ended', () => served.ended > ended);
+    ok(served.items < 2000, `${served.items} items were made`);
+    const abort = new AbortController();
+    const hanging = typed.hang(undefined, { signal: abort.signal });
+    await eventually('the handler runs', () => served.hanging === 1);
+    abort.abort();
+    await rejects(hanging, { code: 'cancelled' });
+    await eventually('the handler was told', () => served.hanging === 0);
+  });
+
+  it('move to another node with their subscriptions, and learn of the gap', async () => {
+    const first = await openConsole(back);
+    const log: unknown[] = [];
+    const client = await join({ ...ann, onState: (state) => log.push(state) }, [first.url, url]);
+    const lost = rejects(client.call('shop', 'hang'), { code: 'link-lost' });
+    await client.subscribe('/shop/a', ({ value }) => log.push(value), { onGap: () => log.push('gap') }).ready();
+    await Promise.all([first.stop(), lost]);
+    await eventually('the gap', () => log.includes('gap'));
+    await client.publish('/shop/a', 7);
+    deepEqual(log, ['reconnecting', 'connected', 'gap', 7]);
+  });
+
+  it("connect below a path of the program's own server", async () => {
+    const mounted = createConsole(back, { accounts: true });
+    const server = createServer().on('upgrade', mounted.upgrade).listen(0, '127.0.0.1').unref();
+    await once(server, 'listening');
+    const client = await join(ann, [`http://127.0.0.1:${(server.address() as AddressInfo).port}/cluster/`]);
+    equal(await client.call('shop', 'user'), 'ann');
+    server.close();
+  });
+
+  it('get errors of services as status codes, and streams as server-sent events', async () => {
+    const answers = [
+      ...['tea', 1, 'gold', 'bug'].map((item) => post('shop/price', { item })),
+      post('secret/read', null),
+      post('shop/other', null),
+      post('shop/hang?timeoutMs=50', null),
+    ];
+    deepEqual(
+      (await Promise.all(answers)).map(({ status }) => status),
+      [200, 400, 404, 502, 403, 404, 504],
+    );
+    equal(await (await post('shop/count', 1)).text(), 'event: item\ndata: 0\n\nevent: end\ndata: null\n\n');
+    const [answer] = (await once(
+      get(`${url}livez`, { headers: { connection: 'upgrade', upgrade: 'h2c' } }),
+      'response',
+    )) as [IncomingMessage];
+    equal(answer.resume().statusCode, 200);
+  });
+
+  it('find the schemas of other nodes in OpenAPI and AsyncAPI, as far as their rights go', async () => {
+    const { paths, components } = await read('api/openapi.json');
+    deepEqual(paths['/api/services/shop/price'].post.requestBody.content['application/json'].schema, {
+      $ref: '#/components/schemas/callShopPriceInput',
+    });
+    deepEqual(components.schemas.callShopPriceInput.required, ['item']);
+    deepEqual(components.schemas.callShopWalkInput.properties.children.items, {
+      $ref: '#/components/schemas/callShopWalkInput',
+    });
+    equal(paths['/api/services/secret/read'], undefined);
+    sold.declare(back.bus);
+    defineEvent('/other', z.date()).declare(back.bus);
+    const events = await read('api/asyncapi.json');
+    deepEqual(Object.keys(events.operations), ['sendShopIdSold', 'receiveShopIdSold']);
+    deepEqual(
+      [events.channels.shopIdSold.address, events.components.schemas.shopIdSold.required],
+      [sold.topic, ['pieces']],
+    );
+  });
+});
