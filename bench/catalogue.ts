@@ -1,4 +1,5 @@
 /** The benches, in order of importance. */
+import { gatewayBench } from './gateway/suite.js';
 import type { Bench } from './harness/run.js';
 import { logBench } from './log/suite.js';
 import { objectsBench } from './objects/suite.js';
@@ -28,6 +29,7 @@ export const benches: readonly Bench[] = [
   registryBench,
   logBench,
   objectsBench,
+  gatewayBench,
   microBench,
 ];
 

@@ -113,6 +113,19 @@ export type { MqttListener, MqttTls } from './runtime/broker/listener-options.js
 export type { MqttLogin } from './runtime/broker/login-options.js';
 export type { BrokerCounters } from './broker/broker-counters.js';
 export type { BrokerLimits } from './broker/broker-options.js';
+export { startListener } from './runtime/listeners/start-listener.js';
+export type { DeviceListener } from './runtime/listeners/running-listener.js';
+export type { DeviceListenerOptions } from './runtime/listeners/device-listener-options.js';
+export type { ModbusRegister } from './network/modbus/register-table.js';
+export { defineDeviceProtocol } from './device/gateway/define-device-protocol.js';
+export type {
+  CommandFrame,
+  DecodeContext,
+  FrameCommand,
+  FrameMessage,
+  ProtocolDefinition,
+} from './spi/device-definition.js';
+export type { Framing, LengthField } from './spi/device.js';
 export { createMqttGateway, type MqttGateway, type MqttGatewayOptions } from './runtime/mqtt-gateway.js';
 export { JsonLogger, type JsonLoggerOptions, type LogLevel } from './runtime/nodejs/json-logger.js';
 export type { NodeExtension } from './runtime/node-extension.js';

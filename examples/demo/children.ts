@@ -7,7 +7,7 @@ import type { Report, View } from './process.js';
 export interface ChildListener {
   /** Something for a person: a start, an end, or what a node printed on standard error. */
   onNote(note: string): void;
-  onMqtt(address: string): void;
+  onListening(urls: readonly string[]): void;
   onView(view: View): void;
 }
 
@@ -15,8 +15,8 @@ export interface ChildListener {
 export interface Children {
   /** Process ids of the running nodes, by name. */
   readonly processes: ReadonlyMap<string, number>;
-  /** The address for devices. `undefined` until the gateway has started. */
-  readonly mqttAddress: string | undefined;
+  /** The addresses for devices. Empty until the gateway has started. */
+  readonly urls: readonly string[];
   stop(): Promise<void>;
 }
 
@@ -32,12 +32,12 @@ const stopTimeoutMs = 8000;
 export function startChildren(listener: ChildListener): Children {
   const running = new Map<string, ChildProcess>();
   const timers = new Set<NodeJS.Timeout>();
-  let mqttAddress: string | undefined;
+  let urls: readonly string[] = [];
   let stopping = false;
 
   const start = (name: (typeof nodeNames)[number]): void => {
     const file = fileURLToPath(new URL(`${name}.ts`, import.meta.url));
-    const args = name === 'gateway' && mqttAddress !== undefined ? [mqttAddress] : [];
+    const args = name === 'gateway' ? urls : [];
     const child = fork(file, args, { execArgv: ['--import', 'tsx'], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
     // On the terminal these lines would destroy the live view.
     if (child.stderr !== null) createInterface(child.stderr).on('line', (line) => listener.onNote(line));
@@ -57,9 +57,9 @@ export function startChildren(listener: ChildListener): Children {
       return;
     }
     listener.onNote(`${message.name} is up (process ${child.pid ?? 0})`);
-    if (message.mqtt === undefined) return;
-    mqttAddress = message.mqtt;
-    listener.onMqtt(message.mqtt);
+    if (message.urls === undefined) return;
+    urls = message.urls;
+    listener.onListening(urls);
   };
 
   for (const name of nodeNames) start(name);
@@ -67,8 +67,8 @@ export function startChildren(listener: ChildListener): Children {
     get processes() {
       return new Map([...running].map(([name, child]) => [name, child.pid ?? 0]));
     },
-    get mqttAddress() {
-      return mqttAddress;
+    get urls() {
+      return urls;
     },
     stop: async () => {
       stopping = true;

@@ -1,13 +1,13 @@
 /**
- * Simulated rooms. Each is a real MQTT client that reports temperature and humidity and obeys the command `fan`. This file does not use
- * scalebus: any MQTT device can take its place.
+ * Simulated rooms. Each is a real client that reports temperature and humidity and obeys the command `fan`. This file does not use
+ * scalebus: any device can take its place.
  */
-import mqtt, { type MqttClient } from 'mqtt';
+import { type DeviceLink, openLink } from './device-links.js';
 
 /** Options of `startFleet`. */
 export interface FleetOptions {
-  /** Where the rooms connect, such as `mqtt://127.0.0.1:1883`. */
-  readonly url: string;
+  /** Where the rooms connect, such as `mqtt://127.0.0.1:1883`. They take these in turn. */
+  readonly urls: readonly string[];
   readonly count: number;
   /** Time between two reports of a room, in milliseconds. @defaultValue 1000 */
   readonly reportEveryMs?: number;
@@ -24,10 +24,14 @@ export interface Fleet {
 
 /** Starts the rooms. They connect again when the gateway was away. */
 export function startFleet(options: FleetOptions): Fleet {
-  const { count, reportEveryMs = 1000 } = options;
+  const { urls, count, reportEveryMs = 1000 } = options;
   const rooms = Array.from({ length: count }, (_, index) => {
     // The rooms report one after the other, not all at once.
-    return new RoomDevice(`r${index + 1}`, { ...options, reportEveryMs, offsetMs: (reportEveryMs * index) / count });
+    return new RoomDevice(`r${index + 1}`, {
+      url: urls[index % urls.length] ?? '',
+      reportEveryMs,
+      offsetMs: (reportEveryMs * index) / count,
+    });
   });
   return {
     get connected() {
@@ -84,7 +88,7 @@ function saturation(temperature: number): number {
 
 class RoomDevice {
   readonly #id: string;
-  readonly #client: MqttClient;
+  readonly #link: DeviceLink;
   readonly #air = new RoomAir(20 + Math.random() * 7.5, 35 + Math.random() * 25);
   readonly #reportEveryMs: number;
   #timer: NodeJS.Timeout;
@@ -98,30 +102,17 @@ class RoomDevice {
   ) {
     this.#id = id;
     this.#reportEveryMs = options.reportEveryMs;
-    this.#client = mqtt.connect(options.url, {
-      protocolVersion: 5,
-      clientId: `room-${id}`,
-      reconnectPeriod: 500,
-      // Old reports are useless when the gateway comes back.
-      queueQoSZero: false,
-      will: { topic: `room/${id}/event/vanished`, payload: Buffer.from('{}'), qos: 0, retain: false },
-    });
-    this.#client.on('connect', () => {
-      this.#client.subscribe(`room/${id}/command/+`, { qos: 1 });
-    });
-    this.#client.on('message', (topic, payload) => this.#onCommand(topic, payload));
-    // MQTT.js connects again by itself.
-    this.#client.on('error', () => undefined);
+    this.#link = openLink(options.url, `room/${id}`, (topic, json) => this.#onCommand(topic, json));
     this.#timer = setTimeout(() => this.#tick(), options.offsetMs);
   }
 
   get connected(): boolean {
-    return this.#client.connected;
+    return this.#link.isConnected();
   }
 
   async stop(): Promise<void> {
     clearTimeout(this.#timer);
-    await this.#client.endAsync();
+    await this.#link.stop();
   }
 
   #tick(): void {
@@ -133,14 +124,14 @@ class RoomDevice {
     const nowMs = Date.now();
     this.#air.pass(nowMs - this.#passedAtMs, Math.random() + Math.random() - 1);
     this.#passedAtMs = nowMs;
-    if (!this.#client.connected) return;
+    if (!this.#link.isConnected()) return;
     const { temperature, humidityPercent, fan } = this.#air;
     this.#say('report', { temperature: round(temperature), humidity: round(humidityPercent), fan });
     this.reports += 1;
   }
 
-  #onCommand(topic: string, payload: Buffer): void {
-    const command: unknown = JSON.parse(payload.toString());
+  #onCommand(topic: string, json: string): void {
+    const command: unknown = JSON.parse(json);
     const { id, on } = readCommand(command);
     if (id === undefined) return;
     this.commands += 1;
@@ -154,7 +145,7 @@ class RoomDevice {
   }
 
   #say(what: 'report' | 'reply', body: object): void {
-    this.#client.publish(`room/${this.#id}/${what}`, JSON.stringify(body), { qos: what === 'reply' ? 1 : 0 });
+    this.#link.send(`room/${this.#id}/${what}`, JSON.stringify(body));
   }
 }
 

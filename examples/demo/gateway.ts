@@ -1,16 +1,22 @@
-/** The gateway process: a node for MQTT devices. Run it alone with `npx tsx examples/demo/gateway.ts`. */
-import { ClusterError, createMqttGateway, createNode, type MqttGateway } from 'scalebus';
+/** The gateway process: a node for devices on MQTT, TCP and HTTP. Run it alone with `npx tsx examples/demo/gateway.ts`. */
+import { ClusterError, createMqttGateway, createNode, type MqttGateway, startListener } from 'scalebus';
 import { label, report, serveRate, stopOnSignal } from './process.js';
 
 const node = createNode({ name: 'gateway', label });
 await node.start();
 serveRate(node, '/device/**');
 
-// After a restart the gateway gets its old address, because the devices connect to it again.
-const known = process.argv[2];
-const gateway = known === undefined ? await openAnywhere() : await open(known);
+// After a restart the gateway gets its old addresses, because the devices connect to them again.
+const [mqttUrl, tcpUrl = 'tcp://127.0.0.1:0', httpUrl = 'http://127.0.0.1:0'] = process.argv.slice(2);
+const mqtt = mqttUrl === undefined ? await openAnywhere() : await open(new URL(mqttUrl).host);
+const tcp = await startListener(node, { listen: tcpUrl });
+const http = await startListener(node, { listen: httpUrl });
 
-report({ kind: 'ready', name: node.name, mqtt: gateway.address });
+report({
+  kind: 'ready',
+  name: node.name,
+  urls: [`mqtt://${mqtt.address}`, `tcp://${tcp.address}`, `http://${http.address}`],
+});
 stopOnSignal(node);
 
 async function open(listen: string): Promise<MqttGateway> {

@@ -1,5 +1,5 @@
 /**
- * `npm start`: three node processes, twenty MQTT devices, rules, and a live view of what the observer sees. A process that dies starts again
+ * `npm start`: three node processes, twenty devices, rules, and a live view of what the observer sees. A process that dies starts again
  * under its name. `--once` ends when enough events have crossed the cluster, and prints a summary as JSON.
  *
  * To use a copy of this folder elsewhere, install scalebus as the README says, and `npm install mqtt tsx log-update picocolors`.
@@ -27,8 +27,8 @@ const children = startChildren({
     notes.push(note);
     if (once) process.stderr.write(`${note}\n`);
   },
-  onMqtt: (address) => {
-    fleet ??= startFleet({ url: `mqtt://${address}`, count: 20 });
+  onListening: (urls) => {
+    fleet ??= startFleet({ urls, count: 20 });
   },
   onView: (latest) => {
     view = latest;
@@ -79,8 +79,8 @@ function summarize(last: View | undefined, code: number, reason: string | undefi
 
 function draw(): void {
   const viewAgeMs = Date.now() - viewAtMs;
-  const { processes, mqttAddress } = children;
-  const lines = viewLines({ view, viewAgeMs, fleet, processes, mqttAddress, notes });
+  const { processes, urls } = children;
+  const lines = viewLines({ view, viewAgeMs, fleet, processes, urls, notes });
   // Clear everything first, because a partial update leaves the ends of longer lines behind.
   screen.clear();
   screen(lines.join('\n'));

@@ -32,7 +32,7 @@ export interface View {
 }
 
 /** A message of a node process to its parent. */
-export type Report = { readonly kind: 'ready'; readonly name: string; readonly mqtt?: string } | View;
+export type Report = { readonly kind: 'ready'; readonly name: string; readonly urls?: readonly string[] } | View;
 
 /** Sends a report to the parent process, or prints it when there is none. */
 export function report(message: Report): void {

@@ -10,7 +10,7 @@ export interface Shown {
   readonly fleet: { readonly connected: number; readonly reports: number; readonly commands: number } | undefined;
   /** Process ids of the running nodes, by name. */
   readonly processes: ReadonlyMap<string, number>;
-  readonly mqttAddress: string | undefined;
+  readonly urls: readonly string[];
   readonly notes: readonly string[];
 }
 
@@ -26,13 +26,13 @@ const columnsMax = 79;
 export function viewLines(shown: Shown): string[] {
   const { fleet, notes } = shown;
   const view = shown.viewAgeMs > staleMs ? undefined : shown.view;
-  const devices = fleet === undefined ? 'no devices yet' : `${fleet.connected} devices at ${shown.mqttAddress ?? ''}`;
+  const devices = fleet === undefined ? 'no devices yet' : `${fleet.connected} devices`;
   return [
-    pc.bold('scalebus: three node processes, twenty MQTT devices, one bus, no broker'),
+    pc.bold('scalebus: three node processes, twenty devices on three transports, one bus'),
     '',
     pc.dim(row('node', 'process', 'address', 'state', 'events')),
     ...nodeNames.map((name) => nodeLine(name, view, shown.processes.get(name))),
-    '',
+    pc.dim(`  ${shown.urls.join('  ')}`),
     `  ${devices}: ${fleet?.reports ?? 0} reports, ${fleet?.commands ?? 0} commands`,
     ...(view === undefined ? [pc.yellow('  the observer is starting'), ''] : seenLines(view)),
     '',

@@ -167,9 +167,9 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
   'device/profiles': [{ name: /^@marcbachmann\/cel-js$/ }],
   bus: [...rxjs],
   stream: [...rxjs],
-  network: [{ name: /^mqtt-packet$/ }],
   rule: [{ name: /^@marcbachmann\/cel-js(\/|$)/ }, { name: /^yaml$/ }, { name: /^croner$/ }],
   console: [{ name: /^(node:(http|stream)|ws)$/ }],
+  network: [{ name: /^(mqtt|coap)-packet$/ }, { name: /^(ws|node:(buffer|http|stream))$/, files: /\/http\// }],
   'registry/external': [
     { name: /^(node:(net|tls|https?|stream\/consumers)|yaml)$/ },
     { name: /^(mysql2\/promise|pg)$/, dynamic: true },

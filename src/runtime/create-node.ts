@@ -158,13 +158,14 @@ class AssembledNode implements ClusterNode {
   }
 
   get parts(): NodeParts {
-    const { clock, random, logger, metrics, deviceConnections } = this.#environment;
+    const { clock, random, logger, metrics, deviceConnections, datagrams } = this.#environment;
     const onStop: NodeParts['onStop'] = (name, stop) => this.#modules.add(name, stop);
     const placement: NodeParts['placement'] = async () => this.#loadPlacement();
     const links: NodeParts['links'] = () => this.#running().links;
     const { access } = this.#options;
     const storage = this.#storage;
-    return { clock, random, logger, metrics, deviceConnections, access, storage, placement, links, onStop };
+    const sockets = { deviceConnections, deviceDatagrams: datagrams };
+    return { clock, random, logger, metrics, ...sockets, access, storage, placement, links, onStop };
   }
 
   get members$(): Observable<MembersEvent> {

@@ -10,6 +10,7 @@ import { CounterMetrics } from './counter-metrics.js';
 import { loadDevices } from './devices/lazy-devices.js';
 import type { NodeParts } from './node-parts.js';
 import { checkGatewayOptions } from './options/option-kinds.js';
+import { productsOf } from './products/node-products.js';
 import { checkRunning } from './running-node.js';
 
 /** Makes a network component from what a node offers. It is called once, when the gateway starts. */
@@ -138,7 +139,18 @@ export async function openGateway(node: ClusterNode, options: NodeGatewayOptions
   const sessions = sessionsOf.get(node) ?? new SessionTable();
   sessionsOf.set(node, sessions);
   const gateway = new Gateway(
-    { bus, component, protocol, sessions, clock, random: random.fork('gateway'), logger, host: devices.host, login },
+    {
+      bus,
+      component,
+      protocol,
+      sessions,
+      clock,
+      random: random.fork('gateway'),
+      logger,
+      host: devices.host,
+      login,
+      products: productsOf(node),
+    },
     rest,
   );
   let metrics: CounterMetrics | undefined;

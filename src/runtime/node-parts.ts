@@ -4,6 +4,7 @@ import type { Logger } from '../core/logger.js';
 import type { Random } from '../core/random.js';
 import type { Access } from '../spi/access.js';
 import type { Connections } from '../spi/connections.js';
+import type { Datagrams } from '../spi/datagrams.js';
 import type { Links } from '../spi/links.js';
 import type { Metrics } from '../spi/metrics.js';
 import type { Placement } from '../spi/placement.js';
@@ -19,6 +20,8 @@ export interface NodeParts {
   readonly metrics: Metrics;
   /** Connections without TLS, because devices have their own listeners. */
   readonly deviceConnections: Connections;
+  /** UDP sockets for devices. */
+  readonly deviceDatagrams: Datagrams;
   /** The accounts of this node, for whatever lets in others than members. */
   readonly access: Access;
   /** What survives a restart. `undefined` on a node without `data` and `storage`, and before `start()` has resolved. */

@@ -40,6 +40,8 @@ export interface DeviceClient {
   readonly devicesMax?: number | undefined;
   /** The transport has no subscriptions, so a device's commands go to the client of its latest message. */
   readonly takesOver?: boolean | undefined;
+  /** It stands for devices that have nothing to do with each other, so it cannot log in as one of them. */
+  readonly isPooled?: boolean | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */
   allows(device: DeviceRef): boolean;
   /** Sets the handlers for everything that happens on this connection. Called once. */
@@ -52,6 +54,8 @@ export interface DeviceClient {
    * Rejects with `link-lost` when the client disconnects before it acknowledges, and with `rejected` when it refuses the message.
    */
   send(message: TransportMessage): Promise<void>;
+  /** Takes back a message that still waits to be sent. Returns false if it is too late. */
+  withdraw?(message: TransportMessage): boolean;
   /** Closes the connection. The client gets the reason if the transport can carry one. Idempotent. */
   close(reason: CloseReason): void;
 }
@@ -126,6 +130,34 @@ export interface TransportMessage {
   readonly retain?: boolean;
   /** Texts beside the payload, such as MQTT 5 user properties. Limited in number and size; the device chooses names and values. */
   readonly headers: Readonly<Record<string, string>>;
+  /** Set by transports with requests. The gateway fills in the protocol's answer, or the reason of a refusal. */
+  readonly response?: { body?: Uint8Array; why?: string };
+}
+
+/** How a stream of bytes is cut into frames. It has exactly one of the first four fields. */
+export interface Framing {
+  readonly size?: number;
+  /** Ends each frame, and is not part of it. Frames to the device get it too. Empty frames are skipped. */
+  readonly delimiter?: string | Uint8Array | readonly number[];
+  readonly length?: LengthField;
+  /** Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end the connection. */
+  readonly measure?: (bytes: Uint8Array) => number | undefined;
+  /** A larger frame ends the connection. @defaultValue `messageBytesMax` of the listener */
+  readonly max?: number;
+}
+
+/** A frame has `at + bytes + length + adds` bytes, where `length` is the value of the field. */
+export interface LengthField {
+  /** Bytes before the field. @defaultValue 0 */
+  readonly at?: number;
+  /** The size of a binary field, from 1 to 4. */
+  readonly bytes?: number;
+  /** The size of a field that is decimal text. */
+  readonly digits?: number;
+  /** @defaultValue false */
+  readonly littleEndian?: boolean;
+  /** Positive for a checksum that the length leaves out; negative if the length counts the header. @defaultValue 0 */
+  readonly adds?: number;
 }
 
 /** The device that a message is about. */
@@ -223,8 +255,10 @@ export interface DeviceFault {
  */
 export interface DeviceProtocol {
   readonly name: string;
-  /** The MQTT topic filters that a client of another broker subscribes to. */
+  /** The MQTT topic filters that a client of another broker subscribes to. With them, frames of TCP, UDP and WebSocket are `TOPIC PAYLOAD`. */
   readonly filters?: readonly string[] | undefined;
+  /** How TCP bytes are cut, if the listener does not say it. */
+  readonly frame?: Framing | undefined;
   /** The first item of each connection must be a `login`. */
   readonly needsLogin?: boolean | undefined;
   /** Reads a message. `client` is for transports on which the connection, not the topic, identifies the device. */

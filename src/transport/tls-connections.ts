@@ -46,6 +46,8 @@ export interface TlsConnectionsOptions {
   readonly checkHost?: boolean;
   /** For dialing a server outside of the cluster, which may have only TLS 1.2. */
   readonly outside?: BridgeTls;
+  /** Many devices have nothing newer than TLS 1.2. @defaultValue 'TLSv1.3' */
+  readonly minVersion?: 'TLSv1.2' | 'TLSv1.3';
   /** Time that a client has to finish the handshake. @defaultValue 10000 */
   readonly handshakeMs?: number;
   /** How long an ended connection waits for the other side. @defaultValue 5000 */
@@ -181,9 +183,14 @@ export class TlsConnections implements Connections {
   }
 }
 
-function secureOptions({ certificate, key, authorities }: TlsConnectionsOptions): SecureContextOptions {
+function secureOptions({
+  certificate,
+  key,
+  authorities,
+  minVersion = 'TLSv1.3',
+}: TlsConnectionsOptions): SecureContextOptions {
   return {
-    minVersion: 'TLSv1.3',
+    minVersion,
     ...(certificate === undefined ? {} : { cert: certificate }),
     ...(key === undefined ? {} : { key }),
     ...(authorities === undefined ? {} : { ca: authorities }),

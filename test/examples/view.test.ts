@@ -20,7 +20,7 @@ describe('the live view of the demo', () => {
       ['gateway', 4_194_304],
       ['rules', 4_194_304],
     ]),
-    mqttAddress: '127.0.0.1:65535',
+    urls: ['mqtt://127.0.0.1:41883', 'tcp://127.0.0.1:41884', 'http://127.0.0.1:41885'],
     notes: ['a note that is very long '.repeat(9), 'short'],
   };
   const read = (changes: Partial<Shown> = {}): string[] =>

@@ -2,7 +2,7 @@ import type { CancelToken } from '../../core/cancel.js';
 import { after, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Random } from '../../core/random.js';
-import type { DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../../spi/device.js';
+import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../../spi/device.js';
 
 /** What sending commands needs. */
 export interface CommandDeps {
@@ -95,7 +95,7 @@ export class DeviceCommands {
 
   async #send(pending: Pending): Promise<void> {
     const { id, session, message } = pending;
-    pending.isSent = true;
+    pending.sentTo = session.client;
     if (message.timeoutMs !== undefined) pending.releases.push(this.#failAfter(id, message.timeoutMs));
     try {
       await session.client.send(message);
@@ -113,7 +113,7 @@ export class DeviceCommands {
 
   #sendNext(session: DeviceSession): void {
     const next = this.#find(session, undefined);
-    if (next?.isSent === false) void this.#send(next);
+    if (next !== undefined && next.sentTo === undefined) void this.#send(next);
   }
 
   /** The oldest command of a session that a reply with this id, or without one, answers. */
@@ -140,12 +140,26 @@ export class DeviceCommands {
     return 'matched';
   }
 
+  /** Keeps the commands of a session open while `replace` makes the next one. */
+  carryOver(previous: DeviceSession, replace: () => DeviceSession | undefined): DeviceSession | undefined {
+    const carried = this.#bySession.get(previous);
+    this.#bySession.delete(previous);
+    const next = replace();
+    if (carried === undefined) return next;
+    const session = next ?? previous;
+    for (const pending of carried) pending.session = session;
+    this.#bySession.set(session, new Set([...carried, ...(this.#bySession.get(session) ?? [])]));
+    return next;
+  }
+
   /** Rejects every command that waits for a session that has ended. */
   abandon(session: DeviceSession): void {
     for (const pending of this.#bySession.get(session) ?? []) {
       this.#settle(pending);
       this.#remember(pending);
-      pending.reject(new ClusterError('link-lost', `${deviceText(session)} disconnected before it replied`));
+      pending.reject(
+        withdraw(pending) ?? new ClusterError('link-lost', `${deviceText(session)} disconnected before it replied`),
+      );
     }
   }
 
@@ -153,7 +167,7 @@ export class DeviceCommands {
     return new Promise((resolve, reject) => {
       const replyId = message.reply === 'next' ? undefined : (message.commandId ?? id);
       const releases = [this.#failAfter(id, this.#limits.timeoutMs)];
-      const pending: Pending = { id, replyId, session, message, wait, isSent: false, resolve, reject, releases };
+      const pending: Pending = { id, replyId, session, message, wait, sentTo: undefined, resolve, reject, releases };
       this.#pending.set(id, pending);
       const carried = this.#bySession.get(session);
       if (carried === undefined) this.#bySession.set(session, new Set([pending]));
@@ -174,7 +188,7 @@ export class DeviceCommands {
     if (pending === undefined) return;
     this.#settle(pending);
     this.#remember(pending);
-    pending.reject(error);
+    pending.reject(withdraw(pending) ?? error);
     this.#sendNext(pending.session);
   }
 
@@ -196,12 +210,13 @@ export class DeviceCommands {
 
 interface Pending {
   readonly id: string;
-  readonly session: DeviceSession;
+  session: DeviceSession;
   /** `undefined` if the reply has no id. */
   readonly replyId: string | undefined;
   readonly message: EncodedCommand;
   readonly wait: CommandRequest['wait'];
-  isSent: boolean;
+  /** `undefined` while it waits for the command before it. */
+  sentTo: DeviceClient | undefined;
   readonly resolve: (output: unknown) => void;
   readonly reject: (error: ClusterError) => void;
   /** Stop the timers and the listener for the caller's cancellation. */
@@ -210,6 +225,13 @@ interface Pending {
 
 /** These ids only separate late from unknown replies in the counters, so a few are enough. */
 const expiredMax = 1024;
+
+/** A command that has failed must not reach its device later. Returns an error if it is certain that it was not sent. */
+function withdraw({ sentTo, session, message }: Pending): ClusterError | undefined {
+  if (sentTo !== undefined && sentTo.withdraw?.(message) !== true) return undefined;
+  const why = sentTo === undefined ? 'has not answered the command before it' : 'did not fetch it';
+  return new ClusterError('unavailable', `the command was not sent: ${deviceText(session)} ${why}`);
+}
 
 function deviceText(session: DeviceSession): string {
   return `device ${session.device.product}/${session.device.id}`;

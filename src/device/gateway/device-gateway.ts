@@ -1,5 +1,7 @@
 import { assert } from '../../core/assert.js';
 import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import type { BusApi, ConfirmLevel } from '../../spi/bus.js';
@@ -14,6 +16,7 @@ import type {
 } from '../../spi/device.js';
 import type { DeviceHost, PortCommand } from '../../spi/devices.js';
 import type { Startable } from '../../spi/life-cycle.js';
+import type { Products } from '../../spi/product.js';
 import { DeviceCommands } from './device-commands.js';
 import { type CheckLogin, DeviceInbox, type InboxDeps } from './device-inbox.js';
 import { DevicePublisher } from './device-publisher.js';
@@ -37,6 +40,8 @@ export interface GatewayDeps {
   readonly random: Random;
   readonly logger: Logger;
   readonly host: DeviceHost;
+  /** Without it no value is checked. */
+  readonly products?: Products;
   /** Checks the `login` items of the protocol. Without it every login is accepted. */
   readonly login?: CheckLogin;
 }
@@ -76,6 +81,7 @@ export class DeviceGateway implements Startable {
   readonly #counters = createGatewayCounters();
   /** Clients of which a refused message was logged. */
   readonly #warned = new WeakSet<DeviceClient>();
+  readonly #log: LimitedLog;
   #lastRefused: RefusedMessage | undefined;
   #started = false;
   #stopping: Promise<void> | undefined;
@@ -84,6 +90,7 @@ export class DeviceGateway implements Startable {
     const { bus, clock, random, logger, host, sessions } = deps;
     const counters = this.#counters;
     this.#deps = deps;
+    this.#log = new LimitedLog(logger, clock);
     this.partName = `gateway ${deps.component.kind}`;
     const protocol = new GuardedProtocol(deps.protocol, logger);
     this.#protocol = protocol;
@@ -116,6 +123,7 @@ export class DeviceGateway implements Startable {
       publisher,
       counters,
       host,
+      products: deps.products,
       login: deps.login,
       refuse: (...refused) => this.#refuse(...refused),
     };
@@ -179,7 +187,8 @@ export class DeviceGateway implements Startable {
     this.#counters.messagesRefused += 1;
     const { clientId, remote } = client;
     this.#lastRefused = { clientId, remote, topic, outcome, why, timeMs: this.#deps.clock.wallMs() };
-    const [session, other] = this.#deps.sessions.of(client);
+    const [session, other] =
+      client.isPooled === true && client.user === undefined ? [] : this.#deps.sessions.of(client);
     if (session !== undefined && other === undefined) {
       this.#deps.host.log(
         session.device,
@@ -187,18 +196,27 @@ export class DeviceGateway implements Startable {
         `${topic} ${why}`.trim(),
       );
     }
-    if (this.#warned.has(client)) return outcome;
+    if (this.#warned.has(client) && client.isPooled !== true) return outcome;
     // One line for each connection is enough: a device that is wrong once is wrong with every message.
     this.#warned.add(client);
-    this.#deps.logger.warn('a message of a device was refused', { clientId, remote, topic, reason: why });
+    this.#log.warn('a message of a device was refused', { clientId, remote, topic, reason: why });
     return outcome;
   }
 
   async #onCommand(session: DeviceSession, command: PortCommand): Promise<unknown> {
     this.#counters.commands += 1;
     try {
+      const checked = this.#deps.products?.find(session.device.product)?.checkCommand(command.name, command.input);
+      if (checked?.isRefused === true) {
+        throw new ClusterError('invalid-value', checked.why ?? 'the model refuses the command');
+      }
       const via = this.#devices.find(session)?.via;
-      const output = await this.#commands.run({ session, via, ...command });
+      const output = await this.#commands.run({
+        session,
+        via,
+        ...command,
+        input: checked === undefined ? command.input : checked.value,
+      });
       this.#counters.commandsAnswered += 1;
       return output;
     } catch (error) {

@@ -1,6 +1,7 @@
 import { findDataFault } from '../../core/data.js';
 import { errorText } from '../../core/errors.js';
 import type {
+  Decoded,
   DecodedItem,
   DeviceClient,
   DeviceLogin,
@@ -14,8 +15,9 @@ import type {
   TransportMessage,
 } from '../../spi/device.js';
 import type { DeviceHost, DeviceVerdict } from '../../spi/devices.js';
+import type { Products } from '../../spi/product.js';
 import type { DeviceCommands } from './device-commands.js';
-import type { DevicePublisher } from './device-publisher.js';
+import { checkByModel, type DevicePublisher } from './device-publisher.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import type { OnlineDevices } from './online-devices.js';
 
@@ -28,6 +30,7 @@ export interface InboxDeps {
   readonly needsLogin: boolean;
   readonly isShared: boolean;
   readonly host: DeviceHost;
+  readonly products: Products | undefined;
   readonly sessions: Sessions;
   readonly devices: OnlineDevices;
   readonly commands: DeviceCommands;
@@ -47,6 +50,8 @@ export class DeviceInbox {
   readonly #client: DeviceClient;
   /** After a login the client speaks only for this device and its children. */
   #identity: DeviceRef | undefined;
+  /** The login had a secret, so the directory must confirm each child. */
+  #isProven = false;
   /** The end of the last message that later ones must wait for. */
   #tail: Promise<MessageOutcome> | undefined;
   #waiting = 0;
@@ -72,14 +77,20 @@ export class DeviceInbox {
   /** The client asks for the commands of a device. If the directory must be asked, it gets them after the answer. */
   takeOver(device: DeviceRef): SubscribeOutcome {
     const { host, devices, counters, isShared } = this.#deps;
-    if (this.#waiting >= waitingMax) return 'overloaded';
+    if (this.#waiting >= waitingMax && this.#client.isPooled !== true) return 'overloaded';
     const open = (verdict: DeviceVerdict): SubscribeOutcome => {
       if (verdict === 'admitted') {
-        return devices.open({ device }, this.#client) === undefined ? 'overloaded' : 'granted';
+        return this.#open({ device }, this.#deps.sessions.find(device)) === undefined ? 'overloaded' : 'granted';
       }
       counters.filtersRefused += 1;
       return 'not-authorized';
     };
+    const session = this.#deps.sessions.find(device);
+    if (session?.client === this.#client) {
+      // A device that only polls for commands is alive too.
+      devices.heard(session, { device });
+      return 'granted';
+    }
     const verdict = host.admit(device);
     if (typeof verdict === 'string') return open(verdict);
     const finish = async (): Promise<MessageOutcome> => {
@@ -102,7 +113,10 @@ export class DeviceInbox {
   }
 
   onMessage(message: TransportMessage): Outcome {
-    return this.#tail === undefined ? this.#read(message) : this.#enqueue(this.#tail, message);
+    // Requests come from many devices, and have no order among each other.
+    return this.#tail === undefined || message.response !== undefined
+      ? this.#read(message)
+      : this.#enqueue(this.#tail, message);
   }
 
   #enqueue(tail: Promise<MessageOutcome>, message: TransportMessage): Outcome {
@@ -122,6 +136,17 @@ export class DeviceInbox {
 
   #read(message: TransportMessage): Outcome {
     const decoded = this.#deps.protocol.decode(message, this.#client);
+    if (this.#deps.needsLogin && this.#identity === undefined && !this.#deps.isShared) {
+      const [first] = [decoded].flat();
+      if (first !== undefined && 'fault' in first) {
+        return this.#turnAway(message, `its first message is no login: ${first.why}`);
+      }
+      if (first?.kind !== 'login') return this.#turnAway(message, 'its first message is no login');
+    }
+    return this.#onDecoded(decoded, message);
+  }
+
+  #onDecoded(decoded: Decoded, message: TransportMessage): Outcome {
     if ('fault' in decoded) {
       const isOtherTopic = decoded.fault === 'topic-invalid' && this.#deps.isShared;
       return isOtherTopic ? decoded.fault : this.#refuse(message, decoded.fault, decoded.why);
@@ -132,7 +157,9 @@ export class DeviceInbox {
       ? this.#onItem(decoded, message)
       : this.#onItems('kind' in decoded ? [decoded] : decoded, message, 0, 'taken');
     if (isPlain && admissions === this.#admissions) return outcome;
-    return typeof outcome === 'string' || this.#tail !== undefined ? outcome : this.#hold(outcome);
+    return typeof outcome === 'string' || this.#tail !== undefined || message.response !== undefined
+      ? outcome
+      : this.#hold(outcome);
   }
 
   /** One refused item does not cost the others. The frame has the outcome of the first refusal. */
@@ -153,7 +180,7 @@ export class DeviceInbox {
 
   #onItem(item: DecodedItem, message: TransportMessage): Outcome {
     if (this.#isClosed) return this.#refuse(message, 'retry', 'the connection ended before the message was handled');
-    if (item.kind === 'send') return this.#send(item.message);
+    if (item.kind === 'send') return this.#send(item.message, message);
     if (item.kind === 'login') return this.#logIn(item, message);
     const { sessions, devices } = this.#deps;
     if (item.kind === 'offline') {
@@ -171,7 +198,11 @@ export class DeviceInbox {
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
     devices.heard(session, item);
     if (item.kind === 'online') return 'taken';
-    if (item.kind !== 'reply') return publisher.publish(session, devices.find(session), item, message);
+    if (item.kind !== 'reply') {
+      const checked = checkByModel(this.#deps.products?.find(item.device.product), item);
+      if (typeof checked === 'string') return this.#refuse(message, 'payload-invalid', checked);
+      return publisher.publish(session, devices.find(session), checked, message);
+    }
     const match = commands.answer(session, item);
     if (match === 'late') counters.repliesLate += 1;
     else if (match === 'unknown') counters.repliesUnknown += 1;
@@ -188,7 +219,7 @@ export class DeviceInbox {
     const own = (parent: DeviceVerdict): DeviceVerdict | Promise<DeviceVerdict> =>
       parent !== 'admitted' || session?.client === this.#client
         ? parent
-        : host.admit(device, via, !this.#client.allows(device));
+        : host.admit(device, via, via !== undefined && (this.#isProven || !this.#client.allows(device)));
     const parent = via === undefined ? 'admitted' : this.#admit({ device: via });
     return typeof parent === 'string' ? own(parent) : parent.then(own);
   }
@@ -219,23 +250,43 @@ export class DeviceInbox {
     if (session?.client === this.#client) return session;
     if (!this.allows(origin)) return 'not-authorized';
     if (session !== undefined && !takesOver && origin.via === undefined) return session;
-    return devices.open(origin, this.#client) ?? 'overloaded';
+    return this.#open(origin, session) ?? 'overloaded';
+  }
+
+  /** A device without a connection has only changed its address, so it can still answer its commands. */
+  #open(origin: DeviceOrigin, previous: DeviceSession | undefined): DeviceSession | undefined {
+    const { devices, commands } = this.#deps;
+    const open = (): DeviceSession | undefined => devices.open(origin, this.#client);
+    return previous?.client.onlineForMs === undefined ? open() : commands.carryOver(previous, open);
   }
 
   async #logIn(login: DecodedItem & { kind: 'login' }, message: TransportMessage): Promise<MessageOutcome> {
+    if (this.#client.isPooled === true) {
+      return this.#refuse(
+        message,
+        'not-authorized',
+        'a login needs a connection of the device: use the option authenticate',
+      );
+    }
     const { device, refusal } = login;
     const why = this.#client.allows(device)
       ? await this.#deps.login?.(login, this.#client).catch(errorText)
       : 'the client may not speak for it';
     if (why === undefined) {
       this.#identity = device;
+      this.#isProven = login.secret !== undefined || login.verify !== undefined;
       return this.#onAdmitted({ kind: 'online', device }, message);
     }
-    if (refusal !== undefined) this.#send(refusal);
+    if (refusal !== undefined) this.#send(refusal, message);
     return this.#turnAway(message, `the login of ${device.product}/${device.id} was refused: ${why}`);
   }
 
-  #send(message: TransportMessage): MessageOutcome {
+  #send(message: TransportMessage, { response }: TransportMessage): MessageOutcome {
+    if (response !== undefined) {
+      response.body =
+        response.body === undefined ? message.payload : Uint8Array.from([...response.body, ...message.payload]);
+      return 'taken';
+    }
     this.#client.send(message).catch(() => {
       this.#deps.counters.answersFailed += 1;
     });
@@ -258,6 +309,7 @@ export class DeviceInbox {
   }
 
   #refuse(message: TransportMessage, outcome: MessageOutcome, why: string): MessageOutcome {
+    if (message.response !== undefined) message.response.why ??= why;
     return this.#deps.refuse(this.#client, message.topic, outcome, why);
   }
 }

@@ -3,6 +3,7 @@ import { eventTopic, reportTopic } from '../../core/device-topic.js';
 import { ClusterError } from '../../core/errors.js';
 import type { BusApi, ConfirmLevel } from '../../spi/bus.js';
 import type { DeviceMessage, DeviceSession, MessageOutcome, TransportMessage } from '../../spi/device.js';
+import type { Product } from '../../spi/product.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import { type OnlineDevice, orderKeyOf } from './online-devices.js';
 
@@ -92,6 +93,18 @@ export class DevicePublisher {
     const { code, message } = ClusterError.from(error, 'internal');
     return this.#deps.refuse(session, topic, outcomeOf(code), message);
   }
+}
+
+/** The message with the values that its product has converted, or why the product refuses it. */
+export function checkByModel(product: Product | undefined, message: PublishedMessage): PublishedMessage | string {
+  if (product === undefined) return message;
+  if (message.kind === 'event') {
+    const { isRefused, why = '', value } = product.checkEvent(message.event, message.data);
+    return isRefused ? why : { ...message, data: value };
+  }
+  const { isRefused, why = '', value } = product.checkReport(message.properties);
+  if (isRefused) return why;
+  return value === message.properties ? message : { ...message, properties: value };
 }
 
 /** A message that the bus can never accept must not be sent again. */

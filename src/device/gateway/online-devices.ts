@@ -135,6 +135,8 @@ export class OnlineDevices {
 
   /** Disconnects a client that has lost its last device. A client with more devices stays. */
   #disconnect(client: DeviceClient, reason: 'taken-over' | 'not-authorized'): void {
+    // A pool stays open. It only checks its credentials again.
+    if (client.isPooled === true) return client.close(reason);
     if (!this.#clients.has(client) || this.#deps.sessions.of(client).length > 0) return;
     if (reason === 'taken-over') this.#deps.counters.takenOver += 1;
     client.close(reason);

@@ -1,5 +1,7 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
+import { defineDeviceProtocol } from '../../device/gateway/define-device-protocol.js';
+import type { ProtocolDefinition } from '../../spi/device-definition.js';
 import type { DeviceProtocol } from '../../spi/device.js';
 import type { ResourceDocument } from '../../spi/resource-kind.js';
 import { importCode } from '../resources/resource-code.js';
@@ -28,7 +30,9 @@ export function isModuleName(file: string): boolean {
 /** The export `protocol` of a module, or its default export. */
 export function findExportedProtocol(exported: object): DeviceProtocol | undefined {
   const fallback = readField(exported, 'default');
-  return [readField(exported, 'protocol'), readField(fallback, 'protocol'), fallback].find(
-    (value): value is DeviceProtocol => typeof readField(value, 'decode') === 'function',
+  const found = [readField(exported, 'protocol'), readField(fallback, 'protocol'), fallback].find(
+    (value): value is DeviceProtocol | ProtocolDefinition => typeof readField(value, 'decode') === 'function',
   );
+  // The module of a resource cannot import `defineDeviceProtocol`.
+  return found === undefined || 'findCommandTarget' in found ? found : defineDeviceProtocol(found);
 }

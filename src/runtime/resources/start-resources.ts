@@ -12,6 +12,7 @@ import type { Resources } from '../../spi/resources.js';
 import { createBridgeKind } from '../bridges/bridge-kind.js';
 import type { LazyBridges } from '../bridges/lazy-bridges.js';
 import type { ClusterNode } from '../cluster-node.js';
+import { createDeviceListenerKind } from '../listeners/listener-kind.js';
 import { checkTexts } from '../options/option-kinds.js';
 import { createProductKind } from '../products/product-kind.js';
 import { checkRunning } from '../running-node.js';
@@ -82,6 +83,7 @@ function createKinds(
     ['mqtt-gateway', createGatewayKind(node, options.resources)],
     ['product', createProductKind(node)],
     ['bridge', createBridgeKind(bridges)],
+    ['listener', createDeviceListenerKind(node, options.resources)],
     ['stream', createStreamKind(node)],
     ...Object.entries(createAccountKinds(options.access, loadStreams)),
   ]);

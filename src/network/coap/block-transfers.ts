@@ -1,0 +1,79 @@
+import type { ComponentContext } from '../clients/component-context.js';
+import { ByteWindow } from '../framing/byte-window.js';
+import { type Block, blockOption, type CoapAnswer, numberOption } from './coap-options.js';
+import { RecentMap } from './recent-map.js';
+
+/** A body that a client fetches block by block. */
+export interface Download {
+  readonly code: string;
+  readonly body: Uint8Array;
+  /** The last block is on its way. */
+  readonly onFetched?: () => void;
+}
+
+/** Bodies that are larger than one message (RFC 7959). A key names the client and the resource. */
+export class BlockTransfers {
+  readonly #context: ComponentContext;
+  readonly #uploads: RecentMap<ByteWindow>;
+  readonly #downloads: RecentMap<Download & { readonly tag: number }>;
+  #lastTag = 0;
+
+  constructor(context: ComponentContext) {
+    this.#context = context;
+    this.#uploads = new RecentMap(context.clock, transfersMax, transferPauseMs);
+    this.#downloads = new RecentMap(context.clock, transfersMax, transferPauseMs);
+  }
+
+  /** Returns the whole body with its last block, and else the answer to this block. */
+  upload(key: string, block: Block, payload: Uint8Array): Uint8Array | CoapAnswer {
+    const body = block.index === 0 ? new ByteWindow() : this.#uploads.get(key);
+    const offset = block.index * block.size;
+    if (body?.length !== offset) return { code: '4.08' };
+    this.#uploads.delete(key);
+    if (offset + payload.length > this.#context.settings.messageBytesMax) return this.refuseSize();
+    body.add(payload);
+    if (!block.hasMore) return body.view();
+    this.#uploads.set(key, body);
+    return { code: '2.31', options: [blockOption('Block1', block)] };
+  }
+
+  refuseSize(): CoapAnswer {
+    this.#context.counters.malformed += 1;
+    return { code: '4.13', options: [numberOption('Size1', this.#context.settings.messageBytesMax)] };
+  }
+
+  /** The first block of a body, or all of it if it fits. */
+  offer(key: string, download: Download, size: number): CoapAnswer {
+    if (download.body.length <= size) {
+      download.onFetched?.();
+      return { code: download.code, payload: download.body };
+    }
+    this.#lastTag += 1;
+    this.#downloads.set(key, { ...download, tag: this.#lastTag });
+    return this.download(key, { index: 0, hasMore: false, size });
+  }
+
+  download(key: string, { index, size }: Block): CoapAnswer {
+    const download = this.#downloads.get(key);
+    if (download === undefined || index * size >= download.body.length) return { code: '4.08' };
+    const { code, body, tag } = download;
+    const end = (index + 1) * size;
+    const hasMore = end < body.length;
+    if (hasMore) this.#downloads.set(key, download);
+    else {
+      this.#downloads.delete(key);
+      download.onFetched?.();
+    }
+    const options = [
+      numberOption('ETag', tag),
+      blockOption('Block2', { index, hasMore, size }),
+      numberOption('Size2', body.length),
+    ];
+    return { code, options, payload: body.slice(index * size, end) };
+  }
+}
+
+const transfersMax = 1024;
+
+/** Longest time between two blocks: MAX_TRANSMIT_WAIT of the standard. */
+export const transferPauseMs = 93_000;

@@ -1,0 +1,105 @@
+/** The four tables of a Modbus device. */
+export type ModbusArea = 'coil' | 'discrete' | 'holding' | 'input';
+
+/** How registers are read as a number. */
+export type ModbusType = 'uint16' | 'int16' | 'uint32' | 'int32' | 'uint64' | 'int64' | 'float32' | 'float64';
+
+/** How many registers each type takes. */
+export const wordCounts: Readonly<Record<ModbusType, number>> = {
+  uint16: 1,
+  int16: 1,
+  uint32: 2,
+  int32: 2,
+  uint64: 4,
+  int64: 4,
+  float32: 2,
+  float64: 4,
+};
+
+/** A checked line of the table. */
+export interface Register {
+  readonly name: string;
+  readonly area: ModbusArea;
+  readonly address: number;
+  readonly count: number;
+  readonly type: ModbusType;
+  readonly order: string;
+  readonly scale: number;
+  readonly offset: number;
+  readonly bit: number | undefined;
+  readonly write: boolean;
+}
+
+/** Says whether a table has bits, not registers. */
+export function hasBits(area: ModbusArea): boolean {
+  return area === 'coil' || area === 'discrete';
+}
+
+/** The value of a register in data that begins at the address `first`. Devices send NaN for "not available"; that is `null`. */
+export function readValue(register: Register, data: Uint8Array, first: number): number | boolean | null {
+  const { area, address, count, type, order, scale, offset, bit } = register;
+  const at = address - first;
+  if (hasBits(area)) return (((data[at >> 3] ?? 0) >> (at & 7)) & 1) === 1;
+  const raw = readers[type](reorder(Buffer.from(data.subarray(2 * at, 2 * (at + count))), order));
+  if (bit !== undefined) return ((raw >> bit) & 1) === 1;
+  if (!Number.isFinite(raw)) return null;
+  if (scale === 1 && offset === 0) return raw;
+  // Without rounding, 2301 * 0.1 is 230.10000000000002.
+  const digits = 13 - Math.floor(Math.log10(Math.max(Math.abs(raw * scale), Math.abs(offset))));
+  return Number((raw * scale + offset).toFixed(Math.max(0, Math.min(100, digits))));
+}
+
+/** The request that writes a value, or why there is none. */
+export function valueToRequest(register: Register, value: unknown): Uint8Array | string {
+  const { name, area, address, count, type, order, scale, offset } = register;
+  const place = [address >> 8, address & 0xff];
+  if (area === 'coil') {
+    return typeof value === 'boolean'
+      ? Uint8Array.of(5, ...place, value ? 0xff : 0, 0)
+      : `${name} must be true or false`;
+  }
+  if (typeof value !== 'number') return `${name} must be a number`;
+  const bytes = numberToBytes((value - offset) / scale, type);
+  if (bytes === undefined) return `${name} is ${value}, which does not fit into ${type}`;
+  const head = count === 1 ? [6, ...place] : [16, ...place, 0, count, 2 * count];
+  return Uint8Array.of(...head, ...reorder(bytes, order));
+}
+
+function numberToBytes(raw: number, type: ModbusType): Buffer | undefined {
+  const size = 2 * wordCounts[type];
+  const bytes = Buffer.alloc(8);
+  if (!Number.isFinite(type === 'float64' ? raw : Math.fround(raw))) return undefined;
+  if (type === 'float32') bytes.writeFloatBE(raw, 4);
+  else if (type === 'float64') bytes.writeDoubleBE(raw);
+  else {
+    const whole = BigInt(Math.round(raw));
+    if (whole !== (type.startsWith('u') ? BigInt.asUintN(8 * size, whole) : BigInt.asIntN(8 * size, whole))) {
+      return undefined;
+    }
+    bytes.writeBigUInt64BE(BigInt.asUintN(64, whole));
+  }
+  return bytes.subarray(8 - size);
+}
+
+/** Each order is its own inverse. */
+function reorder(bytes: Buffer, order: string): Buffer {
+  if (order === 'CDAB' || order === 'DCBA') bytes.reverse();
+  return order === 'CDAB' || order === 'BADC' ? bytes.swap16() : bytes;
+}
+
+const readers: Readonly<Record<ModbusType, (bytes: Buffer) => number>> = {
+  uint16: (bytes) => bytes.readUInt16BE(),
+  int16: (bytes) => bytes.readInt16BE(),
+  uint32: (bytes) => bytes.readUInt32BE(),
+  int32: (bytes) => bytes.readInt32BE(),
+  uint64: (bytes) => Number(bytes.readBigUInt64BE()),
+  int64: (bytes) => Number(bytes.readBigInt64BE()),
+  float32: (bytes) => shorten(bytes.readFloatBE()),
+  float64: (bytes) => bytes.readDoubleBE(),
+};
+
+/** 230.1 instead of 230.10000610351562, if both are the same float. */
+function shorten(float: number): number {
+  const short = Number(float.toPrecision(7));
+  return Math.fround(short) === float ? short : Number(float.toPrecision(9));
+}

@@ -1,0 +1,83 @@
+import { ClusterError, readField } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import type { ResourceDocument, RunningResource } from '../../spi/resource-kind.js';
+import type { ClusterNode } from '../cluster-node.js';
+import { protocolOfDocument } from '../products/document-protocol.js';
+import { importCode } from '../resources/resource-code.js';
+import type { ResourceOptions } from '../resources/resource-options.js';
+import { Candidacy } from './candidacy.js';
+import type { DeviceListenerOptions } from './device-listener-options.js';
+import { planListener } from './listener-plan.js';
+import { RunningListener } from './running-listener.js';
+
+/** Rejects if the document is wrong. */
+export async function checkListener(
+  node: ClusterNode,
+  resources: ResourceOptions,
+  document: ResourceDocument,
+): Promise<void> {
+  planListener(await documentToOptions(node, resources, document));
+}
+
+/** Starts the listener of a document. Of the nodes that would connect to the same peer, all but one stay paused. */
+export async function runListener(
+  node: ClusterNode,
+  resources: ResourceOptions,
+  first: ResourceDocument,
+): Promise<RunningResource> {
+  let options = await documentToOptions(node, resources, first);
+  let candidacy: Candidacy | undefined;
+  let lastChange: Promise<unknown> = Promise.resolve();
+  const forThisNode = (given: DeviceListenerOptions): DeviceListenerOptions =>
+    isForOneNode(given) && candidacy?.isChosen !== true ? { ...given, paused: true } : given;
+  const listener = await RunningListener.start(node, forThisNode(options));
+  const change = (next?: DeviceListenerOptions): Promise<void> => {
+    const result = lastChange.then(async () => {
+      await listener.update(forThisNode(next ?? options));
+      options = next ?? options;
+      return takePart();
+    });
+    lastChange = Promise.allSettled([result]);
+    return result;
+  };
+  const takePart = (): void => {
+    if (isForOneNode(options)) candidacy ??= new Candidacy(node, `listener-${first.name}`, change);
+  };
+  takePart();
+  return {
+    update: async (document) => change(await documentToOptions(node, resources, document)),
+    stop: async () => {
+      await listener.stop();
+      candidacy?.stop();
+    },
+  };
+}
+
+function isForOneNode({ connect, share }: DeviceListenerOptions): boolean {
+  return connect !== undefined && share === undefined;
+}
+
+async function documentToOptions(
+  node: ClusterNode,
+  resources: ResourceOptions,
+  document: ResourceDocument,
+): Promise<DeviceListenerOptions> {
+  const { codeKey } = resources;
+  const { fields, texts, files } = document;
+  const options: Record<string, unknown> = { ...fields };
+  options['protocol'] =
+    (await protocolOfDocument(document, node.parts.clock, codeKey)) ??
+    ('registers' in fields ? undefined : resources.protocol);
+  if (files.has(String(texts['authenticate']))) {
+    options['authenticate'] = readField(await importCode(document, 'authenticate', codeKey), 'authenticate');
+    if (options['authenticate'] === undefined) {
+      throw new ClusterError('invalid-options', 'authenticate: the module must export it');
+    }
+  }
+  for (const name of ['user', 'password', 'clientId', 'share', 'greeting']) {
+    if (typeof fields[name] === 'number' || typeof fields[name] === 'boolean') options[name] = texts[name];
+  }
+  // A file ends with a line break that is no part of the password.
+  if (files.has(String(texts['password']))) options['password'] = String(fields['password']).trimEnd();
+  return Object.fromEntries(Object.entries(withoutUndefined(options)));
+}

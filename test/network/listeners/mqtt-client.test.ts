@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { generate, type Packet, parser } from 'mqtt-packet';
+import { must } from '../../../src/core/assert.js';
+import type { Connection } from '../../../src/spi/connections.js';
+import { replyTo, Site } from './site.js';
+
+/** A broker that gives messages to its clients in turn, as a shared subscription does. */
+class TurnBroker {
+  readonly clients: Connection[] = [];
+  readonly filters = new Set<string>();
+  readonly commands: string[] = [];
+  readonly acknowledged: number[] = [];
+  #count = 0;
+
+  readonly accept = (connection: Connection): void => {
+    const packets = parser().on('packet', (packet) => this.#onPacket(connection, packet));
+    connection.listen({
+      onBytes: (bytes) => void packets.parse(Buffer.from(bytes)),
+      onDrain: () => undefined,
+      onClosed: () => void this.clients.splice(this.clients.indexOf(connection), 1),
+    });
+    this.clients.push(connection);
+  };
+
+  publish(topic: string, payload: string): void {
+    this.#count += 1;
+    const client = must(this.clients[this.#count % this.clients.length], 'a client');
+    client.write(
+      generate({ cmd: 'publish', topic, payload, qos: 1, messageId: this.#count, dup: false, retain: false }),
+    );
+  }
+
+  #onPacket(connection: Connection, packet: Packet): void {
+    const { messageId = 0 } = packet;
+    if (packet.cmd === 'connect') connection.write(Buffer.of(0x20, 2, 0, 0));
+    else if (packet.cmd === 'pingreq') connection.write(Buffer.of(0xd0, 0));
+    else if (packet.cmd === 'puback') this.acknowledged.push(messageId);
+    else if (packet.cmd === 'publish') {
+      this.commands.push(`${packet.topic} ${packet.payload.toString()}`);
+      connection.write(generate({ cmd: 'puback', messageId }));
+    } else if (packet.cmd === 'subscribe') {
+      for (const { topic } of packet.subscriptions) this.filters.add(topic);
+      connection.write(generate({ cmd: 'suback', messageId, granted: packet.subscriptions.map(() => 1) }));
+    }
+  }
+}
+
+describe('devices of another MQTT broker', function suite() {
+  this.timeout(120_000);
+
+  it('are acknowledged in order, also many and too large ones, and come back with the broker', async () => {
+    const [site, broker] = [await Site.open(), new TurnBroker()];
+    await site.serve(1883, broker.accept);
+    await site.listen({ connect: 'mqtt://field', messageBytesMax: 200, acknowledge: 'handled' });
+    const ids = Array.from({ length: 1100 }, (_, index) => index + 1);
+    for (const id of ids) broker.publish(`room/r${id}/report`, id === 50 ? ' '.repeat(300) : '{}');
+    await site.pass(100_000);
+    assert.deepEqual([broker.acknowledged, site.reports.length], [ids, 1099]);
+    broker.clients[0]?.destroy();
+    assert.equal(await site.state('room/r1'), 'offline');
+    broker.publish('room/r1/report', '{}');
+    assert.equal(await site.state('room/r1'), 'online');
+  });
+
+  it('stay on one node of a shared subscription, whichever node gets their messages', async () => {
+    const [site, broker] = [await Site.open('b', 'c'), new TurnBroker()];
+    await site.serve(1883, broker.accept);
+    const options = { connect: 'mqtt://field', share: 'plant' };
+    const listeners = [await site.listen(options, 'b'), await site.listen(options, 'c')];
+    assert.ok(broker.filters.has('$share/plant/+/+/report'));
+    for (let count = 0; count < 84; count += 1) broker.publish(`room/r${count % 21}/report`, '{}');
+    await site.pass(2000);
+    for (const output of [1, 2]) {
+      const result = await site.command('room/r1', 'fan');
+      broker.publish('room/r1/reply', replyTo(broker.commands.pop() ?? '', output));
+      assert.equal(await result(), output);
+    }
+    const [first = 0, second = 0] = listeners.map((listener) => listener.stats().counters.online);
+    assert.deepEqual([first > 0, second > 0, first + second, site.reports.length], [true, true, 21, 84]);
+  });
+});

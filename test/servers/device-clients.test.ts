@@ -1,0 +1,122 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { until } from '../../bench/harness/clock.js';
+import { freePort } from '../../bench/harness/ports.js';
+import { readField } from '../../src/core/errors.js';
+import { type ClusterNode, createNode, startListener } from '../../src/index.js';
+import { findAllBlocks } from '../docs/snippets.js';
+import { rootFolder } from '../integration/process-fixture.js';
+import { replyTo } from '../network/listeners/site.js';
+import { skipWithout } from './needs.js';
+import { ShellJobs } from './shell-jobs.js';
+
+const guideLines = (program: string, address: string): string[] =>
+  findAllBlocks('docs/guide/devices.md')
+    .flatMap(({ text }) => text.split('\n'))
+    .filter((line) => line.startsWith(`${program} `))
+    .map((line) => line.replace(/127\.0\.0\.1:\d+/, address).replace('coap-client', 'coap-client-notls'));
+
+describe('listeners with real clients', function suite() {
+  this.timeout(90_000);
+  const patient = { timeoutMs: 30_000 };
+  let node: ClusterNode;
+  let shell: ShellJobs;
+  let reports: unknown[];
+  const nextReport = (): Promise<unknown> =>
+    until('a report', async () => reports.length > 0).then(() => reports.shift());
+  const printed = (pattern: RegExp): Promise<void> => until(String(pattern), async () => pattern.test(shell.output));
+
+  beforeEach(async () => {
+    [shell, reports] = [new ShellJobs(join(rootFolder, 'test', 'servers')), []];
+    node = createNode({ port: 0, seeds: [], logger: false });
+    await node.start();
+    node.bus.subscribe(
+      '/device/*/*/message/property/report',
+      ({ value }) => void reports.push(readField(value, 'properties')),
+    );
+  });
+
+  afterEach(async () => {
+    await node.stop();
+    await shell.stop();
+  });
+
+  it('serve curl', async function test() {
+    skipWithout(this, ['curl', '--version']);
+    const { address } = await startListener(node, { listen: 'http://127.0.0.1:0' });
+    const [report = '', poll = '', reply = ''] = guideLines('curl', address);
+    await shell.run(report);
+    assert.deepEqual(await nextReport(), { temperature: 71 });
+    const result = node.devices.command('boiler/b1', 'fan', true, patient);
+    await shell.run(poll);
+    await shell.run(reply.replace(/\{.*\}/, replyTo(shell.output, 'done')));
+    assert.deepEqual(await result, { status: 'replied', output: 'done' });
+  });
+
+  it('serve coap-client, with blocks in both directions', async function test() {
+    skipWithout(this, ['which', 'coap-client-notls']);
+    const { address } = await startListener(node, { listen: 'coap://127.0.0.1:0' });
+    const [report = '', observe = ''] = guideLines('coap-client', address);
+    const text = 'x'.repeat(3000);
+    await shell.run(report);
+    await shell.run(report.replace('71', `"${text}"`).replace('-m', '-b 64 -m'));
+    assert.deepEqual(reports, [{ temperature: 71 }, { temperature: text }]);
+    shell.start(observe);
+    for (const input of ['small', text, 'last']) {
+      shell.output = '';
+      const result = node.devices.command('boiler/b1', 'load', input, patient);
+      await printed(new RegExp(`^boiler/b1/command/load .*"${input}"}`));
+      await shell.run(`coap-client-notls -m post -e '${replyTo(shell.output, 1)}' coap://${address}/boiler/b1/reply`);
+      assert.deepEqual(await result, { status: 'replied', output: 1 });
+    }
+  });
+
+  it('serve nc on UDP', async function test() {
+    skipWithout(this, ['which', 'nc']);
+    const { address } = await startListener(node, { listen: 'udp://127.0.0.1:0' });
+    shell.start(`echo 'boiler/b1/report {"t":1}' | nc -u ${address.replace(':', ' ')}`);
+    assert.deepEqual(await nextReport(), { t: 1 });
+    await node.devices.command('boiler/b1', 'fan', true, { wait: 'sent' });
+    await printed(/^boiler\/b1\/command\/fan /);
+  });
+
+  it('poll and write a device of pymodbus', async function test() {
+    skipWithout(this, ['/usr/bin/python3', '-c', 'from pymodbus.server import StartTcpServer']);
+    const port = await freePort();
+    shell.start(`/usr/bin/python3 modbus_device.py ${port}`);
+    const registers = {
+      volts: { input: 0, type: 'float32' },
+      limit: { holding: 10, scale: 0.1, write: true },
+      total: { holding: 11, type: 'int32', write: true },
+      relay: { coil: 0, write: true },
+      door: { discrete: 9 },
+    } as const;
+    await startListener(node, {
+      connect: `modbus://127.0.0.1:${port}`,
+      units: { 1: 'meter/hall' },
+      registers,
+      answerMs: 30_000,
+    });
+    assert.deepEqual(await nextReport(), { volts: 230.1, limit: 10, total: 6_553_700, relay: false, door: true });
+    const output = { limit: 16.5, total: -70_000, relay: true };
+    assert.deepEqual(await node.devices.command('meter/hall', 'write', output, patient), { status: 'replied', output });
+  });
+
+  for (const more of [{}, { version: '5', share: 'plant', clientId: 'gate' }] as const) {
+    it(`reach mosquitto_pub and paho through mosquitto with ${JSON.stringify(more)}`, async function test() {
+      skipWithout(this, ['ls', '/usr/sbin/mosquitto', '/usr/bin/mosquitto_pub']);
+      skipWithout(this, ['/usr/bin/python3', '-c', 'import paho.mqtt']);
+      const port = await freePort();
+      shell.start(`/usr/sbin/mosquitto -v -p ${port}`);
+      const listener = await startListener(node, { connect: `mqtt://127.0.0.1:${port}`, ...more });
+      await until('the subscription', async () => listener.stats().network['clients'] === 1);
+      await shell.run(`mosquitto_pub -h 127.0.0.1 -p ${port} -q 1 -t boiler/b1/report -m '{"t":1}'`);
+      assert.deepEqual(await nextReport(), { t: 1 });
+      const place = `hostname="127.0.0.1", port=${port}`;
+      const echo = `publish.single("boiler/b1/reply", subscribe.simple("boiler/b1/command/+", ${place}).payload.replace(b"input", b"output"), ${place})`;
+      shell.start(`/usr/bin/python3 -c 'from paho.mqtt import publish, subscribe; ${echo}'`);
+      await printed(/boiler\/b1\/command\/\+/);
+      assert.deepEqual(await node.devices.command('boiler/b1', 'fan', 3, patient), { status: 'replied', output: 3 });
+    });
+  }
+});
