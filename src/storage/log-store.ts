@@ -86,8 +86,8 @@ export class LogStore implements Logs {
     const sync = (work: () => Promise<void>): Promise<void> => gate.run(priority, work);
     const isPromised = durability === 'synced';
     if (!isPromised) await syncEnd(opened, sync);
+    // A new file even without records. After a failed sync the last life may be in memory only, and it must never be used again.
     const from = isPromised ? opened.synced : opened.next;
-    if (from === opened.next && opened.segment !== undefined) return opened;
     try {
       return await rewriteEnd(opened, { id: opened.id ?? newId(), from, checksum, sync });
     } catch (cause) {
