@@ -50,4 +50,4 @@ export class OutgoingAliases {
 }
 
 /** An alias takes three bytes, so it saves nothing for a short topic. */
-const shortTopicLength = 8;
+const shortTopicLength = 4;
