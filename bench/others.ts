@@ -8,6 +8,7 @@ import { compiledPath, rootDir } from './harness/paths.js';
 import { readLines } from './harness/lines.js';
 import { nextPage, readPage } from './harness/page.js';
 import { writeReport } from './harness/report.js';
+import { runProcessesBench } from './processes/processes-bench.js';
 import { runMqttBench } from './mqtt/mqtt-bench.js';
 import type { BenchOptions } from './options.js';
 
@@ -44,6 +45,13 @@ export const others: readonly Other[] = [
     smoke: false,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/mqtt-sessions/main.ts', args),
+  },
+  {
+    name: 'processes',
+    summary: 'the MQTT load of two processes beside that of one',
+    smoke: false,
+    ownArguments: false,
+    run: (options) => runProcessesBench(options).then(() => 0),
   },
   {
     name: 'mqtt',

@@ -80,6 +80,7 @@ export type { ClusterNode, NodeState } from './runtime/cluster-node.js';
 export { connectGuest, type GuestOptions } from './runtime/connect-guest.js';
 export { connectRsocket, type RsocketServer, type RsocketServerOptions } from './runtime/connect-rsocket.js';
 export { createLocalBus, type LocalBusOptions } from './runtime/create-local-bus.js';
+export { type ProcessesOptions, runProcesses } from './runtime/processes/run-processes.js';
 export { createNode } from './runtime/create-node.js';
 export type { GuestNode, MemberView } from './runtime/guest-node.js';
 export type { KeyRing } from './runtime/key-ring.js';

@@ -13,6 +13,8 @@ export interface Traffic {
   readonly qos: 0 | 1;
   /** Messages that a publisher writes at once. It writes again when all subscribers have them. */
   readonly burst: number;
+  /** Publisher and subscribers use the same port. */
+  readonly isLocal?: boolean;
 }
 
 const payload = Buffer.alloc(100, 'x');
@@ -23,7 +25,7 @@ async function open(port: number): Promise<Socket> {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true });
   sockets.push(socket);
   lastId += 1;
-  socket.write(generate({ cmd: 'connect', clientId: `client-${lastId}`, keepalive: 600 }));
+  socket.write(generate({ cmd: 'connect', clientId: `client-${process.pid}-${lastId}`, keepalive: 600 }));
   assert.deepEqual(await once(socket, 'data'), [Buffer.of(0x20, 2, 0, 0)]);
   return socket;
 }
@@ -62,7 +64,7 @@ async function openTopic(
   { subscribers, qos, burst }: Traffic,
 ): Promise<(end: number) => Promise<number>> {
   lastId += 1;
-  const topic = `bench/${lastId}/value`;
+  const topic = `${process.pid}/${lastId}/value`;
   let missing = 0;
   let onComplete: (() => void) | undefined;
   const onMessages = (count: number): void => {
@@ -112,7 +114,9 @@ export const roles: Roles = {
       prepare: async (traffic: Traffic) => {
         closeAll();
         topics = await Promise.all(
-          Array.from({ length: traffic.topics }, (_, at) => openTopic(portAt(at), portAt(at + 1), traffic)),
+          Array.from({ length: traffic.topics }, (_, at) =>
+            openTopic(portAt(at), portAt(traffic.isLocal === true ? at : at + 1), traffic),
+          ),
         );
       },
       send: async (durationMs: number) => {

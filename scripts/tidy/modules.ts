@@ -184,6 +184,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     node,
     ...rxjs,
     { name: /^csv-parse\/sync$/ },
+    { name: /^mqtt-packet$/, files: /\/mqtt-load\.ts$/ },
     { name: /^(jose|bcryptjs)$/, files: /\/broker\// },
     { name: /^(pg|mysql2\/promise|nodemailer)$/, dynamic: true },
   ],

@@ -26,6 +26,7 @@ import {
   textToValue,
 } from './guest-commands.js';
 import { readVariable, resolveNodeConfig, type NodeFlags } from './node-config.js';
+import { addOperationsCommands } from './operations/add-operations-commands.js';
 import { readPairs } from './read-pairs.js';
 import { runNode } from './node-command.js';
 import { showTop } from './top-command.js';
@@ -111,6 +112,7 @@ function buildCommands(context: CommandContext): Command {
   addResourceCommands(program, parts);
   addBridgeCommands(program, parts);
   addBrokerCommands(program, parts);
+  addOperationsCommands(program, parts, terminal);
   return program;
 }
 
@@ -126,6 +128,7 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     .option('--key <KEY>', 'secret of the cluster; needed beyond loopback; SCALEBUS_KEY is safer')
     .option('--label <LABEL>', 'name of the cluster; nodes with other labels are ignored')
     .option('--data <DIR>', 'folder for what must survive a restart')
+    .option('--processes <N>', 'run N nodes that share the MQTT and HTTP ports; auto: one for each core')
     .option('--tag <NAME=VALUE>', 'text that other nodes see and can select by; can be repeated', gather)
     .option('--account <NAME=KEY>', 'account of an edge that may send records to this cluster; can be repeated', gather)
     .option('--registry [VOTERS]', 'HOST:PORT of 1, 3 or 5 voters, separated by commas; alone: be the only voter')

@@ -15,6 +15,8 @@ const configKeys = {
   key: 'text',
   label: 'text',
   data: 'text',
+  processes: 'text',
+  acceptedKey: 'text',
   tags: 'pairs',
   accounts: 'tree',
   roles: 'tree',

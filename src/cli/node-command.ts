@@ -10,6 +10,9 @@ import { checkRules, startRules } from '../runtime/node-rules.js';
 import { lan } from '../runtime/options/node-profiles.js';
 import { loadProducts } from '../runtime/products/load-products.js';
 import { loadProtocols } from './protocols/load-protocols.js';
+import { wasDrained } from '../runtime/operations/drain.js';
+import type { NodeProgress } from '../runtime/processes/supervised-process.js';
+import { isSupervised } from '../transport/socket-listening.js';
 import { tagTexts } from './members-table.js';
 import { loadExtensions, type NodeExtensions } from './load-extensions.js';
 import { type NodeConfig, readVariable } from './node-config.js';
@@ -21,6 +24,11 @@ import { withoutUndefined } from '../core/option-checks.js';
 /** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */
 export async function runNode(given: NodeConfig, terminal: Terminal, json: boolean): Promise<void> {
   const config = await withRegistryFile(given, terminal);
+  const options = { ...toNodeOptions(config), logger: terminalLogger(terminal, json) };
+  if (config.processes !== undefined && !isSupervised()) {
+    const { supervise } = await import('../runtime/processes/supervise.js');
+    return supervise(config.processes, options, terminal.signal);
+  }
   const say: Say = (kind, fields) => terminal.line(json ? toJson({ kind, ...fields }) : `${kind} ${describe(fields)}`);
   const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
@@ -30,7 +38,21 @@ export async function runNode(given: NodeConfig, terminal: Terminal, json: boole
     protocol,
     codeKey: readVariable(terminal.env, 'SCALEBUS_CODE_KEY'),
   });
-  const node = createNode({ ...toNodeOptions(config), resources, logger: terminalLogger(terminal, json) });
+  const run = { config, terminal, extensions, say };
+  if (!isSupervised()) return runUntilStopped(createNode({ ...options, resources }), run);
+  const { runSupervised } = await import('../runtime/processes/supervised-process.js');
+  return runSupervised({ ...options, resources }, (node, progress) => runUntilStopped(node, run, progress));
+}
+
+interface NodeRun {
+  readonly config: NodeConfig;
+  readonly terminal: Terminal;
+  readonly extensions: NodeExtensions;
+  readonly say: Say;
+}
+
+async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeProgress): Promise<void> {
+  const { config, terminal, extensions, say } = run;
   // A mistake in a file is reported before any other node sees this one.
   if (config.products !== undefined) await loadProducts(node, config.products);
   await checkRules(node, config.rules, extensions);
@@ -38,8 +60,10 @@ export async function runNode(given: NodeConfig, terminal: Terminal, json: boole
     if (!(await startNode(node, terminal.signal))) return;
     say('node', { name: node.name, address: node.address });
     const ended = watchMembers(node, say);
+    progress?.onJoined();
     await startModules(node, config, { extensions, say });
-    if ((await Promise.race([whenAborted(terminal.signal), ended])) === 'replaced') {
+    progress?.onReady();
+    if ((await Promise.race([whenAborted(terminal.signal), ended])) === 'replaced' && !wasDrained(node)) {
       if (config.registry?.onLost === 'stop' && node.registry.state === 'lost') {
         throw new ClusterError(
           'quorum-lost',
@@ -53,7 +77,7 @@ export async function runNode(given: NodeConfig, terminal: Terminal, json: boole
     }
   } finally {
     await node.stop();
-    if (terminal.signal.aborted) say('stopped', { name: node.name });
+    if (terminal.signal.aborted || wasDrained(node)) say('stopped', { name: node.name });
   }
 }
 
@@ -120,7 +144,7 @@ function toNodeOptions(config: NodeConfig): NodeOptions {
     ...(isLocal ? {} : { profile: lan() }),
     ...(advertise === undefined ? {} : { advertise }),
     ...(seeds === undefined ? {} : { seeds }),
-    ...(key === undefined ? {} : { key }),
+    ...withoutUndefined({ key, acceptedKeys: config.acceptedKey === undefined ? undefined : [config.acceptedKey] }),
     ...(label === undefined ? {} : { label }),
     ...(data === undefined ? {} : { data }),
     ...(config.registry === undefined ? {} : { registry: config.registry }),

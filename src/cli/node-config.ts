@@ -19,6 +19,8 @@ export interface NodeConfig {
   readonly label: string | undefined;
   /** Folder for what must survive a restart. */
   readonly data: string | undefined;
+  readonly processes?: number | 'auto';
+  readonly acceptedKey?: string;
   readonly tags: Readonly<Record<string, string>>;
   /** Accounts of edges with their keys and rights, and the roles of accounts. `createNode` checks them. */
   readonly accounts: TextTree;
@@ -64,6 +66,8 @@ export interface NodeFlags {
   readonly key?: string;
   readonly label?: string;
   readonly data?: string;
+  readonly processes?: string;
+  readonly acceptedKey?: string;
   readonly tag?: readonly string[];
   readonly account?: readonly string[];
   readonly registry?: string | true;
@@ -115,6 +119,7 @@ export function resolveNodeConfig(flags: NodeFlags, env: Environment): NodeConfi
     mqtt: findMqtt({ flags, env, file }, insecure),
     http: toAddress(find('http')),
     ...findHttpOptions({ flags, env, file }),
+    ...withoutUndefined({ processes: toProcesses(find('processes')), acceptedKey: checkKey(find('acceptedKey')) }),
     ...findRegistry({ flags, env, file }),
     ...findDevices({ flags, env, file }),
     ...resolveLists(flags, env, file),
@@ -271,6 +276,13 @@ function findMqtt(sources: Sources, insecure: boolean): MqttBrokerOptions | unde
     flags.mqttPasswords ?? readVariable(env, 'SCALEBUS_MQTT_PASSWORDS') ?? file?.findFile('mqttPasswords');
   const aclFile = flags.mqttAcl ?? readVariable(env, 'SCALEBUS_MQTT_ACL') ?? file?.findFile('mqttAcl');
   return resolveMqttConfig({ listen: findText('mqtt', sources), passwords, aclFile, insecure, file });
+}
+
+function toProcesses(text: Given | undefined): number | 'auto' | undefined {
+  if (text === undefined) return undefined;
+  if (text.value.toLowerCase() === 'auto') return 'auto';
+  if (/^[1-9]\d*$/.test(text.value)) return Number(text.value);
+  throw new ClusterError('invalid-options', `${text.from} is ${JSON.stringify(text.value)}; expected auto or a number`);
 }
 
 function toAddress(text: Given | undefined): Address | undefined {

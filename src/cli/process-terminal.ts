@@ -1,5 +1,6 @@
 import { createLogUpdate } from 'log-update';
 import { NodeClock } from '../runtime/nodejs/node-clock.js';
+import { isSupervised } from '../transport/socket-listening.js';
 import { exitCodes } from './exit-code.js';
 import type { Terminal } from './terminal.js';
 
@@ -8,8 +9,8 @@ export function createProcessTerminal(): Terminal {
   const abort = new AbortController();
   const update = createLogUpdate(process.stdout);
   const stop = (): void => {
-    // The second signal ends the process at once.
-    if (abort.signal.aborted) process.exit(exitCodes.interrupted);
+    // The second signal ends the process at once. A supervised process gets one from the terminal and one from its supervisor.
+    if (abort.signal.aborted && !isSupervised()) process.exit(exitCodes.interrupted);
     abort.abort();
   };
   process.on('SIGINT', stop);

@@ -40,6 +40,7 @@ import type { NodeParts } from './node-parts.js';
 import { resolveKey } from './options/node-key.js';
 import { type NodeOptions, resolveNodeOptions, type ResolvedNodeOptions } from './options/node-options.js';
 import { ProcessMetrics } from './nodejs/process-metrics.js';
+import { serveOperations } from './operations/serve-operations.js';
 import { StopSteps } from './stop-steps.js';
 import type { TopicMeter } from './topic-meter.js';
 import { whenSettled } from './when-settled.js';
@@ -226,6 +227,7 @@ class AssembledNode implements ClusterNode {
       this.#parts = parts;
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
       this.#meter = serveGuests(parts, this.#streams, this.#environment);
+      serveOperations({ node: this, parts, storage: this.#storage, roles: () => this.#placement?.placement.info() });
       // The first module stops last: the others may hold locks.
       this.#modules.add('registry', () => this.#registry.stop());
       await whenSettled(parts, clock, this.#stopAsked);

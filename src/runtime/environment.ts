@@ -18,6 +18,7 @@ import type { StartObjects } from './objects/start-objects.js';
 import type { StartPlacement } from './placement/start-placement.js';
 import type { StartRegistry } from './registry/start-registry.js';
 import type { StartStreams } from './streams/start-streams.js';
+import type { FolderPause } from '../storage/snapshot-files.js';
 import type { NodeStorage } from '../spi/storage.js';
 import type { StartResources } from './resources/start-resources.js';
 
@@ -70,6 +71,8 @@ export interface LoadedModules {
 
 /** The storage of a node, and what releases it when the node has stopped. */
 export interface OpenStorage extends NodeStorage {
+  /** Only a data folder has it. */
+  readonly pause?: () => FolderPause;
   close(): Promise<void>;
 }
 

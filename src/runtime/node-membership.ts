@@ -40,7 +40,7 @@ export function createMembership(
   const common = {
     name: options.name,
     address,
-    keys: options.key === undefined ? [] : [options.key],
+    keys: options.key === undefined ? [] : [options.key, ...options.acceptedKeys],
     ...(options.metadata === undefined ? {} : { metadata: options.metadata }),
   };
   const ownRandom = random.fork('membership');

@@ -1,12 +1,13 @@
 import type { Address } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import type { Connection, Connections, ConnectionServer } from '../spi/connections.js';
-import type { Datagrams, DatagramSocket } from '../spi/datagrams.js';
+import type { Datagrams } from '../spi/datagrams.js';
+import { EchoSocket } from './operations/echo-socket.js';
 
 /** The open ports of a node. Gossip (UDP) and links (TCP) use the same number. */
 export interface NodePorts {
   readonly local: Address;
-  readonly datagrams: DatagramSocket;
+  readonly datagrams: EchoSocket;
   readonly server: ConnectionServer;
 }
 
@@ -51,7 +52,7 @@ async function tryPort(
   try {
     server = await nets.connections.listen(at, accept);
     const datagrams = await nets.datagrams.bind({ host: at.host, port: server.local.port });
-    return { local: server.local, datagrams, server };
+    return { local: server.local, datagrams: new EchoSocket(datagrams), server };
   } catch (cause) {
     await server?.close();
     if (cause instanceof ClusterError && cause.code === 'address-in-use') return undefined;

@@ -13,6 +13,7 @@ import { DiskWatch } from './disk-watch.js';
 import { LogStore } from './log-store.js';
 import { readWindow } from './read-window.js';
 import { LogStateStore, stateFileBytes } from './state/log-state-store.js';
+import { type FolderPause, SnapshotFiles } from './snapshot-files.js';
 import { StorageMetrics } from './storage-metrics.js';
 import { SyncGate } from './sync-gate.js';
 
@@ -33,13 +34,15 @@ export const folderFormat = 1;
 export interface DataFolder {
   readonly logs: LogStore;
   readonly state: LogStateStore;
+  /** Holds all writes back, for a backup. */
+  readonly pause: () => FolderPause;
   /** Stores everything and lets another process have the folder. */
   close(): Promise<void>;
 }
 
 /** Locks and opens a data folder, and makes it if it is new. Rejects with `in-use`, `incompatible`, `disk-full` or `disk-failed`. */
 export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder> {
-  const { files } = parts;
+  const files = new SnapshotFiles(parts.files);
   const unlock = await files.lock();
   try {
     await checkFormat(files);
@@ -48,6 +51,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
     await disk.look();
     const logs = new LogStore({
       ...parts,
+      files,
       metrics,
       disk,
       pool: new TargetPool(),
@@ -55,7 +59,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
       newId: () => bytesToHex(parts.secrets.randomBytes(16), 0, 16),
     });
     const state = await openState(logs, parts.logger);
-    return { logs, state, close: () => closeFolder(logs, state, unlock) };
+    return { logs, state, pause: () => files.pause(), close: () => closeFolder(logs, state, unlock) };
   } catch (error) {
     await unlock();
     throw error;

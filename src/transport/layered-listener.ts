@@ -62,7 +62,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       this.#onSocket(socket, remoteOf(socket) ?? `${local.host}#client`, accept);
     });
     const failures = { counter: countAcceptFailures(metrics), faults: new FaultLog(clock, logger) };
-    const listening = await startListening(server, local, failures);
+    const listening = await startListening(server, local, failures, true);
     const close = (): Promise<void> => {
       for (const socket of this.#pending.keys()) socket.destroy();
       return listening.close();

@@ -1,5 +1,6 @@
 import type { Server } from 'node:net';
 import type { Address } from '../core/address.js';
+import { readField } from '../core/errors.js';
 import type { FaultLog } from '../core/fault-log.js';
 import { textToBytes } from '../core/text.js';
 import type { ConnectionServer } from '../spi/connections.js';
@@ -13,7 +14,12 @@ export interface ListenFailures {
 }
 
 /** Makes a Node server listen on an address or a socket path. Later errors of the server are counted and logged. */
-export function startListening(server: Server, local: Address, failures: ListenFailures): Promise<ConnectionServer> {
+export function startListening(
+  server: Server,
+  local: Address,
+  failures: ListenFailures,
+  isForClients = false,
+): Promise<ConnectionServer> {
   return new Promise((resolve, reject) => {
     if (isLongPath(local)) {
       reject(bindError(local, `a socket path has at most ${pathBytesMax} bytes`));
@@ -36,12 +42,21 @@ export function startListening(server: Server, local: Address, failures: ListenF
     };
     try {
       // Exclusive, so that two workers of one Node.js cluster do not share a port by accident.
-      if (local.host.startsWith('/')) server.listen({ path: local.host, exclusive: true, backlog }, listening);
-      else server.listen({ host: local.host, port: local.port, exclusive: true, backlog }, listening);
+      const exclusive = !isForClients || !isSupervised();
+      if (local.host.startsWith('/')) server.listen({ path: local.host, exclusive, backlog }, listening);
+      else server.listen({ host: local.host, port: local.port, exclusive, backlog }, listening);
     } catch (cause) {
       fail(cause);
     }
   });
+}
+
+/** Says whether `--processes` or `runProcesses` has started this process. Such processes share their ports for clients. */
+export function isSupervised(): boolean {
+  return (
+    process.env['SCALEBUS_PROCESS'] !== undefined &&
+    readField(process.getBuiltinModule('node:cluster'), 'isWorker') === true
+  );
 }
 
 const acceptFailedText =

@@ -28,6 +28,8 @@ export interface TcpConnectionsOptions {
   readonly readingMsMax?: number;
   /** Faster for many small writes, slower when the other side is often full. @defaultValue false */
   readonly writesAtOnce?: boolean;
+  /** The processes of one machine share such ports. @defaultValue false */
+  readonly isForClients?: boolean;
   /** Keeps the event loop awake for answers. @defaultValue undefined: it may sleep */
   readonly awake?: AwakeLoop | undefined;
 }
@@ -42,6 +44,7 @@ export class TcpConnections implements Connections {
   readonly #awake: AwakeLoop | undefined;
   readonly #failures: ListenFailures;
   readonly #writesAtOnce: boolean;
+  readonly #isForClients: boolean;
   readonly #buffer: Uint8Array;
   readonly #reading: ReadingShare;
 
@@ -50,6 +53,7 @@ export class TcpConnections implements Connections {
     this.#lingerMs = options.lingerMs ?? lingerDefaultMs;
     this.#awake = options.awake;
     this.#writesAtOnce = options.writesAtOnce ?? false;
+    this.#isForClients = options.isForClients ?? false;
     const faults = new FaultLog(options.clock, options.logger ?? silentLogger);
     this.#failures = { counter: countAcceptFailures(options.metrics ?? noMetrics), faults };
     this.#buffer = new Uint8Array(options.receiveBytesMax ?? receiveBufferBytes);
@@ -64,7 +68,7 @@ export class TcpConnections implements Connections {
       const remote = remoteOf(socket) ?? `${local.host}#client`;
       accept(this.#wrap(socket, intake, remote));
     });
-    return startListening(server, local, this.#failures);
+    return startListening(server, local, this.#failures, this.#isForClients);
   }
 
   async dial(to: Address, options: DialOptions): Promise<Connection> {

@@ -40,7 +40,14 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
     connections: createConnections({ clock, metrics, logger }, options),
     logger,
     metrics,
-    deviceConnections: new TcpConnections({ clock, metrics, logger, ...deviceReading, writesAtOnce: true }),
+    deviceConnections: new TcpConnections({
+      clock,
+      metrics,
+      logger,
+      ...deviceReading,
+      writesAtOnce: true,
+      isForClients: true,
+    }),
     hostTags: readHostTags(),
     processUsage: () => {
       const { user, system } = process.cpuUsage();

@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
@@ -11,5 +13,10 @@ export function openFolderAt(
   path: string,
   parts: { readonly clock: Clock; readonly logger: Logger; readonly metrics: Metrics },
 ): Promise<DataFolder> {
+  if (existsSync(join(path, '1', 'scalebus.json')) && !existsSync(join(path, 'scalebus.json'))) {
+    parts.logger.warn('the data of several processes is below this folder, and is not used: give --processes', {
+      path,
+    });
+  }
   return openDataFolder({ ...parts, files: new NodeFiles(path), secrets: new NodeSecrets(), checksum: crc32 });
 }

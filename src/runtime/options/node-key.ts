@@ -18,3 +18,14 @@ export function resolveKey(
   if (!(given instanceof Uint8Array)) return refuse(`"${typeof given}"`);
   return key.length === 32 ? key : refuse(`"${key.length} bytes"`);
 }
+
+/** Checks the option `acceptedKeys`. */
+export function resolveAcceptedKeys(
+  given: readonly (string | Uint8Array)[] | undefined,
+  key: Uint8Array | undefined,
+  sources: Parameters<typeof resolveKey>[1],
+): readonly Uint8Array[] {
+  if (given === undefined) return [];
+  if (given.length <= (key === undefined ? 0 : 2)) return given.map((one) => resolveKey(one, sources));
+  throw new ClusterError('invalid-options', 'option acceptedKeys needs the option key, and a list of at most 2 keys');
+}

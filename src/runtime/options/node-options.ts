@@ -17,7 +17,7 @@ import { checkOptionKinds, checkTlsNames } from './option-kinds.js';
 import { local, type Profile } from './node-profiles.js';
 import { type Accounts, resolveAccess, type Roles } from './account-options.js';
 import { type EdgeOptions, type ResolvedEdgeOptions, resolveEdge } from './edge-options.js';
-import { resolveKey } from './node-key.js';
+import { resolveAcceptedKeys, resolveKey } from './node-key.js';
 import { checkTags } from './node-tags.js';
 import { type RegistryOptions, type ResolvedRegistryOptions, resolveRegistry } from './registry-options.js';
 import { checkResourceOptions, type ResourceOptions } from '../resources/resource-options.js';
@@ -68,6 +68,8 @@ export interface NodeOptions {
    * a node belongs to the cluster, and it is never sent. @defaultValue none: the node listens on loopback only
    */
   readonly key?: string | Uint8Array | undefined;
+  /** Further keys that other nodes may use, while the key of the cluster changes. At most 2. @defaultValue none */
+  readonly acceptedKeys?: readonly (string | Uint8Array)[];
   /** Allows a node without a key to listen beyond loopback. For closed networks only. @defaultValue false */
   readonly insecure?: boolean;
   /** Certificates for TLS 1.3 on the links. @defaultValue links without TLS */
@@ -177,6 +179,7 @@ export interface ResolvedNodeOptions {
   readonly joinTimeoutMs: number;
   readonly label: string;
   readonly key: Uint8Array | undefined;
+  readonly acceptedKeys: readonly Uint8Array[];
   readonly tls: Required<TlsOptions> | undefined;
   readonly authenticate: RsocketAuthenticator | undefined;
   readonly engine: EngineName;
@@ -238,6 +241,7 @@ export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): 
     joinTimeoutMs: checkRange('joinTimeoutMs', given.joinTimeoutMs, 1, 600_000),
     label: checkLabel(given.label),
     key,
+    acceptedKeys: resolveAcceptedKeys(options.acceptedKeys, key, sources),
     tls,
     authenticate: options.authenticate,
     engine: checkEngine(given.engine),

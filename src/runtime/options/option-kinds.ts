@@ -96,6 +96,10 @@ const optionKinds: Kinds = {
   label: text,
   data: text,
   storage: kindOf('give an object with logs and state', (value) => hasAll(value, ['logs', 'state'])),
+  acceptedKeys: secretOf(
+    'a list of keys',
+    (value) => Array.isArray(value) && value.every((key) => isText(key) || isBytes(key)),
+  ),
   key: secretOf('a text, or 32 bytes', (value) => isText(value) || isBytes(value)),
   insecure: checkFlag,
   tls: secretOf('{ key, cert, ca, mutual } with PEM texts'),

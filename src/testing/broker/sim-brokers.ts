@@ -28,7 +28,9 @@ export class SimBrokers {
   get isCalm(): boolean {
     const { running } = this.cluster;
     if (running.some((name) => this.cluster.node(name).members().length !== running.length)) return false;
-    const infos = running.flatMap((name) => this.#started.get(name)?.placement.info() ?? []);
+    const infos = running
+      .flatMap((name) => this.#started.get(name)?.placement.info() ?? [])
+      .filter(({ role }) => role === 'mqtt');
     const sum = (count: (info: RoleInfo) => number): number => infos.reduce((total, info) => total + count(info), 0);
     return (
       sum(({ owned }) => owned) === this.#limits.slots && sum(({ incomplete, moving }) => incomplete + moving) === 0

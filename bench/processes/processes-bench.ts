@@ -1,0 +1,108 @@
+/** `npm run bench -- processes`: the MQTT load that two processes can handle, beside one. */
+import { spawn } from 'node:child_process';
+import { on, once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { connectGuest, type GuestNode } from '../../src/index.js';
+import { Crew } from '../harness/agents.js';
+import { rootDir } from '../harness/paths.js';
+import { freePort } from '../harness/ports.js';
+import { median, tidyNumber } from '../harness/stats.js';
+import type { Traffic } from '../mqtt/clients.js';
+import type { BenchOptions } from '../options.js';
+
+type Ends = (() => Promise<unknown>)[];
+
+/** Runs the cases and prints their figures. Rejects if a message is lost or overtaken. */
+export async function runProcessesBench(options: BenchOptions): Promise<void> {
+  const crew = new Crew();
+  const ends: Ends = [];
+  try {
+    const [single, a, b] = [await freePort(), await freePort(), await freePort()];
+    const [one, two] = [await startProcesses([single], ends), await startProcesses([a, b], ends)];
+    const plans = [
+      { name: 'one process', guests: one, ports: [single], isLocal: true, goal: 1 },
+      // Half of these pairs cross between the processes, as with clients that come in any order.
+      { name: 'two, random pairs', guests: two, ports: [a, a, b, b], isLocal: false, goal: 1.5 },
+      { name: 'two, local pairs', guests: two, ports: [a, b], isLocal: true, goal: 1.8 },
+    ];
+    const sides = await Promise.all(
+      plans.map(async (plan) => ({
+        ...plan,
+        ...(await crew.add({ name: plan.name, module: 'bench/mqtt/clients.ts', role: 'clients', options: plan.ports })),
+        rates: [] as number[],
+      })),
+    );
+    for (const [qos, burst] of [
+      [0, 1],
+      [1, 1],
+      [0, 16],
+      [1, 16],
+    ] as const) {
+      const title = `QoS ${qos}, ${burst === 1 ? 'singly' : 'in bursts'}`;
+      if (!title.includes(options.only ?? '')) continue;
+      for (const { agent, guests, isLocal } of sides) {
+        await agent.ask('prepare', {
+          topics: 24 * guests.length,
+          subscribers: 1,
+          qos,
+          burst,
+          isLocal,
+        } satisfies Traffic);
+        await agent.ask('send', options.warmSeconds * 1000 * guests.length);
+      }
+      for (let round = 0; round < options.rounds; round += 1) {
+        for (const { agent, guests, rates } of sides) {
+          const before = await readCpuUs(guests);
+          const deliveries = await agent.ask<number>('send', options.seconds * 1000);
+          rates.push(
+            (deliveries * 1e6) / Math.max(...(await readCpuUs(guests)).map((us, at) => us - (before[at] ?? 0))),
+          );
+        }
+      }
+      show(
+        options,
+        title,
+        sides.map(({ name, goal, rates }) => ({ name, goal, rate: median(rates.splice(0)) })),
+      );
+    }
+  } finally {
+    await crew.stop();
+    for (const end of ends.toReversed()) await end();
+  }
+}
+
+async function startProcesses(ports: readonly number[], ends: Ends): Promise<readonly GuestNode[]> {
+  const child = spawn(process.execPath, ['--import', 'tsx', 'bench/processes/program.ts', ...ports.map(String)], {
+    cwd: rootDir,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const ended = once(child, 'exit');
+  ends.push(async () => child.kill() && ended);
+  const guests: GuestNode[] = [];
+  for await (const addresses of on(createInterface(child.stdout), 'line', { signal: AbortSignal.timeout(60_000) })) {
+    const guest = await connectGuest({ addresses: addresses as string[] });
+    ends.push(() => guest.stop());
+    if (guests.push(guest) === ports.length) break;
+  }
+  return guests;
+}
+
+function readCpuUs(guests: readonly GuestNode[]): Promise<number[]> {
+  return Promise.all(
+    guests.map(async (guest) => Number(await guest.invoke('cost', 'cpuUs', undefined, { node: guest.host.name }))),
+  );
+}
+
+function show(
+  { json }: BenchOptions,
+  title: string,
+  sides: readonly { name: string; goal: number; rate: number }[],
+): void {
+  const figures = sides.map((side) => ({ ...side, ratio: side.rate / (sides[0]?.rate ?? 0) }));
+  const lines = figures.map(
+    ({ name, rate, ratio, goal }) =>
+      `${name}: ${tidyNumber(rate)}${goal === 1 ? '' : ` = ${ratio.toFixed(2)}x, at least ${goal}: ${ratio >= goal ? 'met' : 'missed'}`}`,
+  );
+  const head = `${title} (deliveries for each CPU second of the busiest process)`;
+  console.log(json ? JSON.stringify({ bench: 'processes', case: title, figures }) : [head, ...lines].join('\n  '));
+}

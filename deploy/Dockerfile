@@ -1,0 +1,19 @@
+# Build it in the root of the repository: docker build -f deploy/Dockerfile -t scalebus .
+FROM node:22-bookworm-slim AS build
+WORKDIR /source
+COPY . .
+RUN npm ci && npm pack --pack-destination /source
+# Clients for bridges and registries, such as "pg mysql2".
+ARG PACKAGES=""
+RUN npm install --prefix /app /source/scalebus-*.tgz $PACKAGES
+
+FROM node:22-bookworm-slim
+COPY --from=build /app /app
+RUN install -d -o node -g node /data
+ENV PATH=/app/node_modules/.bin:$PATH SCALEBUS_DATA=/data SCALEBUS_LISTEN=0.0.0.0:7700
+WORKDIR /app
+USER 1000
+VOLUME /data
+EXPOSE 7700/tcp 7700/udp 1883 7780
+ENTRYPOINT ["scalebus"]
+CMD ["node"]

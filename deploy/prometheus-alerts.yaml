@@ -1,0 +1,102 @@
+# npm run monitoring makes this file from docs/reference/metrics.md.
+groups:
+  - name: scalebus
+    rules:
+      - alert: ScalebusNodeMissing
+        expr: max by (job) (scalebus_members) < max by (job) (max_over_time(scalebus_members[6h]))
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster has fewer nodes than before. See scalebus members.
+      - alert: ScalebusNodesDisagree
+        expr: min by (job) (scalebus_members) < max by (job) (scalebus_members)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: The nodes see different members. Check the network with scalebus doctor.
+      - alert: ScalebusNodeSlow
+        expr: scalebus_swim_health > 2
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The node answers late. Check its processor load.
+      - alert: ScalebusEventsLost
+        expr: increase(scalebus_bus_gaps_total[5m]) > 0 or increase(scalebus_bus_events_refused_total[5m]) > 0 or increase(scalebus_bus_events_dropped_total[5m]) > 0
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: Events were lost. Find the slow subscriber or link with scalebus top.
+      - alert: ScalebusCallsFail
+        expr: rate(scalebus_rpc_calls_failed_total[5m]) > 0.05 * rate(scalebus_rpc_calls_total[5m])
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: More than 5 % of the calls fail. See the log of the node.
+      - alert: ScalebusCopyMissing
+        expr: scalebus_placement_incomplete > 0 or scalebus_stream_incomplete > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: Some data is on one node only. Restart no node, and bring the missing one back.
+      - alert: ScalebusDiskFills
+        expr: predict_linear(scalebus_disk_free_bytes[1h], 6 * 3600) < 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk will be full within six hours. Lower the retention of streams.
+      - alert: ScalebusDiskFails
+        expr: increase(scalebus_log_disk_faults_total[5m]) > 0 or increase(scalebus_log_lost_records_total[5m]) > 0
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: The disk has lost or refused data. Drain the node and replace the disk.
+      - alert: ScalebusConsumerBehind
+        expr: scalebus_consumer_oldest_ms > 600000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A consumer is more than ten minutes behind. See scalebus consumer ls.
+      - alert: ScalebusRegistryLost
+        expr: scalebus_registry_state{state="lost"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Locks, jobs and changes wait. See scalebus registry voters status.
+      - alert: ScalebusResourceFailed
+        expr: scalebus_resources{state="failed"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A resource does not start. See scalebus status.
+      - alert: ScalebusHubAway
+        expr: scalebus_edge_hub_away_ms > 900000
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: The edge cannot reach its hub, and fills its disk.
+      - alert: ScalebusMqttDrops
+        expr: increase(scalebus_mqtt_events_total{event="droppedFull"}[5m]) > 0
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: The queue of an MQTT client is full. See scalebus client ls.
+      - alert: ScalebusRuleFails
+        expr: increase(scalebus_rule_events_total{event="failed"}[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A rule keeps failing. See scalebus rule info.

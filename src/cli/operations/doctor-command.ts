@@ -1,0 +1,44 @@
+import pc from 'picocolors';
+import { toJson } from '../../core/plain-json.js';
+import { resolveBrokerSettings } from '../../runtime/broker/broker-settings.js';
+import { connectGuest } from '../../runtime/connect-guest.js';
+import { holdProcess, NodeClock } from '../../runtime/nodejs/node-clock.js';
+import { createNodeEnvironment, createOptionSources } from '../../runtime/nodejs/node-environment.js';
+import type { Finding } from '../../runtime/operations/finding.js';
+import { checkDataFolder, judgeMachine, readMachineFacts } from '../../runtime/operations/machine-checks.js';
+import { checkPort, checkSeeds, type NetworkDeps } from '../../runtime/operations/network-checks.js';
+import { resolveNodeOptions } from '../../runtime/options/node-options.js';
+import { type NodeConfig, type NodeFlags, resolveNodeConfig } from '../node-config.js';
+import type { Terminal } from '../terminal.js';
+
+const colors = { ok: pc.green, warning: pc.yellow, failed: pc.red } as const;
+
+/** `scalebus doctor`. Resolves with false if a node could not work here. Warnings do not count. */
+export async function examine(flags: NodeFlags, terminal: Terminal, json: boolean): Promise<boolean> {
+  let hasFailed = false;
+  for await (const finding of runChecks(resolveNodeConfig(flags, terminal.env))) {
+    const { check, result, text, advice } = finding;
+    hasFailed ||= result === 'failed';
+    terminal.line(json ? toJson(finding) : `${colors[result](result.padEnd(8))}${check}: ${text}`);
+    if (!json && advice !== undefined) terminal.line(`        ${advice}`);
+  }
+  return !hasFailed;
+}
+
+async function* runChecks({ listen, http, mqtt, data, key, seeds = [] }: NodeConfig): AsyncGenerator<Finding> {
+  const environment = createNodeEnvironment({ logger: false }, resolveNodeOptions({}, createOptionSources()));
+  const deps: NetworkDeps = {
+    ...environment,
+    clock: holdProcess(new NodeClock()),
+    connect: (address) => connectGuest({ addresses: [address], key, timeoutMs: 5000 }),
+  };
+  yield* judgeMachine(await readMachineFacts());
+  if (data !== undefined) yield* await checkDataFolder(data);
+  if (listen !== undefined) yield await checkPort(deps, 'UDP', listen);
+  const brokers =
+    mqtt === undefined ? [] : resolveBrokerSettings(mqtt).listeners.filter(({ scheme }) => scheme !== 'unix');
+  for (const address of [listen, http, ...brokers.map((listener) => listener.address)]) {
+    if (address !== undefined) yield await checkPort(deps, 'TCP', address);
+  }
+  yield* await checkSeeds(deps, seeds);
+}

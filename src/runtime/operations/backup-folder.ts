@@ -1,0 +1,48 @@
+import { createHash, randomUUID } from 'node:crypto';
+import { createWriteStream, existsSync } from 'node:fs';
+import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { ClusterError } from '../../core/errors.js';
+import { isNodeName } from '../../core/ids.js';
+import { type ClusterCopy, copyCluster } from './copy-cluster.js';
+
+/** Writes a backup: a data folder for each node, and `SHA256SUMS`. The folder gets its name when it is complete. Resolves with the bytes of each node. */
+export async function writeBackup(
+  path: string,
+  source: Omit<ClusterCopy, 'id' | 'write'>,
+): Promise<ReadonlyMap<string, number>> {
+  const target = resolve(path);
+  if (existsSync(target)) {
+    throw new ClusterError('invalid-options', `${path} exists; name a new folder for each backup`);
+  }
+  if (!source.nodes.every((node) => isNodeName(node))) {
+    throw new ClusterError('invalid-value', 'a node has no valid name');
+  }
+  await mkdir(dirname(target), { recursive: true });
+  // Only its owner can read such a folder. It holds the keys of accounts and devices.
+  const draft = await mkdtemp(`${target}.incomplete-`);
+  const sums: string[] = [];
+  const sizes = new Map(source.nodes.map((node) => [node, 0]));
+  const write: ClusterCopy['write'] = async (node, file, pieces) => {
+    const hash = createHash('sha256');
+    async function* count(): AsyncGenerator<Uint8Array> {
+      for await (const piece of pieces) {
+        hash.update(piece);
+        sizes.set(node, (sizes.get(node) ?? 0) + piece.length);
+        yield piece;
+      }
+    }
+    await mkdir(dirname(join(draft, node, file)), { recursive: true });
+    await pipeline(count, createWriteStream(join(draft, node, file), { flags: 'wx', flush: true }));
+    sums.push(`${hash.digest('hex')}  ${node}/${file}\n`);
+  };
+  try {
+    await copyCluster({ ...source, id: randomUUID(), write });
+    await writeFile(join(draft, 'SHA256SUMS'), sums.join(''), { flush: true });
+    await rename(draft, target);
+    return sizes;
+  } finally {
+    await rm(draft, { recursive: true, force: true, maxRetries: 3 });
+  }
+}

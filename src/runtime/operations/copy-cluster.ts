@@ -1,0 +1,53 @@
+import { ClusterError } from '../../core/errors.js';
+import { type BackupFile, operate, type OperationsCaller } from './operations-contract.js';
+
+/** What is copied, and where to. */
+export interface ClusterCopy {
+  readonly caller: OperationsCaller;
+  /** The nodes that have a data folder. */
+  readonly nodes: readonly string[];
+  /** Differs from that of any other backup. */
+  readonly id: string;
+  /** The deadline of each call. */
+  readonly timeoutMs: number;
+  readonly write: (node: string, path: string, pieces: AsyncIterable<Uint8Array>) => Promise<void>;
+}
+
+/** Copies the data folders of running nodes. All nodes pause their writes before the first one continues, so the copies show the same moment. */
+export async function copyCluster(copy: ClusterCopy): Promise<void> {
+  const { caller, nodes, id, timeoutMs } = copy;
+  const targets = nodes.map((node) => ({ node, timeoutMs }));
+  try {
+    const lists = await Promise.all(targets.map((target) => operate(caller, target, 'beginBackup', id)));
+    await Promise.all(targets.map((target) => operate(caller, target, 'resumeWrites', id)));
+    await Promise.all(nodes.map((node, at) => copyNode(copy, node, lists[at] ?? [])));
+  } finally {
+    // A node that does not get this call ends its backup by itself.
+    await Promise.allSettled(targets.map((target) => operate(caller, target, 'endBackup', id)));
+  }
+}
+
+async function copyNode(copy: ClusterCopy, node: string, files: readonly BackupFile[]): Promise<void> {
+  for (const [index, { path, bytes }] of files.entries()) {
+    if (!path.split('/').every((name) => /^[\w%-][\w%.-]*$/.test(name))) {
+      throw new ClusterError(
+        'invalid-value',
+        `the data folder of ${node} has the foreign file ${JSON.stringify(path)}; remove it`,
+      );
+    }
+    await copy.write(node, path, readPieces(copy, node, index, bytes));
+  }
+}
+
+async function* readPieces(
+  { caller, id, timeoutMs }: ClusterCopy,
+  node: string,
+  file: number,
+  bytes: number,
+): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < bytes;) {
+    const piece = await operate(caller, { node, timeoutMs }, 'readBackup', { id, file, at });
+    at += piece.length;
+    yield piece;
+  }
+}

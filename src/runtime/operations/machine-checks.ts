@@ -1,0 +1,117 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { appendFile, mkdtemp, rm, statfs } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { failure, type Finding, warnUnless } from './finding.js';
+
+/** What the system says about this process. `undefined`: it does not say. */
+export interface MachineFacts {
+  readonly filesMax: number | undefined;
+  readonly backlogMax: number | undefined;
+  /** The processor cores that a container may use. */
+  readonly cpuLimit: number | undefined;
+  readonly loopDelayMs: number;
+  readonly year: number;
+}
+
+/** Takes half a second. */
+export async function readMachineFacts(): Promise<MachineFacts> {
+  let loopDelayMs = 0;
+  for (let count = 0; count < 50; count += 1) {
+    const before = performance.now();
+    await pause(10);
+    loopDelayMs = Math.max(loopDelayMs, performance.now() - before - 10);
+  }
+  const [filesMax] = readNumbers('/proc/self/limits', /^Max open files +(\d+)/m);
+  const [backlogMax] = readNumbers('/proc/sys/net/core/somaxconn', /^(\d+)/);
+  const [quota, period = 1] = readNumbers('/sys/fs/cgroup/cpu.max', /^(\d+) (\d+)/);
+  const cpuLimit = quota === undefined ? undefined : quota / period;
+  return { filesMax, backlogMax, cpuLimit, loopDelayMs, year: new Date().getUTCFullYear() };
+}
+
+function readNumbers(path: string, pattern: RegExp): readonly number[] {
+  return (existsSync(path) ? pattern.exec(readFileSync(path, 'utf8'))?.slice(1).map(Number) : undefined) ?? [];
+}
+
+/** Compares the facts with what a node needs. */
+export function* judgeMachine({ filesMax, backlogMax, cpuLimit, loopDelayMs, year }: MachineFacts): Generator<Finding> {
+  yield warnUnless(year >= 2026, 'clock', `the year is ${year}`, 'set the clock, and keep it right with NTP');
+  yield warnUnless(
+    loopDelayMs < 50,
+    'event loop',
+    `timers are up to ${loopDelayMs.toFixed(1)} ms late`,
+    'the machine is busy or throttled: give each node a core of its own',
+  );
+  const files = filesMax === undefined ? 'the limit is not known' : `at most ${filesMax}`;
+  yield warnUnless(
+    (filesMax ?? 0) >= 65_536,
+    'open files',
+    files,
+    'each client needs one: raise ulimit -n, or LimitNOFILE with systemd',
+  );
+  if (backlogMax !== undefined) {
+    yield warnUnless(
+      backlogMax >= 4096,
+      'waiting connections',
+      `at most ${backlogMax}`,
+      'run sysctl net.core.somaxconn=4096',
+    );
+  }
+  if (cpuLimit !== undefined) {
+    yield warnUnless(
+      false,
+      'CPU limit',
+      `${cpuLimit} cores`,
+      'a throttled node looks dead to others: give a CPU request and no limit',
+    );
+  }
+}
+
+/** The types of NFS, SMB, CIFS, SMB2 and 9P on Linux. */
+const networkFileSystems = new Set([0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x0102_1997]);
+
+/** Checks the disk of a data folder, which need not exist yet. It leaves nothing behind. */
+export async function checkDataFolder(path: string): Promise<readonly Finding[]> {
+  let folder = resolve(path);
+  while (!existsSync(folder) && folder !== dirname(folder)) folder = dirname(folder);
+  try {
+    const { type, bavail, blocks, bsize } = await statfs(folder);
+    const syncMs = await measureSync(folder);
+    const isLocal = !networkFileSystems.has(type);
+    return [
+      warnUnless(
+        isLocal,
+        'data folder',
+        `writable, on a ${isLocal ? 'local' : 'network'} file system`,
+        'use a local disk or a block volume',
+      ),
+      warnUnless(
+        bavail > blocks / 10,
+        'disk space',
+        `${((bavail * bsize) / 2 ** 30).toFixed(1)} GiB are free`,
+        'keep a tenth of the disk free',
+      ),
+      warnUnless(
+        syncMs < 20,
+        'disk speed',
+        `a sync takes ${syncMs.toFixed(1)} ms`,
+        'each acknowledgement waits for one: use an SSD',
+      ),
+    ];
+  } catch (error) {
+    return [failure('data folder', error, 'give a folder that the user of the node can write to')];
+  }
+}
+
+async function measureSync(folder: string): Promise<number> {
+  const own = await mkdtemp(join(folder, 'doctor-'));
+  try {
+    const before = performance.now();
+    for (let count = 0; count < 10; count += 1) {
+      await appendFile(join(own, 'sync'), new Uint8Array(4096), { flush: true });
+    }
+    return (performance.now() - before) / 10;
+  } finally {
+    await rm(own, { recursive: true });
+  }
+}

@@ -1,0 +1,40 @@
+import type { Clock } from '../../core/clock.js';
+import type { LoadResult } from './operations-contract.js';
+
+/** Work that is repeated. */
+export interface Load {
+  readonly durationMs: number;
+  /** Steps that run at the same time. */
+  readonly concurrency: number;
+  /** Messages of one step. */
+  readonly stepSize: number;
+  readonly step: () => Promise<void>;
+}
+
+const samplesMax = 20_000;
+
+/** Repeats a step for a time, after a third of this time for the compiler. Rejects with the first error. */
+export async function measureLoad(clock: Clock, load: Load): Promise<LoadResult> {
+  await repeat(clock, { ...load, durationMs: load.durationMs / 3 });
+  return repeat(clock, load);
+}
+
+async function repeat(clock: Clock, { durationMs, concurrency, stepSize, step }: Load): Promise<LoadResult> {
+  const startedAt = clock.now();
+  let samples: number[] = [];
+  let [count, stride] = [0, 1];
+  const work = async (): Promise<void> => {
+    do {
+      const before = clock.now();
+      await step();
+      if (count % stride === 0) samples.push(clock.now() - before);
+      count += 1;
+      if (samples.length >= samplesMax) [samples, stride] = [samples.filter((_, at) => at % 2 === 0), stride * 2];
+    } while (clock.now() - startedAt < durationMs);
+  };
+  await Promise.all(Array.from({ length: concurrency }, work));
+  const perSecond = (count * stepSize * 1000) / (clock.now() - startedAt);
+  const sorted = Float64Array.from(samples).toSorted();
+  const at = (share: number): number => sorted[Math.ceil(sorted.length * share) - 1] ?? 0;
+  return { perSecond, medianMs: at(0.5), p99Ms: at(0.99) };
+}

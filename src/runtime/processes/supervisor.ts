@@ -1,0 +1,194 @@
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+
+/** `drain`: stop when all copies are complete. `kill`: end at once. */
+export type ProcessCommand = 'drain' | 'stop' | 'kill';
+
+/** What a supervisor does to the world. Processes have numbers from 1. */
+export interface SupervisorDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly count: number;
+  readonly start: (number: number, seeds: readonly string[]) => void;
+  readonly send: (number: number, command: ProcessCommand) => void;
+  /** No process runs, and none will. */
+  readonly onEnd: (error: ClusterError | undefined) => void;
+}
+
+interface Supervised {
+  readonly number: number;
+  /** `waiting`: for its next start. */
+  state: 'down' | 'waiting' | 'starting' | 'ready' | 'leaving';
+  address: string;
+  readyAt: number;
+  failures: number;
+  cancelTimer: CancelTimer | undefined;
+}
+
+/** A process that is being replaced waits this long for complete copies. */
+export const drainWaitMs = 300_000;
+const startMaxMs = 600_000;
+const stopMaxMs = 90_000;
+const pauseMaxMs = 30_000;
+
+/** Decides when the processes of one machine start and stop. */
+export class Supervisor {
+  readonly #deps: SupervisorDeps;
+  readonly #all: readonly Supervised[];
+  #phase: 'starting' | 'running' | 'stopping' | 'ended' = 'starting';
+  /** The first one is being replaced. */
+  #replacing: Supervised[] = [];
+  #isReplaceDue = false;
+  #error: ClusterError | undefined;
+
+  constructor(deps: SupervisorDeps) {
+    this.#deps = deps;
+    this.#all = Array.from({ length: deps.count }, (_, at) => ({
+      number: at + 1,
+      state: 'down',
+      address: '',
+      readyAt: 0,
+      failures: 0,
+      cancelTimer: undefined,
+    }));
+  }
+
+  /** Starts the first process. The others follow when it has an address. */
+  start(): void {
+    for (const first of this.#all.slice(0, 1)) this.#start(first);
+  }
+
+  /** Its node has joined. It may need the other processes to become ready, because they hold a part of the data. */
+  onAddress(number: number, address: string): void {
+    this.#find(number).address = address;
+    if (this.#phase !== 'starting' || number !== 1) return;
+    for (const other of this.#all.slice(1)) this.#start(other);
+  }
+
+  onReady(number: number): void {
+    const one = this.#find(number);
+    if (one.state !== 'starting') return;
+    this.#enter(one, 'ready');
+    one.readyAt = this.#deps.clock.now();
+    if (this.#phase === 'starting' && this.#all.every(({ state }) => state === 'ready')) this.#phase = 'running';
+    if (this.#replacing[0] === one) this.#replacing.shift();
+    this.#replaceNext();
+  }
+
+  /** The process refuses to be drained. */
+  onRefused(number: number, reason: string): void {
+    if (this.#phase !== 'running') return;
+    this.#enter(this.#find(number), 'ready');
+    this.#abortReplacing(reason);
+  }
+
+  /** `failure` is `undefined` for a process that has stopped in order. */
+  onExit(number: number, failure: ClusterError | undefined): void {
+    const one = this.#find(number);
+    const before = one.state;
+    this.#enter(one, 'down');
+    one.address = '';
+    if (this.#phase !== 'running') {
+      this.#error ??= failure;
+      return this.stop();
+    }
+    if (failure !== undefined) this.#restartLater(one, before, failure);
+    else if (before === 'leaving') this.#start(one);
+    else this.#abortReplacing(`process ${number} was stopped`);
+    return this.#endIfDown();
+  }
+
+  /** Replaces each process when all others are ready. Drained ones start again. */
+  replaceAll(): void {
+    this.#isReplaceDue = true;
+    this.#replaceNext();
+  }
+
+  stop(): void {
+    if (this.#phase === 'starting' || this.#phase === 'running') {
+      this.#phase = 'stopping';
+      for (const one of this.#all) {
+        if (one.state === 'waiting') this.#enter(one, 'down');
+        else if (one.state !== 'down') this.#leave(one, 'stop', stopMaxMs);
+      }
+    }
+    this.#endIfDown();
+  }
+
+  #replaceNext(): void {
+    if (this.#phase !== 'running' || this.#all.some(({ state }) => state !== 'ready' && state !== 'down')) return;
+    if (this.#replacing.length === 0 && this.#isReplaceDue) {
+      this.#isReplaceDue = false;
+      this.#replacing = this.#all.toSorted(
+        (left, right) => Number(right.state === 'down') - Number(left.state === 'down'),
+      );
+    }
+    const [next] = this.#replacing;
+    if (next === undefined) return;
+    this.#deps.logger.info('a process is replaced', { process: next.number });
+    if (next.state === 'down') this.#start(next);
+    else this.#leave(next, 'drain', drainWaitMs + stopMaxMs);
+  }
+
+  #abortReplacing(reason: string): void {
+    if (this.#replacing.length > 0) {
+      this.#deps.logger.error('the other processes are not replaced: send SIGHUP again when this is corrected', {
+        reason,
+      });
+    }
+    this.#replacing = [];
+    this.#isReplaceDue = false;
+  }
+
+  #restartLater(one: Supervised, before: Supervised['state'], { message: reason }: ClusterError): void {
+    const { clock, logger } = this.#deps;
+    if (before === 'starting') this.#abortReplacing(reason);
+    else if (clock.now() - one.readyAt > pauseMaxMs) one.failures = 0;
+    const pauseMs = Math.min(pauseMaxMs, 100 * 2 ** one.failures);
+    one.failures += 1;
+    logger.error('a process has ended, and starts again', { process: one.number, reason, pauseMs });
+    this.#enter(one, 'waiting');
+    one.cancelTimer = clock.setTimer(after(clock.now(), pauseMs), () => this.#start(one));
+  }
+
+  #start(one: Supervised): void {
+    this.#enter(one, 'starting');
+    this.#killAfter(one, startMaxMs);
+    this.#deps.start(
+      one.number,
+      this.#all.map(({ address }) => address).filter((address) => address !== ''),
+    );
+  }
+
+  #leave(one: Supervised, command: ProcessCommand, limitMs: number): void {
+    this.#enter(one, 'leaving');
+    this.#killAfter(one, limitMs);
+    this.#deps.send(one.number, command);
+  }
+
+  #killAfter(one: Supervised, limitMs: number): void {
+    const { clock, logger, send } = this.#deps;
+    one.cancelTimer = clock.setTimer(after(clock.now(), limitMs), () => {
+      logger.error('a process takes too long, and is killed', { process: one.number, state: one.state, limitMs });
+      send(one.number, 'kill');
+    });
+  }
+
+  #enter(one: Supervised, state: Supervised['state']): void {
+    one.cancelTimer?.();
+    one.state = state;
+  }
+
+  #endIfDown(): void {
+    if (this.#phase === 'ended' || this.#all.some(({ state }) => state !== 'down')) return;
+    this.#phase = 'ended';
+    this.#deps.onEnd(this.#error);
+  }
+
+  #find(number: number): Supervised {
+    const one = this.#all[number - 1];
+    if (one === undefined) throw new ClusterError('internal', `there is no process ${number}`);
+    return one;
+  }
+}

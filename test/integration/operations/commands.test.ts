@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { cpSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createProgram } from '../../../src/cli/commands.js';
+import { KeptTerminal } from '../../cli/cli-fixture.js';
+import { eventually } from '../process-fixture.js';
+import { nextDisconnect, RealBrokers } from '../real-brokers.js';
+
+async function scalebus(words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
+  const terminal = new KeptTerminal();
+  Object.assign(terminal.env, env);
+  const code = await createProgram(terminal).run(words);
+  return [...terminal.lines, ...terminal.notes, `exit ${code}`].join('\n');
+}
+
+describe('the commands for operators', () => {
+  const real = new RealBrokers();
+
+  it('backup writes folders that a node can start with, and their checksums', async () => {
+    const { node, url } = await real.start({}, { name: 'a', data: real.file('old'), registry: true });
+    await node.registry.put('/color', 'red');
+    const stream = await node.streams.define('s');
+    for (const letter of 'abc') await stream.append(letter.repeat(900_000));
+    await (await real.connect(url)).publishAsync('kept', 'yes', { qos: 1, retain: true });
+    const backup = real.file('backup');
+    assert.match(await scalebus(['backup', backup, '--node', node.address]), /^copied a: \d{7} bytes\nexit 0$/);
+    assert.match(await scalebus(['backup', backup, '--node', node.address]), /exists; name a new folder.*\nexit 2$/);
+    await node.registry.put('/color', 'blue');
+    await node.stop();
+    for (const line of readFileSync(join(backup, 'SHA256SUMS'), 'utf8').trim().split('\n')) {
+      const [sum, path = ''] = line.split('  ');
+      assert.equal(
+        createHash('sha256')
+          .update(readFileSync(join(backup, path)))
+          .digest('hex'),
+        sum,
+      );
+    }
+    cpSync(join(backup, 'a'), real.file('new'), { recursive: true });
+    const { node: restored } = await real.start({}, { name: 'a', data: real.file('new'), registry: true });
+    assert.equal((await restored.registry.get('/color'))?.value, 'red');
+    assert.equal((await (await restored.streams.open('s')).info()).next, 4);
+    assert.match(await scalebus(['retained', 'ls', '--node', restored.address]), /^kept .* yes/);
+  });
+
+  it('bench measures two nodes, and drain sends the clients of one to the other', async () => {
+    const a = await real.start({}, { name: 'a' });
+    const b = await real.start({}, { name: 'b', seeds: [a.node.address], joinTimeoutMs: 30_000 });
+    const env = { SCALEBUS_NODE: a.node.address };
+    const figures = await scalebus(['bench', '--duration', '50', '--mqtt', `${a.url},${b.url}`], env);
+    assert.deepEqual(
+      figures.match(/^\w+(?= from .* in flight: \d+\/s)/gm),
+      ['events', 'events', 'calls', 'calls', 'mqtt', 'mqtt'],
+      figures,
+    );
+    const end = nextDisconnect(await real.connect(b.url));
+    assert.match(await scalebus(['drain', 'x'], env), /there is no node x.*\nexit 3$/);
+    assert.equal(await scalebus(['drain', 'b'], env), 'drained b\nexit 0');
+    assert.equal((await end).properties?.serverReference, a.broker.address);
+    assert.equal(await scalebus(['drain', 'a'], env), 'drained a\nexit 0');
+    await eventually('both have stopped', () => a.node.state === 'stopped' && b.node.state === 'stopped');
+  });
+
+  it('bench logs in at the broker', async () => {
+    const key = 'the password of the bench';
+    const accounts = { ann: { key, publish: ['/mqtt/**'], subscribe: ['/mqtt/**'] } };
+    const { node, url } = await real.start({ logins: [{ kind: 'accounts' }] }, { accounts });
+    const words = ['bench', '--duration', '20', '--mqtt', url, '--node', node.address];
+    assert.match(await scalebus(words), /give SCALEBUS_MQTT_LOGIN.*\nexit 5$/);
+    assert.match(await scalebus(words, { SCALEBUS_MQTT_LOGIN: `ann=${key}` }), /^mqtt from .*exit 0$/s);
+  });
+
+  it('doctor checks disk, ports, key and UDP', async () => {
+    const key = 'the key of this cluster';
+    const { node } = await real.start({}, { key });
+    const words = ['doctor', '--seed', node.address, '--listen', node.address, '--data', real.file('not/yet')];
+    assert.match(
+      await scalebus(words, { SCALEBUS_KEY: key }),
+      /data folder: writable.*warning TCP port .*in use.*ok +UDP to .*exit 0$/s,
+    );
+    assert.match(await scalebus(words, { SCALEBUS_KEY: `not ${key}` }), /failed +TCP to .*SCALEBUS_KEY\nexit 1$/s);
+  });
+});

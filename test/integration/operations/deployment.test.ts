@@ -1,0 +1,124 @@
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { chmodSync, readFileSync } from 'node:fs';
+import { delimiter, dirname, resolve } from 'node:path';
+import { type IStatefulSet, StatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
+import { PodDisruptionBudget } from 'kubernetes-models/policy/v1/PodDisruptionBudget';
+import { Service } from 'kubernetes-models/v1/Service';
+import { parseAllDocuments } from 'yaml';
+import { freePort } from '../../../bench/harness/ports.js';
+import { createMonitoringFiles, readMetrics } from '../../../scripts/monitoring.js';
+import { eventually, Programs } from '../process-fixture.js';
+import { RealBrokers } from '../real-brokers.js';
+
+const read = (path: string): string => readFileSync(path, 'utf8');
+
+describe('the files for a deployment', () => {
+  const real = new RealBrokers();
+  const page = read('docs/reference/metrics.md');
+  const manifests = parseAllDocuments(read('deploy/kubernetes.yaml')).map((one) => one.toJS() as never);
+
+  it('follow the schemas of Kubernetes', () => {
+    assert.equal(manifests.length, 4);
+    for (const [at, Model] of [Service, Service, PodDisruptionBudget, StatefulSet].entries()) {
+      const model = new Model(manifests[at]);
+      model.validate();
+      assert.deepEqual(model.toJSON(), manifests[at]);
+    }
+  });
+
+  it('start three nodes with the variables of the pods, which pass their probes, agree, and obey their stop hook', async function pods() {
+    this.timeout(240_000);
+    const programs = new Programs();
+    real.onEnd(() => programs.stop());
+    const [container] = (manifests[3] as IStatefulSet | undefined)?.spec?.template.spec?.containers ?? [];
+    assert.ok(container);
+    const ports = [await freePort(), await freePort(), await freePort()];
+    const [key, passwords] = ['the key of this cluster', real.file('passwords', '')];
+    const nodes = ports.map((port, at) => {
+      const given: Record<string, string> = {
+        SCALEBUS_NAME: `scalebus-${at}`,
+        SCALEBUS_KEY: key,
+        SCALEBUS_HTTP_USERS: `admin=${key}`,
+      };
+      const env: Record<string, string> = {
+        SCALEBUS_LISTEN: `127.0.0.1:${port}`,
+        SCALEBUS_DATA: real.file(String(at)),
+      };
+      for (const { name, value = given[name] ?? '' } of container.env ?? []) {
+        env[name] = value
+          .replace('$(SCALEBUS_NAME)', `scalebus-${at}`)
+          .replaceAll(
+            /(?:scalebus-(\d)\.)?scalebus-nodes:7700/g,
+            (_all, pod?: string) => `localhost:${ports[Number(pod ?? 0)]}`,
+          )
+          .replace(/^0\.0\.0\.0:\d+/, '127.0.0.1:0')
+          .replace(/^\/run\/secrets.*/, passwords);
+      }
+      return programs.runFile(`pod ${at}`, ['src/cli/main.ts', ...(container.args ?? [])], env);
+    });
+    for (const node of nodes) {
+      await node.until(/"kind":"mqtt"/, 0, 120_000);
+      const [, url] = await node.until(/"url":"(.*?)"/);
+      for (const probe of [container.startupProbe, container.livenessProbe, container.readinessProbe]) {
+        await eventually('the probe passes', async () => (await fetch(new URL(probe?.httpGet?.path ?? '', url))).ok);
+      }
+    }
+    const scalebus = (...words: readonly string[]): Promise<number> =>
+      programs
+        .runFile('command', ['src/cli/main.ts', ...words], {
+          SCALEBUS_KEY: key,
+          SCALEBUS_NODE: `127.0.0.1:${ports[2]}`,
+        })
+        .exit(100_000);
+    await eventually(
+      'the registry has a majority',
+      async () => (await scalebus('registry', 'put', '/a', '1')) === 0,
+      60_000,
+    );
+    const hook = container.lifecycle?.preStop?.exec?.command?.at(-1) ?? '';
+    assert.equal(await scalebus(...hook.replace('$SCALEBUS_NAME', 'scalebus-2').split(' ').slice(1)), 0);
+    assert.equal(await nodes[2]?.exit(), 0);
+  });
+
+  it('have the dashboard and the alerts that npm run monitoring writes', () => {
+    for (const [name, text] of Object.entries(createMonitoringFiles(page))) {
+      assert.ok(read(`deploy/${name}`) === text, `${name} is outdated`);
+    }
+  });
+
+  it('have alerts that use only listed metrics, labels and values', () => {
+    const metrics = readMetrics(page);
+    const uses = [...read('deploy/prometheus-alerts.yaml').matchAll(/(scalebus_\w+)(?:\{(\w+)=~?"(.*?)"\})?/g)];
+    assert.ok(uses.length > 10);
+    for (const [use, name, label, values] of uses) {
+      const metric = metrics.find((one) => one.name === name);
+      assert.ok(metric !== undefined && (label === undefined || metric.labels.includes(label)), use);
+      for (const value of values?.split('|') ?? []) assert.ok(metric.description.includes(`\`${value}\``), use);
+    }
+  });
+
+  it('have a release script that publishes nothing after a failed step, and a version only once', () => {
+    const cwd = dirname(real.file('package.json', '{"version":"1.2.3"}'));
+    real.file('CHANGELOG.md', '## 1.2.3');
+    for (const name of ['npm', 'docker']) chmodSync(real.file(name, '#!/bin/sh\n[ "$1" != "$FAILS" ]'), 0o755);
+    execFileSync(
+      'sh',
+      ['-c', 'git init -q && git add . && git -c user.name=a -c user.email=a@example.org commit -qm a'],
+      { cwd },
+    );
+    const release = (fails: string): string => {
+      const words = [
+        resolve('node_modules/tsx/dist/cli.mjs'),
+        resolve('scripts/release.ts'),
+        '--image',
+        'x',
+        '--publish',
+      ];
+      const env = { ...process.env, PATH: `${cwd}${delimiter}${process.env['PATH']}`, FAILS: fails };
+      const { stdout, status } = spawnSync(process.execPath, words, { cwd, env, encoding: 'utf8' });
+      return `${status} ${stdout.trim().split('\n').at(-1)}`;
+    };
+    assert.deepEqual([release('push'), release(''), release('')], ['1 docker push x:1.2.3', '0 git tag v1.2.3', '1 ']);
+  });
+});

@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import { toWallMs } from '../../../src/core/clock.js';
+import { connectGuest, createNode } from '../../../src/index.js';
+import { NodeClock } from '../../../src/runtime/nodejs/node-clock.js';
+import { createNodeEnvironment, createOptionSources } from '../../../src/runtime/nodejs/node-environment.js';
+import { judgeMachine } from '../../../src/runtime/operations/machine-checks.js';
+import { checkSeeds } from '../../../src/runtime/operations/network-checks.js';
+import { resolveNodeOptions } from '../../../src/runtime/options/node-options.js';
+import type { Datagrams } from '../../../src/spi/datagrams.js';
+
+describe('the doctor', () => {
+  it('warns of each weak point of a machine, and of nothing else', () => {
+    const good = { filesMax: 1e6, backlogMax: 4096, cpuLimit: undefined, loopDelayMs: 2, year: 2030 };
+    const warnings = [
+      {},
+      { filesMax: 1024 },
+      { backlogMax: 128 },
+      { cpuLimit: 0.5 },
+      { loopDelayMs: 200 },
+      { year: 1970 },
+    ].map((fault) =>
+      [...judgeMachine({ ...good, ...fault })].flatMap(({ check, advice }) => (advice === undefined ? [] : [check])),
+    );
+    assert.deepEqual(warnings, [[], ['open files'], ['waiting connections'], ['CPU limit'], ['event loop'], ['clock']]);
+  });
+
+  it('finds a wrong clock, and a firewall that drops UDP', async () => {
+    const node = createNode({ port: 0, seeds: [] });
+    await node.start();
+    const datagrams: Datagrams = {
+      bind: async (local) => ({
+        local,
+        send: () => undefined,
+        listen: () => undefined,
+        close: () => Promise.resolve(),
+      }),
+    };
+    const deps = {
+      ...createNodeEnvironment({}, resolveNodeOptions({}, createOptionSources())),
+      clock: Object.assign(new NodeClock(), { wallMs: () => toWallMs(Date.now() + 3_600_000) }),
+      datagrams,
+      connect: (address: string) => connectGuest({ addresses: [address], timeoutMs: 30_000 }),
+    };
+    const findings = await checkSeeds(deps, [node.address]);
+    await node.stop();
+    assert.deepEqual(
+      findings.map(({ check, result }) => `${check.split(' ')[0]} ${result}`),
+      ['TCP ok', 'clock warning', 'UDP failed'],
+    );
+  });
+});

@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { freePort } from '../../../bench/harness/ports.js';
+import { eventually, Programs } from '../process-fixture.js';
+import { RealBrokers } from '../real-brokers.js';
+
+describe('several processes', function processes() {
+  this.timeout(240_000);
+  const real = new RealBrokers();
+  let programs: Programs;
+  beforeEach(() => {
+    programs = new Programs();
+  });
+  const command = (...words: readonly string[]): ReturnType<Programs['runFile']> => {
+    real.onEnd(() => programs.stop());
+    const config = real.file('node.yaml', 'name: a\nlisten: 127.0.0.1:0\nseeds: []\nprocesses: 2');
+    return programs.runFile('node', ['src/cli/main.ts', 'node', '--config', config, ...words]);
+  };
+
+  it('share their ports, survive a kill, and are replaced on SIGHUP without losing a message', async () => {
+    const [mqtt, http] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+    const load = real.file('pid.mjs', 'export const start = (node) => console.log("pid", node.name, process.pid);');
+    const node = command('--mqtt', mqtt, '--http', http, '--data', real.file('data'), '--load', load);
+    const starts = (count: number): Promise<unknown> =>
+      eventually(`${count} starts`, () => node.out.split('\nmqtt ').length > count, 120_000);
+    await starts(2);
+    assert.deepEqual(readdirSync(real.file('data')), ['1', '2']);
+    if (existsSync('/proc/net/unix')) {
+      const ports = Array.from(node.out.matchAll(/^node .*:(\d+)$/gm), ([, port]) => port).join('|');
+      assert.match(readFileSync('/proc/net/unix', 'utf8'), new RegExp(` 03 +\\d+ .*scalebus-.*/(${ports})$`, 'm'));
+    }
+    const kept = { clean: false, protocolVersion: 4, reconnectPeriod: 50, reconnectOnConnackError: true } as const;
+    const reader = await real.connect(`mqtt://${mqtt}`, { ...kept, clientId: 'reader' });
+    const writer = await real.connect(`mqtt://${mqtt}`, { ...kept, clientId: 'writer' });
+    const seen = new Set<string>();
+    // Connections of a killed process end with a reset, and the clients connect again.
+    for (const client of [reader, writer]) client.on('error', () => undefined);
+    await reader.on('message', (_topic, payload) => seen.add(payload.toString())).subscribeAsync('n', { qos: 1 });
+    await eventually(
+      'each process has a client and complete copies',
+      async () => {
+        const text = await (await fetch(`http://${http}/metrics`)).text();
+        assert.ok(text.split('# TYPE scalebus_members ').length <= 2);
+        return [
+          /^scalebus_mqtt_clients\{process="[12]"\} 1$/gm,
+          /_owned\{.*"mqtt"\} [1-9]/g,
+          /_incomplete\{.*"mqtt"\} 0/g,
+        ].every((line) => text.match(line)?.length === 2);
+      },
+      60_000,
+    );
+    let sent = 0;
+    const timer = setInterval(() => {
+      if (sent - seen.size < 50) writer.publish('n', String((sent += 1)), { qos: 1 });
+    }, 20);
+    real.onEnd(() => clearInterval(timer));
+    process.kill(Number((await node.until(/pid a\.2 (\d+)/))[1]), 'SIGKILL');
+    await starts(3);
+    const from = node.out.length;
+    node.kill('SIGHUP');
+    await starts(5);
+    clearInterval(timer);
+    assert.deepEqual(node.out.slice(from).match(/^(?:stopped \S+|mqtt)/gm), [
+      'stopped a',
+      'mqtt',
+      'stopped a.2',
+      'mqtt',
+    ]);
+    await eventually('every message has arrived', () => seen.size === sent, 60_000);
+    node.kill('SIGTERM');
+    assert.equal(await node.exit(100_000), 0, node.errors);
+  });
+
+  it('end with the reason if a port is taken', async () => {
+    const node = command('--mqtt', (await real.start()).broker.address);
+    assert.equal(await node.exit(120_000), 5);
+    assert.match(node.errors, /\[address-in-use\] process [12]: /);
+  });
+
+  it('run the program of the guide', async () => {
+    real.onEnd(() => programs.stop());
+    const code = /```ts check\n(.*?)```/s.exec(readFileSync('docs/guide/processes.md', 'utf8'))?.[1] ?? '';
+    const own = code
+      .replace("'auto'", '2, port: 0, seeds: []')
+      .replace(':1883', ':0')
+      .replace("'data'", JSON.stringify(real.file('data')));
+    const program = programs.run('plant', own);
+    await program.until(/serves (\S+)\n.* serves \1\n/, 0, 120_000);
+    program.kill('SIGINT');
+    assert.equal(await program.exit(100_000), 0, program.errors);
+  });
+});

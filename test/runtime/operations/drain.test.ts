@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict';
+import { operate } from '../../../src/runtime/operations/operations-contract.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { BusyCluster } from './busy-cluster.js';
+
+const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 2);
+
+describe('drain', () => {
+  for (let seed = 1; seed <= seeds; seed += 1) {
+    it(`of three nodes in turn, under load, loses nothing and fails no call (seed ${seed})`, async () => {
+      const busy = await new BusyCluster(seed).prepare();
+      const { cluster, reader, writer } = busy;
+      for (const [node, other] of [
+        ['a', 'b'],
+        ['b', 'c'],
+        ['c', 'a'],
+      ] as const) {
+        await busy.during(other, async () => {
+          await cluster.settle(
+            operate(cluster.node(other).rpc, { node, timeoutMs: 60_000 }, 'drain', { waitMs: 50_000 }),
+          );
+          await cluster.until(() => cluster.node(node).state === 'stopped');
+          await cluster.stop(node);
+          await busy.connect(other, reader, writer);
+          await busy.start();
+        });
+      }
+      assert.deepEqual(await cluster.settle(busy.count()), [busy.done, busy.done, busy.done]);
+      await cluster.until(() => reader.messages.length >= busy.done);
+      assert.deepEqual(reader.payloads.map(Number), [...Array.from({ length: busy.done }).keys()]);
+    });
+  }
+
+  it('keeps a node running while a stream has no second copy, unless it is forced', async () => {
+    const cluster = new SimCluster(1, ['a', 'b']);
+    await cluster.startAll({ data: '/data' });
+    const a = cluster.node('a');
+    await cluster.settle(a.streams.define('s', { copies: 2 }));
+    await cluster.settle(cluster.stop('b'));
+    await cluster.pass(5000);
+    const drain = (waitMs: number): Promise<void> =>
+      cluster.settle(operate(a.rpc, { node: 'a', timeoutMs: 9000 }, 'drain', { waitMs }));
+    await assert.rejects(drain(2000), /a keeps running, because on a stream s has no complete copy/);
+    assert.equal(a.state, 'running');
+    await drain(0);
+    await cluster.until(() => a.state === 'stopped');
+  });
+});
+
+describe('the key of a cluster', () => {
+  it('changes by three rounds of restarts', async () => {
+    const [old, next] = ['the old key of the cluster', 'the new key of the cluster'];
+    const cluster = new SimCluster(1, ['a', 'b']);
+    await cluster.startAll({ key: old });
+    for (const keys of [{ key: old, acceptedKeys: [next] }, { key: next, acceptedKeys: [old] }, { key: next }]) {
+      for (const [name, other] of [
+        ['a', 'b'],
+        ['b', 'a'],
+      ] as const) {
+        await cluster.settle(cluster.stop(name));
+        const { rpc } = await cluster.settle(cluster.start(name, { ...keys, joinRequired: true }));
+        assert.equal(
+          (await cluster.settle(operate(rpc, { node: other, timeoutMs: 100 }, 'condition', undefined))).storage,
+          'none',
+        );
+      }
+    }
+    await cluster.settle(cluster.stop('a'));
+    await assert.rejects(cluster.settle(cluster.start('a', { key: old, joinRequired: true })), { code: 'join-failed' });
+  });
+});
