@@ -40,6 +40,13 @@ export const others: readonly Other[] = [
       ]
     : []),
   {
+    name: 'console',
+    summary: 'answers of the console on a node with 100,000 devices and 10,000 topics',
+    smoke: true,
+    ownArguments: true,
+    run: (_options, args) => runProgram('bench/console/main.ts', args),
+  },
+  {
     name: 'mqtt-sessions',
     summary: 'three MQTT brokers: messages across nodes, session moves, one million retained messages',
     smoke: false,

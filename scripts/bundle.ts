@@ -6,6 +6,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
 import { build, type BuildOptions, type Metafile, type Plugin, type PluginBuild } from 'esbuild';
+import { buildPage } from './build-page.js';
 
 const checkout = resolve(import.meta.dirname, '..');
 const [folder = 'dist'] = process.argv.slice(2);
@@ -31,6 +32,13 @@ const throughOneFile: Plugin = {
   },
 };
 
+/** The page of the console becomes part of the code. So it also works in a program that is bundled again. */
+const pageCode = `export const readPackedPage = async () => (${JSON.stringify(await buildPage())});`;
+const builtPage: Plugin = {
+  name: 'page',
+  setup: (bundler) => bundler.onLoad({ filter: /packed-page\.ts$/ }, () => ({ contents: pageCode })),
+};
+
 rmSync(join(outdir, 'chunks'), { recursive: true, force: true });
 const options = {
   absWorkingDir: checkout,
@@ -41,7 +49,7 @@ const options = {
   bundle: true,
   splitting: true,
   packages: 'external',
-  plugins: [throughOneFile],
+  plugins: [builtPage, throughOneFile],
   format: 'esm',
   platform: 'node',
   target: 'node20.19',
@@ -52,7 +60,7 @@ const options = {
 const draft = await build({ ...options, write: false });
 const { metafile } = await build({
   ...options,
-  plugins: [throughOneFile, keepCoreTogether(draft.metafile)],
+  plugins: [builtPage, throughOneFile, keepCoreTogether(draft.metafile)],
   // The added imports only decide about the chunks.
   logOverride: { 'ignored-bare-import': 'silent' },
 });
@@ -110,7 +118,7 @@ await build({
   },
   outfile: join(outdir, 'chunks/commonjs.cjs'),
   bundle: true,
-  plugins: [{ name: 'packages', setup: leavePackagesOut }],
+  plugins: [builtPage, { name: 'packages', setup: leavePackagesOut }],
   format: 'cjs',
   platform: 'node',
   target: 'node20.19',

@@ -9,13 +9,14 @@ import { existsSync, readFileSync } from 'node:fs';
 const slowTests = /^test\/(integration|bench|package|compatibility|servers)\//;
 
 const changed = findChangedFiles();
-const code = changed.filter((path) => path.endsWith('.ts'));
+const code = changed.filter((path) => /\.tsx?$/.test(path));
 const tests = findTests(code);
 const slow = tests.filter((path) => slowTests.test(path));
 const quick = ['test/tidy.test.ts', 'test/surface.test.ts', ...tests.filter((path) => !slowTests.test(path))];
 
 const steps: readonly (readonly [name: string, command: readonly string[]])[] = [
   ['types', ['npm', 'run', '--silent', 'types']],
+  ['types of the page', ['npm', 'run', '--silent', 'types:web']],
   ['format', ['npx', 'oxfmt', '--check', '--no-error-on-unmatched-pattern', ...code]],
   ['lint', ['npx', 'oxlint', ...code]],
   [`${new Set(quick).size} test files`, ['npx', 'mocha', ...new Set(quick)]],

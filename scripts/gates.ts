@@ -36,7 +36,7 @@ const gates: readonly Gate[] = [
   },
   { name: 'lint', command: 'npm run lint', limitSeconds: 310 },
   { name: 'format', command: 'npm run format:check', limitSeconds: 60 },
-  { name: 'types', command: 'npm run types', limitSeconds: 180 },
+  { name: 'types', command: 'npm run types && npm run types:web', limitSeconds: 180 },
   { name: 'pure', command: 'npm run pure', limitSeconds: 90 },
   { name: 'unused', command: 'npm run unused', limitSeconds: 180 },
   {

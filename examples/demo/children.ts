@@ -1,4 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { Report, View } from './process.js';
@@ -17,6 +20,8 @@ export interface Children {
   readonly processes: ReadonlyMap<string, number>;
   /** The addresses for devices. Empty until the gateway has started. */
   readonly urls: readonly string[];
+  /** `undefined` until the observer has started. */
+  readonly consoleUrl: string | undefined;
   stop(): Promise<void>;
 }
 
@@ -33,12 +38,16 @@ export function startChildren(listener: ChildListener): Children {
   const running = new Map<string, ChildProcess>();
   const timers = new Set<NodeJS.Timeout>();
   let urls: readonly string[] = [];
+  let consoleUrl: string | undefined;
   let stopping = false;
+  const env = { ...process.env, DEMO_DATA: mkdtempSync(join(tmpdir(), 'scalebus-demo-')) };
 
   const start = (name: (typeof nodeNames)[number]): void => {
     const file = fileURLToPath(new URL(`${name}.ts`, import.meta.url));
-    const args = name === 'gateway' ? urls : [];
-    const child = fork(file, args, { execArgv: ['--import', 'tsx'], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
+    const args = { gateway: urls, rules: [], observer: consoleUrl === undefined ? [] : [new URL(consoleUrl).host] }[
+      name
+    ];
+    const child = fork(file, args, { env, execArgv: ['--import', 'tsx'], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
     // On the terminal these lines would destroy the live view.
     if (child.stderr !== null) createInterface(child.stderr).on('line', (line) => listener.onNote(line));
     running.set(name, child);
@@ -57,6 +66,8 @@ export function startChildren(listener: ChildListener): Children {
       return;
     }
     listener.onNote(`${message.name} is up (process ${child.pid ?? 0})`);
+    consoleUrl = message.console ?? consoleUrl;
+    if (message.console !== undefined) listener.onNote(`the console is at ${message.console}`);
     if (message.urls === undefined) return;
     urls = message.urls;
     listener.onListening(urls);
@@ -70,10 +81,14 @@ export function startChildren(listener: ChildListener): Children {
     get urls() {
       return urls;
     },
+    get consoleUrl() {
+      return consoleUrl;
+    },
     stop: async () => {
       stopping = true;
       for (const timer of timers) clearTimeout(timer);
       await Promise.all([...running.values()].map(stopChild));
+      rmSync(env.DEMO_DATA, { recursive: true, force: true });
     },
   };
 }

@@ -79,8 +79,8 @@ function summarize(last: View | undefined, code: number, reason: string | undefi
 
 function draw(): void {
   const viewAgeMs = Date.now() - viewAtMs;
-  const { processes, urls } = children;
-  const lines = viewLines({ view, viewAgeMs, fleet, processes, urls, notes });
+  const { processes, urls, consoleUrl } = children;
+  const lines = viewLines({ view, viewAgeMs, fleet, processes, urls, consoleUrl, notes });
   // Clear everything first, because a partial update leaves the ends of longer lines behind.
   screen.clear();
   screen(lines.join('\n'));

@@ -1,8 +1,8 @@
-/** The observer process: a node that only counts events. It reports to its parent process twice a second. */
-import { createNode } from 'scalebus';
-import { label, type Rates, rateService, report, serveRate, stopOnSignal, type View } from './process.js';
+/** The observer process: a node that counts and records events, and serves the console. It reports to its parent process twice a second. */
+import { ClusterError, createConsole, createNode } from 'scalebus';
+import { dataOf, label, type Rates, rateService, report, serveRate, stopOnSignal, type View } from './process.js';
 
-const node = createNode({ name: 'observer', label });
+const node = createNode({ name: 'observer', label, ...dataOf('observer') });
 await node.start();
 serveRate(node, '/answer/**');
 
@@ -33,8 +33,30 @@ node.members$.subscribe((event) => {
 });
 
 setInterval(() => void reportView(), 500).unref();
-report({ kind: 'ready', name: node.name });
 stopOnSignal(node);
+
+// The history of devices and the trials of rules read this stream.
+if (node.parts.storage !== undefined) {
+  await node.streams.define('reports', {
+    topics: ['/device/*/*/message/property/report'],
+    retention: { bytes: 50_000_000 },
+    sync: 'never',
+  });
+}
+
+// After a restart the console gets its old address, because a browser may still show it.
+report({ kind: 'ready', name: node.name, console: await openConsole(process.argv[2] ?? '127.0.0.1:7780') });
+
+async function openConsole(listen: string): Promise<string> {
+  const opened = createConsole(node, { listen });
+  try {
+    await opened.start();
+    return opened.url;
+  } catch (error) {
+    if (error instanceof ClusterError && error.code === 'address-in-use') return openConsole('127.0.0.1:0');
+    throw error;
+  }
+}
 
 async function reportView(): Promise<void> {
   if (node.state !== 'running') return;

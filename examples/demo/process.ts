@@ -1,8 +1,15 @@
 /** Shared by the three node processes: a typed service for rates, reports to the parent process, and the stop. */
+import { join } from 'node:path';
 import { call, type ClusterNode, defineService, type MethodDefinition, type ServiceContract } from 'scalebus';
 
 /** The label of the cluster, so that other nodes on this machine do not join the demo. */
 export const label: string = process.env['DEMO_LABEL'] ?? 'scalebus-demo';
+
+/** The data folder of a node. A node that runs alone has none. */
+export function dataOf(name: string): { readonly data?: string } {
+  const folder = process.env['DEMO_DATA'];
+  return folder === undefined ? {} : { data: join(folder, name) };
+}
 
 /** Events per second, by node. Each node counts one pattern. */
 export type Rates = Readonly<Record<string, number>>;
@@ -32,7 +39,9 @@ export interface View {
 }
 
 /** A message of a node process to its parent. */
-export type Report = { readonly kind: 'ready'; readonly name: string; readonly urls?: readonly string[] } | View;
+export type Report =
+  | { readonly kind: 'ready'; readonly name: string; readonly urls?: readonly string[]; readonly console?: string }
+  | View;
 
 /** Sends a report to the parent process, or prints it when there is none. */
 export function report(message: Report): void {

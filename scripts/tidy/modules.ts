@@ -206,7 +206,8 @@ export const mayNameBuffer: ReadonlySet<string> = new Set([
 ]);
 
 /** Files that load modules of users, whose names are known at run time only. */
-export const loadsModules: RegExp = /^src\/(cli\/load-extensions|runtime\/resources\/resource-code)\.ts$/;
+export const loadsModules: RegExp =
+  /^src\/(cli\/load-extensions|runtime\/console\/packed-page|runtime\/resources\/resource-code)\.ts$/;
 
 /** Files that may read the real clock and real randomness. */
 export const realTime: RegExp = /^src\/(runtime\/|clients\/browser\/|testing\/(sim-cli|real-[\w-]+)\.ts$)/;

@@ -1,5 +1,6 @@
 import { addressToText, isLoopbackHost } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
+import { escapeControls } from '../core/log-text.js';
 import type { ClusterNode } from '../runtime/cluster-node.js';
 import { createNode } from '../runtime/create-node.js';
 import { readRegistryConfig } from '../runtime/registry/registry-config.js';
@@ -29,7 +30,8 @@ export async function runNode(given: NodeConfig, terminal: Terminal, json: boole
     const { supervise } = await import('../runtime/processes/supervise.js');
     return supervise(config.processes, options, terminal.signal);
   }
-  const say: Say = (kind, fields) => terminal.line(json ? toJson({ kind, ...fields }) : `${kind} ${describe(fields)}`);
+  const say: Say = (kind, fields) =>
+    terminal.line(escapeControls(json ? toJson({ kind, ...fields }) : `${kind} ${describe(fields)}`));
   const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
   const resources = withoutUndefined({

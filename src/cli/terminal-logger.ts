@@ -1,4 +1,5 @@
 import { errorText, isError } from '../core/errors.js';
+import { escapeControls } from '../core/log-text.js';
 import type { Logger } from '../core/logger.js';
 import { toLoggable } from '../runtime/nodejs/json-logger.js';
 import { RepeatLimitLogger, noticeToLine } from '../runtime/repeat-limit-logger.js';
@@ -15,7 +16,9 @@ export function terminalLogger(terminal: Terminal, json: boolean): Logger {
     );
     const more = repeats === 0 ? {} : { repeats };
     return terminal.note(
-      toJson({ kind: level === 'warn' ? 'warning' : level, text, ...Object.fromEntries(shown), ...more }),
+      escapeControls(
+        toJson({ kind: level === 'warn' ? 'warning' : level, text, ...Object.fromEntries(shown), ...more }),
+      ),
     );
   });
 }

@@ -38,7 +38,7 @@ interface Question {
   result: Pick<SampledNode, 'stats' | 'differences' | 'error'>;
 }
 
-const answerMs = 1500;
+const answerMs = 1000;
 /** A sample waits this long. For a slower node it has the answer before. */
 const waitMs = 100;
 const staleMs = 10_000;

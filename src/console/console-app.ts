@@ -21,6 +21,8 @@ export interface ConsoleParts extends GuardParts {
   readonly node: ConsoleNode;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  /** The answer to `/metrics`. */
+  readonly metricsText: () => string | Promise<string>;
   readonly routes: readonly Route[];
   /** The files of the page by name. */
   readonly page: () => Promise<ReadonlyMap<string, PageFile>>;
@@ -60,6 +62,7 @@ export class ConsoleApp {
     // Probes ask by the address of a container, and have no password.
     if (path === '/livez') return textAnswer('ok');
     if (path === '/readyz') return readiness(node);
+    if (node.state !== 'running') throw new ClusterError('stopped', 'the node stops: ask another one', { ran: false });
     const refused = this.guard.checkSource(request) ?? checkType(request);
     if (refused !== undefined) return refused;
     if (path !== '/metrics' && !path.startsWith('/api/')) return pageAnswer(await page(), request);
@@ -69,7 +72,7 @@ export class ConsoleApp {
     if (!(caller instanceof Caller)) return caller;
     if (path !== '/metrics') return this.#answerApi(request, caller);
     caller.require('view', 'metrics');
-    return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: node.metricsText() };
+    return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: await this.#parts.metricsText() };
   }
 
   async #answerApi(request: ConsoleRequest, caller: Caller): Promise<Answer> {

@@ -14,8 +14,6 @@ export interface ConsoleNode {
   /** `running` when the node takes work. */
   readonly state: string;
   readonly startup: Pick<Startup, 'parts'>;
-  /** The metrics of this node for Prometheus. */
-  metricsText(): string;
 }
 
 /** The service by which consoles share sessions and the audit log. */

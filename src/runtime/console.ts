@@ -52,7 +52,13 @@ class ConsoleOnNode implements NodeConsole {
     this.#node = node;
     this.#listen = listen;
     this.#options = options;
-    this.#forget = node.parts.onStop('console', () => this.stop());
+    // Probes get answers until the node has stopped.
+    const forgetModule = node.parts.onStop('console', () => this.#endLiveAnswers());
+    const end = node.members$.subscribe({ complete: () => void this.stop() });
+    this.#forget = () => {
+      forgetModule();
+      end.unsubscribe();
+    };
   }
 
   get url(): string {
@@ -107,16 +113,22 @@ class ConsoleOnNode implements NodeConsole {
     this.#server = server;
   }
 
-  async #stop(): Promise<void> {
-    this.#forget();
+  async #endLiveAnswers(): Promise<void> {
     // If the start failed, its caller has got the error.
     const [loaded] = await Promise.allSettled([this.#loading, this.#starting]);
     if (loaded.status === 'fulfilled') loaded.value?.stop();
+  }
+
+  async #stop(): Promise<void> {
+    this.#forget();
+    await this.#endLiveAnswers();
     const server = this.#server;
     if (server === undefined) return;
     const { clock } = this.#node.parts;
     // Browsers open connections in advance, which never count as idle.
-    const cancel = clock.setTimer(after(clock.now(), lastAnswersMs), () => server.closeAllConnections());
+    const cancel = clock.setTimer(after(clock.now(), this.#node.state === 'stopped' ? 0 : lastAnswersMs), () =>
+      server.closeAllConnections(),
+    );
     await new Promise<void>((resolve) => {
       server.close(() => resolve());
       server.closeIdleConnections();

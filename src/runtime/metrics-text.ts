@@ -33,7 +33,7 @@ export function metricsToText(families: readonly MetricFamily[]): string {
       for (const sample of family.series) writeHistogram(lines, family.name, sample);
     } else {
       for (const { labels, value } of family.series) {
-        lines.push(`${family.name}${labelsToText(labels)} ${toNumber(value)}`);
+        lines.push(`${family.name}${knownLabels(labels)} ${toNumber(value)}`);
       }
     }
   }
@@ -41,13 +41,26 @@ export function metricsToText(families: readonly MetricFamily[]): string {
 }
 
 function writeHistogram(lines: string[], name: string, sample: HistogramSample): void {
+  const labels = knownLabels(sample.labels);
+  const start = labels === '' ? '{' : `${labels.slice(0, -1)},`;
   let total = 0;
   for (const { upTo, count } of sample.buckets) {
     total += count;
-    lines.push(`${name}_bucket${labelsToText({ ...sample.labels, le: toNumber(upTo) })} ${total}`);
+    lines.push(`${name}_bucket${start}le="${toNumber(upTo)}"} ${total}`);
   }
-  const labels = labelsToText(sample.labels);
   lines.push(`${name}_sum${labels} ${toNumber(sample.sum)}`, `${name}_count${labels} ${sample.count}`);
+}
+
+/** A series keeps its object of labels, so they are escaped only once. */
+const labelTexts = new WeakMap<MetricLabels, string>();
+
+/** The labels of a series as they stand behind its name. */
+export function knownLabels(labels: MetricLabels): string {
+  const known = labelTexts.get(labels);
+  if (known !== undefined) return known;
+  const text = labelsToText(labels);
+  labelTexts.set(labels, text);
+  return text;
 }
 
 function labelsToText(labels: MetricLabels): string {

@@ -1,5 +1,6 @@
 import { after, type Clock } from '../core/clock.js';
 import { errorText, isError, readField } from '../core/errors.js';
+import { cutForLog, escapeControls } from '../core/log-text.js';
 import type { LogFields, Logger } from '../core/logger.js';
 
 /** Something that a person must know. */
@@ -99,9 +100,9 @@ function isNew(series: Series, notice: Notice): boolean {
 export function noticeToLine({ level, text, fields, repeats }: Notice): string {
   const shown = Object.entries(fields)
     .filter(([name, value]) => value !== undefined && name !== 'nodeName')
-    .map(([name, value]) => `${name}=${fieldToText(value)}`);
+    .map(([name, value]) => `${name}=${cutForLog(fieldToText(value))}`);
   const more = repeats === 0 ? [] : [`(${repeats} more like this in the last minute)`];
-  return [level === 'warn' ? 'warning' : level, text, ...shown, ...more].join('  ');
+  return escapeControls([level === 'warn' ? 'warning' : level, text, ...shown, ...more].join('  '));
 }
 
 /** Never throws, whatever a program has thrown or logged. */

@@ -29,7 +29,7 @@ describe('the live view of the demo', () => {
   it('fits 80 x 24, whatever it shows', () => {
     for (const changes of [{}, { view: undefined }, { viewAgeMs: 9000 }, { fleet: undefined, notes: [] }]) {
       const lines = read(changes);
-      assert.equal(lines.length, 22);
+      assert.equal(lines.length, 23);
       for (const line of lines) assert.ok(line.length < 80, line);
     }
   });
@@ -37,7 +37,7 @@ describe('the live view of the demo', () => {
   it('says that the observer is starting, and which processes run meanwhile', () => {
     const lines = read({ viewAgeMs: 9000 });
     assert.ok(lines.includes('  the observer is starting'));
-    assert.match(lines[3] ?? '', /^ {2}gateway +4194304 +running/);
-    assert.match(lines[5] ?? '', /^ {2}observer +ended/);
+    assert.match(lines[4] ?? '', /^ {2}gateway +4194304 +running/);
+    assert.match(lines[6] ?? '', /^ {2}observer +ended/);
   });
 });

@@ -33,9 +33,21 @@ describe('the demo', function demo() {
     assert.equal((JSON.parse(program.out) as Record<string, unknown>)['ok'], true);
   });
 
-  it('leaves no process behind when it is interrupted', async () => {
+  it('prints the address of a console that shows it, and leaves no process behind when it is interrupted', async () => {
     const program = startDemo();
     await eventually('the observer is up', () => starts(program, 'observer').length === 1, startMaxMs);
+    await eventually(
+      'the console shows nodes, devices and rules',
+      async () => {
+        const [, url] = /the console is at (\S+)\n/.exec(program.errors) ?? [];
+        if (url === undefined) return false;
+        const texts = await Promise.all(
+          ['overview', 'devices', 'resources'].map(async (path) => (await fetch(`${url}api/${path}`)).text()),
+        );
+        return /"gateway".*"online".*rule\/fan-on/s.test(texts.join());
+      },
+      startMaxMs,
+    );
     program.kill('SIGINT');
     assert.equal(await program.exit(), 0);
     for (const name of ['gateway', 'rules', 'observer']) {

@@ -26,14 +26,20 @@ export class Caller {
     this.#access = access;
   }
 
+  /** The devices to which the area `devices` is limited; `undefined` for all. */
+  get deviceScope(): readonly string[] | undefined {
+    const devices = this.account === undefined ? [] : this.#access.rightsOf(this.account).devices;
+    return devices.length === 0 ? undefined : devices;
+  }
+
   /** `name` is a topic without wildcards, a service, a stream or an area. */
   allows(right: keyof Rights, name: string): boolean {
     // Only the audit log publishes there.
     if (right === 'publish' && /^\/*audit\/+console(\/|$)/.test(name)) return false;
+    // The built-in services check no rights, so they would open everything.
+    if (right === 'call' && name.startsWith('scalebus.')) return false;
     const { account } = this;
     if (account === undefined) return this.#mayChange || readRights.has(right);
-    // The built-in services check no rights, so they would open everything.
-    if (right === 'call' && name.startsWith('scalebus.')) return this.#access.allows(account, 'manage', '*');
     if (right === 'view' && this.#access.allows(account, 'manage', name)) return true;
     return this.#access.allows(account, right, name);
   }

@@ -87,7 +87,7 @@ export class RequestGuard {
     const { needsLogin, authenticate, cookies } = this.#parts;
     if (!needsLogin()) return localUser;
     const { headers, from } = request;
-    const found = authenticate && (await this.#inTime(Promise.resolve(authenticate({ headers, from }))));
+    const found = authenticate && (await this.#inTime(Promise.resolve({ headers, from }).then(authenticate)));
     if (isUser(found)) return found;
     const given = readCredentials(request);
     return given === undefined

@@ -1,11 +1,15 @@
 import type { Route } from '../route.js';
+import { alarmRoutes } from './alarm-routes.js';
+import { bridgeRoutes } from './bridge-routes.js';
 import { busRoutes } from './bus-routes.js';
 import { clientRoutes, denyRoutes } from './client-routes.js';
 import { auditRoutes, clusterRoutes } from './cluster-routes.js';
+import { deviceRoutes } from './device-routes.js';
 import { objectRoutes } from './object-routes.js';
 import { registryRoutes } from './registry-routes.js';
 import { resourceRoutes } from './resource-routes.js';
 import type { RouteParts } from './route-parts.js';
+import { ruleChangeRoutes, ruleRoutes } from './rule-routes.js';
 import { streamRoutes } from './stream-routes.js';
 
 /** All addresses below `/api`. */
@@ -13,6 +17,11 @@ export function allRoutes(parts: RouteParts): readonly Route[] {
   return [
     clusterRoutes,
     busRoutes,
+    deviceRoutes,
+    alarmRoutes,
+    ruleRoutes,
+    ruleChangeRoutes,
+    bridgeRoutes,
     clientRoutes,
     denyRoutes,
     streamRoutes,

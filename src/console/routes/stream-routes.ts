@@ -1,4 +1,6 @@
 import { normalizeTopic } from '../../core/topic.js';
+import type { StreamInfo } from '../../spi/streams.js';
+import { askService, type ConsoleNode } from '../console-node.js';
 import { jsonAnswer } from '../error-answer.js';
 import type { Route } from '../route.js';
 import { callOptions, limitField, optional, required } from '../route-input.js';
@@ -23,10 +25,15 @@ export function streamRoutes({ node }: RouteParts): readonly Route[] {
       area: 'own',
       path: '/api/streams/{stream}/events',
       summary: 'Recorded events and gaps. Needs the right follow for the stream',
-      query: { from: optional('count', 'the first sequence; the oldest unless given'), limit: limitField },
+      query: {
+        from: optional('count', 'the first sequence; the oldest unless given'),
+        last: optional('flag', 'the newest records'),
+        limit: limitField,
+      },
       run: async ({ request, input, caller }) => {
-        const [stream, sequence] = [input.text('stream'), input.count('from')];
+        const stream = input.text('stream');
         caller.require('follow', stream);
+        const sequence = input.all['last'] === true ? await findLast(node, stream, input.limit) : input.count('from');
         const query = { stream, from: sequence === undefined ? 'start' : { sequence }, untilNow: true };
         return jsonAnswer(
           await takeRows(
@@ -36,6 +43,17 @@ export function streamRoutes({ node }: RouteParts): readonly Route[] {
         );
       },
     },
+    ...changeRoutes(node),
+  ];
+}
+
+async function findLast(node: ConsoleNode, stream: string, count: number): Promise<number> {
+  const { first = 1, next = 1 } = await askService<StreamInfo>(node, `${service}/info`, { stream }, {});
+  return Math.max(first, next - count);
+}
+
+function changeRoutes(node: ConsoleNode): readonly Route[] {
+  return [
     {
       ...change,
       path: '/api/streams/{stream}/define',

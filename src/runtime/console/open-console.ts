@@ -1,21 +1,26 @@
 import { createHash } from 'node:crypto';
 import { createServer as createHttpServer, type IncomingMessage, type Server } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
+import { gunzipSync } from 'node:zlib';
 import { Logins } from '../../console/access/logins.js';
 import { SessionCookies } from '../../console/access/session-cookies.js';
 import { SocketListener, WebSocketOnlyMessage } from '../../console/clients/socket-listener.js';
 import { ConsoleApp } from '../../console/console-app.js';
 import { HttpListener } from '../../console/http-listener.js';
+import type { PageFile } from '../../console/page-answer.js';
 import { allRoutes } from '../../console/routes/all-routes.js';
+import { base64ToBytes } from '../../core/base64.js';
 import { ClusterError } from '../../core/errors.js';
 import { WatchedFiles } from '../broker/watched-files.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { NodeSecrets } from '../nodejs/node-secrets.js';
 import { type ConsoleOptions, hasLogin } from './console-options.js';
 import { serveConsole } from './console-service.js';
+import { readPackedPage } from './packed-page.js';
 
 /** A console that can answer requests. */
 export interface OpenConsole {
+  readonly app: ConsoleApp;
   readonly listener: HttpListener;
   readonly sockets: SocketListener;
   /** A server with limits and certificates. It does not listen yet. */
@@ -26,6 +31,8 @@ export interface OpenConsole {
 /** Time of a client to send a whole request. */
 const requestMs = 30_000;
 const connectionsMax = 1000;
+
+let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
 
 /** Creates the parts of a console and connects them. */
 export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenConsole {
@@ -55,13 +62,15 @@ export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenCon
     needsLogin: () => needsLogin,
     cookies: new SessionCookies({ node, secrets, logins, sessions }),
     routes: allRoutes({ node, clock, sample }),
-    page: () => Promise.resolve(new Map()),
+    metricsText: () => node.metricsText(),
+    page: () => (page ??= loadPage()),
   });
   const listener = new HttpListener(app);
   const { origins = [], socketsMax = 10_000 } = options;
   const sockets = new SocketListener({ node, clock, logger, metrics, audit, guard: app.guard, origins, socketsMax });
   const files = new WatchedFiles(node.parts);
   return {
+    app,
     listener,
     sockets,
     createServer: async () =>
@@ -73,6 +82,14 @@ export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenCon
       sockets.stop();
     },
   };
+}
+
+async function loadPage(): Promise<ReadonlyMap<string, PageFile>> {
+  const files = Object.entries(await readPackedPage()).map(([name, text]) => {
+    const gzip = base64ToBytes(text);
+    return [name, { gzip, body: gunzipSync(gzip) }] as const;
+  });
+  return new Map(files);
 }
 
 async function createServer(tls: ConsoleOptions['tls'], files: WatchedFiles): Promise<Server> {

@@ -39,7 +39,7 @@ function findDifference(given: readonly string[], topic: readonly string[]): str
 }
 
 function matches(wanted: string, segment: string): boolean {
-  return wanted === '*' || wanted === '**' || wanted.startsWith('{') || wanted.split(',').includes(segment);
+  return wanted === '*' || wanted === '**' || wanted.startsWith('{') || wanted === segment;
 }
 
 /** Equal but for capitals and a plural. */

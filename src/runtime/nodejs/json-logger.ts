@@ -1,5 +1,6 @@
 import type { Clock } from '../../core/clock.js';
 import { errorText, isError } from '../../core/errors.js';
+import { cutForLog, escapeControls } from '../../core/log-text.js';
 import type { LogFields, Logger } from '../../core/logger.js';
 import { checkOptionNames, checkWord } from '../../core/option-checks.js';
 import { NodeClock } from './node-clock.js';
@@ -62,7 +63,7 @@ export class JsonLogger implements Logger {
     for (const [name, value] of Object.entries({ ...this.#fields, ...fields })) {
       if (value !== undefined) line[name in line ? `field.${name}` : name] = toLoggable(value);
     }
-    this.#write(`${JSON.stringify(line)}\n`);
+    this.#write(`${escapeControls(JSON.stringify(line))}\n`);
   }
 }
 
@@ -86,6 +87,7 @@ function toJson(value: unknown): string | undefined {
 }
 
 function simplify(value: unknown): unknown {
+  if (typeof value === 'string') return cutForLog(value);
   if (typeof value === 'bigint') return value.toString();
   if (value instanceof Uint8Array) return `${value.length} bytes`;
   if (value instanceof Map) return Object.fromEntries(value);

@@ -1,6 +1,7 @@
 import { assert } from '../../core/assert.js';
+import { utf8Length } from '../../core/text.js';
 import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from '../../spi/metrics.js';
-import { type MetricFamily, metricsToText } from '../metrics-text.js';
+import { knownLabels, type MetricFamily, metricsToText } from '../metrics-text.js';
 
 /** Options of `ProcessMetrics`. */
 export interface ProcessMetricsOptions {
@@ -10,7 +11,8 @@ export interface ProcessMetricsOptions {
 
 /**
  * Keeps metrics in memory, as a snapshot or as text for Prometheus. A name has one kind and at most `seriesMax` series. Further labels share one series with
- * the label `overflow="true"`, because labels with values from outside could otherwise fill the memory.
+ * the label `overflow="true"`, because labels with values from outside could otherwise fill the memory. The same happens to large families when the
+ * whole text nears 1 MB.
  */
 export class ProcessMetrics implements Metrics {
   readonly #kinds = new Map<string, MetricFamily['kind']>();
@@ -19,10 +21,14 @@ export class ProcessMetrics implements Metrics {
   readonly #histograms: SeriesTable<Distribution>;
 
   constructor(options: ProcessMetricsOptions = {}) {
-    const seriesMax = options.seriesMax ?? 1000;
-    this.#counters = new SeriesTable(seriesMax, () => new Sum());
-    this.#gauges = new SeriesTable(seriesMax, () => new Sum());
-    this.#histograms = new SeriesTable(seriesMax, (name) => new Distribution(boundsFor(name)));
+    const limits = { seriesMax: options.seriesMax ?? 1000, bytes: 0 };
+    this.#counters = new SeriesTable(limits, 1, () => new Sum());
+    this.#gauges = new SeriesTable(limits, 1, () => new Sum());
+    this.#histograms = new SeriesTable(
+      limits,
+      durationBoundsMs.length + 3,
+      (name) => new Distribution(boundsFor(name)),
+    );
   }
 
   counter(name: string, help: string, labels: MetricLabels = {}): Counter {
@@ -112,7 +118,19 @@ export class ProcessMetrics implements Metrics {
 
 const overflowLabels: MetricLabels = { overflow: 'true' };
 
+/** Beyond this size of the text, only small families get new series. */
+const textBytesMax = 700_000;
+const smallFamilyLines = 30;
+const labelLengthMax = 200;
+
+/** Shared by the tables of all kinds. `bytes` is about the size of their text. */
+interface Limits {
+  readonly seriesMax: number;
+  bytes: number;
+}
+
 interface Series<T> {
+  readonly bytes: number;
   readonly labels: MetricLabels;
   readonly store: T;
 }
@@ -126,11 +144,14 @@ interface Family<T> {
 /** All series of one kind. */
 class SeriesTable<T> {
   readonly #families = new Map<string, Family<T>>();
-  readonly #seriesMax: number;
+  readonly #limits: Limits;
+  /** Lines of text for one series. */
+  readonly #lines: number;
   readonly #create: (name: string) => T;
 
-  constructor(seriesMax: number, create: (name: string) => T) {
-    this.#seriesMax = seriesMax;
+  constructor(limits: Limits, lines: number, create: (name: string) => T) {
+    this.#limits = limits;
+    this.#lines = lines;
     this.#create = create;
   }
 
@@ -142,7 +163,9 @@ class SeriesTable<T> {
     }
     const known = family.byLabels.get(labelsToKey(labels));
     if (known !== undefined) return known.store;
-    const isFull = family.byLabels.size >= this.#seriesMax;
+    const { size } = family.byLabels;
+    const { seriesMax, bytes } = this.#limits;
+    const isFull = size >= seriesMax || (bytes > textBytesMax && size * this.#lines >= smallFamilyLines);
     return isFull ? this.#add(family, overflowLabels) : this.#add(family, labels);
   }
 
@@ -151,7 +174,9 @@ class SeriesTable<T> {
   }
 
   forget(name: string, labels: MetricLabels): void {
-    this.#families.get(name)?.byLabels.delete(labelsToKey(labels));
+    const [byLabels, key] = [this.#families.get(name)?.byLabels, labelsToKey(labels)];
+    this.#limits.bytes -= byLabels?.get(key)?.bytes ?? 0;
+    byLabels?.delete(key);
   }
 
   seriesOf(name: string): Iterable<Series<T>> {
@@ -168,7 +193,12 @@ class SeriesTable<T> {
 
   #add(family: Family<T>, labels: MetricLabels): T {
     const key = labelsToKey(labels);
-    const series = family.byLabels.get(key) ?? { labels: { ...labels }, store: this.#create(family.name) };
+    const known = family.byLabels.get(key);
+    if (known !== undefined) return known.store;
+    const own = Object.fromEntries(cutLabels(labels));
+    const bytes = this.#lines * (family.name.length + utf8Length(knownLabels(own)) + 24);
+    const series = { labels: own, bytes, store: this.#create(family.name) };
+    this.#limits.bytes += bytes;
     family.byLabels.set(key, series);
     return series.store;
   }
@@ -235,5 +265,15 @@ function boundsFor(name: string): readonly number[] {
 
 /** The same text for the same labels, in any order. */
 function labelsToKey(labels: MetricLabels): string {
-  return JSON.stringify(Object.entries(labels).toSorted(([left], [right]) => (left < right ? -1 : 1)));
+  return JSON.stringify(cutLabels(labels).toSorted(([left], [right]) => (left < right ? -1 : 1)));
+}
+
+/** Long values with the same beginning share a series. A half of a surrogate pair is replaced as UTF-8 would, so that no series appears twice. */
+function cutLabels(labels: MetricLabels): [string, string][] {
+  return Object.entries<unknown>(labels).map(([name, value]) => [
+    name,
+    String(value)
+      .slice(0, labelLengthMax)
+      .replaceAll(/\p{Cs}/gu, '\ufffd'),
+  ]);
 }

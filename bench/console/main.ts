@@ -1,0 +1,121 @@
+/** What the console costs a node with 100,000 devices and 10,000 topics. The devices have no sockets, because of the limit of open files. */
+import assert from 'node:assert/strict';
+import { get, type IncomingMessage } from 'node:http';
+import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
+import { text } from 'node:stream/consumers';
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import { createConsole, createNode } from '../../src/index.js';
+import { loadDevices } from '../../src/runtime/devices/lazy-devices.js';
+
+const isSmoke = process.argv.includes('--smoke');
+const [devices, topics, rounds] = isSmoke ? [2000, 200, 1] : [100_000, 10_000, 7];
+
+/** Each address with what its answer must contain. */
+const cases = {
+  livez: 'ok',
+  'api/overview': '"topic":"/topic/',
+  metrics: '# TYPE scalebus_',
+  'api/receivers?topic=/topic/7': '"gets":"yes"',
+  'api/receivers?topic=/nobody/listens': '"gets":"no"',
+  'api/devices': '"state":"online"',
+  'api/devices/count': `"online":${devices}`,
+  [`api/devices?search=d${devices - 1}`]: `meter/d${devices - 1}`,
+};
+
+const node = createNode({ name: 'bench', port: 0, seeds: [] });
+await node.start();
+const httpConsole = createConsole(node, { listen: '127.0.0.1:0' });
+await httpConsole.start();
+await addDevices();
+for (let index = 0; index < topics; index += 1) node.bus.subscribe(`/topic/${index}`, () => undefined);
+
+const collections: PerformanceEntry[] = [];
+new PerformanceObserver((list) => collections.push(...list.getEntries())).observe({ type: 'gc' });
+await ask('api/overview');
+const samples: Sample[] = [];
+for (let round = 0; round < rounds; round += 1) {
+  for (let index = 0; index < topics; index += 1) node.bus.publish(`/topic/${index}`, round);
+  // Otherwise the overview would come from the cache.
+  await pause(900);
+  for (const [path, expected] of Object.entries(cases)) samples.push(await measure(path, expected));
+}
+const rows = Object.keys(cases).map((path) => {
+  const sorted = (field: 'answerMs' | 'turnMs' | 'bytes'): number[] =>
+    samples
+      .filter((one) => one.path === path)
+      .map((one) => Number(one[field].toFixed(1)))
+      .toSorted((left, right) => left - right);
+  const [answers, turns] = [sorted('answerMs'), sorted('turnMs')];
+  return {
+    path,
+    bytes: sorted('bytes').at(-1),
+    answerMs: answers[rounds >> 1],
+    answerMsMax: answers.at(-1),
+    turnMs: turns[rounds >> 1],
+    turnMsMax: turns.at(-1),
+  };
+});
+if (process.argv.includes('--json')) console.log(JSON.stringify({ bench: 'console', devices, topics, rows }));
+else console.table(rows);
+await node.stop();
+
+interface Sample {
+  readonly path: string;
+  readonly bytes: number;
+  readonly answerMs: number;
+  /** The longest turn of the event loop during the request, without garbage collection. No callback can be longer. */
+  readonly turnMs: number;
+}
+
+async function measure(path: string, expected: string): Promise<Sample> {
+  const start = performance.now();
+  const state = { isDone: false };
+  const answer = ask(path).finally(() => (state.isDone = true));
+  const turns: (readonly [number, number])[] = [];
+  let last = start;
+  while (!state.isDone) {
+    await nextTurn();
+    turns.push([last, (last = performance.now())]);
+  }
+  const body = await answer;
+  assert.ok(body.includes(expected), `${path}: ${body.slice(0, 200)}`);
+  // Collections are reported later.
+  await pause(10);
+  const pauses = collections.splice(0);
+  const ownMs = ([from, to]: readonly [number, number]): number =>
+    pauses.reduce(
+      (ms, { startTime, duration }) => (startTime >= from && startTime < to ? ms - duration : ms),
+      to - from,
+    );
+  return {
+    path,
+    bytes: Buffer.byteLength(body),
+    answerMs: last - start,
+    turnMs: turns.reduce((most, turn) => Math.max(most, ownMs(turn)), 0),
+  };
+}
+
+async function ask(path: string): Promise<string> {
+  return text(
+    await new Promise<IncomingMessage>(
+      (resolve, reject) => void get(httpConsole.url + path, resolve).on('error', reject),
+    ),
+  );
+}
+
+async function addDevices(): Promise<void> {
+  const { host } = await loadDevices(node);
+  for (let index = 0; index < devices; index += 1) {
+    const id = `d${index}`;
+    host.attach(
+      { product: 'meter', id },
+      { clientId: id, remote: 'bench', command: () => Promise.resolve(), drop: () => undefined },
+    );
+    if (index % 500 === 0) await pause(1);
+  }
+  const end = performance.now() + 120_000;
+  while ((await node.devices.count()).online < devices) {
+    assert.ok(performance.now() < end, 'the devices did not come online');
+    await pause(200);
+  }
+}

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { JsonLogger } from '../../src/runtime/nodejs/json-logger.js';
+import { ProcessMetrics } from '../../src/runtime/nodejs/process-metrics.js';
+import { noticeToLine } from '../../src/runtime/repeat-limit-logger.js';
+
+const odd = '<script>"} 1\\\nerror  made up\u001b[2J\u202e';
+const long = 'n'.repeat(65_536);
+
+describe('texts from devices', () => {
+  it('stay inside one short line of a log', () => {
+    const fields = { device: odd, name: long, error: new Error(odd + long) };
+    const lines = [noticeToLine({ level: 'warn', text: 'refused', fields, repeats: 0 })];
+    new JsonLogger({ write: (line) => void lines.push(line.trimEnd()) }).warn('refused', fields);
+    for (const line of lines) {
+      assert.doesNotMatch(line, /[\n\u001b\u202e]/);
+      assert.ok(line.length < 15_000);
+    }
+    assert.equal((JSON.parse(lines[1] ?? '') as typeof fields).device, odd);
+  });
+
+  it('stay inside their label', () => {
+    const metrics = new ProcessMetrics();
+    for (const product of [odd, long, `${long}x`, '\ud800', '\ud801']) {
+      metrics.counter('a_total', 'A', { product }).add();
+    }
+    const lines = metrics.toPrometheusText().trimEnd().split('\n').slice(2);
+    assert.deepEqual(
+      lines.map((line) => /^a_total\{product="(?:[^"\\]|\\["\\n]){1,200}"\} (\d)$/.exec(line)?.[1]),
+      ['1', '2', '2'],
+    );
+  });
+
+  it('cannot make the metrics larger than 1 MB, and are all counted', () => {
+    const metrics = new ProcessMetrics();
+    for (let device = 0; device < 1500; device += 1) {
+      const labels = { device: `${device}${'ü'.repeat(300)}` };
+      for (const name of 'abcde') {
+        metrics.counter(`${name}_total`, 'A', labels).add();
+        metrics.histogram(`${name}_ms`, 'A', labels).observe(1);
+      }
+    }
+    metrics.gauge('late', 'A', { state: 'up' }).set(1);
+    assert.ok(Buffer.byteLength(metrics.toPrometheusText()) < 1_000_000);
+    assert.deepEqual(metrics.totals(['a_total']), { a_total: 1500 });
+    assert.equal(metrics.find('late', { state: 'up' }), 1);
+  });
+});

@@ -1,0 +1,169 @@
+import assert from 'node:assert/strict';
+import { type AuditEntry, call, defineService } from '../../../src/index.js';
+import { eventually } from '../process-fixture.js';
+import { Client, Consoles, key } from './console-fixture.js';
+
+interface Schema {
+  readonly type?: string;
+}
+interface Operation {
+  readonly parameters: readonly { name: string; required: boolean }[];
+  readonly requestBody?: {
+    content: Record<string, { schema: { required?: string[]; properties: Record<string, Schema> } }>;
+  };
+}
+
+describe('accounts and roles in the console', function access() {
+  this.timeout(60_000);
+  const consoles = new Consoles();
+  afterEach(() => consoles.stop());
+
+  it('refuses every address without a login, and to an account without rights', async () => {
+    const { client } = await consoles.start({ accounts: { nobody: key } }, { accounts: true });
+    const { paths } = await client
+      .as('nobody')
+      .json<{ paths: Record<string, Record<string, Operation>> }>('openapi.json');
+    assert.ok(Object.keys(paths).length > 50);
+    const examples: Record<string, unknown> = { array: ['/a'], boolean: true };
+    for (const [path, operations] of Object.entries(paths)) {
+      // Documents list only what their reader may use.
+      if (path.endsWith('.json')) continue;
+      for (const { parameters, requestBody } of Object.values(operations)) {
+        const query = parameters
+          .filter(({ name, required }) => required || name === 'topic')
+          .map(({ name }) => `${name}=/a`);
+        const address = `${path.slice('/api/'.length).replaceAll(/[{}]/g, '')}?${query.join('&')}`;
+        const schema = requestBody?.content['application/json']?.schema;
+        const body =
+          schema &&
+          Object.fromEntries(
+            (schema.required ?? []).map((name) => [name, examples[schema.properties[name]?.type ?? ''] ?? '/a']),
+          );
+        assert.deepEqual(
+          [await client.status(address, body), await client.as('nobody').status(address, body)],
+          [401, 403],
+          path,
+        );
+      }
+    }
+    assert.equal(await client.as('nobody').status('../metrics'), 403);
+  });
+
+  it('gives an account the topics, services and areas of its roles', async () => {
+    const roles = {
+      hall: { publish: ['/hall/**', '/audit/**'], subscribe: ['/hall/**'], call: ['*'], view: ['streams'] },
+    };
+    const { node, client } = await consoles.start({ roles, accounts: { ben: { key, roles: ['hall'] } } });
+    node.rpc.register(defineService('shop', { version: '1.0.0', methods: { count: call<unknown, number>() } }), {
+      count: () => 7,
+    });
+    const ben = client.as('ben');
+    const live = await ben.send('live?topic=/*/door');
+    node.bus.publish('/office/door', 'private');
+    await ben.text('publish', { topic: '/hall/door', value: 'open' });
+    const first = new TextDecoder().decode((await live.body?.getReader().read())?.value);
+    assert.match(first, /^event: event\n.*"value":"open"/);
+    assert.equal(await ben.json('services/shop/count', {}), 7);
+    assert.deepEqual(await ben.json('streams'), []);
+    for (const path of ['streams/a/remove', 'services/scalebus.node/publish']) {
+      assert.equal(await ben.status(path, {}), 403);
+    }
+    for (const topic of ['/office/door', '/audit/console']) assert.equal(await ben.status('publish', { topic }), 403);
+    assert.equal(await client.as('ben', 'wrong').status('streams'), 401);
+  });
+
+  it('names the areas when a role has an unknown one', () =>
+    assert.rejects(
+      consoles.start({ roles: { a: { view: ['device'] } } }),
+      /roles\.a\.view.*cluster, metrics, devices/,
+    ));
+
+  it('accepts a session on each node that knows the same password, until its logout', async () => {
+    const accounts = { anna: { key, view: ['*'] } };
+    const all = [
+      await consoles.start({ accounts }),
+      await consoles.start({ accounts }),
+      await consoles.start({}, { users: { anna: 'another' } }),
+    ] as const;
+    await eventually('the consoles know each other', () =>
+      all.every(({ node }) => node.rpc.instances('scalebus.console').length === 3),
+    );
+    const cookie = (await all[0].client.send('login', { name: 'anna', password: key })).headers.get('set-cookie') ?? '';
+    assert.match(cookie, /HttpOnly; SameSite=Strict/);
+    const at = ({ client: { url } }: { client: Client }): Client =>
+      new Client(url, { cookie: cookie.replace(/\d+/, new URL(url).port) });
+    assert.deepEqual(await Promise.all(all.map((one) => at(one).status('members'))), [200, 200, 401]);
+    await at(all[1]).text('logout', {});
+    assert.equal(await at(all[0]).status('members'), 401);
+    assert.match(await all[0].client.as('anna').text('audit'), /"n1".*"logout".*"n0".*"login"/);
+  });
+
+  it('follows accounts that are resources, and stays closed when the last one goes', async () => {
+    const { node, client } = await consoles.start({ registry: true });
+    const apply = async (fields: string): Promise<unknown> =>
+      node.resources.wait(
+        (await node.resources.apply([{ file: 'a', text: `kind: account\nname: anna\n${fields}` }])).revision,
+      );
+    assert.equal(await client.status('members'), 200);
+    await apply(`key: ${key}\nview: [cluster]`);
+    assert.equal(await client.status('members'), 401);
+    const anna = new Client(client.url, {
+      cookie: (await client.send('login', { name: 'anna', password: key })).headers.get('set-cookie') ?? '',
+    });
+    assert.equal(await anna.status('members'), 200);
+    await apply(`key: ${key}\nview: [registry, resources]`);
+    assert.equal(await anna.status('members'), 403);
+    for (const path of ['registry', 'registry?path=/resources', 'resources']) {
+      assert.ok(!(await anna.text(path)).includes(key), path);
+    }
+    await apply('key: a new key of this account\nview: [cluster]');
+    assert.equal(await anna.status('members'), 401);
+    await node.resources.wait((await node.resources.delete(['account/anna'])).revision);
+    assert.equal(await client.status('members'), 401);
+  });
+
+  it('records changes and refusals without values, and keeps the right for rules to rules', async () => {
+    const { node, client } = await consoles.start({
+      registry: true,
+      accounts: { rita: { key, manage: ['rules'], view: ['audit'], publish: ['/a'] } },
+    });
+    await node.resources.get();
+    const heard: unknown[] = [];
+    node.bus.subscribe('/audit/**', ({ value }) => void heard.unshift(value));
+    const rita = client.as('rita');
+    await rita.text('publish', { topic: '/a', value: 'private' });
+    assert.equal(await rita.status('rules/apply', { text: `kind: account\nname: more\nkey: ${key}` }), 403);
+    await rita.text('rules/apply', { text: 'kind: rule\nname: copy\nfrom: /a\nto: /b' });
+    const { rows } = await rita.json<{ rows: AuditEntry[] }>('audit');
+    assert.deepEqual(
+      rows.map(({ user, action, subject, result }) => [user, action, subject, result]),
+      [
+        ['rita', 'rules/apply', 'revision 1: created rule/copy', 'done'],
+        ['rita', 'rules/apply', '', 'unauthorized'],
+        ['rita', 'publish', '/a', 'done'],
+      ],
+    );
+    assert.deepEqual(heard, rows);
+  });
+
+  it('lets a function of the program find the user, and keeps its errors from the client', async () => {
+    const { client } = await consoles.start(
+      { accounts: { staff: { key, view: ['cluster'] } } },
+      {
+        authenticate: ({ headers }) => {
+          if (headers['x-token'] === 'broken') throw new Error('a private detail');
+          return headers['x-token'] === 'good' ? { name: 'carl', account: 'staff' } : undefined;
+        },
+      },
+    );
+    const carl = new Client(client.url, { 'x-token': 'good' });
+    assert.deepEqual(
+      [await carl.status('members'), await carl.status('audit'), await client.status('members')],
+      [200, 403, 401],
+    );
+    assert.match(
+      await (await new Client(client.url, { 'x-token': 'broken' }).send('members')).text(),
+      /the login failed/,
+    );
+  });
+});

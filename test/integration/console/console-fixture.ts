@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import {
+  type ClusterNode,
+  type ConsoleOptions,
+  createConsole,
+  createNode,
+  type NodeOptions,
+} from '../../../src/index.js';
+
+export const key = 'a key for all test accounts';
+
+/** Sends GET, or POST if there is a body, to an address below `api/`. */
+export class Client {
+  readonly url: string;
+  readonly #headers: Record<string, string>;
+
+  constructor(url: string, headers: Record<string, string> = {}) {
+    this.url = url;
+    this.#headers = { 'content-type': 'application/json', ...headers };
+  }
+
+  as(name: string, password: string = key): Client {
+    return new Client(this.url, { authorization: `Basic ${btoa(`${name}:${password}`)}` });
+  }
+
+  send(path: string, body?: unknown): Promise<Response> {
+    return fetch(`${this.url}api/${path}`, {
+      headers: this.#headers,
+      ...(body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }),
+    });
+  }
+
+  async status(path: string, body?: unknown): Promise<number> {
+    const response = await this.send(path, body);
+    await response.body?.cancel();
+    return response.status;
+  }
+
+  /** Fails unless the status is 200. */
+  async text(path: string, body?: unknown): Promise<string> {
+    const response = await this.send(path, body);
+    const text = await response.text();
+    assert.equal(response.status, 200, `${path}: ${text}`);
+    return text;
+  }
+
+  async json<T>(path: string, body?: unknown): Promise<T> {
+    return JSON.parse(await this.text(path, body)) as T;
+  }
+}
+
+/** The nodes and folders of one test. */
+export class Consoles {
+  readonly #nodes: ClusterNode[] = [];
+  readonly #folders: string[] = [];
+
+  folder(): string {
+    const path = mkdtempSync(join(tmpdir(), 'scalebus-console-'));
+    this.#folders.push(path);
+    return path;
+  }
+
+  /** The node joins the first one. */
+  async start(options: NodeOptions = {}, own: ConsoleOptions = {}): Promise<{ node: ClusterNode; client: Client }> {
+    const seeds = this.#nodes.slice(0, 1).map(({ address }) => address);
+    const node = createNode({ name: `n${this.#nodes.length}`, port: 0, seeds, logger: false, ...options });
+    this.#nodes.push(node);
+    await node.start();
+    const opened = createConsole(node, { listen: '127.0.0.1:0', ...own });
+    await opened.start();
+    return { node, client: new Client(opened.url) };
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#nodes.splice(0).map((node) => node.stop()));
+    for (const path of this.#folders.splice(0)) rmSync(path, { recursive: true });
+  }
+}

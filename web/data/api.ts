@@ -1,0 +1,129 @@
+import { useEffect, useRef, useState } from 'preact/hooks';
+
+/** Parameters of an address. Empty ones are left out. */
+export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
+
+/** A path with its parameters. */
+export function withQuery(path: string, query: Query = {}): string {
+  const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== '');
+  const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
+  return text === '' ? path : `${path}?${text.replaceAll('%2F', '/')}`;
+}
+
+/** What an error says. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+let isLoggingOut = false;
+
+/** Ends the session. Loading the page again drops all that the user has seen. */
+export async function logOut(): Promise<void> {
+  isLoggingOut = true;
+  await post('logout').catch((error: unknown) => {
+    isLoggingOut = false;
+    refresh();
+    throw error;
+  });
+  location.reload();
+}
+
+async function send(path: string, init: RequestInit): Promise<Response> {
+  const headers = { 'content-type': 'application/json', 'x-requested-with': 'page' };
+  const response = await fetch(`api/${path}`, { ...init, headers }).catch((cause: unknown) => {
+    throw new Error('The node of this console does not answer.', { cause });
+  });
+  if (response.ok) return response;
+  if (response.status === 401) refresh('session');
+  const isJson = response.headers.get('content-type')?.includes('json') === true;
+  const body: { readonly error?: { readonly message: string } } = isJson ? await response.json() : {};
+  throw new Error(body.error?.message ?? `The server answers with status ${response.status}.`);
+}
+
+/** Reads an address below `api/`. */
+export async function get<T>(path: string): Promise<T> {
+  return (await send(path, { signal: AbortSignal.timeout(15_000) })).json();
+}
+
+/** Sends JSON to an address below `api/`. */
+export async function post<T = unknown>(path: string, body: object = {}): Promise<T> {
+  return (await send(path, { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(40_000) })).json();
+}
+
+/** Reads server-sent events until the signal aborts. Unlike `EventSource`, it says why a request was refused. The first event is `open`. */
+export async function follow(
+  path: string,
+  signal: AbortSignal,
+  take: (name: string, json: string) => void,
+): Promise<void> {
+  const reader = (await send(path, { signal })).body?.pipeThrough(new TextDecoderStream()).getReader();
+  take('open', '');
+  let rest = '';
+  for (let part = await reader?.read(); part?.done === false; part = await reader?.read()) {
+    const messages = (rest + part.value).split('\n\n');
+    rest = messages.pop() ?? '';
+    for (const message of messages) {
+      const [, name = '', json = ''] = /^event: ([\w-]+)\ndata: (.*)$/s.exec(message) ?? [];
+      if (name === 'failed') throw new Error(JSON.parse(json).message);
+      take(name, json);
+    }
+  }
+}
+
+const readers = new Map<() => void, string>();
+
+/** Reads one address again now, or all that are shown. */
+export function refresh(only?: string): void {
+  for (const [read, path] of readers) if (only === undefined || only === path) read();
+}
+
+/** False while the tab is hidden. The page then asks for nothing. */
+export function useVisible(): boolean {
+  const [isVisible, setVisible] = useState(!document.hidden);
+  useEffect(() => {
+    const update = (): void => setVisible(!document.hidden);
+    document.addEventListener('visibilitychange', update);
+    return () => document.removeEventListener('visibilitychange', update);
+  }, []);
+  return isVisible;
+}
+
+/** The last answer, and the error if a later request has failed. */
+export interface Loaded<T> {
+  readonly data?: T | undefined;
+  readonly error?: string;
+}
+
+/** Reads an address again and again. A slow answer makes the pause longer. With 0 it reads only after changes. */
+export function useApi<T>(path: string | undefined, everyMs = 3000): Loaded<T> {
+  const [state, setState] = useState<Loaded<T> & { readonly path?: string }>({});
+  const newest = useRef(0);
+  const isVisible = useVisible();
+  useEffect(() => {
+    if (path === undefined || !isVisible) return undefined;
+    let timer = 0;
+    const load = async (): Promise<void> => {
+      clearTimeout(timer);
+      if (isLoggingOut) return;
+      const [own, startMs] = [(newest.current += 1), performance.now()];
+      const result = await get<T>(path).then(
+        (data) => ({ data }),
+        (error: unknown) => ({ error: messageOf(error) }),
+      );
+      if (own !== newest.current) return;
+      setState((before) => ({ path, data: before.path === path ? before.data : undefined, ...result }));
+      if (everyMs > 0) {
+        timer = window.setTimeout(read, Math.max(everyMs, Math.min(3 * (performance.now() - startMs), 3 * everyMs)));
+      }
+    };
+    const read = (): void => void load();
+    readers.set(read, path);
+    read();
+    return () => {
+      newest.current += 1;
+      clearTimeout(timer);
+      readers.delete(read);
+    };
+  }, [path, everyMs, isVisible]);
+  return state.path === path ? state : {};
+}

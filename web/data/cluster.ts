@@ -1,0 +1,124 @@
+import { useMemo, useRef } from 'preact/hooks';
+import type { SessionInfo } from '../../src/console/access/session-answers.js';
+import type { ClusterSampleData, SampledNode } from '../../src/console/cluster-sample.js';
+import type { NodeSummary } from '../../src/spi/node-summary.js';
+import { type Loaded, useApi } from './api.js';
+import { bytesToText, sumOf } from './format.js';
+
+/** A value at a time. */
+export type Point = readonly [atMs: number, value: number];
+
+/** The newest sample, with what the samples before it add. */
+export interface Cluster extends ClusterSampleData {
+  /** How fast a counter of a node grows, per second. */
+  readonly rate: (node: SampledNode, read: (stats: NodeSummary) => number | undefined) => number | undefined;
+  readonly published: readonly Point[];
+  readonly sent: readonly Point[];
+  readonly problems: readonly Problem[];
+}
+
+/** Something that needs a look, and the view that shows more. */
+export interface Problem {
+  readonly tone: 'bad' | 'warn';
+  readonly text: string;
+  readonly view?: string;
+}
+
+/** What every view gets. */
+export interface ViewProps {
+  readonly session: SessionInfo;
+  readonly cluster: Loaded<Cluster>;
+}
+
+/** A metric of a node, named without `scalebus_`. */
+export function metricOf(stats: NodeSummary | undefined, name: string): number | undefined {
+  return stats?.totals?.metrics[`scalebus_${name}`];
+}
+
+/** Events that a node has dropped, or of which it cannot know whether they arrived. */
+export function lostOf(stats: NodeSummary | undefined): number {
+  return sumOf(['events_refused', 'events_unsent', 'events_dropped', 'delivery_unknown'], (name) =>
+    metricOf(stats, `bus_${name}_total`),
+  );
+}
+
+/** A lane that holds more than this does not keep up. */
+export const slowBytes: number = 1024 * 1024;
+const historyMs = 300_000;
+
+/** Follows the overview. The page keeps the history, so the nodes keep none. */
+export function useCluster(isAllowed: boolean): Loaded<Cluster> {
+  const loaded = useApi<ClusterSampleData>(isAllowed ? 'overview' : undefined, 900);
+  const recent = useRef<readonly Cluster[]>([]);
+  const data = useMemo(() => {
+    if (loaded.data === undefined) return undefined;
+    const next = toCluster(loaded.data, recent.current[0]?.nodes ?? [], recent.current.at(-1));
+    recent.current = [...recent.current.slice(-4), next];
+    return next;
+  }, [loaded.data]);
+  return { ...loaded, data };
+}
+
+function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], last: Cluster | undefined): Cluster {
+  const { nodes, atMs } = sample;
+  const rate = createRate(earlier);
+  // The first answer of a node only starts the counting.
+  const hasRates = nodes.every((node) => node.stats?.totals === undefined || rate(node, lostOf) !== undefined);
+  const add = (points: readonly Point[] | undefined, value: number): readonly Point[] =>
+    points === undefined || !hasRates
+      ? (points ?? [])
+      : [...points.filter(([ms]) => atMs - ms < historyMs), [atMs, value]];
+  return {
+    ...sample,
+    rate,
+    published: add(
+      last?.published,
+      sumOf(nodes, ({ stats }) => stats?.totals?.publishedPerSecond),
+    ),
+    sent: add(
+      last?.sent,
+      sumOf(nodes, (node) => rate(node, (stats) => metricOf(stats, 'bus_events_sent_total'))),
+    ),
+    problems: [
+      ...sample.gone
+        .filter(({ status }) => status === 'failed')
+        .map(({ name }): Problem => ({ tone: 'bad', text: `${name} has failed and is no longer a member.` })),
+      ...nodes.flatMap((node) => findProblems(node, sample.by, rate(node, lostOf) ?? 0)),
+    ].toSorted((left, right) => left.tone.localeCompare(right.tone)),
+  };
+}
+
+function createRate(earlier: readonly SampledNode[]): Cluster['rate'] {
+  return ({ name, stats }, read) => {
+    const before = earlier.find((one) => one.name === name)?.stats;
+    if (before?.totals === undefined || stats?.totals === undefined) return undefined;
+    const value =
+      (1000 * ((read(stats) ?? Number.NaN) - (read(before) ?? Number.NaN))) /
+      (stats.totals.nowMs - before.totals.nowMs);
+    return value >= 0 && stats.totals.nowMs > before.totals.nowMs ? value : undefined;
+  };
+}
+
+function findProblems(
+  { name, status, error, stats, differences = [] }: SampledNode,
+  by: string,
+  lost: number,
+): readonly Problem[] {
+  if (error !== undefined) return [{ tone: 'bad', text: `${name} does not answer: ${error}` }];
+  const problems: Problem[] = [];
+  if (status !== 'alive') problems.push({ tone: 'warn', text: `${name} is ${status}.` });
+  if (differences.length > 0) {
+    problems.push({
+      tone: 'warn',
+      text: `${name} and ${by} disagree about ${differences.map((one) => one.name).join(', ')}.`,
+    });
+  }
+  if (lost > 0) problems.push({ tone: 'bad', text: `${name} is losing events.`, view: 'topics' });
+  for (const { node, linked, heldBytes } of stats?.lanes ?? []) {
+    if (!linked) problems.push({ tone: 'warn', text: `${name} has no link to ${node}.`, view: 'topology' });
+    else if (heldBytes > slowBytes) {
+      problems.push({ tone: 'warn', text: `${name} holds ${bytesToText(heldBytes)} for ${node}.`, view: 'topology' });
+    }
+  }
+  return problems;
+}

@@ -1,0 +1,34 @@
+/** A line of a comparison. */
+export interface DiffLine {
+  readonly mark: ' ' | '+' | '-';
+  readonly text: string;
+}
+
+/** Further away, an equal line does not count as the same one. */
+const reachMax = 50;
+
+/** Compares two texts. After a difference it goes on at the nearest pair of equal lines. */
+export function diffLines(before: string, after: string): readonly DiffLine[] {
+  const [left, right] = [toLines(before), toLines(after)];
+  const lines: DiffLine[] = [];
+  while (left.length + right.length > 0) {
+    const [removed, added] = findNearest(left, right) ?? [1, 1];
+    for (const text of left.splice(0, removed)) lines.push({ mark: '-', text });
+    for (const text of right.splice(0, added)) lines.push({ mark: '+', text });
+    if (removed + added > 0) continue;
+    lines.push({ mark: ' ', text: left.shift() ?? '' });
+    right.shift();
+  }
+  return lines;
+}
+
+function toLines(text: string): string[] {
+  return text.trim() === '' ? [] : text.trimEnd().split('\n');
+}
+
+function findNearest(left: readonly string[], right: readonly string[]): readonly [number, number] | undefined {
+  for (let reach = 0; reach < reachMax; reach += 1) {
+    for (let at = 0; at <= reach; at += 1) if (left[at] === right[reach - at]) return [at, reach - at];
+  }
+  return undefined;
+}

@@ -1,0 +1,61 @@
+import { useEffect, useState } from 'preact/hooks';
+import { follow, messageOf, useVisible } from './api.js';
+
+/** An event as the console sends it. `id` counts the events of this page. */
+export interface LiveEvent {
+  readonly id: number;
+  readonly atMs: number;
+  readonly topic: string;
+  readonly value: unknown;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly source: string;
+}
+
+interface Feed {
+  /** The newest first. */
+  readonly events: readonly LiveEvent[];
+  readonly leftOut: number;
+  readonly state: 'connecting' | 'connected' | 'paused';
+  readonly error?: string;
+}
+
+const eventsMax = 200;
+let lastId = 0;
+
+/** The newest events of some patterns. They stay during a pause, and a lost connection is opened again. */
+export function useLiveEvents(patterns: readonly string[], isWanted: boolean): Feed {
+  const [feed, setFeed] = useState<Feed>({ events: [], leftOut: 0, state: 'connecting' });
+  const [attempt, setAttempt] = useState(0);
+  const isOn = useVisible() && isWanted;
+  const path = `live?limit=${eventsMax}&${new URLSearchParams(patterns.map((one) => ['topic', one])).toString()}`;
+  useEffect(() => {
+    if (!isOn) return undefined;
+    const abort = new AbortController();
+    const fresh: LiveEvent[] = [];
+    const timer = setInterval(() => {
+      const added = fresh.splice(0).toReversed();
+      if (added.length > 0) setFeed((old) => ({ ...old, events: [...added, ...old.events].slice(0, eventsMax) }));
+    }, 250);
+    const fail = (error: unknown): void => {
+      if (abort.signal.aborted) return;
+      setFeed((old) => ({ ...old, state: 'connecting', error: messageOf(error) }));
+      setTimeout(() => abort.signal.aborted || setAttempt(attempt + 1), 3000);
+    };
+    follow(path, abort.signal, (name, json) => {
+      if (name === 'open') setFeed(({ events, leftOut }) => ({ events, leftOut, state: 'connected' }));
+      if (name === 'event') fresh.push({ ...JSON.parse(json), id: (lastId += 1) });
+      if (name === 'left-out') setFeed((old) => ({ ...old, leftOut: old.leftOut + Number(JSON.parse(json).count) }));
+    }).then(() => fail('The node has ended the connection.'), fail);
+    return () => {
+      abort.abort();
+      clearInterval(timer);
+      setFeed((old) => ({ ...old, state: 'connecting' }));
+    };
+  }, [path, isOn, attempt]);
+  return isOn ? feed : { ...feed, state: 'paused' };
+}
+
+/** Events as JSON lines, as a trial of a rule reads them. */
+export function eventsToLines(events: readonly Omit<LiveEvent, 'id' | 'source'>[]): string {
+  return events.map(({ atMs, topic, value, headers }) => JSON.stringify({ atMs, topic, value, headers })).join('\n');
+}

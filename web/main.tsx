@@ -1,0 +1,48 @@
+import { render, type VNode } from 'preact';
+import type { SessionInfo } from '../src/console/access/session-answers.js';
+import { post, refresh, useApi } from './data/api.js';
+import { Brand, Shell } from './shell.js';
+import { Notice } from './ui/basics.js';
+import { onSubmit, useWork } from './ui/forms.js';
+
+function App(): VNode {
+  const { data: session, error } = useApi<SessionInfo | null>('session', 5000);
+  if (session === undefined) {
+    return (
+      <main class="login">
+        <Notice text={error} />
+      </main>
+    );
+  }
+  return session === null ? <Login /> : <Shell key={session.user} session={session} />;
+}
+
+function Login(): VNode {
+  const { isBusy, error, start } = useWork();
+  return (
+    <main class="login">
+      <form
+        class="card stack"
+        onSubmit={onSubmit((values) => start(() => post('login', values).then(() => refresh())))}
+      >
+        <Brand />
+        <h1>Log in</h1>
+        <label class="field">
+          Account
+          <input name="name" autocomplete="username" required autofocus />
+        </label>
+        <label class="field">
+          Password
+          <input name="password" type="password" autocomplete="current-password" required />
+        </label>
+        <Notice text={error} />
+        <button class="primary" aria-disabled={isBusy}>
+          Log in
+        </button>
+      </form>
+    </main>
+  );
+}
+
+document.documentElement.style.colorScheme = localStorage.getItem('scalebus-theme') ?? '';
+render(<App />, document.body);

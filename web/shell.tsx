@@ -1,0 +1,144 @@
+import type { VNode } from 'preact';
+import { useEffect, useErrorBoundary, useRef, useState } from 'preact/hooks';
+import type { SessionInfo } from '../src/console/access/session-answers.js';
+import { logOut, messageOf } from './data/api.js';
+import { useCluster, type ViewProps } from './data/cluster.js';
+import { linkTo, viewName } from './data/place.js';
+import { Notice, Text } from './ui/basics.js';
+import { useWork } from './ui/forms.js';
+import { type View, views } from './view-list.js';
+
+/** The navigation with the chosen view. */
+export function Shell({ session }: { session: SessionInfo }): VNode {
+  const [place, setPlace] = useState(location.hash);
+  const heading = useRef<HTMLHeadingElement>(null);
+  const cluster = useCluster(session.view.includes('cluster'));
+  const allowed = views.filter(({ area }) => (area === undefined ? session.maySubscribe : session.view.includes(area)));
+  const view = allowed.find(({ name }) => name === viewName() || viewName() === '');
+  const title = view?.title ?? 'Not available';
+  useEffect(() => {
+    const update = (): void => setPlace(location.hash);
+    addEventListener('hashchange', update);
+    update();
+    return () => removeEventListener('hashchange', update);
+  }, []);
+  useEffect(() => {
+    document.title = `${title} · ${session.node} · scalebus`;
+    // After a link, a screen reader begins at the new view. A filter keeps the focus.
+    if (!document.activeElement?.closest('main')) heading.current?.focus();
+  }, [place]);
+  return (
+    <div class="shell">
+      <Navigation session={session} allowed={allowed} current={view} skip={() => heading.current?.focus()} />
+      <main class="stack">
+        <header class="top">
+          <div>
+            <h1 ref={heading} tabIndex={-1}>
+              {title}
+            </h1>
+            <p>{view?.about ?? 'There is no such view, or your roles do not include it.'}</p>
+          </div>
+          <div role="status">
+            <Health cluster={cluster} session={session} />
+          </div>
+        </header>
+        {view !== undefined && <Content key={view.name} view={view} session={session} cluster={cluster} />}
+        {view?.command !== undefined && (
+          <p class="muted">
+            In a terminal: <code>scalebus {view.command}</code>
+          </p>
+        )}
+      </main>
+    </div>
+  );
+}
+
+function Content({ view, ...props }: ViewProps & { view: View }): VNode {
+  const [error] = useErrorBoundary(reportError);
+  if (error !== undefined) return <Notice text={`This view has failed: ${messageOf(error)}`} />;
+  if (view.needs !== undefined && !props.session.modules.includes(view.needs[0])) {
+    return <p class="card empty">{view.needs[1]}</p>;
+  }
+  return <view.Content {...props} />;
+}
+
+function Health({ cluster: { data, error } }: ViewProps): VNode | null {
+  if (error !== undefined) return <span class="badge large bad">No connection</span>;
+  if (data === undefined) return null;
+  const { length } = data.problems;
+  return (
+    <a class={`badge large ${data.problems[0]?.tone ?? 'good'}`} href={linkTo('overview')}>
+      {['All nodes healthy', '1 problem'][length] ?? `${length} problems`}
+    </a>
+  );
+}
+
+/** Sign and name of the product. */
+export function Brand(): VNode {
+  return (
+    <div class="brand">
+      <img src={document.querySelector<HTMLLinkElement>('link[rel=icon]')?.href} alt="" />
+      scalebus
+    </div>
+  );
+}
+
+function Navigation({
+  session,
+  allowed,
+  current,
+  skip,
+}: {
+  session: SessionInfo;
+  allowed: readonly View[];
+  current: View | undefined;
+  skip: () => void;
+}): VNode {
+  const { error, start } = useWork();
+  return (
+    <header class="side">
+      <button class="skip" onClick={skip}>
+        Skip to the content
+      </button>
+      <Brand />
+      <nav aria-label="Views">
+        {[...new Set(allowed.map(({ group }) => group))].map((group) => (
+          <div key={group} role="group" aria-label={group}>
+            <p aria-hidden="true">{group}</p>
+            {allowed
+              .filter((view) => view.group === group)
+              .map((view) => (
+                <a key={view.name} href={linkTo(view.name)} aria-current={view === current ? 'page' : undefined}>
+                  <svg viewBox="0 0 24 24" aria-hidden="true">
+                    <path d={view.icon} />
+                  </svg>
+                  {view.title}
+                </a>
+              ))}
+          </div>
+        ))}
+      </nav>
+      <div class="user">
+        <p>
+          <b>
+            <Text of={session.user} max={40} />
+          </b>{' '}
+          at {session.node}
+        </p>
+        <div class="row">
+          <button onClick={switchTheme}>Light / dark</button>
+          {session.needsLogin && <button onClick={() => start(() => logOut())}>Log out</button>}
+        </div>
+        <Notice text={error} />
+      </div>
+    </header>
+  );
+}
+
+/** Changes between the theme of the system and the other one. */
+function switchTheme(): void {
+  const { style } = document.documentElement;
+  const other = matchMedia('(prefers-color-scheme: dark)').matches ? 'light' : 'dark';
+  style.colorScheme = style.colorScheme === other ? '' : other;
+  localStorage.setItem('scalebus-theme', style.colorScheme);
+}

@@ -1,0 +1,172 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Loaded } from '../data/api.js';
+import { numberToText, toVisible } from '../data/format.js';
+
+/** A text from outside. It cannot change the direction or the size of what surrounds it. */
+export function Text({ of, max }: { of: string; max?: number }): VNode {
+  return <bdi>{toVisible(of, max)}</bdi>;
+}
+
+/** A topic, a path or another text for machines. */
+export function Code({ of, href }: { of: string; href?: string | undefined }): VNode {
+  const code = (
+    <code>
+      <Text of={of} />
+    </code>
+  );
+  return href === undefined ? code : <a href={href}>{code}</a>;
+}
+
+/** A name that leads to its details. */
+export function Link({ of, href }: { of: string; href: string }): VNode {
+  return (
+    <a href={href}>
+      <Text of={of} />
+    </a>
+  );
+}
+
+/** Any value as one line, which opens if it is long. */
+export function Value({ of }: { of: unknown }): VNode {
+  const [isOpen, setOpen] = useState(false);
+  const line = of === undefined ? '' : JSON.stringify(of);
+  if (line.length <= 60) return <Code of={line} />;
+  return (
+    <details class="value" onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>
+        <Code of={line} />
+      </summary>
+      {isOpen && <pre>{toVisible(JSON.stringify(of, undefined, 2), 20_000)}</pre>}
+    </details>
+  );
+}
+
+const tones: Readonly<Record<string, RegExp>> = {
+  good: /^(alive|online|connected|ready|done|yes|leader|active|running|up|available|out|created)$/,
+  warn: /^(suspect|silent|maybe|paused|starting|connecting|recovering|backup|slow|minor|warning|retried|changed|unreadable)$/,
+  bad: /^(failed|no answer|missing|down|away|unreachable|critical|major|unauthorized|refused|deleted|disabled)$/,
+};
+
+/** A state as a word. Its colour only repeats the word. */
+export function Badge({ of }: { of: string }): VNode {
+  return <span class={`badge ${Object.keys(tones).find((tone) => tones[tone]?.test(of)) ?? ''}`}>{of}</span>;
+}
+
+/** A count that should be 0. */
+export function Losses({ of }: { of: number | undefined }): VNode {
+  return <span class={(of ?? 0) > 0 ? 'losses' : 'muted'}>{numberToText(of)}</span>;
+}
+
+/** A value in comparison with the largest of its column. */
+export function Bar({ share, text }: { share: number; text: string }): VNode {
+  return (
+    <span class="bar">
+      <i>
+        <i style={{ width: `${Math.min(100, 100 * share || 0)}%` }} />
+      </i>
+      <span>{text}</span>
+    </span>
+  );
+}
+
+/** A part of a view. */
+export function Card({
+  title,
+  note,
+  tools,
+  children,
+}: {
+  title: string;
+  note?: string | undefined;
+  tools?: ComponentChildren;
+  children: ComponentChildren;
+}): VNode {
+  return (
+    <section class="card">
+      <header>
+        <div>
+          <h2>
+            <Text of={title} />
+          </h2>
+          {note !== undefined && <p>{note}</p>}
+        </div>
+        <div class="row">{tools}</div>
+      </header>
+      {children}
+    </section>
+  );
+}
+
+/** Some large figures side by side. */
+export function Figures({
+  of,
+}: {
+  of: readonly (readonly [name: string, value: ComponentChildren, note?: string])[];
+}): VNode {
+  return (
+    <dl class="figures">
+      {of.map(([name, value, note]) => (
+        <div key={name} class="card">
+          <dt>{name}</dt>
+          <dd>
+            {typeof value === 'number' ? numberToText(value) : (value ?? '–')}
+            {note !== undefined && (
+              <small>
+                <Text of={note} />
+              </small>
+            )}
+          </dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+/** A message that screen readers announce. */
+export function Notice({
+  text,
+  tone = 'bad',
+}: {
+  text: string | undefined;
+  tone?: 'bad' | 'warn' | 'good' | 'info';
+}): VNode | null {
+  if (text === undefined || text === '') return null;
+  return (
+    <p class={`notice ${tone}`} role={tone === 'bad' ? 'alert' : 'status'}>
+      <Text of={text} max={3000} />
+    </p>
+  );
+}
+
+/** Names the nodes whose rows are not in a list. */
+export function Missing({ nodes }: { nodes: readonly string[] }): VNode {
+  return (
+    <Notice
+      tone="warn"
+      text={nodes.length === 0 ? '' : `No answer from ${nodes.join(', ')}. The list may be incomplete.`}
+    />
+  );
+}
+
+/** Shows an answer, its error, or that it is on its way. */
+export function Show<T>({
+  of: { data, error },
+  children,
+}: {
+  of: Loaded<T>;
+  children: (data: T) => ComponentChildren;
+}): VNode {
+  return (
+    <>
+      <Notice text={error === undefined || data === undefined ? error : `${error}\nThis is the last known state.`} />
+      {data === undefined
+        ? error === undefined && (
+            <p class="empty" aria-busy="true">
+              Loading…
+            </p>
+          )
+        : children(data)}
+    </>
+  );
+}

@@ -1,0 +1,166 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { messageOf, refresh } from '../data/api.js';
+import { linkWith, parameter } from '../data/place.js';
+import { Notice, Text } from './basics.js';
+
+/** An input of a form. */
+export interface FieldProps {
+  readonly name: string;
+  readonly label: string;
+  readonly hint?: string;
+  readonly initial?: string;
+  readonly isRequired?: boolean;
+  /** Makes it a list. An empty choice shows the hint. */
+  readonly choices?: readonly string[];
+}
+
+/** The texts of a form by name. */
+export type FormValues = Readonly<Record<string, string>>;
+
+function Field({ name, label, hint, initial = '', choices, isRequired }: FieldProps): VNode {
+  const id = useId();
+  const [value, setValue] = useState(initial);
+  useLayoutEffect(() => setValue(initial), [initial]);
+  const shared = {
+    id,
+    name,
+    value,
+    onInput: (event: { currentTarget: { value: string } }) => setValue(event.currentTarget.value),
+  };
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      {choices === undefined ? (
+        <input {...shared} placeholder={hint} required={isRequired} autocomplete="off" spellcheck={false} />
+      ) : (
+        <select {...shared} value={value || choices[0]}>
+          {choices.map((one) => (
+            <option key={one} value={one}>
+              {one || hint}
+            </option>
+          ))}
+        </select>
+      )}
+    </div>
+  );
+}
+
+/** Handles `submit` of a form. */
+export function onSubmit(
+  take: (values: FormValues) => void,
+): (event: Event & { currentTarget: HTMLFormElement }) => void {
+  return (event) => {
+    event.preventDefault();
+    take(
+      Object.fromEntries(
+        [...new FormData(event.currentTarget)].flatMap(([name, value]) =>
+          typeof value === 'string' ? [[name, value]] : [],
+        ),
+      ),
+    );
+  };
+}
+
+function applyFilter(values: FormValues): void {
+  location.hash = linkWith({ ...values, after: '' });
+  refresh();
+}
+
+/** A form whose values are parameters of the address. */
+export function Filter({ fields, button = 'Search' }: { fields: readonly FieldProps[]; button?: string }): VNode {
+  return (
+    <form class="filter" onSubmit={onSubmit(applyFilter)}>
+      {fields.map((field) => (
+        <Field key={field.name} {...field} initial={parameter(field.name) || (field.initial ?? '')} />
+      ))}
+      <button class="primary">{button}</button>
+    </form>
+  );
+}
+
+/** Runs one piece of work at a time, and keeps its error. */
+export function useWork(): {
+  readonly isBusy: boolean;
+  readonly error: string;
+  readonly start: (work: () => Promise<unknown>) => void;
+} {
+  const [state, setState] = useState({ isBusy: false, error: '' });
+  const run = async (work: () => Promise<unknown>): Promise<void> => {
+    setState({ isBusy: true, error: '' });
+    try {
+      await work();
+      setState({ isBusy: false, error: '' });
+    } catch (error) {
+      setState({ isBusy: false, error: messageOf(error) });
+    }
+  };
+  return { ...state, start: (work) => void (state.isBusy || run(work)) };
+}
+
+interface ActionProps {
+  readonly label: string;
+  /** Says what will happen, and to what. */
+  readonly question: string;
+  readonly fields?: readonly FieldProps[];
+  readonly isDangerous?: boolean;
+  readonly run: (values: FormValues) => Promise<unknown>;
+  readonly children?: ComponentChildren;
+}
+
+/** Asks before a change. It stays open and shows the error if the change fails. */
+export function Dialog({
+  label,
+  question,
+  fields = [],
+  isDangerous,
+  run,
+  children,
+  onClose,
+}: ActionProps & { onClose: () => void }): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const { isBusy, error, start } = useWork();
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const submit = (values: FormValues): void =>
+    start(async () => {
+      await run(values);
+      dialog.current?.close();
+      refresh();
+    });
+  return (
+    <dialog ref={dialog} onClose={onClose} aria-label={label}>
+      <form class="stack" onSubmit={onSubmit(submit)}>
+        <h2>{label}</h2>
+        <p>
+          <Text of={question} max={400} />
+        </p>
+        {fields.map((field) => (
+          <Field key={field.name} {...field} />
+        ))}
+        {children}
+        <Notice text={error} />
+        <div class="row end">
+          <button type="button" onClick={() => dialog.current?.close()}>
+            Cancel
+          </button>
+          <button class={isDangerous === true ? 'danger' : 'primary'} aria-disabled={isBusy}>
+            {label}
+          </button>
+        </div>
+      </form>
+    </dialog>
+  );
+}
+
+/** A button that opens a `Dialog`. The dialog keeps what the user saw at the click, also if newer data arrive. */
+export function Action(props: ActionProps): VNode {
+  const [asked, setAsked] = useState<ActionProps>();
+  return (
+    <>
+      <button type="button" aria-haspopup="dialog" onClick={() => setAsked(props)}>
+        {props.label}
+      </button>
+      {asked !== undefined && <Dialog {...asked} onClose={() => setAsked(undefined)} />}
+    </>
+  );
+}

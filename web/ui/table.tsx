@@ -1,0 +1,73 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { numberToText } from '../data/format.js';
+import { linkWith, parameter } from '../data/place.js';
+import { Text } from './basics.js';
+
+/** `right` is for numbers and buttons. `wide` takes the room that is left. The others do not wrap while they are short. */
+export type Column<T> = readonly [title: string, read: (row: T) => ComponentChildren, kind?: 'right' | 'wide'];
+
+interface TableProps<T> {
+  readonly name: string;
+  readonly rows: readonly T[];
+  readonly columns: readonly (Column<T> | false)[];
+  /** With it, the focus and an open dialog stay with their row when rows move. */
+  readonly keyOf?: (row: T) => string | number;
+  readonly empty?: string;
+}
+
+/** Rows with a header. Texts in its cells are treated as texts from outside. */
+export function Table<T>({ name, rows, columns, keyOf, empty = 'None.' }: TableProps<T>): VNode {
+  if (rows.length === 0) return <p class="empty">{empty}</p>;
+  const shown = columns.filter((column) => column !== false);
+  return (
+    <div class="table" tabIndex={0} role="group" aria-label={name}>
+      <table aria-label={name}>
+        <thead>
+          <tr>
+            {shown.map(([title, , kind]) => (
+              <th key={title} scope="col" class={kind}>
+                {title}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row, index) => (
+            <tr key={keyOf?.(row) ?? index}>
+              {shown.map(([title, read, kind]) => (
+                <td key={title} class={kind}>
+                  <div>{toCell(read(row))}</div>
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+function toCell(value: ComponentChildren): ComponentChildren {
+  if (value === undefined || value === '') return <span class="muted">–</span>;
+  if (typeof value === 'string') return <Text of={value} max={300} />;
+  return typeof value === 'number' ? numberToText(value) : value;
+}
+
+/** Leads through a list by the parameter `after`. */
+export function Pages({ next }: { next: string | undefined }): VNode | null {
+  if (next === undefined && parameter('after') === '') return null;
+  return (
+    <footer class="row">
+      {parameter('after') !== '' && (
+        <a class="button" href={linkWith({ after: '' })}>
+          First page
+        </a>
+      )}
+      {next !== undefined && (
+        <a class="button" href={linkWith({ after: next })}>
+          Next page
+        </a>
+      )}
+    </footer>
+  );
+}

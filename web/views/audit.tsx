@@ -1,0 +1,43 @@
+import type { VNode } from 'preact';
+import type { AuditEntry } from '../../src/console/access/audit-log.js';
+import type { MissingNode } from '../../src/console/console-node.js';
+import type { Rows } from '../../src/console/routes/route-parts.js';
+import { useApi, withQuery } from '../data/api.js';
+import { timeToText } from '../data/format.js';
+import { parameter } from '../data/place.js';
+import { Badge, Card, Code, Missing, Show } from '../ui/basics.js';
+import { Filter } from '../ui/forms.js';
+import { Table } from '../ui/table.js';
+
+/** The newest changes and logins at all consoles. */
+export function Audit(): VNode {
+  const loaded = useApi<Rows<AuditEntry> & { missing: readonly MissingNode[] }>(
+    withQuery('audit', { search: parameter('search') }),
+    5000,
+  );
+  return (
+    <Card title="Newest entries" note="Nodes keep them until they stop. A stream on /audit/** keeps them for longer.">
+      <Filter fields={[{ name: 'search', label: 'Entry contains' }]} />
+      <Show of={loaded}>
+        {({ rows, missing }) => (
+          <>
+            <Missing nodes={missing.map(({ node }) => node)} />
+            <Table
+              name="Audit log"
+              rows={rows}
+              columns={[
+                ['Time', ({ atMs }) => timeToText(atMs)],
+                ['User', ({ user }) => user],
+                ['Action', ({ action }) => <Code of={action} />],
+                ['Subject', ({ subject }) => subject, 'wide'],
+                ['Result', ({ result }) => <Badge of={result} />],
+                ['From', ({ from }) => from],
+                ['Node', ({ node }) => node],
+              ]}
+            />
+          </>
+        )}
+      </Show>
+    </Card>
+  );
+}

@@ -1,0 +1,96 @@
+import type { VNode } from 'preact';
+import type { BridgeInfo } from '../../src/spi/bridges.js';
+import { post, useApi, withQuery } from '../data/api.js';
+import type { ViewProps } from '../data/cluster.js';
+import { numberToText, sumOf } from '../data/format.js';
+import { linkTo, parameter } from '../data/place.js';
+import { Badge, Card, Code, Figures, Losses, Show } from '../ui/basics.js';
+import { Action } from '../ui/forms.js';
+import { Pages, Table } from '../ui/table.js';
+
+/** Bridges with their queues and servers. */
+export function Bridges({ session }: ViewProps): VNode {
+  const loaded = useApi<readonly BridgeInfo[]>(withQuery('bridges', { after: parameter('after'), limit: 20 }));
+  return (
+    <Show of={loaded}>
+      {(bridges) => (
+        <>
+          {bridges.length === 0 && <p class="card empty">There is no bridge. Add a resource of the kind bridge.</p>}
+          {bridges.map((bridge) => (
+            <Bridge key={bridge.name} bridge={bridge} mayChange={session.manage.includes('bridges')} />
+          ))}
+          <Pages next={bridges[19]?.name} />
+        </>
+      )}
+    </Show>
+  );
+}
+
+function Bridge({ bridge, mayChange }: { bridge: BridgeInfo; mayChange: boolean }): VNode {
+  const { name, type, state, counters, intake, received, parts } = bridge;
+  const send = (action: string) => () => post(`bridges/${action}`, { name });
+  const reasons = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
+  const actions = (
+    <>
+      {state === 'paused' ? (
+        <Action label="Resume" question={`${name} sends what waits in its queue.`} run={send('resume')} />
+      ) : (
+        <Action label="Pause" question={`${name} stops sending. Events wait in its queue.`} run={send('pause')} />
+      )}
+      <Action
+        label="Replay dead letters"
+        question={`The dead letters of ${name} go back into its queue.`}
+        run={send('replay')}
+      />
+    </>
+  );
+  return (
+    <Card
+      title={name}
+      note={type}
+      tools={
+        <>
+          <Badge of={state} />
+          {mayChange && actions}
+        </>
+      }
+    >
+      <div class="stack">
+        <Figures
+          of={[
+            ['Delivered', counters.delivered, `${numberToText(counters.repeated)} sent again`],
+            ['Waiting', counters.waiting, `${numberToText(counters.inFlight)} in flight`],
+            [
+              'Dropped',
+              <Losses of={sumOf(reasons, ([, count]) => count)} />,
+              reasons.map(([reason, count]) => `${count} ${reason}`).join(', '),
+            ],
+            ['Received', received.published],
+          ]}
+        />
+      </div>
+      <Table
+        name={`Servers of ${name}`}
+        empty="No part of the bridge answers."
+        rows={parts.flatMap((part) => part.servers.map((server) => ({ part, server })))}
+        columns={[
+          ['Part', ({ part }) => part.part],
+          ['Node', ({ part }) => part.node],
+          ['Server', ({ server }) => <Code of={server.url} />],
+          ['State', ({ server }) => <Badge of={server.state} />],
+          ['Last error', ({ server }) => server.error, 'wide'],
+          [
+            'Streams',
+            ({ part }) => (
+              <span class="row">
+                <a href={linkTo('streams', { name: part.queue })}>Queue</a>
+                <a href={linkTo('streams', { name: part.deadLetters })}>Dead letters</a>
+              </span>
+            ),
+            'right',
+          ],
+        ]}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,76 @@
+import type { VNode } from 'preact';
+import type { Receivers } from '../../src/console/explain-receivers.js';
+import { useApi, withQuery } from '../data/api.js';
+import type { ViewProps } from '../data/cluster.js';
+import { parameter } from '../data/place.js';
+import { Badge, Card, Code, Notice, Show } from '../ui/basics.js';
+import { Filter } from '../ui/forms.js';
+import { Table } from '../ui/table.js';
+
+/** Who would get an event, and why the others would not. */
+export function Explain({ cluster }: ViewProps): VNode {
+  const topic = parameter('topic');
+  const loaded = useApi<Receivers>(
+    topic === '' ? undefined : withQuery('receivers', { topic, node: parameter('node') }),
+    0,
+  );
+  return (
+    <>
+      <Filter
+        button="Explain"
+        fields={[
+          { name: 'topic', label: 'Topic', hint: '/device/room/r1/message/property/report', isRequired: true },
+          {
+            name: 'node',
+            label: 'Published on',
+            hint: 'this node',
+            choices: ['', ...(cluster.data?.nodes.map(({ name }) => name) ?? [])],
+          },
+        ]}
+      />
+      {topic === '' ? (
+        <p class="card empty">Give a topic without wildcards. Nothing is published.</p>
+      ) : (
+        <Show of={loaded}>{(data) => <Result {...data} />}</Show>
+      )}
+    </>
+  );
+}
+
+function Result({ from, receivers, responders }: Receivers): VNode {
+  const reached = receivers.filter(({ gets }) => gets !== 'no');
+  const nodes = [...new Set(reached.map(({ node }) => node))].join(', ');
+  const answer =
+    responders.length === 0
+      ? 'Nobody answers requests on this topic.'
+      : `Requests are answered on ${responders.join(', ')}.`;
+  return (
+    <>
+      <Notice
+        tone={nodes === '' ? 'warn' : 'info'}
+        text={`An event from ${from} would go to ${nodes || 'nobody'}. ${answer}`}
+      />
+      <List title="Would receive it" rows={reached} />
+      <List title="Would not receive it" rows={receivers.filter(({ gets }) => gets === 'no')} />
+    </>
+  );
+}
+
+function List({ title, rows }: { title: string; rows: Receivers['receivers'] }): VNode {
+  return (
+    <Card title={title}>
+      <Table
+        name={title}
+        rows={rows}
+        empty="Nobody."
+        columns={[
+          ['Receives', ({ gets }) => <Badge of={gets} />],
+          ['Node', ({ node }) => node],
+          ['Subscription', ({ subscription }) => subscription],
+          ['Pattern', ({ patterns }) => <Code of={patterns.join(' ')} />],
+          ['Why', ({ reason }) => reason, 'wide'],
+        ]}
+      />
+    </Card>
+  );
+}

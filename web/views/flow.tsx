@@ -1,0 +1,66 @@
+import type { VNode } from 'preact';
+import type { FlowBox, RuleFlow } from '../../src/rule/rule-view.js';
+import { Code, Text } from '../ui/basics.js';
+import { goToLine } from '../ui/editor.js';
+
+/** A rule as boxes and arrows. They are nested lists, so a screen reader follows the same way. */
+export function Flow({ flow: { stages, actions, onFailure } }: { flow: RuleFlow }): VNode {
+  return (
+    <div class="flow">
+      <ol aria-label="Flow">
+        {stages.map((box) => (
+          <Box key={box.id} box={box} tone={box.kind === 'from' ? 'info' : 'warn'} />
+        ))}
+        {actions.length > 0 && (
+          <li>
+            <Boxes boxes={actions} isParallel />
+          </li>
+        )}
+      </ol>
+      <Branch title="On failure" boxes={onFailure} />
+    </div>
+  );
+}
+
+function Boxes({ boxes, isParallel = false }: { boxes: readonly FlowBox[]; isParallel?: boolean }): VNode {
+  const items = boxes.map((box) => <Box key={box.id} box={box} tone="good" />);
+  return isParallel ? <ul aria-label="Side by side">{items}</ul> : <ol>{items}</ol>;
+}
+
+function Box({ box, tone }: { box: FlowBox; tone: string }): VNode {
+  const isParallel = box.kind === 'parallel';
+  return (
+    <li>
+      <button class={tone} onClick={() => goToLine(box.line)}>
+        <b>
+          <Text of={box.name === undefined ? box.kind : `${box.kind}: ${box.name}`} />
+        </b>
+        {box.steps === undefined && <Code of={box.text} />}
+        {(['if', 'forEach', 'retry'] as const).map(
+          (name) =>
+            box[name] !== undefined && (
+              <small key={name}>
+                {name} <Code of={box[name]} />
+              </small>
+            ),
+        )}
+      </button>
+      {box.steps !== undefined && (
+        <div class="branch">
+          <Boxes boxes={box.steps} isParallel={isParallel} />
+        </div>
+      )}
+      <Branch title="Else" boxes={box.else} />
+      <Branch title="On failure" boxes={box.onFailure} />
+    </li>
+  );
+}
+
+function Branch({ title, boxes = [] }: { title: string; boxes: readonly FlowBox[] | undefined }): VNode | null {
+  return boxes.length === 0 ? null : (
+    <div class="branch">
+      {title}
+      <Boxes boxes={boxes} />
+    </div>
+  );
+}

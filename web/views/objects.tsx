@@ -1,0 +1,41 @@
+import type { VNode } from 'preact';
+import type { NodeAnswers } from '../../src/console/console-node.js';
+import type { TypeInfo } from '../../src/runtime/objects/objects-contract.js';
+import { useApi } from '../data/api.js';
+import { numberToText } from '../data/format.js';
+import { Bar, Card, Losses, Missing, Show } from '../ui/basics.js';
+import { Table } from '../ui/table.js';
+
+/** The types of keyed objects on each node. */
+export function Objects(): VNode {
+  const loaded = useApi<NodeAnswers<readonly TypeInfo[]>>('objects');
+  return (
+    <Card title="Types" note="A slot without a complete copy would lose its last changes with its node.">
+      <Show of={loaded}>
+        {({ answers, missing }) => (
+          <>
+            <Missing nodes={missing.map(({ node }) => node)} />
+            <Table
+              name="Types"
+              rows={answers.flatMap(({ node, answer }) => answer.map((one) => ({ node, ...one })))}
+              empty="No node has defined a type of objects."
+              columns={[
+                ['Type', ({ type }) => type],
+                ['Node', ({ node }) => node],
+                ['Objects', ({ records }) => records, 'right'],
+                ['Loaded', (one) => one.loaded, 'right'],
+                [
+                  'Owned slots',
+                  ({ owned, slots }) => <Bar share={owned / slots} text={numberToText(owned)} />,
+                  'right',
+                ],
+                ['Moving', ({ moving }) => moving, 'right'],
+                ['Without a copy', ({ incomplete }) => <Losses of={incomplete} />, 'right'],
+              ]}
+            />
+          </>
+        )}
+      </Show>
+    </Card>
+  );
+}

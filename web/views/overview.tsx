@@ -1,0 +1,115 @@
+import type { VNode } from 'preact';
+import type { SampledNode } from '../../src/console/cluster-sample.js';
+import { lostOf, type Cluster, type ViewProps } from '../data/cluster.js';
+import { bytesToText, durationToText, rateToText, sumOf } from '../data/format.js';
+import { linkTo } from '../data/place.js';
+import { Badge, Bar, Card, Code, Figures, Losses, Show, Text } from '../ui/basics.js';
+import { Chart } from '../ui/chart.js';
+import { Table, type Column } from '../ui/table.js';
+
+/** The nodes, their load, and what needs a look. */
+export function Overview({ cluster }: ViewProps): VNode {
+  return (
+    <Show of={cluster}>
+      {(data) => (
+        <>
+          {data.problems.length > 0 && (
+            <ul class="problems" aria-label="Problems">
+              {data.problems.slice(0, 8).map(({ tone, text, view }) => (
+                <li key={text} class={`notice ${tone}`}>
+                  <Text of={text} /> {view !== undefined && <a href={linkTo(view)}>Show {view}</a>}
+                </li>
+              ))}
+            </ul>
+          )}
+          <Figures
+            of={[
+              [
+                'Nodes',
+                `${data.nodes.filter(({ stats }) => stats).length} of ${data.nodes.length + data.gone.filter(({ status }) => status === 'failed').length}`,
+                'answer now',
+              ],
+              ['Events', rateToText(data.published.at(-1)?.[1]), 'published on all nodes'],
+              ['Subscriptions', sumOf(data.nodes, ({ stats }) => stats?.totals?.subscriptions), 'on all nodes'],
+              [
+                'Lost events',
+                <Losses of={sumOf(data.nodes, ({ stats }) => lostOf(stats))} />,
+                'dropped or never confirmed',
+              ],
+            ]}
+          />
+          <div class="columns">
+            <Chart title="Published" note="Events per second" points={data.published} isFromZero />
+            <Chart title="Between nodes" note="Copies per second" points={data.sent} isFromZero />
+          </div>
+          <Nodes cluster={data} />
+          <Agreement cluster={data} />
+        </>
+      )}
+    </Show>
+  );
+}
+
+function Nodes({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VNode {
+  const cpuOf = (node: SampledNode): VNode | undefined => {
+    const ms = rate(node, ({ totals }) => totals?.process?.cpuMs);
+    return ms === undefined ? undefined : <Bar share={ms / 1000} text={`${Math.round(ms / 10)} %`} />;
+  };
+  return (
+    <Card title="Nodes">
+      <Table<SampledNode>
+        name="Nodes"
+        rows={[...gone, ...nodes]}
+        columns={[
+          ['Node', ({ name }) => <b>{name}</b>],
+          ['State', ({ status, error }) => <Badge of={error === undefined ? status : 'no answer'} />],
+          ['Address', ({ address }) => <Code of={address} />],
+          ['Version', ({ stats }) => stats?.totals?.version],
+          ['Uptime', ({ stats }) => durationToText(stats?.totals?.process?.upMs), 'right'],
+          ['CPU', cpuOf, 'right'],
+          ['Memory', ({ stats }) => bytesToText(stats?.totals?.process?.memoryBytes), 'right'],
+          ['Published', ({ stats }) => rateToText(stats?.totals?.publishedPerSecond), 'right'],
+          ['Lost', ({ stats }) => <Losses of={stats?.totals && lostOf(stats)} />, 'right'],
+        ]}
+      />
+    </Card>
+  );
+}
+
+const columnsMax = 10;
+
+function Agreement({ cluster: { nodes, by } }: { cluster: Cluster }): VNode {
+  const own = new Map(nodes.map(({ name, status }) => [name, status]));
+  const disputed = new Set(nodes.flatMap(({ differences = [] }) => differences.map(({ name }) => name)));
+  const isSmall = nodes.length <= columnsMax;
+  const names = [...new Set([...(isSmall ? own.keys() : []), ...disputed])].slice(0, 3 * columnsMax);
+  const toColumn = (name: string): Column<SampledNode> => [
+    name,
+    ({ differences }) => {
+      const other = differences?.find((one) => one.name === name);
+      return other === undefined ? (
+        differences && <Badge of={own.get(name) ?? 'missing'} />
+      ) : (
+        <mark>
+          <Badge of={other.status} /> differs
+        </mark>
+      );
+    },
+  ];
+  const rows = nodes.filter(
+    ({ name, differences = [] }) => isSmall || differences.length > 0 || (name === by && disputed.size > 0),
+  );
+  return (
+    <Card
+      title="Members as each node sees them"
+      note={disputed.size === 0 ? 'All nodes that answer agree.' : `Marked cells differ from what ${by} sees.`}
+    >
+      <Table
+        name="Members as each node sees them"
+        rows={rows}
+        empty="No differences."
+        columns={[['Seen by', ({ name }) => <b>{name}</b>], ...names.map(toColumn)]}
+      />
+    </Card>
+  );
+}

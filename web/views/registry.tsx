@@ -1,0 +1,110 @@
+import type { VNode } from 'preact';
+import type { SampledNode } from '../../src/console/cluster-sample.js';
+import type { Rows } from '../../src/console/routes/route-parts.js';
+import type { RegistryEntry } from '../../src/spi/registry-backend.js';
+import { post, useApi, withQuery } from '../data/api.js';
+import { metricOf, type ViewProps } from '../data/cluster.js';
+import { bytesToText } from '../data/format.js';
+import { linkTo, parameter } from '../data/place.js';
+import { Badge, Card, Code, Notice, Show } from '../ui/basics.js';
+import { Action, Filter } from '../ui/forms.js';
+import { Pages, Table, type Column } from '../ui/table.js';
+
+const places = { All: '', Locks: '/locks', Elections: '/elections', Directory: '/services', Jobs: '/jobs' };
+const leads = ({ stats }: SampledNode): boolean => metricOf(stats, 'registry_leader') === 1;
+const figure = (title: string, name: string): Column<SampledNode> => [
+  title,
+  ({ stats }) => metricOf(stats, `registry_${name}`) ?? 0,
+  'right',
+];
+
+/** The voters and the keys of the registry. */
+export function Registry({ session, cluster }: ViewProps): VNode {
+  const voters = cluster.data?.nodes.filter(({ stats }) => metricOf(stats, 'registry_leader') !== undefined) ?? [];
+  return (
+    <>
+      {voters.length > 0 && (
+        <Card title="Voters that answer">
+          <Notice text={voters.some(leads) ? '' : 'No voter leads. Changes wait until a majority runs.'} />
+          <Table
+            name="Voters"
+            rows={voters}
+            columns={[
+              ['Node', ({ name }) => name],
+              ['Role', (node) => <Badge of={leads(node) ? 'leader' : 'follower'} />],
+              figure('Term', 'events_total:term'),
+              figure('Entry', 'events_total:entry'),
+              figure('Keys', 'keys'),
+              figure('Sessions', 'sessions'),
+              ['Size', ({ stats }) => bytesToText(metricOf(stats, 'registry_bytes')), 'right'],
+            ]}
+          />
+        </Card>
+      )}
+      <Keys mayChange={session.manage.includes('registry')} />
+    </>
+  );
+}
+
+function Keys({ mayChange }: { mayChange: boolean }): VNode {
+  const loaded = useApi<Rows<RegistryEntry>>(
+    withQuery('registry', { path: parameter('path'), after: parameter('after'), stale: true }),
+    0,
+  );
+  const tools = (
+    <>
+      {Object.entries(places).map(([name, path]) => (
+        <a key={name} class="button" aria-current={path === parameter('path')} href={linkTo('registry', { path })}>
+          {name}
+        </a>
+      ))}
+      {mayChange && (
+        <Action
+          label="Write a key"
+          question="This replaces the value if the key exists."
+          fields={[
+            { name: 'path', label: 'Key', isRequired: true },
+            { name: 'value', label: 'Value' },
+          ]}
+          run={(values) => post('registry/put', values)}
+        />
+      )}
+    </>
+  );
+  return (
+    <Card title="Keys" tools={tools}>
+      <Filter button="Read" fields={[{ name: 'path', label: 'Path', hint: '/' }]} />
+      <Show of={loaded}>
+        {({ rows, hasMore }) => (
+          <>
+            <Table
+              name="Keys"
+              rows={rows}
+              keyOf={({ path }) => path}
+              columns={[
+                ['Key', ({ path }) => <Code of={path} />],
+                ['Value', ({ value }) => <Code of={value} />, 'wide'],
+                ['Kind', ({ session }) => (session === undefined ? 'stored' : 'ephemeral')],
+                ['Revision', ({ revision }) => revision, 'right'],
+                mayChange && [
+                  'Actions',
+                  ({ path, revision, session }) =>
+                    session === undefined && (
+                      <Action
+                        label="Delete"
+                        isDangerous
+                        question={`This deletes ${path}.`}
+                        run={() => post('registry/delete', { path, ifRevision: revision })}
+                      />
+                    ),
+                  'right',
+                ],
+              ]}
+            />
+            <Pages next={hasMore ? rows.at(-1)?.path : undefined} />
+          </>
+        )}
+      </Show>
+    </Card>
+  );
+}

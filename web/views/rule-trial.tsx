@@ -1,0 +1,147 @@
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { SessionInfo } from '../../src/console/access/session-answers.js';
+import type { RuleActivity } from '../../src/rule/rule-view.js';
+import type { TrialResult } from '../../src/runtime/rules/rule-contract.js';
+import type { StreamInfo } from '../../src/spi/streams.js';
+import { get, post, useApi } from '../data/api.js';
+import { readValue, sumOf, timeToText } from '../data/format.js';
+import { eventsToLines, useLiveEvents } from '../data/live-events.js';
+import { streamPath, type StreamRows } from '../data/stream-events.js';
+import { Badge, Card, Code, Notice, Value } from '../ui/basics.js';
+import { Action, onSubmit, useWork, type FormValues } from '../ui/forms.js';
+import { Table } from '../ui/table.js';
+
+const shownMax = 300;
+
+/** Runs the text of a rule on events from a stream, from the bus, or typed by hand. */
+export function RuleTrial({
+  text,
+  from,
+  session,
+}: {
+  text: string;
+  from: readonly string[];
+  session: SessionInfo;
+}): VNode {
+  const [lines, setLines] = useState('');
+  const [waitSeconds, setWait] = useState('0');
+  const [isRecording, setRecording] = useState(false);
+  const [result, setResult] = useState<TrialResult & { readonly text: string }>();
+  const { isBusy, error, start } = useWork();
+  const live = useLiveEvents(from, isRecording);
+  useEffect(() => {
+    if (isRecording) setLines(eventsToLines(live.events.toReversed()));
+  }, [live.events]);
+  const run = async (): Promise<void> => {
+    setRecording(false);
+    const events = linesToEvents(lines);
+    const tried = await post<TrialResult>('rules/try', {
+      text,
+      events,
+      waitMs: Math.round(Number(waitSeconds) * 1000),
+    });
+    if (tried.faults.length > 0) throw new Error('The rule has mistakes. They are listed below its text.');
+    setResult({ ...tried, text });
+  };
+  const tools = (
+    <>
+      {session.maySubscribe && from.length > 0 && (
+        <button aria-pressed={isRecording} onClick={() => setRecording(!isRecording)}>
+          Record live events
+        </button>
+      )}
+      {session.view.includes('streams') && <FromStream setLines={setLines} />}
+    </>
+  );
+  return (
+    <Card title="Trial" note="Runs the text above on recorded events. Nothing is sent or stored." tools={tools}>
+      <div class="stack">
+        <label class="field">
+          Events, one JSON object on each line
+          <textarea
+            rows={5}
+            wrap="off"
+            spellcheck={false}
+            value={lines}
+            placeholder={'{"topic": "/a/b", "value": {"temperature": 31}}'}
+            onInput={(event) => setLines(event.currentTarget.value)}
+          />
+        </label>
+        <form class="filter" onSubmit={onSubmit(() => start(run))}>
+          <label class="field narrow">
+            Seconds that pass afterwards
+            <input type="number" min="0" value={waitSeconds} onInput={(event) => setWait(event.currentTarget.value)} />
+          </label>
+          <button class="primary" aria-disabled={isBusy}>
+            Try
+          </button>
+        </form>
+        <Notice text={error || live.error} />
+      </div>
+      {result !== undefined && <Result result={result} isOld={result.text !== text} />}
+    </Card>
+  );
+}
+
+function FromStream({ setLines }: { setLines: (lines: string) => void }): VNode | false {
+  const streams = useApi<readonly StreamInfo[]>('streams', 0).data ?? [];
+  const load = async ({ stream = '' }: FormValues): Promise<void> => {
+    const { rows } = await get<StreamRows>(streamPath(stream, 'events', { last: true, limit: 200 }));
+    setLines(
+      eventsToLines(rows.flatMap(({ event }) => (event === undefined ? [] : [{ ...event, atMs: event.timeMs }]))),
+    );
+  };
+  return (
+    streams.length > 0 && (
+      <Action
+        label="Load from a stream"
+        question="The newest 200 records become the events of the trial."
+        fields={[{ name: 'stream', label: 'Stream', choices: streams.map(({ name }) => name) }]}
+        run={load}
+      />
+    )
+  );
+}
+
+function Result({ result: { activity, isCut, rules }, isOld }: { result: TrialResult; isOld: boolean }): VNode {
+  const count = (name: string): number => sumOf(rules, ({ counters }) => counters[name]);
+  const rows = activity.flatMap(toRows);
+  const more = isCut || rows.length > shownMax ? ` The first ${shownMax} steps are shown.` : '';
+  const summary = `Events: ${count('in')}. Matched: ${count('matched')}. Outputs: ${activity.filter(({ kind }) => kind === 'output').length}. Failed: ${count('failed')}.${more}`;
+  return (
+    <>
+      <Notice tone={isOld ? 'warn' : 'info'} text={isOld ? 'The text has changed since this trial.' : summary} />
+      <Table
+        name="Result of the trial"
+        rows={rows.slice(0, shownMax)}
+        columns={[
+          ['Time', ({ atMs }) => timeToText(atMs)],
+          ['Result', ({ what }) => <Badge of={what} />],
+          ['Topic or step', ({ where }) => <Code of={where} />],
+          ['Value', ({ value }) => <Value of={value} />, 'wide'],
+          ['Why', ({ why }) => why],
+        ]}
+      />
+    </>
+  );
+}
+
+function toRows(
+  one: RuleActivity,
+): readonly { atMs: number; what: string; where: string; value: unknown; why?: string | undefined }[] {
+  if (one.kind === 'event') return [{ ...one, what: one.outcome, where: one.topic }];
+  if (one.kind === 'output') return [{ ...one, what: `would ${one.action}`, where: one.target }];
+  return one.kind === 'step' && one.outcome !== 'done'
+    ? [{ ...one, what: one.outcome, where: one.step, value: one.result }]
+    : [];
+}
+
+function linesToEvents(lines: string): readonly unknown[] {
+  const events = lines
+    .split('\n')
+    .filter((line) => line.trim() !== '')
+    .map(readValue);
+  if (events.length === 0) throw new Error('Record, load or type some events first.');
+  return events;
+}

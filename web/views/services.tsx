@@ -1,0 +1,48 @@
+import type { VNode } from 'preact';
+import type { ServiceInstance } from '../../src/spi/rpc.js';
+import { useApi } from '../data/api.js';
+import { Card, Code, Show } from '../ui/basics.js';
+import { Table } from '../ui/table.js';
+
+/** The services of programs, and the built-in ones. */
+export function Services(): VNode {
+  const loaded = useApi<readonly ServiceInstance[]>('services', 10_000);
+  return (
+    <Show of={loaded}>
+      {(all) => (
+        <>
+          <List
+            title="Services of programs"
+            instances={all.filter(({ service }) => !service.name.startsWith('scalebus.'))}
+          />
+          <List
+            title="Built-in services"
+            instances={all.filter(({ service }) => service.name.startsWith('scalebus.'))}
+          />
+        </>
+      )}
+    </Show>
+  );
+}
+
+function List({ title, instances }: { title: string; instances: readonly ServiceInstance[] }): VNode {
+  const rows = new Map<string, { service: ServiceInstance['service']; nodes: Set<string> }>();
+  for (const { service, node } of instances) {
+    const key = `${service.name} ${service.version}`;
+    rows.set(key, { service, nodes: (rows.get(key)?.nodes ?? new Set<string>()).add(node) });
+  }
+  return (
+    <Card title={title}>
+      <Table
+        name={title}
+        rows={[...rows.values()].toSorted((left, right) => left.service.name.localeCompare(right.service.name))}
+        columns={[
+          ['Service', ({ service }) => <Code of={service.name} />],
+          ['Version', ({ service }) => service.version],
+          ['Nodes', ({ nodes }) => [...nodes].toSorted().join(', ')],
+          ['Methods', ({ service }) => Object.keys(service.methods).join(', '), 'wide'],
+        ]}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,180 @@
+import type { VNode } from 'preact';
+import type { Rows } from '../../src/console/routes/route-parts.js';
+import type { ShownClient } from '../../src/runtime/broker/broker-service.js';
+import { post, useApi, withQuery } from '../data/api.js';
+import type { ViewProps } from '../data/cluster.js';
+import { timeToText } from '../data/format.js';
+import { parameter } from '../data/place.js';
+import { Badge, Card, Code, Show } from '../ui/basics.js';
+import { Action, Filter } from '../ui/forms.js';
+import { Table } from '../ui/table.js';
+
+/** What the MQTT broker keeps. */
+export function Sessions({ session }: ViewProps): VNode {
+  const mayChange = session.manage.includes('clients');
+  return (
+    <>
+      <Clients mayChange={mayChange} />
+      <Retained mayChange={mayChange} />
+      {session.modules.includes('mqtt-deny') && <Denied mayChange={mayChange} />}
+    </>
+  );
+}
+
+function Clients({ mayChange }: { mayChange: boolean }): VNode {
+  const loaded = useApi<Rows<ShownClient>>(withQuery('clients', { clientId: parameter('clientId') }), 10_000);
+  return (
+    <Card
+      title="Sessions"
+      note={loaded.data?.hasMore === true ? 'There are more sessions. Find one by its client id.' : undefined}
+    >
+      <Filter fields={[{ name: 'clientId', label: 'Client id' }]} />
+      <Show of={loaded}>
+        {({ rows }) => (
+          <Table
+            name="Sessions"
+            rows={rows.toSorted((left, right) => left.clientId.localeCompare(right.clientId))}
+            keyOf={({ clientId }) => clientId}
+            columns={[
+              ['Client', ({ clientId }) => clientId],
+              ['State', ({ connected }) => <Badge of={connected ? 'connected' : 'offline'} />],
+              ['Node', ({ node }) => node],
+              ['User', ({ user }) => user],
+              ['Address', ({ remote }) => <Code of={remote} />],
+              ['MQTT', ({ version }) => version],
+              ['Subscriptions', ({ subscriptions }) => <Code of={subscriptions.join(' ')} />, 'wide'],
+              ['Queued', ({ queued, inFlight }) => queued + inFlight, 'right'],
+              mayChange && [
+                'Actions',
+                ({ clientId, connected }) => (
+                  <>
+                    {connected && (
+                      <Action
+                        label="Disconnect"
+                        question={`This ends the connection of ${clientId}.`}
+                        run={() => post('clients/kick', { clientId })}
+                      />
+                    )}
+                    <Action
+                      label="Delete"
+                      isDangerous
+                      question={`This deletes the subscriptions and queued messages of ${clientId}.`}
+                      run={() => post('clients/end-session', { clientId })}
+                    />
+                  </>
+                ),
+                'right',
+              ],
+            ]}
+          />
+        )}
+      </Show>
+    </Card>
+  );
+}
+
+function Retained({ mayChange }: { mayChange: boolean }): VNode {
+  const loaded = useApi<Rows<{ topic: string; qos: number; payload?: { base64: string } }>>(
+    withQuery('retained', { filter: parameter('filter') }),
+    0,
+  );
+  return (
+    <Card
+      title="Retained messages"
+      note={loaded.data?.hasMore === true ? 'There are more messages. Give a narrower filter.' : undefined}
+    >
+      <Filter fields={[{ name: 'filter', label: 'MQTT filter', hint: '#' }]} />
+      <Show of={loaded}>
+        {({ rows }) => (
+          <Table
+            name="Retained messages"
+            rows={rows}
+            keyOf={({ topic }) => topic}
+            columns={[
+              ['Topic', ({ topic }) => <Code of={topic} />],
+              ['QoS', ({ qos }) => qos],
+              [
+                'Payload',
+                ({ payload }) =>
+                  payload === undefined ? (
+                    'You may not read this topic.'
+                  ) : (
+                    <Code
+                      of={new TextDecoder().decode(Uint8Array.from(atob(payload.base64), (one) => one.charCodeAt(0)))}
+                    />
+                  ),
+                'wide',
+              ],
+              mayChange && [
+                'Actions',
+                ({ topic }) => (
+                  <Action
+                    label="Delete"
+                    isDangerous
+                    question={`This deletes the retained message of ${topic}.`}
+                    run={() => post('retained/remove', { filter: topic })}
+                  />
+                ),
+                'right',
+              ],
+            ]}
+          />
+        )}
+      </Show>
+    </Card>
+  );
+}
+
+function Denied({ mayChange }: { mayChange: boolean }): VNode {
+  const loaded = useApi<readonly { by: string; value: string; untilMs?: number; reason?: string }[]>(
+    'clients/denied',
+    0,
+  );
+  const fields = [
+    { name: 'by', label: 'Kind', choices: ['client', 'user', 'address', 'client-pattern', 'user-pattern'] },
+    { name: 'value', label: 'Value', isRequired: true },
+    { name: 'reason', label: 'Reason' },
+  ];
+  return (
+    <Card
+      title="Deny list"
+      tools={
+        mayChange && (
+          <Action
+            label="Deny"
+            isDangerous
+            question="All nodes disconnect and refuse the clients that match."
+            fields={fields}
+            run={(values) => post('clients/deny', values)}
+          />
+        )
+      }
+    >
+      <Show of={loaded}>
+        {(rows) => (
+          <Table
+            name="Deny list"
+            rows={rows}
+            columns={[
+              ['Kind', ({ by }) => by],
+              ['Value', ({ value }) => value],
+              ['Until', ({ untilMs }) => timeToText(untilMs)],
+              ['Reason', ({ reason }) => reason, 'wide'],
+              mayChange && [
+                'Actions',
+                ({ by, value }) => (
+                  <Action
+                    label="Allow"
+                    question={`${value} may connect again.`}
+                    run={() => post('clients/allow', { by, value })}
+                  />
+                ),
+                'right',
+              ],
+            ]}
+          />
+        )}
+      </Show>
+    </Card>
+  );
+}

@@ -1,0 +1,131 @@
+import type { VNode } from 'preact';
+import type { StreamInfo } from '../../src/spi/streams.js';
+import { post, useApi } from '../data/api.js';
+import type { ViewProps } from '../data/cluster.js';
+import { bytesToText, durationToText, numberToText, sumOf, timeToText } from '../data/format.js';
+import { linkTo, parameter } from '../data/place.js';
+import { streamPath, type StreamRows } from '../data/stream-events.js';
+import { Badge, Bar, Card, Code, Link, Losses, Show, Value } from '../ui/basics.js';
+import { Action, Filter } from '../ui/forms.js';
+import { Table } from '../ui/table.js';
+
+/** Streams, the lag of their consumers, and their records. */
+export function Streams({ session }: ViewProps): VNode {
+  const name = parameter('name');
+  const loaded = useApi<readonly StreamInfo[]>('streams', 2000);
+  return (
+    <Show of={loaded}>
+      {(all) => {
+        const streams = all.filter((one) => name === '' || one.name === name);
+        return (
+          <>
+            {name !== '' && <a href={linkTo('streams')}>← All streams</a>}
+            <Card title="Streams">
+              <Table
+                name="Streams"
+                rows={streams}
+                empty="There is no stream. Add a resource of the kind stream."
+                columns={[
+                  ['Stream', (one) => <Link of={one.name} href={linkTo('streams', { name: one.name })} />],
+                  ['State', ({ available }) => <Badge of={available ? 'available' : 'away'} />],
+                  ['Topics', ({ definition }) => <Code of={definition.topics?.join(' ') ?? ''} />, 'wide'],
+                  ['Home', ({ home }) => home],
+                  ['Copy', ({ copy }) => copy],
+                  [
+                    'Sequences',
+                    ({ first = 0, next = 0 }) =>
+                      next > first ? `${numberToText(first)} to ${numberToText(next - 1)}` : '',
+                    'right',
+                  ],
+                  ['Size', ({ bytes }) => bytesToText(bytes), 'right'],
+                  streams.some(({ upstream }) => upstream?.length) && [
+                    'Not at the hub',
+                    ({ upstream = [] }) => sumOf(upstream, ({ waiting }) => waiting),
+                    'right',
+                  ],
+                ]}
+              />
+            </Card>
+            <Consumers streams={streams} mayChange={session.manage.includes('streams')} />
+            {name !== '' && <Records stream={name} />}
+          </>
+        );
+      }}
+    </Show>
+  );
+}
+
+function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; mayChange: boolean }): VNode {
+  const rows = streams.flatMap(({ name: stream, consumers = [] }) => consumers.map((one) => ({ stream, ...one })));
+  const highest = Math.max(100, ...rows.map(({ pending }) => pending));
+  return (
+    <Card title="Consumers" note="The lag is the number of events that are not acknowledged.">
+      <Table
+        name="Consumers"
+        rows={rows}
+        keyOf={({ stream, name }) => `${stream} ${name}`}
+        columns={[
+          ['Consumer', ({ name }) => name],
+          ['Stream', ({ stream }) => stream],
+          ['Members', ({ members }) => members, 'right'],
+          ['Lag', ({ pending }) => <Bar share={pending / highest} text={numberToText(pending)} />, 'right'],
+          ['Oldest', ({ oldestMs }) => durationToText(oldestMs), 'right'],
+          ['In flight', ({ inFlight }) => inFlight, 'right'],
+          ['Redelivered', ({ redelivered }) => redelivered, 'right'],
+          ['Dead letters', ({ deadLettered }) => <Losses of={deadLettered} />, 'right'],
+          mayChange && [
+            'Actions',
+            ({ stream, name }) => (
+              <Action
+                label="Reset"
+                isDangerous
+                question={`${name} goes on from another position. It then repeats or skips events.`}
+                fields={[{ name: 'from', label: 'Position', hint: 'start, new, or a sequence', isRequired: true }]}
+                run={({ from = '' }) =>
+                  post(streamPath(stream, 'reset'), {
+                    consumer: name,
+                    from: /^\d+$/.test(from) ? { sequence: Number(from) } : from,
+                  })
+                }
+              />
+            ),
+            'right',
+          ],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Records({ stream }: { stream: string }): VNode {
+  const from = parameter('from');
+  const loaded = useApi<StreamRows>(streamPath(stream, 'events', { from, last: from === '', limit: 50 }), 0);
+  return (
+    <Card title="Records">
+      <Filter button="Read" fields={[{ name: 'from', label: 'From sequence', hint: 'the newest 50' }]} />
+      <Show of={loaded}>
+        {({ rows }) => (
+          <Table
+            name="Records"
+            rows={rows}
+            columns={[
+              ['Sequence', ({ event, gap }) => event?.sequence ?? gap?.from],
+              ['Time', ({ event }) => timeToText(event?.timeMs)],
+              ['Topic', ({ event }) => event && <Code of={event.topic} />],
+              [
+                'Value',
+                ({ event, gap }) =>
+                  gap === undefined ? (
+                    <Value of={event?.value} />
+                  ) : (
+                    `Events are missing before ${gap.to}: ${gap.reason}`
+                  ),
+                'wide',
+              ],
+            ]}
+          />
+        )}
+      </Show>
+    </Card>
+  );
+}

@@ -1,0 +1,92 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { SessionInfo } from '../../src/console/access/session-answers.js';
+import { post } from '../data/api.js';
+import type { ViewProps } from '../data/cluster.js';
+import { numberToText, readValue, timeToText } from '../data/format.js';
+import { eventsToLines, useLiveEvents } from '../data/live-events.js';
+import { linkTo, parameter } from '../data/place.js';
+import { Badge, Card, Code, Notice, Value } from '../ui/basics.js';
+import { Action, Filter } from '../ui/forms.js';
+import { Table } from '../ui/table.js';
+
+/** Follows the events of a pattern. */
+export function Tap({ session }: ViewProps): VNode {
+  const topic = parameter('topic');
+  return (
+    <>
+      <Filter
+        button="Tap"
+        fields={[
+          { name: 'topic', label: 'Pattern', initial: '/device/**', isRequired: true },
+          { name: 'search', label: 'Event contains' },
+        ]}
+      />
+      {topic === '' ? (
+        <p class="card empty">Choose a pattern. * stands for one segment, and ** for any number of them.</p>
+      ) : (
+        <Events key={topic} pattern={topic} session={session} />
+      )}
+    </>
+  );
+}
+
+function Events({ pattern, session }: { pattern: string; session: SessionInfo }): VNode {
+  const [isPaused, setPaused] = useState(false);
+  const { events, leftOut, state, error } = useLiveEvents([pattern], !isPaused);
+  const search = parameter('search');
+  const rows = search === '' ? events : events.filter((event) => JSON.stringify(event).includes(search));
+  const save = (): void => {
+    const href = URL.createObjectURL(new Blob([eventsToLines(rows.toReversed())]));
+    Object.assign(document.createElement('a'), { href, download: 'events.jsonl' }).click();
+    URL.revokeObjectURL(href);
+  };
+  const tools = (
+    <>
+      <Badge of={state} />
+      <button onClick={() => setPaused(!isPaused)}>{isPaused ? 'Continue' : 'Pause'}</button>
+      <button onClick={save}>Save</button>
+      {session.mayPublish && (
+        <Action
+          label="Publish"
+          question="All subscribers of the topic get this event."
+          fields={[
+            { name: 'topic', label: 'Topic', isRequired: true, initial: /[*{]/.test(pattern) ? '' : pattern },
+            { name: 'value', label: 'Value as JSON' },
+          ]}
+          run={({ topic, value = '' }) => post('publish', { topic, value: readValue(value) })}
+        />
+      )}
+    </>
+  );
+  return (
+    <Card
+      title="Events"
+      note={`The newest 200.${leftOut > 0 ? ` Left out because they came too fast: ${numberToText(leftOut)}.` : ''}`}
+      tools={tools}
+    >
+      <Notice text={error} />
+      <Table
+        name="Events"
+        rows={rows}
+        keyOf={({ id }) => id}
+        empty="No event yet."
+        columns={[
+          ['Time', ({ atMs }) => timeToText(atMs)],
+          ['Node', ({ source }) => source],
+          [
+            'Topic',
+            ({ topic }) => (
+              <Code of={topic} href={session.view.includes('cluster') ? linkTo('explain', { topic }) : undefined} />
+            ),
+          ],
+          ['Value', ({ value }) => <Value of={value} />, 'wide'],
+          rows.some(({ headers }) => Object.keys(headers).length > 0) && [
+            'Headers',
+            ({ headers }) => <Value of={headers} />,
+          ],
+        ]}
+      />
+    </Card>
+  );
+}
