@@ -29,6 +29,7 @@ import { readVariable, resolveNodeConfig, type NodeFlags } from './node-config.j
 import { addOperationsCommands } from './operations/add-operations-commands.js';
 import { readPairs } from './read-pairs.js';
 import { runNode } from './node-command.js';
+import { addRuleCommands } from './rule/rule-commands.js';
 import { showTop } from './top-command.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from './terminal.js';
@@ -108,6 +109,7 @@ function buildCommands(context: CommandContext): Command {
   addStreamCommands(program, parts);
   addRegistryCommands(program, parts, terminal);
   addObjectCommands(program, parts);
+  addRuleCommands(program, parts, terminal);
   addAlarmCommands(program, parts);
   addResourceCommands(program, parts);
   addBridgeCommands(program, parts);
@@ -170,9 +172,11 @@ function addSubscribeCommands(program: Command, context: CommandContext): void {
   guestCommand(program, context, 'sub <pattern...>', 'print events')
     .option('--count <N>', 'stop after N events')
     .option('--group <NAME>', 'share the events with the other subscribers of this group')
-    .action(async (patterns: string[], flags: GuestFlags & { readonly count?: string; readonly group?: string }) => {
+    .option('--record <FILE>', 'also add the events to this file, for "rule try --replay"')
+    .action(async (patterns: string[], flags: GuestFlags & Partial<Record<'count' | 'group' | 'record', string>>) => {
       const options = {
         countMax: countOf(flags.count, 'count'),
+        record: flags.record,
         ...(flags.group === undefined ? {} : { group: flags.group }),
       };
       await withGuest(flags, context, (work) => showEvents(work, patterns, options));

@@ -1,3 +1,7 @@
+import { appendFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { ClusterError, errorText } from '../core/errors.js';
+import type { BusEvent } from '../spi/bus.js';
 import type { GuestNode } from '../runtime/guest-node.js';
 import type { ServiceInstance } from '../spi/rpc.js';
 import { explanationToLines } from './explain-lines.js';
@@ -32,13 +36,33 @@ export async function showMembers({ guest, terminal, json }: GuestWork, all: boo
 export async function showEvents(
   work: GuestWork,
   patterns: readonly string[],
-  options: { readonly countMax: number; readonly group?: string },
+  options: { readonly countMax: number; readonly group?: string; readonly record?: string | undefined },
 ): Promise<void> {
   const { guest, terminal } = work;
   const { signal } = terminal;
   const events = guest.subscribe(patterns, options.group === undefined ? { signal } : { signal, group: options.group });
   terminal.note(`subscribing at ${guest.host.name} to ${patterns.join(', ')}; Ctrl-C ends it`);
-  await printEvents(work, events, options.countMax);
+  await printEvents(
+    work,
+    options.record === undefined ? events : record(events, options.record, terminal),
+    options.countMax,
+  );
+}
+
+async function* record(events: AsyncIterable<BusEvent>, path: string, { clock }: Terminal): AsyncGenerator<BusEvent> {
+  const file = await open(path, 'a').catch((cause: unknown) => {
+    throw new ClusterError('invalid-options', `--record cannot write its file: ${errorText(cause)}`, { cause });
+  });
+  try {
+    for await (const event of events) {
+      const { topic, value, headers } = event;
+      // A write that waits for another thread would be too slow for a busy topic.
+      appendFileSync(file.fd, `${toJson({ atMs: Math.floor(clock.wallMs()), topic, value, headers })}\n`);
+      yield event;
+    }
+  } finally {
+    await file.close();
+  }
 }
 
 /** `scalebus pub`. */

@@ -1,3 +1,5 @@
+import { bytesToText } from '../core/text.js';
+
 /** Functions that every expression has. A name stands once for each number of parameters. A program's own function of that name wins. */
 export const builtInFunctions: readonly (readonly [name: string, run: (...values: unknown[]) => unknown])[] = [
   ['abs', (value) => Math.abs(toNumber(value))],
@@ -5,7 +7,14 @@ export const builtInFunctions: readonly (readonly [name: string, run: (...values
   ['round', round],
   ['distanceM', distanceM],
   ['inPolygon', inPolygon],
+  ['json', json],
 ];
+
+/** Reads bytes or a text, such as the payload of an MQTT client. Other values are data already. */
+function json(value: unknown): unknown {
+  const text = value instanceof Uint8Array ? bytesToText(value) : value;
+  return typeof text === 'string' ? JSON.parse(text.trim()) : value;
+}
 
 const earthRadiusM = 6_371_008.8;
 

@@ -41,8 +41,9 @@ export function repairSpaces(text: string): string {
 }
 
 /** A hint for an error that depends on the values of a message. */
-export function runtimeHint(why: string): string {
+export function runtimeHint(why: string, value?: unknown): string {
   if (/no such overload: (string \+|[\w<>.]+ \+ (dyn<)?string)/.test(why)) return '; write string(…) around the number';
+  if (value instanceof Uint8Array) return '; the value is bytes: read it with json(value) or string(value)';
   return why.startsWith('No such key') ? '; ask with has(…) first if it may be missing' : '';
 }
 
@@ -58,6 +59,9 @@ function findDate(text: string): Mistake | undefined {
 function nameMistake(text: string, offset: number, summary: string, names: readonly string[]): Mistake {
   const name = /^\w+/.exec(text.slice(offset))?.[0] ?? '';
   const lower = name.toLowerCase();
+  if (['key', 'previous', 'published', 'elapsedMs'].includes(name) && !names.includes('key')) {
+    return { offset, expected: `a field such as "each: device" in a rule that uses ${name}`, found: summary };
+  }
   if (literals.has(lower)) return { offset, expected: lower, found: name };
   return {
     offset,

@@ -128,7 +128,7 @@ export class ExpressionCompiler {
         if (value !== message.value || variables.some(([name, one]) => one !== message.variables?.[name])) {
           return this.#retry(text, () => evaluate({ ...message, value, variables: Object.fromEntries(variables) }));
         }
-        throw toFailure(text, error);
+        throw toFailure(text, error, value);
       }
     };
   }
@@ -200,9 +200,13 @@ function toContext(message: RuleMessage, clock: Clock): Record<string, unknown> 
   return { ...captures, ...message.variables, value, topic, headers, source, nowMs: clock.wallMs() };
 }
 
-function toFailure(text: string, cause: unknown): ClusterError {
+function toFailure(text: string, cause: unknown, value?: unknown): ClusterError {
   const why = firstLine(cause);
-  return new ClusterError('handler-failed', `${text}: ${why}${runtimeHint(why)}`, { cause });
+  return new ClusterError(
+    'handler-failed',
+    `${text}: ${why}${runtimeHint(why, /\bvalue\b(?!\))/.test(text) ? value : undefined)}`,
+    { cause },
+  );
 }
 
 /** The first line says what is wrong; the others repeat the expression. */

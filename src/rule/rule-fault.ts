@@ -36,6 +36,13 @@ export function faultToText(fault: RuleFault): string {
 
 /** All faults as one `invalid-options` error; its `details` are the faults. */
 export function faultsToError(faults: readonly RuleFault[]): ClusterError {
-  const lines = faults.map((fault) => faultToText(fault)).join('\n');
+  const lines = faults
+    .map((fault, index) => {
+      const { example } = fault;
+      // Faults in one field share their example.
+      const isShown = example !== undefined && example !== faults[index + 1]?.example;
+      return isShown ? `${faultToText(fault)}\n  example: ${example}` : faultToText(fault);
+    })
+    .join('\n');
   return new ClusterError('invalid-options', `rules were refused:\n${lines}`, { details: faults });
 }

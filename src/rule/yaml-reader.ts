@@ -66,12 +66,8 @@ export class YamlReader {
 
   /** A time with its unit, in whole milliseconds. */
   duration(node: ParsedNode, what: string): number | undefined {
-    const [, amount = '', unit = ''] =
-      /^(\d+(?:\.\d+)?)\s?([a-z]+)$/i.exec(isScalar(node) ? scalarText(node) : '') ?? [];
-    // `M` may mean months.
-    const unitMs = unit === 'M' ? undefined : units.find(([spelling]) => spelling.test(unit))?.[1];
-    const ms = Math.round(Number(amount) * (unitMs ?? 0));
-    if (Number.isSafeInteger(ms) && ms >= 1) return ms;
+    const ms = findDurationMs(isScalar(node) ? scalarText(node) : '');
+    if (ms !== undefined) return ms;
     this.#report(this.place(node), `${what} (a number above 0 with ms, s, m, h or d)`, describe(node));
     return undefined;
   }
@@ -101,22 +97,36 @@ export class YamlReader {
     return { line: Math.max(1, line), column: Math.max(1, col) };
   }
 
-  /** Exact if the file has the text unchanged: plain, in quotes without escapes, or as a literal block. */
+  /** Exact unless an escape comes before the offset. */
   #placeIn(node: ParsedNode, text: string, offset: number): RulePlace {
     const [begin] = node.range;
     const isQuoted = isScalar(node) && (node.type === Scalar.QUOTE_DOUBLE || node.type === Scalar.QUOTE_SINGLE);
     const start = isQuoted ? begin + 1 : begin;
     if (this.#text.startsWith(text, start)) return this.placeAt(start + Math.min(offset, text.length));
-    const isBlock = isScalar(node) && node.type === Scalar.BLOCK_LITERAL;
-    return isBlock ? this.#placeInBlock(begin, text, offset) : this.placeAt(begin);
+    const isBlock = isScalar(node) && (node.type === Scalar.BLOCK_LITERAL || node.type === Scalar.BLOCK_FOLDED);
+    return this.placeAt(this.#findFolded(isBlock ? this.#text.indexOf('\n', begin) : start, text, offset) ?? begin);
   }
 
-  #placeInBlock(begin: number, text: string, offset: number): RulePlace {
-    const before = text.slice(0, offset).split('\n');
-    const line = this.placeAt(begin).line + before.length;
-    const indent = /^ */.exec(this.#text.slice(this.#text.indexOf('\n', begin) + 1))?.[0].length ?? 0;
-    return { line, column: indent + (before.at(-1)?.length ?? 0) + 1 };
+  /** A text over several lines differs from the file only in its white space. */
+  #findFolded(start: number, text: string, offset: number): number | undefined {
+    const visible = /\S/g;
+    visible.lastIndex = start;
+    for (const own of text.matchAll(/\S/g)) {
+      const found = visible.exec(this.#text);
+      if (found?.[0] !== own[0]) return undefined;
+      if (own.index >= offset) return found.index;
+    }
+    return visible.lastIndex;
   }
+}
+
+/** The whole milliseconds of a time above 0, such as `30s`. */
+export function findDurationMs(text: string): number | undefined {
+  const [, amount = '', unit = ''] = /^(\d+(?:\.\d+)?)\s?([a-z]+)$/i.exec(text) ?? [];
+  // `M` may mean months.
+  const unitMs = unit === 'M' ? undefined : units.find(([spelling]) => spelling.test(unit))?.[1];
+  const ms = Math.round(Number(amount) * (unitMs ?? 0));
+  return Number.isSafeInteger(ms) && ms >= 1 ? ms : undefined;
 }
 
 const units: readonly (readonly [RegExp, number])[] = [
@@ -135,7 +145,7 @@ function scalarText({ value, source }: Scalar.Parsed): string {
 /** A node as an error message shows it. */
 export function describe(node: ParsedNode | null | undefined): string {
   if (node === null || node === undefined) return 'nothing';
-  if (isMap(node)) return 'a map';
+  if (isMap(node)) return node.items[0]?.value === null ? 'a map; a text that begins with { needs quotes' : 'a map';
   if (isSeq(node)) return 'a list';
   if (isAlias(node)) return 'an alias; rules take none';
   const { value, source } = node;

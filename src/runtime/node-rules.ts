@@ -1,13 +1,13 @@
 import { readFile } from 'node:fs/promises';
 import { ClusterError } from '../core/errors.js';
 import { decodeTextFile } from '../core/text-file.js';
-import type { Clock } from '../core/clock.js';
 import type { RuleExtensions, RuleSource } from '../rule/rule-compiler.js';
 import type { RuleFault } from '../rule/rule-fault.js';
 import type { CompiledRule } from '../rule/rule-reader.js';
 import type { RuleRunnerOptions, RuleStats } from '../rule/runner-options.js';
 import type { ClusterNode } from './cluster-node.js';
 import { checkRuleOptions, checkTexts } from './options/option-kinds.js';
+import { productsOf } from './products/node-products.js';
 import { checkRunning } from './running-node.js';
 
 /** How rules run, and what a program adds to their language. */
@@ -35,7 +35,7 @@ export async function startRules(
   checkRuleOptions(options);
   const { parts } = node;
   const [rules, { startRunner }] = await Promise.all([
-    compileFiles(files, parts.clock, options),
+    compileFiles(files, node, options),
     import('./rules/node-runners.js'),
   ]);
   // The node may have stopped while the files were read, or while the rules started.
@@ -57,12 +57,12 @@ export async function checkRules(
   files: readonly string[],
   extensions: RuleExtensions = {},
 ): Promise<void> {
-  if (files.length > 0) await compileFiles(files, node.parts.clock, extensions);
+  if (files.length > 0) await compileFiles(files, node, extensions);
 }
 
 async function compileFiles(
   files: readonly string[],
-  clock: Clock,
+  node: Pick<ClusterNode, 'parts'>,
   extensions: RuleExtensions,
 ): Promise<readonly CompiledRule[]> {
   checkTexts('files', 'cool.yaml', files);
@@ -78,7 +78,10 @@ async function compileFiles(
     if (read.kind === 'text') sources.push({ file, text: read.text });
     else faults.push({ file, line: read.line, column: read.column, expected: read.expected, found: read.found });
   }
-  const compiled = compileRules(sources, clock, extensions);
+  const compiled = compileRules(sources, node.parts.clock, {
+    ...extensions,
+    findModel: (product) => productsOf(node).find(product)?.model,
+  });
   if (compiled.kind === 'faulty') faults.push(...compiled.faults);
   if (compiled.kind === 'faulty' || faults.length > 0) throw faultsToError(faults);
   return compiled.rules;

@@ -1,10 +1,18 @@
 import type { CancelToken } from '../core/cancel.js';
+import type { DeviceCommandOptions, DeviceCommandResult } from './devices.js';
 import type { RpcApi } from './rpc.js';
 import type { SharedMap } from './shared.js';
 
 /** What the built-in actions of rules take from their node. A trial has services that only record. Every promise MUST settle in a limited time. */
 export interface RuleServices {
   readonly invoke: RpcApi['invoke'];
+  /** A command through the directory of devices, which can keep it. */
+  command(
+    device: { readonly product: string; readonly id: string },
+    name: string,
+    input: unknown,
+    options: Omit<DeviceCommandOptions, 'signal'> & { readonly cancel: CancelToken },
+  ): Promise<DeviceCommandResult>;
   /** Resolves with the sequence number when the stream has the event. */
   append(stream: string, event: RuleOutput): Promise<number>;
   /** Resolves when the event is in the queue of the bridge. */

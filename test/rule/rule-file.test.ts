@@ -219,7 +219,7 @@ describe('a rule file', () => {
     assert.ok(result.kind === 'faulty');
     const error = faultsToError(result.faults);
     assert.ok(error instanceof ClusterError && error.code === 'invalid-options');
-    assert.equal(error.message.split('\n').length, 4);
+    assert.equal(error.message.split('\n  example: ').length, 4);
   });
 
   it('is read with the white space and the quoted numbers that editors and programs write', () => {

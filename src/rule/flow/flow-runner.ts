@@ -68,9 +68,12 @@ class FlowBuilder {
   }
 
   step(plan: StepPlan): Run {
-    const guarded = withFailurePath(this.#withCondition(plan, this.#work(plan)), this.list(plan.onFailure));
-    const run: Run = plan.isOptional === true ? (message) => andThen(guarded(message), forgive) : guarded;
-    return this.#withItems(plan, run);
+    const onFailure = this.list(plan.onFailure);
+    const guard = (run: Run): Run => {
+      const guarded = withFailurePath(run, onFailure);
+      return plan.isOptional === true ? (message) => andThen(guarded(message), forgive) : guarded;
+    };
+    return this.#withItems(plan, guard(this.#withCondition(plan, this.#work(plan))), guard);
   }
 
   #work(plan: StepPlan): Run {
@@ -158,7 +161,7 @@ class FlowBuilder {
   }
 
   /** The result of a step with `forEach` is the list of its results. */
-  #withItems(plan: StepPlan, run: Run): Run {
+  #withItems(plan: StepPlan, run: Run, guard: (run: Run) => Run): Run {
     const { items, name = '' } = plan;
     if (items === undefined) return run;
     return (message) => {
@@ -173,8 +176,7 @@ class FlowBuilder {
           return end;
         });
       } catch (error) {
-        const failure = this.#failed(plan, message, error);
-        return plan.isOptional === true ? 'next' : failure;
+        return guard(() => this.#failed(plan, message, error))(withVariables(message, { item: null }));
       }
     };
   }

@@ -1,9 +1,9 @@
 import { commandTopic } from '../../core/device-topic.js';
 import { ClusterError } from '../../core/errors.js';
-import type { BusEvent } from '../../spi/bus.js';
-import type { RuleContext, RuleMessage, RuleNode, RuleStep, RuleValue } from '../../spi/rule.js';
+import type { DeviceCommandOptions, DeviceCommandResult } from '../../spi/devices.js';
+import type { RuleContext, RuleFieldMap, RuleMessage, RuleNode, RuleStep, RuleValue } from '../../spi/rule.js';
 import { countHop, idHeader } from '../rule-hops.js';
-import { readTimeout } from './step-parts.js';
+import { readTimeout, servicesOf } from './step-parts.js';
 
 /** `command`: sends a command to a device and hands on its answer. */
 export const command: RuleStep<CommandSettings> = {
@@ -15,6 +15,7 @@ export const command: RuleStep<CommandSettings> = {
       name: fields.required('name').text('the name of the command'),
       input: fields.optional('input')?.value(),
       timeoutMs: readTimeout(fields),
+      delivery: readDelivery(fields),
       answerTo: fields.optional('answerTo')?.topic('a topic, such as /answer/{device}'),
     };
   },
@@ -28,11 +29,26 @@ export interface CommandSettings {
   readonly name: RuleValue<string>;
   readonly input: RuleValue | undefined;
   readonly timeoutMs: number;
+  /** With it the command goes through the directory of devices. */
+  readonly delivery?: DeviceCommandOptions | undefined;
   /** The topic for the device's answer, or for the reason why there is none. */
   readonly answerTo: RuleValue<string> | undefined;
 }
 
-const fieldNames = ['product', 'device', 'name', 'input', 'timeoutMs', 'answerTo'];
+const fieldNames = ['product', 'device', 'name', 'input', 'timeoutMs', 'answerTo', 'wait', 'ifOffline', 'keepMs'];
+
+function readDelivery(fields: RuleFieldMap): DeviceCommandOptions | undefined {
+  const wait = fields.optional('wait')?.choice(['replied', 'sent']) ?? 'replied';
+  const ifOffline = fields.optional('ifOffline')?.choice(['fail', 'keep']) ?? 'fail';
+  const keep = fields.optional('keepMs');
+  if (ifOffline === 'fail') keep?.refuse('keepMs together with "ifOffline: keep"', 'it alone');
+  if (wait === 'replied' && ifOffline === 'fail') return undefined;
+  return {
+    wait,
+    ifOffline,
+    ...(keep === undefined ? {} : { keepMs: keep.count('a whole number of milliseconds, 1 or more') }),
+  };
+}
 
 class CommandNode implements RuleNode {
   readonly kind = 'command';
@@ -45,8 +61,7 @@ class CommandNode implements RuleNode {
   }
 
   async handle(message: RuleMessage, output: (message: RuleMessage) => void): Promise<void> {
-    const { bus, clock, counters, cancel } = this.#context;
-    const { timeoutMs } = this.#settings;
+    const { clock, counters } = this.#context;
     const device = { product: this.#settings.product(message), id: this.#settings.device(message) };
     const name = this.#settings.name(message);
     const input = this.#settings.input?.(message);
@@ -58,19 +73,35 @@ class CommandNode implements RuleNode {
       tookMs: clock.now() - begin,
     });
     counters.commands += 1;
-    let answer: BusEvent;
+    let result: DeviceCommandResult;
     try {
-      const topic = commandTopic(device, name);
-      const headers = { ...message.headers, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
-      answer = await bus.request(topic, input, { timeoutMs, cancel, headers });
+      result = await this.#send(message, device, name, input);
     } catch (error) {
       const { code, message: why } = ClusterError.from(error, 'internal');
       this.#publishAnswer(message, { ...about(), ok: false, code, error: why });
       throw error;
     }
-    counters.answered += 1;
-    this.#publishAnswer(message, { ...about(), ok: true, output: answer.value });
-    output({ ...message, value: answer.value });
+    const isReplied = result.status === 'replied';
+    const value = result.status === 'replied' ? result.output : result;
+    if (isReplied) counters.answered += 1;
+    this.#publishAnswer(message, { ...about(), ok: true, ...(isReplied ? { output: value } : result) });
+    output({ ...message, value });
+  }
+
+  async #send(
+    message: RuleMessage,
+    device: { product: string; id: string },
+    name: string,
+    input: unknown,
+  ): Promise<DeviceCommandResult> {
+    const { bus, cancel } = this.#context;
+    const { timeoutMs, delivery } = this.#settings;
+    if (delivery !== undefined) {
+      return servicesOf(this.#context).command(device, name, input, { ...delivery, timeoutMs, cancel });
+    }
+    const headers = { ...message.headers, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
+    const answer = await bus.request(commandTopic(device, name), input, { timeoutMs, cancel, headers });
+    return { status: 'replied', output: answer.value };
   }
 
   #publishAnswer(message: RuleMessage, value: object): void {

@@ -2,12 +2,13 @@ import { must } from '../../core/assert.js';
 import { base64ToBytes } from '../../core/base64.js';
 import { ClusterError } from '../../core/errors.js';
 import { decodeTextFile } from '../../core/text-file.js';
-import { compileRules, type RuleExtensions } from '../../rule/rule-compiler.js';
+import { compileRules, resourceFields, type RuleExtensions } from '../../rule/rule-compiler.js';
 import type { CompiledRule } from '../../rule/rule-reader.js';
 import type { RuleTable } from '../../rule/state/rule-host.js';
 import type { ResourceDocument, ResourceKind } from '../../spi/resource-kind.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { startRunner } from '../rules/node-runners.js';
+import { serveRules } from '../rules/rule-service.js';
 import { readTable } from '../rules/rule-tables.js';
 
 /** The kind `rule`. Its fields are those of a rule file. */
@@ -17,15 +18,18 @@ export function createRuleKind(
   exists: (id: string) => boolean,
 ): ResourceKind {
   const { clock } = node.parts;
+  const served = serveRules(node);
+  served.extend(extensions);
+  const { steps = {}, functions = {} } = extensions;
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
   const compile = (document: ResourceDocument): CompiledRule => {
-    const source = { file: `rule/${document.name}`, text: document.source, otherFields: ['kind', 'nodes', 'needs'] };
-    const result = compileRules([source], clock, extensions);
+    const source = { file: `rule/${document.name}`, text: document.source, otherFields: resourceFields };
+    const result = compileRules([source], clock, { ...served.language, steps, functions });
     if (result.kind === 'rules') return must(result.rules[0], 'the rule of a document');
-    const details = result.faults.map(({ line, column, expected, found }) => ({
+    const details = result.faults.map(({ line, column, expected, found, example = '' }) => ({
       line,
       column,
-      message: `expected ${expected}, found ${found}`,
+      message: `expected ${expected}, found ${found}; example: ${example}`,
     }));
     throw new ClusterError('invalid-options', details.map(({ message }) => message).join('; '), { details });
   };

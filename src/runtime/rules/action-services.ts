@@ -45,6 +45,14 @@ class ActionServices implements RuleServices {
     return this.#node.rpc.invoke(service, method, input, options);
   }
 
+  command(
+    ...[device, name, input, { cancel, ...options }]: Parameters<RuleServices['command']>
+  ): ReturnType<RuleServices['command']> {
+    const abort = new AbortController();
+    const unlisten = cancel.listen(() => abort.abort());
+    return this.#node.devices.command(device, name, input, { ...options, signal: abort.signal }).finally(unlisten);
+  }
+
   async append(name: string, { value, ...options }: RuleOutput): Promise<number> {
     // One handle for each stream keeps the events in order.
     const opening = this.#streams.get(name) ?? this.#node.streams.open(name);
@@ -57,8 +65,8 @@ class ActionServices implements RuleServices {
     }
   }
 
-  forward(name: string): Promise<void> {
-    return Promise.reject(new ClusterError('not-found', `there is no bridge ${name}`));
+  forward(name: string, { topic, value, ...options }: RuleOutput): Promise<void> {
+    return this.#node.bridges.send(name, topic, value, options);
   }
 
   map(name: string): SharedMap {

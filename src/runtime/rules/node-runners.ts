@@ -1,3 +1,4 @@
+import type { RuleExtensions } from '../../rule/rule-compiler.js';
 import type { CompiledRule } from '../../rule/rule-reader.js';
 import { RuleRunner } from '../../rule/rule-runner.js';
 import type { RuleRunnerOptions, RuleStats } from '../../rule/runner-options.js';
@@ -7,6 +8,7 @@ import { CounterMetrics, type CounterReading } from '../counter-metrics.js';
 import { actionServicesOf } from './action-services.js';
 import { createLocalHost } from './local-host.js';
 import { joinRuleCluster } from './rule-cluster.js';
+import { serveRules } from './rule-service.js';
 
 /** Rules that run on a node, with their metrics. */
 export interface StartedRunner {
@@ -42,17 +44,24 @@ export function nodeRunners(node: ClusterNode): NodeRunners {
 export async function startRunner(
   node: ClusterNode,
   rules: readonly CompiledRule[],
-  options: RuleRunnerOptions = {},
+  options: RuleRunnerOptions & RuleExtensions = {},
   ownHost: Partial<RuleHost> = {},
 ): Promise<StartedRunner> {
   const { bus, parts } = node;
   const { runners, host } = nodeRunners(node);
   const deps = { bus, clock: parts.clock, logger: parts.logger, services: actionServicesOf(node) };
   const runner = new RuleRunner({ ...deps, host: { ...host, ...ownHost } }, rules, options);
-  await runner.start();
+  const served = serveRules(node);
+  served.extend(options);
+  const hide = served.add(runner, { ...host, ...ownHost });
+  await runner.start().catch((error: unknown) => {
+    hide();
+    throw error;
+  });
   runners.add(runner);
   const metrics = new CounterMetrics(parts, readIfChanged(runner));
   const stop = async (reason?: 'deleted'): Promise<void> => {
+    hide();
     await runner.stop(reason);
     if (runners.delete(runner)) metrics.stop();
   };

@@ -1,0 +1,59 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import {
+  type CancelTimer,
+  type Clock,
+  type MonotonicMs,
+  toMonotonicMs,
+  toWallMs,
+  type WallMs,
+} from '../../../core/clock.js';
+
+/** A clock that jumps from timer to timer. A rule has one timer for all its keys, so a sorted list is enough. */
+export class TrialClock implements Clock {
+  readonly #timers: { readonly at: number; readonly fire: () => void }[] = [];
+  readonly #startMs: number;
+  #now = 0;
+
+  constructor(startMs: number) {
+    this.#startMs = startMs;
+  }
+
+  now(): MonotonicMs {
+    return toMonotonicMs(this.#now);
+  }
+
+  wallMs(): WallMs {
+    return toWallMs(this.#startMs + this.#now);
+  }
+
+  setTimer(at: MonotonicMs, fire: () => void): CancelTimer {
+    const timer = { at: Math.max(at, this.#now), fire };
+    this.#timers.splice(this.#timers.findLastIndex((other) => other.at <= timer.at) + 1, 0, timer);
+    return () => {
+      if (this.#timers.includes(timer)) this.#timers.splice(this.#timers.indexOf(timer), 1);
+    };
+  }
+
+  afterTurn(run: () => void): void {
+    this.setTimer(this.now(), run);
+  }
+
+  /** True if something is planned for a second from now or later. */
+  get hasPlans(): boolean {
+    return this.#timers.some(({ at }) => at >= this.#now + 1000);
+  }
+
+  /** Fires the timers up to this time, and lets promises settle after each. The time never goes back. */
+  async runTo(wallMs: number, isOver: () => boolean): Promise<void> {
+    const end = Math.max(this.#now, wallMs - this.#startMs);
+    await nextTurn();
+    for (let next = this.#timers[0]; next !== undefined && next.at <= end; next = this.#timers[0]) {
+      if (isOver()) return;
+      this.#timers.shift();
+      this.#now = next.at;
+      next.fire();
+      await nextTurn();
+    }
+    this.#now = end;
+  }
+}

@@ -1,0 +1,124 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createProgram } from '../../src/cli/commands.js';
+import { createNode } from '../../src/runtime/create-node.js';
+import { checkRules, startRules } from '../../src/runtime/node-rules.js';
+import { findAllBlocks } from '../docs/snippets.js';
+import { KeptTerminal, makeCommandLine } from './cli-fixture.js';
+
+const rule =
+  'name: warm\nfrom: /küche/温度/{id}\nwhere: >-\n  value.t > 30 &&\n  id != "ß"\neveryMs: 10\nselect:\n  t: value.t\nto: /heiß/{id}\n';
+const alarm = 'name: hot\nfrom: /room/{id}\neach: id\nalarm: { raise: value.temperature > 30, repeat: 1h }';
+const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
+
+const readable: Readonly<Record<string, string | Buffer>> = {
+  'a byte order mark': `\ufeff${rule}`,
+  CRLF: rule.replaceAll('\n', '\r\n'),
+  CR: rule.replaceAll('\n', '\r'),
+  'UTF-16 and CRLF': utf16(`\ufeff${rule.replaceAll('\n', '\r\n')}`),
+  'UTF-16 without a mark': utf16(rule),
+  'big-endian UTF-16': utf16(`\ufeff${rule}`).swap16(),
+  'tabs after the names': rule.replaceAll(': ', ':\t'),
+  'names in capitals': `${rule.replaceAll(/^\w+:/gm, (name) => name.toUpperCase())}Placement: SPREAD`,
+  underscores: rule.replace('everyMs', 'every_ms'),
+  'dashes around it': `---\n${rule}---\n# the end\n`,
+};
+
+const refused: readonly (readonly [string, string | Buffer, RegExp])[] = [
+  ['tabs in the indentation', rule.replace('  t:', '\tt:'), /:8:1: expected spaces, because YAML allows no tabs/],
+  ['Windows-1252', Buffer.from(rule, 'latin1'), /:2:9: expected a file in UTF-8/],
+  ['curly quotes', rule.replace('"ß"', '“ß”'), /:5:9: expected straight quotes/],
+];
+
+let folder = '';
+
+describe('scalebus rule', () => {
+  const [cool, , printed, , replay] = findAllBlocks('docs/guide/rule-tools.md').map(({ text }) => text.trim());
+  before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-rule-'))));
+  after(() => rmSync(folder, { recursive: true }));
+
+  for (const [what, content] of Object.entries(readable)) {
+    it(`reads a file with ${what}, and so does a node`, async () => {
+      assert.match(
+        await run(0, 'try', save(content), '--event', '/küche/温度/é {"t":31}'),
+        /publish \/heiß\/é \{"t":31\}/,
+      );
+      await checkRules(createNode(), [save(content)]);
+    });
+  }
+
+  for (const [what, content, reason] of refused) {
+    it(`refuses a file with ${what} with the reason, and so does a node`, async () => {
+      assert.match(await run(2, 'try', save(content)), reason);
+      await assert.rejects(checkRules(createNode(), [save(content)]), reason);
+    });
+  }
+
+  it('prints what the guide shows', async () => {
+    const output = await run(
+      0,
+      'try',
+      save(cool),
+      '--event',
+      '/room/a {"temperature":29}',
+      '--event',
+      '/room/b {"temperature":31}',
+    );
+    assert.equal(output.replaceAll(/^[\d:.]{12}/gm, '10:00:00.000'), printed);
+    assert.match(
+      await run(0, 'try', save(alarm), '--replay', save(replay, 'day')),
+      /10:01:00.000 +publish .*"change":"seen"/,
+    );
+  });
+
+  it('says what is wrong with events', async () => {
+    assert.match(await run(1, 'try', save(cool), '--event', '/room/a {}'), /No such key: temperature/);
+    assert.match(await run(0, 'try', save(cool), '--event', '/Room/a "\u202e"'), /\\u202e[^]*differs in letter case/);
+    assert.match(
+      await run(2, 'try', save(cool), '--replay', save('\n{"atMs":"noon"}', 'day')),
+      /day:2: .*atMs must be a number/,
+    );
+  });
+
+  it('replays what sub has recorded', async () => {
+    const file = join(folder, 'recorded');
+    assert.equal(await makeCommandLine().run('sub', '/*', '--count', '2', '--record', file), 0);
+    assert.match(await run(0, 'try', save('name: r\nfrom: /b\nto: /c'), '--replay', file), /publish \/c "two"/);
+  });
+
+  it('lists, shows, taps and pauses the rules of a node', async () => {
+    const node = createNode({ name: 'n', port: 0, seeds: [], logger: false });
+    await node.start();
+    const at = ['--node', node.address];
+    const reports = setInterval(() => node.bus.publish('/room/a', { temperature: 31 }), 10);
+    try {
+      assert.match(await run(0, 'ls', ...at), /no node runs a rule/);
+      await startRules(node, [save(alarm)]);
+      assert.match(await run(0, 'tap', 'hot', '--count', '5', ...at), /n \/room\/a \{"temperature":31\} -> hot held/);
+      assert.match(await run(0, 'info', 'hot', ...at), /alarm raise: value.temperature > 30/);
+      assert.match(await run(0, 'info', 'hot', 'a', ...at), /repeat: \d+ s to go/);
+      assert.equal(await run(0, 'pause', 'hot', ...at), 'hot is paused on n');
+      assert.match(await run(0, 'ls', ...at), /hot on n \(paused on n\): in \d+ = held \d+ \+ out 1/);
+      assert.equal(await run(0, 'resume', 'hot', ...at), 'hot runs on n');
+      assert.match(await run(3, 'tap', 'cold', ...at), /there is no rule cold/);
+    } finally {
+      clearInterval(reports);
+      await node.stop();
+    }
+  });
+});
+
+function save(content: string | Buffer | undefined, name = 'rule.yaml'): string {
+  writeFileSync(join(folder, name), content ?? '');
+  return join(folder, name);
+}
+
+async function run(exitCode: number, ...args: string[]): Promise<string> {
+  const terminal = new KeptTerminal();
+  const code = await createProgram(terminal).run(['rule', ...args]);
+  const output = [...terminal.lines, ...terminal.notes].join('\n');
+  assert.equal(code, exitCode, output);
+  return output;
+}
