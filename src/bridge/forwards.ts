@@ -14,6 +14,7 @@ import {
 import type { WindowItem } from '../protocol/bridge/send-window.js';
 import type { BridgeMessage } from '../spi/bridge.js';
 import type { BusEvent } from '../spi/bus.js';
+import { traceTopicHeader } from '../spi/tracing.js';
 import type { StreamEvent } from '../spi/streams.js';
 import type { Forward } from './file/read-routes.js';
 
@@ -118,7 +119,7 @@ function addressOf(match: Match, event: BusEvent, origin: string): Address {
   const isKnown = address !== undefined && forward.isFixedByTopic;
   if (isKnown && forward.headers.length === 0 && isSame(address.given, given)) return address;
   const topic = isKnown ? address.topic : forward.topic(event);
-  const headers = withoutHeaders(given, [routeHeader, fromHeader, idHeader]);
+  const headers = withoutHeaders(given, [routeHeader, fromHeader, idHeader, traceTopicHeader]);
   for (const [name, read] of forward.headers) headers[name] = read(event);
   headers[viaHeader] = [...readHops(given), loopMark(origin, topic)].join(',');
   match.address = { given, topic, key: isKnown ? address.key : keyOf(forward, event), headers };

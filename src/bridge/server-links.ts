@@ -12,6 +12,7 @@ import type {
   ReceivedMessage,
 } from '../spi/bridge.js';
 import type { BridgeParts } from './bridge-parts.js';
+import { traceBatch } from './send-spans.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Alarm, within } from './timing.js';
 
@@ -75,7 +76,9 @@ export class ServerLinks {
     const link = must(attempt.link, 'an open link');
     const send = async (): Promise<void> => {
       const sent = link.send(batch);
-      onAnswer(await (link.hasDeadlines === true ? sent : within(this.#parts.clock, this.#file.sendTimeoutMs, sent)));
+      const { bus, clock, name } = this.#parts;
+      const answer = link.hasDeadlines === true ? sent : within(clock, this.#file.sendTimeoutMs, sent);
+      onAnswer(await (bus.tracing === undefined ? answer : traceBatch(bus.tracing, name, batch, answer)));
     };
     this.#watch(attempt, send());
   }

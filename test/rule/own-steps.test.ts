@@ -63,7 +63,7 @@ describe('a rule with steps and functions of the program', () => {
       'r.yaml:4:12: expected one of name, value, found "nmae"; did you mean name?',
     ]);
     assert.deepEqual(faultsOf('name: r\nfrom: /t\n'), [
-      'r.yaml:1:1: expected a field "to", "command" or "collect", found none',
+      'r.yaml:1:1: expected an action, such as "to", "command" or "steps", found none',
     ]);
   });
 

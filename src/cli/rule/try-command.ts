@@ -93,7 +93,9 @@ function readEventFlag(text: string, toValue: (text: string | undefined) => unkn
 }
 
 async function readReplay(file: string): Promise<TrialEvent[]> {
-  return (await readText(file)).split(/\r\n?|\n/).flatMap((line, index) => {
+  const text = await readText(file);
+  if (text.trim() === '') throw new ClusterError('invalid-options', `${file} has no events`);
+  return text.split(/\r\n?|\n/).flatMap((line, index) => {
     try {
       return line.trim() === '' ? [] : [readTrialEvent(JSON.parse(line.trim()))];
     } catch (cause) {

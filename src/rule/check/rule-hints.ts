@@ -20,6 +20,9 @@ function explainSilence(from: readonly string[], topics: readonly string[]): str
   if (from.some((text) => /(^|\/)[+#](\/|$)/.test(text))) {
     return '; + and # are wildcards of MQTT: write * and **, and /mqtt before the topic of an MQTT client';
   }
+  if (from.some((text) => text !== text.normalize())) {
+    return '; an accent in it is a separate character: type the topic again';
+  }
   const patterns = from.flatMap((text) => parsePattern(text)).map(({ segments }) => segments);
   for (const [why, isNear] of nearMisses) {
     const topic = topics.find((one) => patterns.some((pattern) => isNear(pattern, topicToSegments(one))));

@@ -133,13 +133,19 @@ export class NodeTracing implements Tracing {
         attributes,
       }));
     };
+    // What follows a send finds it in the headers. Batches and timers that the send starts also work for other events.
+    const isSending = kind === 'producer' || kind === 'client';
     const context = { traceparent: `00-${traceId}-${spanId}-01`, ...sdk?.headers };
     return {
       headers: addHeaders(
         work.headers ?? {},
         origin === undefined ? context : { ...context, [traceTopicHeader]: origin },
       ),
-      run: (run) => runToEnd(() => this.#storage.run(span, () => (sdk === undefined ? run() : sdk.enter(run))), end),
+      run: (run) =>
+        runToEnd(
+          () => (isSending ? run() : this.#storage.run(span, () => (sdk === undefined ? run() : sdk.enter(run)))),
+          end,
+        ),
       end,
     };
   }
