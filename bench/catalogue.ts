@@ -2,6 +2,7 @@
 import { gatewayBench } from './gateway/suite.js';
 import type { Bench } from './harness/run.js';
 import { logBench } from './log/suite.js';
+import { bridgeBench } from './bridge/suite.js';
 import { objectsBench } from './objects/suite.js';
 import { registryBench } from './registry/suite.js';
 import { busBench } from './suite/bus.js';
@@ -30,6 +31,7 @@ export const benches: readonly Bench[] = [
   logBench,
   objectsBench,
   gatewayBench,
+  bridgeBench,
   microBench,
 ];
 

@@ -1,5 +1,6 @@
+import { isPlainObject } from '../core/data.js';
 import { toJson } from '../core/plain-json.js';
-import { textToBytes } from '../core/text.js';
+import { textInto, utf8Length } from '../core/text.js';
 import { matchesSegments, readCaptures, segmentToText, topicToSegments } from '../core/topic.js';
 import {
   fromHeader,
@@ -12,6 +13,7 @@ import {
   withoutHeaders,
 } from '../protocol/bridge/marks.js';
 import type { WindowItem } from '../protocol/bridge/send-window.js';
+import { shortLivedBytes } from '../protocol/mqtt/short-lived-bytes.js';
 import type { BridgeMessage } from '../spi/bridge.js';
 import type { BusEvent } from '../spi/bus.js';
 import { traceTopicHeader } from '../spi/tracing.js';
@@ -136,5 +138,18 @@ function isSame(left: Texts, right: Texts): boolean {
 function toPayload(value: unknown): Uint8Array {
   if (value instanceof Uint8Array) return value;
   if (value === undefined) return new Uint8Array(0);
-  return textToBytes(typeof value === 'string' ? value : toJson(value));
+  if (typeof value === 'string') return textToPayload(value);
+  // Several times faster without the conversions of `toJson`.
+  return textToPayload(isPlainJson(value) ? JSON.stringify(value) : toJson(value));
+}
+
+function isPlainJson(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return typeof value !== 'bigint';
+  return (Array.isArray(value) || isPlainObject(value)) && Object.values(value).every(isPlainJson);
+}
+
+function textToPayload(text: string): Uint8Array {
+  const bytes = shortLivedBytes(utf8Length(text));
+  textInto(text, bytes);
+  return bytes;
 }

@@ -44,6 +44,8 @@ export interface BrokerLimits {
   readonly slots?: number;
   /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. @defaultValue 'round-robin' */
   readonly sharedStrategy?: 'round-robin' | 'random' | 'local-first' | 'oldest' | 'by-key' | 'least-pending';
+  /** What the acknowledgement of a message waits for. `handled`: also for programs, streams and bridges that take it. @defaultValue 'delivered' */
+  readonly confirm?: 'delivered' | 'handled';
   /** Time over which a node that stops disconnects its clients, in milliseconds; up to 10000. @defaultValue 2000 */
   readonly moveClientsMs?: number;
 }
@@ -62,6 +64,7 @@ export function resolveBrokerLimits(given: BrokerLimits): ResolvedBrokerLimits {
   }
   checkWord('option whenFull', resolved.whenFull, new Set(['drop-oldest', 'drop-newest']));
   checkWord('option sharedStrategy', resolved.sharedStrategy, new Set(['round-robin', ...groupStrategies]));
+  checkWord('option confirm', resolved.confirm, new Set(['delivered', 'handled']));
   return resolved;
 }
 
@@ -86,6 +89,7 @@ const defaults: Required<BrokerLimits> = {
   sessionCopies: 2,
   slots: 256,
   sharedStrategy: 'round-robin',
+  confirm: 'delivered',
   moveClientsMs: 2000,
 };
 

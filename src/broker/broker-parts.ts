@@ -36,6 +36,7 @@ export function startBrokerParts(
     clock,
     counters,
     isAlone,
+    confirm: limits.confirm,
     onRetained: (topic) => retained.onReplaced(topic),
     onProgramMessage: (message) => void routes.takeFromBus(message),
   });

@@ -18,6 +18,7 @@ export interface BusRoutesDeps {
   readonly clock: Clock;
   readonly counters: BrokerCounters;
   readonly isAlone: () => boolean;
+  readonly confirm: 'delivered' | 'handled';
   /** The clients of this node get a new retained message. */
   readonly onRetained: (topic: string) => void;
   /** A program has published a message. One broker of the cluster gets this call. */
@@ -102,13 +103,20 @@ export class BusRoutes {
 
   #send(busTopic: string, message: Message, options: PublishOptions): Outcome {
     const { bus, isAlone, counters } = this.#deps;
-    if (message.qos === 0 || isAlone()) return judge(bus.publish(busTopic, message.payload, options), this.#reached);
-    const confirmed = bus.publishConfirmed(busTopic, message.payload, options);
+    const waits = this.#deps.confirm === 'handled';
+    if (message.qos === 0 || (isAlone() && !waits)) {
+      return judge(bus.publish(busTopic, message.payload, options), this.#reached);
+    }
+    const confirmed = bus.publishConfirmed(
+      busTopic,
+      message.payload,
+      waits ? { ...options, level: 'handled', timeoutMs: 30_000 } : options,
+    );
     // Published already: the count is that of this node.
     const reached = this.#reached;
     return confirmed.then((report) => {
       counters.unconfirmed += report.missing.length;
-      return judge(report, reached);
+      return waits && report.missing.length + report.dropped > 0 ? codes.unspecified : judge(report, reached);
     }, toCode);
   }
 

@@ -1,3 +1,4 @@
+import { bridgeScenario } from './bridge/bridge-scenario.js';
 import { sessionsScenario } from './broker/sessions-scenario.js';
 import { busScenario } from './bus/bus-scenario.js';
 import { edgeScenario } from './edge/edge-scenario.js';
@@ -36,6 +37,7 @@ export const simScenarios: readonly SimScenario[] = [
   streamScenario,
   copiesScenario,
   edgeScenario,
+  bridgeScenario,
   jobScenario,
   sessionsScenario,
   placementScenario,

@@ -106,13 +106,16 @@ function findNamed(node: unknown, message: string, isRoot = false): Mention | un
 /** The YAML of a resource for people. Secrets become `!hidden`, which `apply` refuses. */
 export function showResource({ id, source }: StoredResource): string {
   // The key of a rule is an expression.
-  if (id.startsWith('rule/') || !/key|pass|secret|token|authorization|@/i.test(source)) return source;
+  if (id.startsWith('rule/') || !/key|pass|secret|token|authorization|credentials|@|=/i.test(source)) return source;
   let text = '';
   let done = 0;
   visit(parseDocument(source, yamlOptions), {
-    Pair: (_key, { key, value }) => {
-      if (!isScalar(value) || value.tag === '!file' || !value.range) return;
-      if (!secretName.test(String(key)) && !urlWithPassword.test(value.source ?? '')) return;
+    Scalar: (place, value, path) => {
+      if (place === 'key' || value.tag === '!file' || !value.range) return;
+      const names = path.flatMap((node) => (isPair(node) ? [String(node.key)] : [])).join('.');
+      // The key of a forward is an expression too.
+      const hasSecretName = secretName.test(names) && names !== 'forwards.key';
+      if (!hasSecretName && !urlWithPassword.test(value.source ?? '')) return;
       const [start, end] = value.range;
       text += `${source.slice(done, start)}!hidden secret${source[end - 1] === '\n' ? '\n' : ''}`;
       done = end;
@@ -121,5 +124,5 @@ export function showResource({ id, source }: StoredResource): string {
   return text + source.slice(done);
 }
 
-const secretName = /(?:key|password|passwordHash|passphrase|secret|token|authorization)$/i;
-const urlWithPassword = /^[\w:+]{1,30}\/\/[^/:@]*:[^@]*@/;
+const secretName = /(?:key|password|passwordHash|passphrase|secret|token|authorization|credentials)$/i;
+const urlWithPassword = /^[\w:+-]{1,30}\/\/(?:[^/:]*:[^@]*@|.*[?&](?:p|[\w-]{0,30}(?:key|password|secret|token))=)/i;

@@ -233,6 +233,7 @@ const mqttBrokerKinds: Kinds = {
   sessionCopies: count,
   slots: count,
   sharedStrategy: text,
+  confirm: text,
   moveClientsMs: count,
 };
 

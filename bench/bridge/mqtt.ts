@@ -1,0 +1,133 @@
+/** A client publishes to a broker with a bridge. The target is a mosquitto, at which a subscriber checks number and order. */
+import type { ChildProcess } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Crew } from '../harness/agents.js';
+import { until } from '../harness/clock.js';
+import type { Round } from '../harness/lines.js';
+import { startMosquitto } from '../harness/mosquitto.js';
+import { freePort } from '../harness/ports.js';
+import type { BenchOptions } from '../options.js';
+import { LoadClient } from './load-client.js';
+
+/** `alone`: the client publishes to the target itself. */
+type Source = 'scalebus' | 'scalebus 5' | 'mosquitto' | 'alone';
+
+/** The connect timeout in the failover cases. */
+export const timeoutMs = 1000;
+
+/** All contenders, one after the other. For a backlog, the target is stopped until the source has every message. */
+export async function measureRates({ smoke, peers }: BenchOptions, isBacklog: boolean): Promise<Round> {
+  const rateOf = (source: Source): Promise<number> =>
+    withLab((lab) => measureRate(lab, source, smoke ? 1000 : 100_000, isBacklog && source !== 'alone'));
+  const opsPerSec = await rateOf('scalebus');
+  const alone = await rateOf('alone');
+  const figures = { 'target alone /s': alone, 'of the target': opsPerSec / alone };
+  if (smoke || !peers.some((peer) => peer === 'all' || peer === 'mosquitto')) return { opsPerSec, figures };
+  const mosquitto = await rateOf('mosquitto');
+  return {
+    opsPerSec,
+    figures: {
+      ...figures,
+      'mosquitto /s': mosquitto,
+      'of mosquitto': opsPerSec / mosquitto,
+      'MQTT 5 with ids /s': await rateOf('scalebus 5'),
+    },
+  };
+}
+
+async function measureRate(lab: Lab, source: Source, count: number, isBacklog: boolean): Promise<number> {
+  const { port, server, reader } = await lab.target();
+  const writer = lab.client(await startSource(lab, source, port));
+  const warm = count / 2;
+  await writer.publish(warm);
+  await until('the first messages', () => reader.received >= warm, 60_000);
+  if (isBacklog) {
+    server.kill('SIGSTOP');
+    await writer.publish(count);
+    server.kill('SIGCONT');
+  }
+  const startMs = performance.now();
+  if (!isBacklog) await writer.publish(count);
+  await until('all messages', () => reader.received >= warm + count, 60_000);
+  if (!reader.isInOrder) throw new Error(`${source} has lost, repeated or swapped messages`);
+  return (1000 * count) / (reader.lastMs - startMs);
+}
+
+async function startSource(lab: Lab, source: Source, target: number): Promise<number> {
+  const address = `127.0.0.1:${target}`;
+  if (source === 'alone') return target;
+  if (source === 'mosquitto') {
+    return (await lab.mosquitto(['connection up', `address ${address}`, 'topic plant/# out 1'])).port;
+  }
+  return lab.node({ server: `tcp://${address}`, connect_timeout: '1m', proto_ver: source === 'scalebus' ? 4 : 5 });
+}
+
+/** The time from the signal to the first message at the second server. */
+export function measureFailover(signal: NodeJS.Signals): Promise<Round> {
+  return withLab(async (lab) => {
+    const [first, second] = [await lab.target(), await lab.target()];
+    const server = [first, second].map(({ port }) => `tcp://127.0.0.1:${port}`);
+    const writer = lab.client(await lab.node({ server, connect_timeout: `${timeoutMs}ms` }));
+    await writer.publish(1);
+    await until('the first server', () => first.reader.received > 0);
+    const startMs = performance.now();
+    first.server.kill(signal);
+    await writer.publish(1);
+    await until('the second server', () => second.reader.received > 0);
+    return { figures: { 'failover ms': second.reader.lastMs - startMs } };
+  });
+}
+
+async function withLab<Result>(work: (lab: Lab) => Promise<Result>): Promise<Result> {
+  const lab = new Lab();
+  try {
+    return await work(lab);
+  } finally {
+    await lab.end();
+  }
+}
+
+class Lab {
+  readonly #folder = mkdtempSync(join(tmpdir(), 'scalebus-bridge-'));
+  readonly #crew = new Crew();
+  readonly #ends: (() => unknown)[] = [];
+
+  async mosquitto(lines: readonly string[] = []): Promise<{ port: number; server: ChildProcess }> {
+    const port = await freePort();
+    const server = await startMosquitto(this.#folder, port, ['max_inflight_messages 1000', ...lines]);
+    this.#ends.push(() => server.kill('SIGKILL'));
+    return { port, server };
+  }
+
+  async target() {
+    const started = await this.mosquitto();
+    const reader = this.client(started.port);
+    await reader.subscribe();
+    return { ...started, reader };
+  }
+
+  async node(fields: Record<string, unknown>): Promise<number> {
+    const port = await freePort();
+    await this.#crew.add({
+      name: 'source',
+      module: 'bench/bridge/source-node.ts',
+      role: 'node',
+      options: { port, data: join(this.#folder, 'data'), fields },
+    });
+    return port;
+  }
+
+  client(port: number): LoadClient {
+    const client = new LoadClient(port);
+    this.#ends.push(() => client.close());
+    return client;
+  }
+
+  async end(): Promise<void> {
+    for (const end of this.#ends) end();
+    await this.#crew.stop();
+    rmSync(this.#folder, { recursive: true, force: true });
+  }
+}
