@@ -43,12 +43,11 @@ export class LoadClient {
       },
     );
     // A lost connection shows as missing messages.
-    this.#socket = connect({ port, host: '127.0.0.1', noDelay: true }).on('error', ignore);
-    this.#socket.on('data', (bytes: Buffer) => {
-      this.#machine.receive(0, new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
-      this.lastMs = performance.now();
-      this.#write();
-    });
+    const onread = {
+      buffer: new Uint8Array(1 << 20),
+      callback: (length: number, bytes: Uint8Array) => this.#read(bytes.subarray(0, length)),
+    };
+    this.#socket = connect({ port, host: '127.0.0.1', noDelay: true, onread }).on('error', ignore);
   }
 
   async subscribe(): Promise<void> {
@@ -67,6 +66,15 @@ export class LoadClient {
 
   close(): void {
     this.#socket.destroy();
+  }
+
+  /** Reads once in a millisecond. Waking up for each packet would take a core from the contenders. */
+  #read(bytes: Uint8Array): false {
+    this.#machine.receive(0, bytes);
+    this.lastMs = performance.now();
+    this.#write();
+    setTimeout(() => this.#socket.resume(), 1);
+    return false;
   }
 
   #write(): void {

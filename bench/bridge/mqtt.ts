@@ -20,7 +20,7 @@ export const timeoutMs = 1000;
 /** All contenders, one after the other. For a backlog, the target is stopped until the source has every message. */
 export async function measureRates({ smoke, peers }: BenchOptions, isBacklog: boolean): Promise<Round> {
   const rateOf = (source: Source): Promise<number> =>
-    withLab((lab) => measureRate(lab, source, smoke ? 1000 : 100_000, isBacklog && source !== 'alone'));
+    withLab((lab) => measureRate(lab, source, smoke ? 1000 : 50_000, isBacklog && source !== 'alone'));
   const opsPerSec = await rateOf('scalebus');
   const alone = await rateOf('alone');
   const figures = { 'target alone /s': alone, 'of the target': opsPerSec / alone };

@@ -26,6 +26,7 @@ const errorCodes = {
   closed: 'link-lost',
   protocol: 'protocol',
 } as const;
+const busyInFlight = 256;
 const bufferedBytesMax = 1024 * 1024;
 
 /** Runs the MQTT client on a connection. */
@@ -66,7 +67,9 @@ export class MqttLink implements BridgeLink {
       onBytes: (bytes) => {
         this.#machine.receive(clock.now(), bytes);
         if (!this.#isDelivering && this.#inbox.hasMessages) void this.#deliverAll();
-        this.#run();
+        // Servers confirm one by one. While they have enough to do, one write in a millisecond is much cheaper than one for each answer.
+        if (this.#machine.inFlight > busyInFlight) this.#alarm.set(clock.now() + 1);
+        else this.#run();
       },
       onDrain: () => this.#run(),
       onClosed: (end) => {

@@ -78,6 +78,10 @@ export class ClientMachine<Token> {
     return Math.min(this.#limits.inFlightMax, this.#server.terms.receiveMax ?? 0xffff) - this.#inFlight.size;
   }
 
+  get inFlight(): number {
+    return this.#inFlight.size;
+  }
+
   /** True while the server owes an answer. */
   get isWaiting(): boolean {
     return this.#state === 'connecting' || this.#inFlight.size + this.#subscribing.size + this.#pings > 0;

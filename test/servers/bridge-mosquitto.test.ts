@@ -1,0 +1,226 @@
+import assert from 'node:assert/strict';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify, stripVTControlCharacters } from 'node:util';
+import { connectAsync } from 'mqtt';
+import { startMosquitto, untilListening } from '../../bench/harness/mosquitto.js';
+import { freePort } from '../../bench/harness/ports.js';
+import { createProgram } from '../../src/cli/commands.js';
+import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.js';
+import { addsUp } from '../../src/testing/bridge/bridge-checker.js';
+import { KeptTerminal } from '../cli/cli-fixture.js';
+import { lineToPattern } from '../docs/run-snippets.js';
+import { findAllBlocks } from '../docs/snippets.js';
+import { eventually, Programs } from '../integration/process-fixture.js';
+import { skipWithout } from './needs.js';
+
+const execute = promisify(execFile);
+const patienceMs = 90_000;
+const urlOf = (port: number): string => `tcp://127.0.0.1:${port}`;
+const ends: (() => unknown)[] = [];
+let folder = '';
+
+async function mosquitto(port: number, lines: readonly string[] = []): Promise<ChildProcess> {
+  const server = await startMosquitto(folder, port, lines);
+  ends.push(() => server.kill('SIGKILL'));
+  return server;
+}
+
+async function watch(port: number, filter: string, seen: { topic: string; text: string; id: unknown }[] = []) {
+  const client = await connectAsync(urlOf(port), { protocolVersion: 5, reconnectPeriod: 0 });
+  ends.push(() => client.end(true));
+  // The tests kill its server.
+  client.on('error', () => client.end(true));
+  client.on('message', (topic, payload, { properties }) =>
+    seen.push({ topic, text: payload.toString(), id: properties?.userProperties?.['scalebus-id'] }),
+  );
+  await client.subscribeAsync(filter);
+  return { client, seen };
+}
+
+async function startNode(fields: Record<string, unknown>, seeds: readonly string[] = []): Promise<ClusterNode> {
+  const node = createNode({ port: 0, seeds, data: join(folder, 'data'), logger: false });
+  ends.push(() => node.stop());
+  await node.start();
+  await node.bridges.start('up', fields);
+  return node;
+}
+
+function untilEmpty(node: ClusterNode, state: string): Promise<void> {
+  return eventually(
+    `an empty queue and the state ${state}`,
+    async () => {
+      const { counters, intake, state: current } = await node.bridges.info('up');
+      assert.ok(addsUp(counters));
+      return current === state && counters.waiting + counters.inFlight + intake.arriving === 0;
+    },
+    patienceMs,
+  );
+}
+
+function startPrograms(): Programs {
+  const programs = new Programs();
+  ends.push(() => programs.stop());
+  return programs;
+}
+
+describe('a bridge to mosquitto', function () {
+  this.timeout(300_000);
+  before(function () {
+    skipWithout(this, ['sh', '-c', 'type mosquitto >&2 && type mosquitto_sub >&2 && type openssl >&2']);
+  });
+  beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-bridge-'))));
+  afterEach(async () => {
+    for (const end of ends.splice(0).toReversed()) await end();
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  it('does what the page about failover says', async () => {
+    const ports = [await freePort(), await freePort(), await freePort()];
+    const nodePort = await freePort();
+    const [start = '', yaml = '', ...steps] = findAllBlocks('docs/guide/bridges/failover.md').map(({ text }) =>
+      text
+        .replaceAll(/188([456])/g, (_, digit: string) => String(ports[Number(digit) - 4]))
+        .replace(/\.\/plant|cloud\.yaml/, (name) => join(folder, name)),
+    );
+    const lines = start.split('\n').map((line) => line.split(' ').slice(1));
+    const broker = (index: number): ChildProcess => {
+      const server = spawn('mosquitto', lines[index] ?? [], { stdio: 'ignore' });
+      ends.push(() => server.kill('SIGKILL'));
+      return server;
+    };
+    const address = `127.0.0.1:${nodePort}`;
+    const type = async (step: number): Promise<string[]> => {
+      const terminal = new KeptTerminal();
+      for (const [program = '', ...words] of (steps[step] ?? '').split('\n').map((line) => line.split(' '))) {
+        if (program === 'scalebus') {
+          await createProgram(terminal).run([...words, '--node', address, '--timeout', '60000']);
+        } else terminal.line((await execute(program, words, { timeout: patienceMs })).stdout);
+      }
+      const shown = stripVTControlCharacters(terminal.lines.join('\n'));
+      return (steps[step + 1] ?? '')
+        .split('\n')
+        .flatMap((line) => (lineToPattern(line).test(shown) ? [] : [line, shown]));
+    };
+    const [first] = [broker(0), broker(1), broker(2)];
+    await startPrograms()
+      .runFile('node', ['src/cli/main.ts', ...(lines[3] ?? []), '--listen', address, '--seed', address])
+      .until(/plant/, 0, patienceMs);
+    await Promise.all(ports.map(untilListening));
+    writeFileSync(join(folder, 'cloud.yaml'), yaml);
+    assert.deepEqual(await type(0), []);
+    first.kill('SIGINT');
+    await once(first, 'exit');
+    assert.deepEqual(await type(2), []);
+    broker(0);
+    await eventually('the return', async () => (await type(4)).length === 0, patienceMs);
+  });
+
+  it('loses nothing while its servers are stopped, are killed, refuse and come back, and its node is killed', async () => {
+    const ports = [await freePort(), await freePort(), await freePort()] as const;
+    const [first, second] = [await mosquitto(ports[0]), await mosquitto(ports[1]), await mosquitto(ports[2])];
+    const { seen } = await watch(ports[0], '#');
+    for (const port of ports.slice(1)) await watch(port, '#', seen);
+    const fields = {
+      server: ports.map(urlOf),
+      connect_timeout: '2s',
+      probe: { every: '200ms', over: '0s' },
+      queue: { copies: 2 },
+      forwards: ['/plant/*'],
+    };
+    const home = startPrograms().run(
+      'home',
+      `import { createNode } from 'scalebus';
+      const node = createNode({ port: 0, seeds: [], data: ${JSON.stringify(join(folder, 'home'))} });
+      await node.start();
+      await node.bridges.start('up', ${JSON.stringify(fields)});
+      console.log('at', node.address);`,
+    );
+    const node = await startNode(fields, (await home.until(/^at (\S+)\n/m, 0, patienceMs)).slice(1));
+    const queue = await node.streams.open('bridge.up');
+    await eventually('the copy', async () => (await queue.info()).copy !== undefined, patienceMs);
+    let count = 0;
+    const send = (): Promise<unknown> =>
+      Promise.all(Array.from({ length: 500 }, () => node.bridges.send('up', '/plant/a', (count += 1))));
+    const arrive = async (state: string): Promise<void> => {
+      await untilEmpty(node, state);
+      await eventually('all messages', () => new Set(seen.map(({ text }) => text)).size === count, patienceMs);
+    };
+    first.kill('SIGSTOP');
+    await send();
+    await arrive('backup');
+    first.kill('SIGCONT');
+    await arrive('connected');
+    first.kill('SIGKILL');
+    await once(first, 'exit');
+    const refusing = await mosquitto(ports[0], ['allow_anonymous false']);
+    second.kill('SIGSTOP');
+    await send();
+    home.kill('SIGKILL');
+    await send();
+    await arrive('backup');
+    refusing.kill('SIGKILL');
+    await once(refusing, 'exit');
+    await mosquitto(ports[0]);
+    await arrive('connected');
+    assert.equal(new Set(seen.map(({ id }) => id)).size, count);
+    assert.equal((await node.bridges.info('up')).counters.delivered, count);
+  });
+
+  for (const more of [{ proto_ver: 4 }, { proto_ver: 5 }, { parts: 2 }]) {
+    it(`carries one topic in both directions over TLS, without a loop: ${JSON.stringify(more)}`, async () => {
+      const [plain, secure, own] = [await freePort(), await freePort(), await freePort()];
+      const pem = join(folder, 'server.pem');
+      await execute('openssl', [
+        ...'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=cloud'.split(' '),
+        '-keyout',
+        pem,
+        '-out',
+        pem,
+      ]);
+      for (const path of [folder, pem]) chmodSync(path, 0o755);
+      await mosquitto(plain, [
+        'max_packet_size 5000',
+        `listener ${secure} 127.0.0.1`,
+        `cafile ${pem}`,
+        `certfile ${pem}`,
+        `keyfile ${pem}`,
+        'require_certificate true',
+      ]);
+      const server = `tls+mqtt-tcp://127.0.0.1:${secure}`;
+      const ssl = { cacertfile: pem, certfile: pem, keyfile: pem };
+      const routes = {
+        forwards: [{ local_topic: 'a/#', prefix: 'site/' }],
+        subscription: [{ remote_topic: 'site/#', local_topic: '#' }],
+      };
+      // The certificate does not have the address of the first server.
+      const node = await startNode({
+        ...more,
+        ...routes,
+        server,
+        ssl,
+        backup_server: { server, ssl: { ...ssl, server_name: 'cloud' } },
+        backoff: '10ms',
+        ack: 'delivered',
+      });
+      await createMqttBroker(node, { listen: `127.0.0.1:${own}`, confirm: 'handled', slots: 4 }).start();
+      const [here, there] = [await watch(own, 'a/+'), await watch(plain, 'site/#')];
+      await assert.rejects(here.client.publishAsync('a/too/large', Buffer.alloc(6000), { qos: 1 }));
+      await here.client.publishAsync('a/b', 'up', { qos: 1 });
+      assert.equal((await node.bridges.info('up')).counters.delivered, 1);
+      await node.bridges.pause('up');
+      await there.client.publishAsync('site/a/b', 'down', { qos: 1 });
+      await node.bridges.resume('up');
+      await eventually('the kept message', () => here.seen.some(({ text }) => text === 'down'), patienceMs);
+      await untilEmpty(node, 'backup');
+      assert.deepEqual(
+        [...here.seen, ...there.seen].map(({ topic, text }) => `${topic} ${text}`),
+        ['a/b up', 'a/b down', 'site/a/b up', 'site/a/b down'],
+      );
+      await eventually('the metrics', () => /scalebus_bridge_messages\{.*"delivered".*\} 1/.test(node.metricsText()));
+    });
+  }
+});
