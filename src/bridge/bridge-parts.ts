@@ -61,6 +61,8 @@ export interface BridgeDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** False while the node starts or stops: its rules and listeners would miss a received message. */
+  readonly canPublish: () => boolean;
   readonly newId: () => string;
   readonly dial: (server: BridgeServer, defaultPort: number, timeoutMs: number) => Promise<Connection>;
   readonly sendReceipts: (node: string, bridge: string, receipts: readonly Receipt[]) => Promise<void>;

@@ -68,6 +68,7 @@ export class Receiver {
 
   async #deliverAll(batch: readonly ReceivedMessage[]): Promise<void> {
     for (let start = 0; start < batch.length; start += togetherMax) {
+      while (!this.#isStopped && !this.#parts.canPublish()) await pause(this.#parts.clock, 100);
       this.#checkRunning();
       await Promise.all(batch.slice(start, start + togetherMax).map((message) => this.#take(message)));
     }

@@ -83,6 +83,9 @@ function bridgeToLines(info: BridgeInfo): readonly string[] {
       ...servers.map(serverToLine),
     );
   }
+  if (info.state === 'away') {
+    lines.push('a queue has no home that runs this bridge and may send; see scalebus stream ls');
+  }
   return lines;
 }
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { pause } from '../../src/bridge/timing.js';
 import type { ReceivedMessage } from '../../src/spi/bridge.js';
 import { BridgeLab } from './bridge-lab.js';
 
@@ -48,6 +49,18 @@ describe('the subscriptions of a bridge', function () {
     failing.stop();
     assert.equal(await cluster.settle(node.bridges.replay('up')), 2);
     assert.equal((await lab.info()).received.published, 2);
+  });
+
+  it('wait for the start of their node', async () => {
+    const { lab, deliver } = await openEcho({ subscription: [{ to: '/in' }] });
+    const { cluster, node } = lab;
+    const seen: unknown[] = [];
+    node.startup.add(
+      'rules',
+      pause(node.parts.clock, 10_000).then(() => node.bus.subscribe('/in', ({ value }) => seen.push(value))),
+    );
+    await cluster.settle(deliver([message('5')]));
+    assert.deepEqual(seen, [5]);
   });
 
   it('neither take back what the bridge has sent, nor send back what it has received', async () => {

@@ -125,6 +125,19 @@ export class NodeBridges {
   }
 }
 
+/** Listeners begin when all parts of the start are ready, and get this time. */
+const listenersMs = 2000;
+
+function watchStartup(node: ClusterNode): () => boolean {
+  const { clock } = node.parts;
+  let changedMs = -Infinity;
+  node.startup.listen(() => (changedMs = clock.now()));
+  return () =>
+    node.state === 'running' &&
+    clock.now() - changedMs >= listenersMs &&
+    node.startup.parts().every(({ state }) => state !== 'starting');
+}
+
 function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: BridgePeers): BridgeDeps {
   const { clock, random, logger, deviceConnections } = node.parts;
   // Random, because many clusters with the same names may send to one server.
@@ -137,6 +150,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     clock,
     random: random.fork('bridges'),
     logger,
+    canPublish: watchStartup(node),
     newId: () => `${prefix}${(count += 1)}`,
     sendReceipts: (to, name, receipts) => peers.sendReceipts(to, name, receipts),
     dial: ({ hosts, tls }, defaultPort, timeoutMs) => {
