@@ -104,7 +104,7 @@ export class BusRoutes {
   #send(busTopic: string, message: Message, options: PublishOptions): Outcome {
     const { bus, isAlone, counters } = this.#deps;
     const waits = this.#deps.confirm === 'handled';
-    if (message.qos === 0 || (isAlone() && !waits)) {
+    if (message.qos === 0 || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {
       return judge(bus.publish(busTopic, message.payload, options), this.#reached);
     }
     const confirmed = bus.publishConfirmed(

@@ -182,6 +182,10 @@ export class BusCore implements EventBus {
     );
   }
 
+  staysLocal(topic: string, options: PublishOptions): boolean {
+    return this.#publisher.staysLocal(topic, options);
+  }
+
   async publishFrom(topic: string, source: EventSource, options: PublishFromOptions = {}): Promise<PublishFromReport> {
     const capacity = this.#capacity;
     const publishOptions = toPublishOptions(options);

@@ -77,6 +77,17 @@ export class Publisher {
       : { ...emptyReceipt, local, dropped: recipients.receipt.local - local };
   }
 
+  staysLocal(topic: string, options: PublishOptions): boolean {
+    // A hook may change the topic.
+    if (this.#deps.hooks.onPublish !== undefined) return false;
+    const route = this.#outlet?.find(this.#delivery.find(topic).topic);
+    return (
+      route === undefined ||
+      route.empty ||
+      (route.isPlain && route.receipt.nodes === 0 && !isElecting([], route, options))
+    );
+  }
+
   broadcast(pattern: string, value: unknown, options: PublishOptions): Receipt {
     if (options !== noOptions) checkPublishOptions(options);
     const patterns = parsePattern(pattern);

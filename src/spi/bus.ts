@@ -20,6 +20,8 @@ export interface BusApi {
    * not confirm.
    */
   publishConfirmed(topic: string, value: unknown, options?: ConfirmOptions): Promise<ConfirmReport>;
+  /** True if such an event would certainly reach no other node now, so that `publish` is as safe as waiting for its delivery. */
+  staysLocal?(topic: string, options: PublishOptions): boolean;
   /**
    * Calls `handler` for each event. An error in the handler is counted and reported to `onFault`; it affects nobody
    * else.
