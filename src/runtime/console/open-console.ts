@@ -15,6 +15,7 @@ import { WatchedFiles } from '../broker/watched-files.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { NodeSecrets } from '../nodejs/node-secrets.js';
 import { type ConsoleOptions, hasLogin } from './console-options.js';
+import { readGroupMetrics } from '../processes/group-metrics.js';
 import { serveConsole } from './console-service.js';
 import { readPackedPage } from './packed-page.js';
 
@@ -62,7 +63,7 @@ export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenCon
     needsLogin: () => needsLogin,
     cookies: new SessionCookies({ node, secrets, logins, sessions }),
     routes: allRoutes({ node, clock, sample }),
-    metricsText: () => node.metricsText(),
+    metricsText: () => readGroupMetrics(node),
     page: () => (page ??= loadPage()),
   });
   const listener = new HttpListener(app);
