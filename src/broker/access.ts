@@ -4,8 +4,8 @@ import type { ConnectAttempt, DeviceRef } from '../spi/device.js';
 export interface BrokerRights {
   /** Whether the client may publish on a topic. */
   readonly mayPublish?: (topic: string) => boolean;
-  /** Whether the client may subscribe to a filter. */
-  readonly maySubscribe?: (filter: string) => boolean;
+  /** Whether the client may subscribe to a filter. A member of a `group` takes messages away from the others, so it should be allowed to read all of them. */
+  readonly maySubscribe?: (filter: string, group?: string) => boolean;
   /** Whether the client may get the messages of a topic that it subscribed to. */
   readonly mayRead?: (topic: string) => boolean;
 }

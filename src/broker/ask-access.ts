@@ -69,9 +69,9 @@ function guard(
   const protect = (name: (typeof rights)[number]): object => {
     const decide = admission[name];
     if (decide === undefined) return {};
-    const safe = (subject: unknown): boolean => {
+    const safe = (subject: unknown, group?: unknown): boolean => {
       try {
-        const answer: unknown = Reflect.apply(decide, admission, [subject]);
+        const answer: unknown = Reflect.apply(decide, admission, [subject, group]);
         if (typeof answer === 'boolean') return answer;
         // A promise would count as a yes for every topic.
         logger.error('a function of an admission must return true or false at once', { name, clientId, remote });

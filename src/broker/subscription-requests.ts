@@ -91,7 +91,7 @@ export class SubscriptionRequests {
     if (parsed === undefined) return codes.filterInvalid;
     const { filter, group } = parsed;
     if (group !== undefined && wanted.noLocal) return 'protocol-error';
-    if (rights.maySubscribe?.(filter) === false) {
+    if (rights.maySubscribe?.(filter, group) === false) {
       const fields = { clientId: session.clientId, filter: filter.slice(0, 200) };
       context.log.warn('an MQTT client may not subscribe to a filter', fields);
       return codes.notAuthorized;

@@ -17,7 +17,7 @@ export function accountToRights(access: Access, account: string): BrokerRights {
       .map(({ segments }) => ({ allows: true, action: 'subscribe', levels: segments.map(toLevel) }));
   return {
     mayPublish: (topic) => allows('publish', topic),
-    maySubscribe: (filter) => rulesToRights(rules).maySubscribe(`mqtt/${filter}`),
+    maySubscribe: (filter, group) => rulesToRights(rules).maySubscribe(`mqtt/${filter}`, group),
     mayRead: (topic) => allows('subscribe', topic),
   };
 }

@@ -22,17 +22,21 @@ export function findLevels(filter: string): readonly string[] | undefined {
 
 /** The rights that rules give. The first rule that matches decides, and without a match the answer is no. */
 export function rulesToRights(rules: () => readonly TopicRule[]): Required<BrokerRights> {
-  const decide = (action: TopicRule['action'], topic: string): boolean => {
+  const decide = (action: TopicRule['action'], topic: string, isShared = false): boolean => {
     const levels = topic.split('/');
     for (const rule of rules()) {
       if (rule.action !== action && rule.action !== 'all') continue;
-      // A filter is granted if some of its topics are allowed. `mayRead` then holds back the others.
-      if (matches(rule.levels, levels, rule.allows ? 'some' : 'all')) return rule.allows;
+      // A filter is granted if some of its topics are allowed. `mayRead` then holds back the others. A shared one needs all of them.
+      if (matches(rule.levels, levels, rule.allows === isShared ? 'all' : 'some')) return rule.allows;
     }
     return false;
   };
   const mayRead = (topic: string): boolean => decide('subscribe', topic);
-  return { mayPublish: (topic) => decide('publish', topic), maySubscribe: mayRead, mayRead };
+  return {
+    mayPublish: (topic) => decide('publish', topic),
+    maySubscribe: (filter, group) => decide('subscribe', filter, group !== undefined),
+    mayRead,
+  };
 }
 
 /** Says whether a rule has some, or all, of the topics of a filter. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { aclFileToRights, readAclFile } from '../../../src/broker/access/acl-file.js';
 import { matchesFilter } from '../../../src/protocol/mqtt/topic-filter.js';
+import { BrokerFixture } from '../broker-fixture.js';
 
 function rightsOf(text: string, user?: string, clientId = 'c1'): ReturnType<typeof aclFileToRights> {
   const file = readAclFile(text);
@@ -16,7 +17,21 @@ describe('an ACL file', () => {
     assert.deepEqual(topics.filter(rightsOf(text).mayRead), ['news']);
     assert.deepEqual(topics.filter(rightsOf(text, 'ben').mayPublish), ['own/c1/a b', 'ben/in']);
     assert.deepEqual(topics.filter(rightsOf(text, 'anna b').mayRead), ['news', 'own/c1/a b', 'ben/in']);
-    assert.deepEqual(['#', 'secret/+', '+/x'].filter(rightsOf(text, 'anna b').maySubscribe), ['#', '+/x']);
+    assert.deepEqual(
+      ['#', 'secret/+', '+/x'].filter((filter) => rightsOf(text, 'anna b').maySubscribe(filter)),
+      ['#', '+/x'],
+    );
+  });
+
+  it('keeps a client out of a shared subscription whose messages it could take and not read', async () => {
+    const rights = rightsOf('topic read own/#\ntopic deny own/secret');
+    const fixture = await new BrokerFixture({ authenticate: () => ({ kind: 'admitted', ...rights }) }).start();
+    const client = await fixture.connect('c');
+    const subscriptions = ['#', '$share/g/#', '$queue/+/a', '$share/g/own/+', '$share/g/own/a/#'].map((topic) => ({
+      topic,
+      qos: 0 as const,
+    }));
+    assert.deepEqual(await client.say({ cmd: 'subscribe', messageId: 1, subscriptions }), ['suback 0,135,135,135,0']);
   });
 
   it('gives nothing to names that are wildcards or levels', () => {
