@@ -99,7 +99,9 @@ class CommandNode implements RuleNode {
     if (delivery !== undefined) {
       return servicesOf(this.#context).command(device, name, input, { ...delivery, timeoutMs, cancel });
     }
-    const headers = { ...message.headers, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
+    // The gateway reads `wait`, so it must not come from the event.
+    const { wait: _, ...passed } = message.headers;
+    const headers = { ...passed, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
     const answer = await bus.request(commandTopic(device, name), input, { timeoutMs, cancel, headers });
     return { status: 'replied', output: answer.value };
   }

@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
 import { firstValueFrom } from 'rxjs';
 import { createMqttBroker, createNode } from '../../../src/index.js';
@@ -23,11 +26,13 @@ describe('the trace of a message of an MQTT device', () => {
     alarm: 'each: id\nalarm: { raise: value.properties.t > 30 }',
   })) {
     it(`goes through a ${kind} rule on another node, to its command and its bridge`, async () => {
+      const data = mkdtempSync(join(tmpdir(), 'scalebus-trace-'));
       const web = await startWebServer([]);
       const gateway = createNode({ name: 'gateway', port: 0, seeds: [], logger: false });
       await gateway.start();
       const rules = createNode({
         name: 'rules',
+        data,
         port: 0,
         seeds: [gateway.address],
         joinTimeoutMs: 20_000,
@@ -69,6 +74,7 @@ describe('the trace of a message of an MQTT device', () => {
       } finally {
         await Promise.all([rules.stop(), gateway.stop()]);
         web.close();
+        rmSync(data, { recursive: true });
       }
     });
   }
