@@ -243,6 +243,7 @@ function writeRefusal(terms: ClientTerms, kind: 'puback' | 'pubrec', packetId: n
 
 /** One reason code for what the gateway and the broker did with a message. */
 function joinOutcomes(outcome: MessageOutcome, code: number, { level }: ClientTerms): number {
+  if (outcome === 'not-authorized') return codes.notAuthorized;
   if (outcome === 'retry') return codes.busy;
   if (outcome === 'overloaded') return level === 5 ? codes.quota : codes.busy;
   if (code !== codes.noSubscribers) return code;

@@ -27,6 +27,7 @@ import {
 } from './guest-commands.js';
 import { readVariable, resolveNodeConfig, type NodeFlags } from './node-config.js';
 import { addOperationsCommands } from './operations/add-operations-commands.js';
+import { addProtocolCommands } from './protocols/protocol-commands.js';
 import { readPairs } from './read-pairs.js';
 import { runNode } from './node-command.js';
 import { addRuleCommands } from './rule/rule-commands.js';
@@ -115,6 +116,7 @@ function buildCommands(context: CommandContext): Command {
   addBridgeCommands(program, parts);
   addBrokerCommands(program, parts);
   addOperationsCommands(program, parts, terminal);
+  addProtocolCommands(program, terminal);
   return program;
 }
 

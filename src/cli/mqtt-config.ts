@@ -11,6 +11,8 @@ export interface MqttSources {
   readonly listen: { readonly value: string; readonly from: string } | undefined;
   readonly passwords: string | undefined;
   readonly aclFile: string | undefined;
+  /** The devices speak JetLinks' protocol, which has its own login. */
+  readonly hasJetLinks: boolean;
   readonly insecure: boolean;
   readonly file: ConfigFile | undefined;
 }
@@ -20,6 +22,7 @@ export function resolveMqttConfig({
   listen,
   passwords,
   aclFile,
+  hasJetLinks,
   insecure,
   file,
 }: MqttSources): MqttBrokerOptions | undefined {
@@ -33,12 +36,20 @@ export function resolveMqttConfig({
       ? undefined
       : [{ kind: 'password-file', file: passwords } as const, written?.logins ?? []].flat();
   const flags = withoutUndefined({ listen: listen && toUrls(listen), logins, aclFile });
-  const options = { devices: true, insecure, ...written, ...flags };
+  const given = { devices: true, insecure, ...written, ...flags };
+  const options = hasJetLinks ? withJetLinksLogin(given) : given;
   check(
     options,
     listen === undefined ? 'mqttBroker has a listener' : `${listen.from} is ${JSON.stringify(listen.value)}`,
   );
   return options;
+}
+
+function withJetLinksLogin(options: MqttBrokerOptions): MqttBrokerOptions {
+  const { insecure, logins } = options;
+  return insecure === true && logins === undefined
+    ? options
+    : { ...options, logins: [{ kind: 'jetlinks' } as const, logins ?? []].flat() };
 }
 
 /** A mistake is reported before the node starts. */

@@ -275,7 +275,8 @@ function findMqtt(sources: Sources, insecure: boolean): MqttBrokerOptions | unde
   const passwords =
     flags.mqttPasswords ?? readVariable(env, 'SCALEBUS_MQTT_PASSWORDS') ?? file?.findFile('mqttPasswords');
   const aclFile = flags.mqttAcl ?? readVariable(env, 'SCALEBUS_MQTT_ACL') ?? file?.findFile('mqttAcl');
-  return resolveMqttConfig({ listen: findText('mqtt', sources), passwords, aclFile, insecure, file });
+  const hasJetLinks = findDevices(sources).devices?.includes('jetlinks') === true;
+  return resolveMqttConfig({ hasJetLinks, listen: findText('mqtt', sources), passwords, aclFile, insecure, file });
 }
 
 function toProcesses(text: Given | undefined): number | 'auto' | undefined {

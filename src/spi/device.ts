@@ -128,6 +128,8 @@ export interface TransportMessage {
   readonly qos: 0 | 1 | 2;
   /** The message replaces the retained one of its topic. Only for owners that offer this feature. */
   readonly retain?: boolean;
+  /** A broker sends it also to a client that has not subscribed, for protocols whose devices rely on that. */
+  readonly isPushed?: boolean;
   /** Texts beside the payload, such as MQTT 5 user properties. Limited in number and size; the device chooses names and values. */
   readonly headers: Readonly<Record<string, string>>;
   /** Set by transports with requests. The gateway fills in the protocol's answer, or the reason of a refusal. */

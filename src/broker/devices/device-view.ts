@@ -81,9 +81,9 @@ export class DeviceView implements DeviceClient {
     this.#handlers = handlers;
   }
 
-  async send({ topic, payload, qos, headers, retain = false }: TransportMessage): Promise<void> {
+  async send({ topic, payload, qos, headers, retain = false, isPushed = false }: TransportMessage): Promise<void> {
     const filters = [...(this.#filters ?? [])].filter(([filter]) => matchesFilter(filter, topic));
-    if (filters.length === 0 || this.#grant.mayRead?.(topic) === false) {
+    if ((filters.length === 0 && !isPushed) || this.#grant.mayRead?.(topic) === false) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);

@@ -27,8 +27,11 @@ export function toJsonSchema(schema: unknown, side: 'input' | 'output', target: 
   if (typeof convert !== 'function') {
     return { description: 'It is checked by a schema that offers no Standard JSON Schema.' };
   }
+  // Otherwise one date would cost zod's whole schema.
+  const isZod = readField(readField(schema, '~standard'), 'vendor') === 'zod';
+  const options = { target, ...(isZod && { libraryOptions: { unrepresentable: 'any' } }) };
   try {
-    const { $schema: _dialect, ...rest } = JSON.parse(JSON.stringify(Reflect.apply(convert, converter, [{ target }])));
+    const { $schema: _dialect, ...rest } = JSON.parse(JSON.stringify(Reflect.apply(convert, converter, [options])));
     return rest;
   } catch (error) {
     return { description: `It is checked by a schema that JSON Schema cannot express: ${errorText(error)}` };

@@ -1,5 +1,7 @@
 import type { DeviceClient } from '../../spi/device.js';
 
+const entriesMax = 200_000;
+
 /** What a protocol remembers about the devices of each connection. It ends with the connection. */
 export class ClientMemory<T> {
   readonly #clients = new WeakMap<DeviceClient, Map<string, T>>();
@@ -13,6 +15,8 @@ export class ClientMemory<T> {
     let entries = this.#clients.get(client);
     if (entries === undefined) this.#clients.set(client, (entries = new Map()));
     entries.set(key, value);
-    if (entries.size > (client.devicesMax ?? 10_000)) entries.delete(entries.keys().next().value ?? key);
+    if (entries.size > Math.min(client.devicesMax ?? 10_000, entriesMax)) {
+      entries.delete(entries.keys().next().value ?? key);
+    }
   }
 }

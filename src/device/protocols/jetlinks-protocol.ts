@@ -46,7 +46,7 @@ export class JetLinksProtocol implements DeviceProtocol {
     const time = textToBytes(
       JSON.stringify({ messageId: body['messageId'], timestamp: Math.floor(this.#clock.wallMs()) }),
     );
-    return { kind: 'send', message: { topic: `${topic}/reply`, payload: time, qos: 0, headers: {} } };
+    return { kind: 'send', message: { topic: `${topic}/reply`, payload: time, qos: 0, headers: {}, isPushed: true } };
   }
 
   /** The client id of a device is its id. Other clients only watch. */
@@ -71,7 +71,7 @@ export class JetLinksProtocol implements DeviceProtocol {
     });
     if ('fault' in payload) return payload;
     const base = via === undefined ? `/${device.product}` : `/${via.product}/${via.id}/child`;
-    return { topic: `${base}/${device.id}/${request.what}`, payload, qos: 1, headers: {} };
+    return { topic: `${base}/${device.id}/${request.what}`, payload, qos: 1, headers: {}, isPushed: true };
   }
 
   #originOf({ device, child }: Place, { timestamp, headers }: Body, client: DeviceClient): DeviceOrigin {

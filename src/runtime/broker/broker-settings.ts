@@ -114,6 +114,7 @@ const loginKinds = {
   accounts: [{}, {}],
   certificate: [{}, {}],
   anonymous: [{}, {}],
+  jetlinks: [{}, {}],
   'password-file': [{ file: text }, {}],
   jwt: [
     {},

@@ -5,6 +5,7 @@ export type MqttLogin =
   | BrokerAuthenticate
   | { readonly kind: 'accounts' | 'certificate' | 'anonymous' }
   | { readonly kind: 'password-file'; readonly file: string }
+  | { readonly kind: 'jetlinks' }
   | JwtLogin
   | HttpLogin
   | SqlLogin;

@@ -102,7 +102,7 @@ async function openGate(plan: BrokerPlan, files: WatchedFiles, disconnect: Disco
   const revoke = (users: ReadonlySet<string | undefined>): void =>
     disconnect(({ user }) => users.has(user), 'its account has changed');
   const logins: BrokerAuthenticate[] = [];
-  for (const login of settings.logins) logins.push(await openLogin(login, { parts, files, revoke, onStop }));
+  for (const login of settings.logins) logins.push(await openLogin(login, { node, parts, files, revoke, onStop }));
   const defaultRights = aclFile === undefined ? undefined : await openAclFile(aclFile, files, disconnect);
   const { connectsPerMinuteMax } = settings.limits;
   return new ClientGate({

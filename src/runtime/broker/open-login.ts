@@ -3,6 +3,8 @@ import { accountToRights } from '../../broker/access/account-rights.js';
 import { emptyBytes } from '../../core/bytes.js';
 import type { Access } from '../../spi/access.js';
 import type { NodeParts } from '../node-parts.js';
+import type { ClusterNode } from '../cluster-node.js';
+import { createJetLinksLogin } from '../products/jetlinks-login.js';
 import { createHttpLogin } from './http-login.js';
 import type { MqttLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.js';
@@ -12,6 +14,7 @@ import type { WatchedFiles } from './watched-files.js';
 /** What logins need. */
 export interface LoginDeps {
   readonly parts: NodeParts;
+  readonly node: ClusterNode;
   readonly files: WatchedFiles;
   /** Disconnects the clients of users whose password or rights have changed. */
   readonly revoke: (users: ReadonlySet<string>) => void;
@@ -25,6 +28,7 @@ export async function openLogin(login: MqttLogin, deps: LoginDeps): Promise<Brok
   if (typeof login === 'function') return login;
   if (login.kind === 'password-file') return openPasswordFile(login.file, deps);
   if (login.kind === 'jwt') return (await import('./jwt-login.js')).createJwtLogin(login, files, parts.clock);
+  if (login.kind === 'jetlinks') return createJetLinksLogin(deps.node);
   if (login.kind === 'http') return createHttpLogin(login);
   if (login.kind === 'sql') {
     const database = await openDatabase(login, parts.logger);
