@@ -104,7 +104,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'registry/embedded': [...base, 'protocol/log', 'protocol/raft', 'protocol/registry'],
   access: base,
   'registry/external': [...base, 'protocol/registry'],
-  'bridge/ends': base,
+  'bridge/ends': [...base, 'bridge'],
   bus: [...base, 'protocol/bus'],
   'bus/lanes': [...base, 'protocol/bus', 'bus'],
   'bus/cluster': [...base, 'protocol/bus', 'bus', 'bus/lanes'],
@@ -175,9 +175,9 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     { name: /^(mysql2\/promise|pg)$/, dynamic: true },
   ],
   'bridge/ends': [
-    { name: /^node:(crypto|https?|net|tls|util|zlib)$/ },
+    { name: /^node:(crypto|http[s2]?|net|tls|util|zlib)$/ },
     { name: /^(@platformatic\/kafka|@nats-io\/.+|@redis\/client|mysql2\/promise|pg)$/, dynamic: true },
-    { name: /^(@grpc\/grpc-js$|rocketmq-client-nodejs\/|google-protobuf\/)/, dynamic: true },
+    { name: /^(rocketmq-client-nodejs\/|google-protobuf\/)/, dynamic: true },
   ],
   runtime: [
     { name: /^yaml$/, files: /\/products\// },

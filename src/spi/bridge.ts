@@ -63,12 +63,8 @@ export interface BridgeConnector {
   connect(server: BridgeServer, context: BridgeContext): Promise<BridgeLink>;
   /** Checks a server while another one is in use, and MUST NOT disturb that link. @defaultValue `connect`, then `close` */
   probe?(server: BridgeServer, context: BridgeContext): Promise<void>;
-  /** Reads stored reports of a device over a connection of its own. `context.cancel` follows when the reader stops. */
-  history?(
-    server: BridgeServer,
-    context: BridgeContext,
-    ...query: Parameters<ReadDeviceHistory>
-  ): ReturnType<ReadDeviceHistory>;
+  /** Opens a connection for one read of the stored reports of a device. `cancel` follows when the reader stops. */
+  history?(server: BridgeServer, cancel: CancelToken): Promise<ReadDeviceHistory>;
 }
 
 /** One server of the ordered list, with its secrets read. */

@@ -1,6 +1,6 @@
 /** Helpers for the client libraries of outside systems. */
 import { ClusterError, readField } from '../../core/errors.js';
-import type { BridgeMessage, BridgePlan, BridgeServer, BridgeSettings } from '../../spi/bridge.js';
+import type { BridgeContext, BridgeMessage, BridgePlan, BridgeServer, BridgeSettings } from '../../spi/bridge.js';
 
 /** Turns the failure of an `import()` into an error that says what to install. */
 export function notInstalled(packages: string): (cause: unknown) => never {
@@ -54,7 +54,9 @@ export function routeOf<Route>(routes: readonly Route[], { route }: BridgeMessag
   return found;
 }
 
-/** The headers of a message, with its id. */
-export function headersOf(message: BridgeMessage): Map<string, string> {
-  return new Map(Object.entries(message.headers)).set('scalebus-id', message.id);
+/** The headers of a message, with its id and position. */
+export function headersOf(message: BridgeMessage, { origin = '', part }: BridgeContext): Map<string, string> {
+  return new Map(Object.entries(message.headers))
+    .set('scalebus-id', message.id)
+    .set('scalebus-position', `${origin}/${part}:${message.sequence}`);
 }

@@ -124,7 +124,7 @@ async function publish(
   const items = outcome.encode((message) => {
     const headers = nats.headers();
     // Headers of NATS are commands: one of them deletes the stream's messages.
-    for (const [name, value] of headersOf(message)) if (!/^nats-/i.test(name)) headers.set(name, value);
+    for (const [name, value] of headersOf(message, context)) if (!/^nats-/i.test(name)) headers.set(name, value);
     return { subject: toSubject(message.topic), headers };
   });
   await Promise.all(

@@ -12,6 +12,7 @@ import type {
   BridgeServer,
   ReceivedMessage,
 } from '../../spi/bridge.js';
+import { within } from '../timing.js';
 import { firstHost, headersOf, notInstalled, requireOneHost, requireText, routeOf, toBuffer } from './clients.js';
 import { Outcome } from './outcome.js';
 
@@ -153,7 +154,9 @@ class RedisLink {
     const { isChannel, lengthMax } = routeOf(this.#settings.forwards, message);
     const payload = toBuffer(message.payload);
     if (isChannel) return ['PUBLISH', message.topic, payload];
-    const fields = new Map<string, string | Buffer>(headersOf(message)).set('key', message.key).set('payload', payload);
+    const fields = new Map<string, string | Buffer>(headersOf(message, this.#context))
+      .set('key', message.key)
+      .set('payload', payload);
     return [
       'XADD',
       message.topic,
@@ -169,7 +172,12 @@ class RedisLink {
       // Each subscriber of a channel gets every message, so only one part subscribes.
       if (isChannel && this.#context.part > 0) continue;
       if (!isChannel && this.#routesOf(name)[0] !== route) continue;
-      const client = await this.#connect();
+      const client = await within(
+        this.#context.clock,
+        this.#context.connectTimeoutMs,
+        this.#connect(),
+        'no connection',
+      );
       this.#watch(client);
       if (isChannel) {
         await client.subscribe(name, (payload, channel) =>
@@ -195,13 +203,7 @@ class RedisLink {
     const { clock, sendTimeoutMs } = this.#context;
     clock.setTimer(after(clock.now(), pingPeriodMs), () => {
       if (this.#closed.signal.aborted) return;
-      const stop = clock.setTimer(after(clock.now(), 1000 + sendTimeoutMs), () =>
-        this.#lose(new ClusterError('deadline-exceeded', 'Redis does not answer')),
-      );
-      client
-        .run('PING')
-        .finally(stop)
-        .then(() => this.#watch(client), this.#lose);
+      within(clock, 1000 + sendTimeoutMs, client.run('PING')).then(() => this.#watch(client), this.#lose);
     });
   }
 

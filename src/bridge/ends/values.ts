@@ -47,7 +47,9 @@ function isTimeValue(value: unknown): boolean {
 
 function parseTime(text: string): number {
   const [, day, time = '00:00', zone = 'Z'] = isoTime.exec(text) ?? [];
-  return day === undefined ? Number.NaN : Date.parse(`${day}T${time}${zone}`);
+  // JavaScript reads the 30th of February as a day in March.
+  if (day === undefined || new Date(day).getUTCDate() !== Number(day.slice(8))) return Number.NaN;
+  return Date.parse(`${day}T${time}${zone}`);
 }
 
 /** A time by ISO 8601, in UTC. */

@@ -1,9 +1,11 @@
 import { type BridgeDeps, queueName } from '../../bridge/bridge-parts.js';
 import { type BridgeFile, type BridgeSource, type EndEntry, readBridge } from '../../bridge/file/read-bridge.js';
+import { readHistory } from '../../bridge/read-history.js';
 import { RunningBridge } from '../../bridge/running-bridge.js';
 import { must } from '../../core/assert.js';
 import { ClusterError } from '../../core/errors.js';
 import type { BridgeEnd } from '../../spi/bridge.js';
+import type { ReadDeviceHistory } from '../../spi/devices.js';
 import { noMetrics } from '../../spi/no-metrics.js';
 import type { RuleFunctions } from '../../spi/rule.js';
 import type { Secrets } from '../../spi/secrets.js';
@@ -108,6 +110,13 @@ export class NodeBridges {
   send(name: string, message: SentMessage): Promise<void> {
     const running = this.#running.get(name);
     return running === undefined ? this.peers.send(name, message) : sendHere(running.bridge, message);
+  }
+
+  /** Reads the database that a bridge of this node writes. */
+  history(name: string, ...query: Parameters<ReadDeviceHistory>): ReturnType<ReadDeviceHistory> {
+    const running = this.#running.get(name);
+    if (running === undefined) throw new ClusterError('not-found', `this node has no bridge ${name}`);
+    return readHistory(running.bridge.file, this.#shared.clock, ...query);
   }
 
   #add(file: BridgeFile): RunningBridge {

@@ -1,11 +1,13 @@
 import { createMsgpackCodec } from '../../codec/msgpack-codec.js';
-import { ClusterError } from '../../core/errors.js';
+import { must } from '../../core/assert.js';
 import { DirectoryWire } from '../../device/directory/device-record.js';
 import { NodeDevices } from '../../device/directory/node-devices.js';
 import { Pacer } from '../../device/directory/pacer.js';
 import type { ReadDeviceHistory } from '../../spi/devices.js';
 import type { Products } from '../../spi/product.js';
 import type { Secrets } from '../../spi/secrets.js';
+import type { Bridges } from '../../spi/bridges.js';
+import type { LazyBridges } from '../bridges/lazy-bridges.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { CounterMetrics } from '../counter-metrics.js';
 import { checkRunning } from '../running-node.js';
@@ -37,7 +39,7 @@ export async function startDevices(
       secrets,
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false })),
       holders: createHolders(rpc),
-      history: { streams, ofBridge, parseDate: Date.parse },
+      history: { streams, ofBridge: (name) => readBridge(node, name), parseDate: Date.parse },
     },
   );
   const following = node.members$.subscribe(() => {
@@ -69,6 +71,12 @@ export async function startDevices(
   return devices;
 }
 
-function ofBridge(bridge: string): ReadDeviceHistory {
-  throw new ClusterError('not-found', `this node has no bridge ${bridge} that writes a database`);
+function readBridge(
+  { bridges }: { readonly bridges: Bridges & Partial<Pick<LazyBridges, 'load'>> },
+  name: string,
+): ReadDeviceHistory {
+  const load = must(bridges.load, 'a node that createNode made');
+  return async function* read(device, range) {
+    yield* (await load()).history(name, device, range);
+  };
 }

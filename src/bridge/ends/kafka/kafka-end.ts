@@ -91,10 +91,12 @@ function readWriter({ settings, forwards }: BridgePlan, kafka: Kafka): WriterSet
 }
 
 function readReader({ name, settings, subscriptions }: BridgePlan): ReaderSettings {
+  const sessionTimeoutMs = settings.duration('session_timeout') ?? 15_000;
+  if (sessionTimeoutMs < 1000) throw settings.fault('session_timeout', 'give at least a second, such as 15s');
   return {
     group: settings.text('group') ?? `scalebus-${name}`,
     start: settings.word('start', ['earliest', 'latest']) ?? 'earliest',
-    sessionTimeoutMs: settings.duration('session_timeout') ?? 15_000,
+    sessionTimeoutMs,
     topics: subscriptions.map((subscription) => {
       const topic = requireText(subscription, 'remote_topic', topicTodo);
       if (!isKafkaTopic(topic)) throw subscription.fault('remote_topic', topicTodo);

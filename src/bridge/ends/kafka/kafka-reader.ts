@@ -1,7 +1,7 @@
 import type { Broker, ConnectionPool, Consumer, fetchV12, KafkaRecord } from '@platformatic/kafka';
-import { after } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { ReceivedMessage } from '../../../spi/bridge.js';
+import { pause } from '../../timing.js';
 import { groupBy } from '../outcome.js';
 import { committedBatches } from './committed-batches.js';
 import { destroyOnCancel, explain, type KafkaClient } from './kafka-client.js';
@@ -77,7 +77,7 @@ export class KafkaReader {
     });
   }
 
-  /** Resolves when the topics are found. It does not wait for the group, which may take longer than a connect may. */
+  /** Resolves when the topics are found. */
   async start(deliver: Deliver): Promise<void> {
     this.#consumer.topics.trackAll(...this.#settings.topics);
     await this.#consumer.metadata({ topics: this.#consumer.topics.current });
@@ -112,7 +112,7 @@ export class KafkaReader {
         ({ topic, partition }) => topics.get(topic)?.partitions[partition]?.leader ?? -1,
       );
       if (byLeader.size === 0) {
-        await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), idleWaitMs), resolve));
+        await pause(clock, idleWaitMs);
       }
       const moved = await Promise.all(
         Array.from(byLeader, async ([leader, positions]) => {

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import type { CompressionAlgorithmValue, Producer } from '@platformatic/kafka';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import type { BridgeFailure, BridgeMessage } from '../../../spi/bridge.js';
-import { toBuffer } from '../clients.js';
+import { headersOf, toBuffer } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
 import { type Expression, valueToText } from '../values.js';
 import { destroyOnCancel, explain, isKafkaTopic, type KafkaClient, nestedErrors } from './kafka-client.js';
@@ -22,7 +22,7 @@ interface KafkaRecord {
   readonly partition: number;
   readonly key: Buffer;
   readonly value: Buffer;
-  readonly headers: Map<Buffer, Buffer>;
+  readonly headers: Map<string, string>;
   readonly timestamp: bigint;
 }
 
@@ -35,13 +35,12 @@ const refusalKinds = new Map<unknown, Refusal['kind']>([
   ['INVALID_TOPIC_EXCEPTION', 'refused'],
   ['TOPIC_AUTHORIZATION_FAILED', 'retry'],
 ]);
-const idHeader = Buffer.from('scalebus-id');
 
 /** The producer of one link. Calls of `send` must not overlap: the client would give both the same sequence numbers, and Kafka would drop one. */
 export class KafkaWriter {
   readonly #client: KafkaClient;
   readonly #settings: WriterSettings;
-  readonly #producer: Producer;
+  readonly #producer: Producer<Buffer, Buffer, string, string>;
 
   constructor(client: KafkaClient, settings: WriterSettings) {
     const { idempotent, compression, createsTopics } = settings;
@@ -52,6 +51,7 @@ export class KafkaWriter {
       idempotent,
       compression,
       autocreateTopics: createsTopics,
+      serializers: { headerKey: client.kafka.stringSerializer, headerValue: client.kafka.stringSerializer },
     });
     destroyOnCancel(this.#producer.connections, client.context);
   }
@@ -120,16 +120,12 @@ export class KafkaWriter {
 
   #toRecord(message: BridgeMessage, count: number | undefined): KafkaRecord {
     const key = Buffer.from(message.key);
-    const headers = new Map<Buffer, Buffer>().set(idHeader, Buffer.from(message.id));
-    for (const name in message.headers) {
-      if (name !== 'scalebus-id') headers.set(Buffer.from(name), Buffer.from(message.headers[name] ?? ''));
-    }
     return {
       topic: message.topic,
       partition: count === undefined ? 0 : this.#choosePartition(message, key, count),
       key,
       value: toBuffer(message.payload),
-      headers,
+      headers: headersOf(message, this.#client.context),
       timestamp: BigInt(Math.floor(message.timeMs)),
     };
   }

@@ -50,6 +50,8 @@ export const rocketmqEnd: BridgeEnd = {
           }
         };
         return {
+          // A batch of one key takes a round trip for each message.
+          hasDeadlines: true,
           async send(batch) {
             const outcome = new Outcome(batch, context);
             const items = outcome.encode((message) => routeOf(routes, message).tag?.(message.event) ?? '');

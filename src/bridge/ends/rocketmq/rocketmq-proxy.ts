@@ -1,18 +1,16 @@
 import { createHash, createHmac, randomUUID } from 'node:crypto';
 import { isIP } from 'node:net';
-import { createSecureContext } from 'node:tls';
-import type * as Grpc from '@grpc/grpc-js';
 import type Times from 'google-protobuf/google/protobuf/timestamp_pb.js';
 import type Definitions from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js';
 import type Services from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_pb.js';
-import { ClusterError } from '../../../core/errors.js';
 import type { BridgeContext, BridgeMessage, BridgeServer } from '../../../spi/bridge.js';
-import { firstHost, headersOf, hostToText, notInstalled, toBuffer } from '../clients.js';
+import { within } from '../../timing.js';
+import { firstHost, headersOf, notInstalled } from '../clients.js';
 import { timeToText } from '../values.js';
+import { GrpcConnection } from './grpc-connection.js';
 
-/** gRPC, and the message classes of Apache's client. */
+/** The message classes of Apache's client. */
 export interface RocketmqLibraries {
-  readonly grpc: typeof Grpc;
   readonly definitions: typeof Definitions;
   readonly services: typeof Services;
   readonly times: typeof Times;
@@ -28,13 +26,12 @@ const defaultPort = 8081;
 
 /** Throws `invalid-options` if a package is missing. */
 export async function loadRocketmq(): Promise<RocketmqLibraries> {
-  const [grpc, definitions, services, times] = await Promise.all([
-    import('@grpc/grpc-js'),
+  const [definitions, services, times] = await Promise.all([
     import('rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js'),
     import('rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_pb.js'),
     import('google-protobuf/google/protobuf/timestamp_pb.js'),
-  ]).catch(notInstalled('rocketmq-client-nodejs@1 @grpc/grpc-js@1 google-protobuf@3'));
-  return { grpc, definitions: definitions.default, services: services.default, times: times.default };
+  ]).catch(notInstalled('rocketmq-client-nodejs@1 google-protobuf@3'));
+  return { definitions: definitions.default, services: services.default, times: times.default };
 }
 
 /**
@@ -46,31 +43,15 @@ export class RocketmqProxy {
   readonly #server: BridgeServer;
   readonly #context: BridgeContext;
   readonly #namespace: string;
-  readonly #client: Grpc.Client;
+  readonly #client: GrpcConnection;
   readonly #clientId = `scalebus@${randomUUID()}`;
-  readonly #calls = new Set<Grpc.ClientUnaryCall>();
 
   constructor(libraries: RocketmqLibraries, server: BridgeServer, context: BridgeContext, namespace: string) {
-    const { Client, credentials } = libraries.grpc;
-    const { tls } = server;
     this.#libraries = libraries;
     this.#server = server;
     this.#context = context;
     this.#namespace = namespace;
-    this.#client = new Client(
-      `dns:${hostToText(firstHost(server, defaultPort))}`,
-      tls === undefined
-        ? credentials.createInsecure()
-        : credentials.createFromSecureContext(createSecureContext(tls), { rejectUnauthorized: tls.rejectUnauthorized }),
-      {
-        // A shared connection would keep the pauses of an earlier link.
-        'grpc.use_local_subchannel_pool': 1,
-        'grpc.enable_retries': 0,
-        'grpc.enable_channelz': 0,
-        'grpc.enable_http_proxy': 0,
-        ...(tls?.servername === undefined ? {} : { 'grpc.ssl_target_name_override': tls.servername }),
-      },
-    );
+    this.#client = new GrpcConnection(firstHost(server, defaultPort), server.tls);
     context.cancel.listen(() => this.close());
   }
 
@@ -109,14 +90,13 @@ export class RocketmqProxy {
       .setTopic(this.#resource(message.topic))
       .setSystemProperties(system)
       .setBody(message.payload);
-    for (const [name, value] of headersOf(message)) sent.getUserPropertiesMap().set(name, value);
+    for (const [name, value] of headersOf(message, this.#context)) sent.getUserPropertiesMap().set(name, value);
     const request = new SendMessageRequest().setMessagesList([sent]);
     const answer = SendMessageResponse.deserializeBinary(await this.#call('SendMessage', request.serializeBinary()));
     return toStatus(answer.getEntriesList()[0]?.getStatus() ?? answer.getStatus());
   }
 
   close(): void {
-    for (const call of this.#calls) call.cancel();
     this.#client.close();
   }
 
@@ -126,34 +106,16 @@ export class RocketmqProxy {
 
   #call(method: string, request: Uint8Array): Promise<Uint8Array> {
     const path = `/apache.rocketmq.v2.MessagingService/${method}`;
-    const deadline = this.#context.clock.wallMs() + this.#context.sendTimeoutMs;
-    return new Promise((resolve, reject) => {
-      const call = this.#client.makeUnaryRequest(
-        path,
-        toBuffer,
-        (bytes) => new Uint8Array(bytes),
-        request,
-        this.#metadata(),
-        { deadline },
-        (cause, answer) => {
-          this.#calls.delete(call);
-          if (answer === undefined) {
-            reject(
-              new ClusterError('unavailable', `the gRPC proxy of RocketMQ 5: ${cause?.details ?? 'no answer'}`, {
-                cause,
-              }),
-            );
-          } else resolve(answer);
-        },
-      );
-      this.#calls.add(call);
-    });
+    return within(this.#context.clock, this.#context.sendTimeoutMs, this.#client.call(path, this.#metadata(), request));
   }
 
-  #metadata(): Grpc.Metadata {
+  #metadata(): Record<string, string> {
     const { username, password = '' } = this.#server;
     const time = timeToText(this.#context.clock.wallMs()).replaceAll(/[-:]|\.\d+/g, '');
-    const metadata = new this.#libraries.grpc.Metadata();
+    const metadata = new Map([
+      ['user-agent', 'scalebus'],
+      ['grpc-timeout', `${Math.ceil(this.#context.sendTimeoutMs)}m`],
+    ]);
     metadata.set('x-mq-protocol', 'v2');
     // Apache's client for Node.js says this too: older proxies do not know its language.
     metadata.set('x-mq-language', 'HTTP');
@@ -169,7 +131,7 @@ export class RocketmqProxy {
         `MQv2-HMAC-SHA1 Credential=${username}, SignedHeaders=x-mq-date-time, Signature=${signature}`,
       );
     }
-    return metadata;
+    return Object.fromEntries(metadata);
   }
 }
 

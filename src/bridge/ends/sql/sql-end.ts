@@ -1,7 +1,14 @@
 import { Socket } from 'node:net';
 import { findTlsMode, readDatabaseParameters } from '../../../core/database-parameters.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
-import type { BridgeContext, BridgeEnd, BridgeFailure, BridgeMessage, BridgeServer } from '../../../spi/bridge.js';
+import type {
+  BridgeConnector,
+  BridgeContext,
+  BridgeEnd,
+  BridgeFailure,
+  BridgeMessage,
+  BridgeServer,
+} from '../../../spi/bridge.js';
 import { firstHost, requireNoSubscriptions, requireOneHost, routeOf } from '../clients.js';
 import { groupBy, Outcome } from '../outcome.js';
 import type { Database, DatabaseLogin, Dialect } from './database.js';
@@ -25,25 +32,26 @@ function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
         if (!/:\/\/[^/?]+\/[^?]/.test(url)) {
           throw plan.settings.fault('server', `add the database, as in ${plan.type}://db/plant`);
         }
-        if (/[?&]password=/i.test(url)) {
-          throw plan.settings.fault('server', 'move the password to the field password: reports show the address');
-        }
       }
       const mappings = plan.forwards.map(readRowMapping);
       const dialect = await load();
+      const connect: BridgeConnector['connect'] = async (server, context) => {
+        const { database, tables } = await open(dialect, mappings, server, context);
+        return { send: (batch) => write(tables, batch, context), close: () => database.close() };
+      };
+      const [mapping, another] = mappings.filter(({ history }) => history !== undefined);
+      if (another !== undefined) throw plan.settings.fault('forwards', 'give history in one forward only');
+      if (mapping?.history === undefined) return { connect };
+      const columns = mapping.history;
       return {
-        async connect(server, context) {
-          const { database, tables } = await open(dialect, mappings, server, context);
-          return { send: (batch) => write(tables, batch, context), close: () => database.close() };
-        },
-        async *history(server, context, device, range) {
-          const mapping = mappings.find(({ history }) => history !== undefined);
-          if (mapping?.history === undefined) {
-            throw plan.settings.fault('forwards', 'add the field history to the forward that stores the reports');
-          }
-          const { database, tables } = await open(dialect, [mapping], server, context);
-          for (const table of tables) yield* table.history(mapping.history, device, range);
-          await database.close();
+        connect,
+        async history(server, cancel) {
+          // The query reports a broken connection.
+          const { database, tables } = await open(dialect, [mapping], server, { cancel, onLost: () => undefined });
+          return async function* read(device, range) {
+            for (const table of tables) yield* table.history(columns, device, range);
+            await database.close();
+          };
         },
       };
     },
@@ -54,7 +62,7 @@ async function open(
   dialect: Dialect,
   mappings: readonly RowMapping[],
   server: BridgeServer,
-  context: BridgeContext,
+  context: Pick<BridgeContext, 'cancel' | 'onLost'>,
 ): Promise<{ database: Database; tables: SqlTable[] }> {
   const socket = new Socket().setNoDelay().setKeepAlive(true, 30_000);
   try {
@@ -80,7 +88,7 @@ function toLogin(server: BridgeServer, dialect: Dialect): DatabaseLogin {
     ...firstHost(server, dialect.defaultPort),
     database: decodeURIComponent(path.slice(1)),
     user: server.username ?? parameters.get('user') ?? '',
-    password: server.password ?? '',
+    password: server.password ?? parameters.get('password') ?? '',
     schema: parameters.get('currentschema'),
     tls: server.tls ?? (verifies === undefined ? undefined : { rejectUnauthorized: verifies }),
   };
