@@ -1,17 +1,19 @@
 /** Bridges to real servers. */
 import { spawnSync } from 'node:child_process';
 import type { Bench, Run } from '../harness/run.js';
+import { runKafka } from './kafka.js';
 import { measureFailover, measureRates, timeoutMs } from './mqtt.js';
 
 /** The bench `bridge`. */
 export const bridgeBench: Bench = {
   name: 'bridge',
-  summary: 'bridges with a synced queue: to MQTT beside the bridge of mosquitto, and the time of a failover',
-  cases: 4,
+  summary: 'bridges with a synced queue: to MQTT beside the bridge of mosquitto, to Kafka, and the time of a failover',
+  cases: 5,
   weight: 0,
   async run(run) {
     if (spawnSync('mosquitto', ['-h']).error === undefined) await runMqtt(run);
     else run.say('the MQTT cases are left out: mosquitto is not installed');
+    await runKafka(run);
   },
 };
 

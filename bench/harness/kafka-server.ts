@@ -10,7 +10,7 @@ import { freePort } from './ports.js';
 import { StoreServer } from './store-servers.js';
 
 /** A small heap and the quick compiler, so that a server starts in seconds. */
-export const smallJava: readonly string[] = ['-Xmx384m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
+const smallJava: readonly string[] = ['-Xmx384m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 
 /** Downloads Kafka. */
 export function fetchKafka(): JavaBuild {
@@ -28,20 +28,28 @@ export function kafkaClientOptions(port: number): {
   return { clientId: 'check', bootstrapBrokers: [`127.0.0.1:${port}`], retries: 600, retryDelay: 200, timeout: 30_000 };
 }
 
-/** Starts a broker, without waiting for it. With `secure`, it has a second port with TLS and the user `plant`, password `secret`. */
+interface KafkaOptions {
+  /** A second port with TLS and the user `plant`, password `secret`. */
+  readonly secure?: { readonly port: number; readonly pem: string };
+  readonly controllerPort?: number;
+  /** Broker 1 is also the controller. The others join it at `controllerPort`. */
+  readonly id?: number;
+}
+
+/** Starts a broker, without waiting for it. */
 export async function startKafka(
   classPath: string,
-  secure?: { readonly port: number; readonly pem: string },
+  { secure, controllerPort, id = 1 }: KafkaOptions = {},
 ): Promise<StoreServer> {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-kafka-'));
-  const [port, controller] = [await freePort(), await freePort()];
+  const [port, controller] = [await freePort(), controllerPort ?? (await freePort())];
   const listeners = `PLAINTEXT://127.0.0.1:${port}${secure === undefined ? '' : `,SASL_SSL://127.0.0.1:${secure.port}`}`;
   const modules = 'org.apache.kafka.common.security';
   const settings = [
-    'process.roles=broker,controller',
-    'node.id=1',
+    `process.roles=broker${id === 1 ? ',controller' : ''}`,
+    `node.id=${id}`,
     `controller.quorum.voters=1@127.0.0.1:${controller}`,
-    `listeners=${listeners},CONTROLLER://127.0.0.1:${controller}`,
+    `listeners=${listeners}${id === 1 ? `,CONTROLLER://127.0.0.1:${controller}` : ''}`,
     `advertised.listeners=${listeners}`,
     'controller.listener.names=CONTROLLER',
     'listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL',

@@ -4,6 +4,7 @@
  */
 export { MemoryNetwork } from '../transport/memory-network.js';
 export type { NetworkConditions } from '../transport/network-conditions.js';
+export { type BridgeEndFixture, checkBridgeEnd } from './conformance/bridge-end.js';
 export { checkCodec, checkLaneCodec, type CodecRange } from './conformance/codec.js';
 export { checkConnections, type ConnectionsFixture } from './conformance/connections.js';
 export { checkDatagrams, type DatagramsFixture } from './conformance/datagrams.js';

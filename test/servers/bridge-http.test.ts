@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import * as fc from 'fast-check';
+import { freePort } from '../../bench/harness/ports.js';
+import { EndRig, guideFile, startMs } from '../bridge/ends/end-rig.js';
+import { skipBecause, skipWithout } from './needs.js';
+import { startServer } from './small-server.js';
+
+async function post(url: string, body: string | URLSearchParams): Promise<string> {
+  const response = await fetch(url, { method: 'POST', body });
+  const text = await response.text();
+  assert.ok(response.ok, text);
+  return text;
+}
+
+describe('a bridge to a real database with HTTP', function httpBridge() {
+  this.timeout(180_000);
+  const rig = new EndRig();
+
+  it('runs the file of the guide for InfluxDB, and each text arrives unchanged or is refused', async function influx() {
+    skipWithout(this, ['influxd', 'version']);
+    const port = await freePort();
+    const conf = `reporting-enabled = false\nreporting-disabled = true\nbind-address = "127.0.0.1:${await freePort()}"\n[meta]\ndir = "meta"\n[data]\ndir = "data"\nwal-dir = "wal"\n[http]\nbind-address = "127.0.0.1:${port}"`;
+    const server = await startServer(port, ['influxd', '-config', 'conf'], { conf });
+    rig.onEnd(() => server.remove());
+    const query = async (q: string) => {
+      const text = await post(`http://127.0.0.1:${port}/query?db=plant&epoch=ms`, new URLSearchParams({ q }));
+      return (
+        (JSON.parse(text) as { results: { series?: { values: [number, ...unknown[]][] }[] }[] }).results[0]?.series?.[0]
+          ?.values ?? []
+      );
+    };
+    await rig.start(guideFile('http', 'influx', port).fields);
+    await rig.report('b1', { temperature: 20 });
+    await rig.fails(/database not found/);
+    await query('CREATE DATABASE plant');
+    await rig.settled(1);
+    await Promise.all(['hot', 21.5].map((temperature, n) => rig.report('b1', { temperature }, startMs + 1 + n)));
+    await rig.settled(2, 1);
+    assert.deepEqual(await query('SELECT * FROM boiler'), [
+      [startMs, 'b1', 20],
+      [startMs + 2, 'b1', 21.5],
+    ]);
+
+    const text = fc.string({ unit: fc.constantFrom(...'ab锅 ,="\\\n#'.split('')), minLength: 1, maxLength: 5 });
+    const samples = fc.sample(fc.tuple(text, text), { seed: 22, numRuns: 400 });
+    await rig.send(
+      '/device/texts/a/message/property/report',
+      ...samples.map(([device, note], timeMs) => ({ device, timeMs, properties: { note } })),
+    );
+    const writable = samples.flatMap(([device, note], timeMs) =>
+      /\n|\\([,= "]|$)/.test(device) ? [] : [[timeMs, device, note]],
+    );
+    await rig.settled(2 + writable.length, 401 - writable.length);
+    assert.deepEqual(await query('SELECT * FROM texts'), writable);
+  });
+
+  it('runs the file of the guide for ClickHouse', async function clickHouse() {
+    if (!existsSync('/usr/sbin/clickhouse-server')) skipBecause(this, 'clickhouse-server is not installed');
+    const port = await freePort();
+    const user = '<password/><networks><ip>127.0.0.1</ip></networks><profile>default</profile><quota>default</quota>';
+    const conf = `<yandex><listen_host>127.0.0.1</listen_host><http_port>${port}</http_port><path>./</path><mark_cache_size>1000000</mark_cache_size>
+      <logger><console>1</console></logger><profiles><default/></profiles><quotas><default/></quotas><users><default>${user}</default></users></yandex>`;
+    const server = await startServer(port, ['/usr/sbin/clickhouse-server', '--config-file=config.xml'], {
+      'config.xml': conf,
+    });
+    rig.onEnd(() => server.remove());
+    const { fields, setup } = guideFile('http', 'clickhouse', port);
+    await post(`http://127.0.0.1:${port}`, setup);
+    await rig.start(fields);
+    await Promise.all([20, 'hot', 21.5].map((temperature) => rig.report('b1', { temperature })));
+    await rig.settled(2, 1);
+    assert.equal(
+      await post(`http://127.0.0.1:${port}`, 'SELECT device, temperature FROM readings FINAL ORDER BY temperature'),
+      'b1\t20\nb1\t21.5\n',
+    );
+  });
+});

@@ -1,0 +1,273 @@
+import assert from 'node:assert/strict';
+import { createPrivateKey } from 'node:crypto';
+import { Consumer, Producer, stringDeserializers } from '@platformatic/kafka';
+import {
+  createKafkaTopic,
+  fetchKafka,
+  kafkaClientOptions,
+  startKafka,
+  withKafkaAdmin,
+} from '../../bench/harness/kafka-server.js';
+import { freePort } from '../../bench/harness/ports.js';
+import type { StoreServer } from '../../bench/harness/store-servers.js';
+import { checkBridgeEnd } from '../../src/testing/index.js';
+import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from '../bridge/ends/end-rig.js';
+import { eventually } from '../integration/process-fixture.js';
+import { skipBecause } from './needs.js';
+
+describe('a bridge to a real Kafka', function kafkaBridge() {
+  this.timeout(600_000);
+  const rig = new EndRig();
+  let broker: StoreServer;
+  let remove: (() => Promise<void>) | undefined;
+  let startSecond: () => Promise<StoreServer>;
+  let securePort = 0;
+  let server = '';
+  let topicCount = 0;
+
+  before(async function start() {
+    const build = fetchKafka();
+    if ('missing' in build) skipBecause(this, build.missing);
+    const { cert, key } = readTls();
+    securePort = await freePort();
+    const pem = [createPrivateKey(key).export({ type: 'pkcs8', format: 'pem' }), cert].join('');
+    const controllerPort = await freePort();
+    broker = await startKafka(build.classPath, { controllerPort, secure: { port: securePort, pem } });
+    startSecond = () => startKafka(build.classPath, { controllerPort, id: 2 });
+    remove = () => broker.remove();
+    server = `kafka://127.0.0.1:${broker.port}`;
+  });
+  after(() => remove?.());
+
+  async function newTopic(partitions: number, name = `topic-${(topicCount += 1)}`): Promise<string> {
+    await createKafkaTopic(broker.port, name, partitions);
+    return name;
+  }
+
+  const secure = (sasl: string) => ({
+    server: `kafkas://127.0.0.1:${securePort}`,
+    ssl: { cacertfile: tlsFiles.ca },
+    sasl,
+    username: 'plant',
+    password: 'secret',
+  });
+  const forwardTo = (topic: string, more = {}) => ({
+    server,
+    forwards: [{ from: '/out/**', remote_topic: topic, ...more }],
+  });
+  const readFrom = (topic: string) => ({ server, group: topic, subscription: [{ remote_topic: topic, to: '/in' }] });
+  const toRecords = (topic: string, values: readonly unknown[]) => ({
+    messages: values.map((value) => ({ topic, value: Buffer.from(JSON.stringify(value)) })),
+  });
+
+  async function put(topic: string, values: readonly unknown[]): Promise<void> {
+    const producer = new Producer(kafkaClientOptions(broker.port));
+    await producer.send(toRecords(topic, values));
+    await producer.close();
+  }
+
+  async function read(topic: string) {
+    const consumer = new Consumer({
+      ...kafkaClientOptions(broker.port),
+      groupId: `check-${(topicCount += 1)}`,
+      deserializers: stringDeserializers,
+      maxWaitTime: 50,
+    });
+    const count = Number((await consumer.listOffsets({ topics: [topic] })).get(topic)?.reduce((sum, end) => sum + end));
+    assert.ok(count > 0);
+    const records = [];
+    for await (const { key, value, headers, partition } of await consumer.consume({
+      topics: [topic],
+      mode: 'earliest',
+      autocommit: false,
+    })) {
+      if (
+        records.push({
+          id: headers.get('scalebus-id') ?? '',
+          position: headers.get('scalebus-position') ?? '',
+          key,
+          value: JSON.parse(value) as unknown,
+          partition,
+          unit: headers.get('unit'),
+        }) === count
+      ) {
+        break;
+      }
+    }
+    await Promise.resolve(consumer.close(true));
+    return records;
+  }
+
+  checkBridgeEnd(
+    { describe, it },
+    'Kafka with TLS and SCRAM',
+    async () => {
+      const [out, source] = [await newTopic(3), await newTopic(1)];
+      return {
+        ...rig.fixture,
+        fields: { ...forwardTo(out), ...readFrom(source), ...secure('SCRAM-SHA-512'), batch: { bytes: 4_000_000 } },
+        stored: () => read(out),
+        refused: 'x'.repeat(1_100_000),
+        wrongLogin: { password: 'expired' },
+        hang: (isHanging) => broker.signal(isHanging ? 'SIGSTOP' : 'SIGCONT'),
+        put: (values) => put(source, values),
+      };
+    },
+    { receives: true },
+  );
+
+  it('runs the file of the guide', async () => {
+    await newTopic(3, 'readings');
+    await put(await newTopic(2, 'orders'), [{ item: 'boiler' }]);
+    const orders = rig.collect('/orders');
+    await rig.start(guideFile('kafka', 'kafka', broker.port).fields);
+    await rig.report('b1', { temperature: 20 });
+    await rig.until(({ counters }) => counters.delivered === 1 && orders.length > 0);
+    assert.deepEqual([orders, (await read('readings'))[0]?.key], [[{ item: 'boiler' }], 'b1']);
+  });
+
+  // Java's murmur2 of "foobar" is -790332482, and its CRC-32 is 0x9ef61f95.
+  for (const [settings, forward, partition] of [
+    [{ compression: 'gzip' }, {}, (-790_332_482 & 0x7fff_ffff) % 7],
+    [{ compression: 'snappy', partitioner: 'crc32' }, {}, 0x9ef6_1f95 % 7],
+    [{ idempotent: false }, { partition: 'value' }, 5],
+  ] as const) {
+    it(`writes key, headers and partition with ${JSON.stringify(settings)} and SASL PLAIN`, async () => {
+      const topic = await newTopic(7);
+      await rig.start({ ...forwardTo(topic, forward), ...secure('plain'), ...settings });
+      await rig.node.bridges.send('test', '/out/a', 5, { id: 'one', key: 'foobar', headers: { unit: '°C' } });
+      await rig.settled(1);
+      const [record] = await read(topic);
+      assert.deepEqual(record, {
+        position: record?.position,
+        id: 'one',
+        key: 'foobar',
+        value: 5,
+        partition,
+        unit: '°C',
+      });
+    });
+  }
+
+  it('delays only the messages of a missing topic', async () => {
+    const fields = { server, retry: { attempts: 1000 }, forwards: [{ from: '/out/{name}', remote_topic: '{name}' }] };
+    await rig.start(fields);
+    await Promise.all(['later', 'wrong!', await newTopic(1)].map((topic) => rig.send(`/out/${topic}`, 1, 2)));
+    await rig.settled(2, 2);
+    await rig.start({ ...fields, create_topics: true });
+    await rig.settled(4, 2);
+    assert.deepEqual(
+      (await read('later')).map(({ value }) => value),
+      [1, 2],
+    );
+  });
+
+  it('commits an offset only after the record was handled', async () => {
+    const topic = await newTopic(1);
+    const committed = async (): Promise<unknown> => {
+      const [group] = await withKafkaAdmin(broker.port, (admin) => admin.listConsumerGroupOffsets({ groups: [topic] }));
+      return group?.topics[0]?.partitions[0]?.committedOffset;
+    };
+    const offsets: unknown[] = [];
+    rig.node.bus.subscribe('/in', async () => offsets.push(await committed()));
+    await put(topic, [1]);
+    await rig.start(readFrom(topic));
+    await eventually('the commit', async () => (await committed()) === 1n, 60_000);
+    assert.deepEqual(offsets, [0n]);
+  });
+
+  it('skips aborted transactions', async () => {
+    const topic = await newTopic(1);
+    const producer = new Producer({ ...kafkaClientOptions(broker.port), idempotent: true, transactionalId: topic });
+    rig.onEnd(() => producer.close());
+    for (const value of [1, 2, 3, 4]) {
+      const transaction = await producer.beginTransaction();
+      await transaction.send(toRecords(topic, [value]));
+      await (value % 2 === 0 ? transaction.commit() : transaction.abort());
+    }
+    const got = rig.collect('/in');
+    await rig.start(readFrom(topic));
+    await rig.until(() => got.includes(4));
+    assert.deepEqual(got, [2, 4]);
+  });
+
+  it('reports records that Kafka has deleted, and continues', async () => {
+    const topic = await newTopic(1);
+    const got = rig.collect('/in');
+    await put(topic, [0]);
+    await rig.start(readFrom(topic));
+    await rig.until(() => got.length > 0);
+    await rig.node.bridges.stop('test');
+    await put(topic, [1, 2, 3]);
+    await withKafkaAdmin(broker.port, (admin) =>
+      admin.deleteRecords({ topics: [{ name: topic, partitions: [{ partition: 0, offset: 3n }] }] }),
+    );
+    await rig.start(readFrom(topic));
+    await rig.until(() => got.includes(3));
+    assert.match(rig.warnings.join(), /no longer has offset/);
+  });
+
+  it('shares partitions in a group, and takes them over', async () => {
+    const topic = await newTopic(4);
+    const got = rig.collect('/in');
+    let count = 0;
+    const putFour = (): Promise<void> =>
+      put(
+        topic,
+        Array.from({ length: 4 }, () => (count += 1)),
+      );
+    await rig.start(readFrom(topic));
+    await rig.node.bridges.start('second', readFrom(topic));
+    await eventually(
+      'both members read',
+      async () => {
+        await putFour();
+        return (await rig.node.bridges.list()).every(({ received }) => received.published > 0);
+      },
+      90_000,
+    );
+    await rig.node.bridges.stop('second');
+    await putFour();
+    await rig.until(() => new Set(got).size === count);
+  });
+
+  it('carries 100,000 records each way while the broker is killed and restarted', async () => {
+    const [out, source] = [await newTopic(6), await newTopic(3)];
+    for (let at = 0; at < 100_000; at += 5000) {
+      await put(
+        source,
+        Array.from({ length: 5000 }, (_, n) => at + n),
+      );
+    }
+    const got = rig.collect('/in');
+    await rig.start({ ...forwardTo(out), ...readFrom(source), session_timeout: '6s' });
+    await rig.sendThroughOutage(100_000, broker);
+    assertExactlyOnce(await read(out), 100_000);
+    await put(source, [100_000]);
+    await rig.until(() => got.length > 100_000 && new Set(got).size === 100_001, 200_000);
+  });
+
+  it('follows the leaders when one of two brokers dies', async () => {
+    // The offsets of groups must be on the broker that stays.
+    const first = await newTopic(1);
+    await put(first, [1]);
+    await read(first);
+    const second = await startSecond();
+    rig.onEnd(() => second.remove());
+    await withKafkaAdmin(second.port, async (admin) => {
+      await eventually(
+        'two brokers',
+        async () => (await admin.metadata({ forceUpdate: true })).brokers.size === 2,
+        90_000,
+      );
+      await admin.createTopics({ topics: ['copied'], partitions: 4, replicas: 2 });
+    });
+    const both = `kafka://127.0.0.1:${second.port},127.0.0.1:${broker.port}`;
+    const got = rig.collect('/in');
+    await rig.node.bridges.start('back', { ...readFrom('copied'), server: both, session_timeout: '6s' });
+    await rig.start({ ...forwardTo('copied'), server: both });
+    await rig.sendThroughOutage(10_000, { kill: () => second.kill(), start() {} });
+    assertExactlyOnce(await read('copied'), 10_000);
+    await rig.until(() => new Set(got).size === 10_000, 90_000);
+  });
+});

@@ -1,0 +1,134 @@
+import assert from 'node:assert/strict';
+import { createConnection } from 'mysql2/promise';
+import { Client } from 'pg';
+import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
+import { checkBridgeEnd } from '../../src/testing/index.js';
+import { EndRig, guideFile, startMs } from '../bridge/ends/end-rig.js';
+import { eventually } from '../integration/process-fixture.js';
+import { skipBecause } from './needs.js';
+
+for (const [type, database] of [
+  ['postgresql', 'postgres'],
+  ['mysql', 'shop'],
+] as const) {
+  describe(`a bridge to a real ${type}`, function sqlBridge() {
+    this.timeout(180_000);
+    const rig = new EndRig();
+    const charset = type === 'mysql' ? 'CHARSET utf8mb4' : '';
+    let store: StoreServer | undefined;
+    let login = { server: '', username: 'shop', password: '123456' };
+    let tableCount = 0;
+
+    async function query(sql: string): Promise<Record<string, unknown>[]> {
+      const address = { host: '127.0.0.1', port: store?.port ?? 0, user: 'shop', password: '123456', database };
+      const client = type === 'mysql' ? await createConnection(address) : await new Client(address).connect();
+      try {
+        return (client instanceof Client ? (await client.query(sql)).rows : (await client.query(sql))[0]) as Record<
+          string,
+          unknown
+        >[];
+      } finally {
+        await client.end();
+      }
+    }
+
+    async function newTable(columns: string): Promise<string> {
+      await query(`CREATE TABLE t${(tableCount += 1)} (${columns}) ${charset}`);
+      return `t${tableCount}`;
+    }
+
+    before(async function start() {
+      const missing = findMissingStore(type);
+      if (missing !== undefined) skipBecause(this, missing);
+      [store] = await startStore(type);
+      login = { ...login, server: `${type}://127.0.0.1:${store?.port}/${database}` };
+      await eventually('the database answers', () => query('SELECT 1').then(Boolean, () => false), 90_000);
+    });
+    after(() => store?.remove());
+
+    checkBridgeEnd({ describe, it }, type, async () => {
+      const table = await newTable('place SERIAL, id varchar(99) UNIQUE, n int, text text');
+      return {
+        ...rig.fixture,
+        fields: {
+          ...login,
+          forwards: [{ from: '/out/**', table, id_column: 'id', columns: { n: 'value.n', text: 'value.text' } }],
+        },
+        stored: async () =>
+          (await query(`SELECT id, n, text FROM ${table} ORDER BY place`)).map(({ id, ...value }) => ({
+            id: String(id),
+            value,
+          })),
+        refused: { n: 'many', text: '' },
+        wrongLogin: { password: 'expired' },
+        hang: (isHanging) => store?.signal(isHanging ? 'SIGSTOP' : 'SIGCONT'),
+      };
+    });
+
+    it('runs the file of the guide when its table exists, and reads the history of a device in pages', async () => {
+      const { fields, setup } = guideFile('sql', type, 0);
+      rig.setEnv('BRIDGE_DB_PASSWORD', '123456');
+      await rig.start({ ...fields, server: login.server });
+      await rig.fails(/exist/);
+      await query(setup);
+      const points = Array.from({ length: 5200 }, (_, n) => ({
+        timeMs: startMs + n,
+        properties: { temperature: n + 0.5, ...(type === 'mysql' ? { a: 1, b: 2 } : {}) },
+      }));
+      for (let at = 0; at < points.length; at += 400) {
+        await Promise.all(
+          points.slice(at, at + 400).map(({ timeMs, properties }) => rig.report('b1', properties, timeMs)),
+        );
+      }
+      await rig.report('B1', { temperature: 1 }, startMs + 5);
+      await rig.settled(5201);
+      assert.deepEqual(
+        await rig.node.devices.history('boiler/b1', { bridge: 'test', from: startMs + 1, to: startMs + 5199 }),
+        points.slice(1, -1),
+      );
+    });
+
+    it('keeps the latest value of each key, as JSON', async () => {
+      const table = await newTable('device varchar(9) PRIMARY KEY, at bigint, data json');
+      const columns = { device: 'value.device', at: 'value.timeMs', data: 'value.properties' };
+      await rig.start({
+        ...login,
+        server: `jdbc:${login.server}?useSSL=false`,
+        forwards: [
+          {
+            from: '/device/**',
+            table,
+            columns,
+            upsert: 'device',
+            history: { device: 'device', time: 'at', properties: 'data' },
+          },
+        ],
+      });
+      await Promise.all([1, 2, 3].map((n) => rig.report('b1', { list: [n] })));
+      await rig.settled(3);
+      await Promise.all([rig.report('a-name-too-long', {}), rig.report('b1', { list: [4] })]);
+      await rig.settled(4, 1);
+      assert.deepEqual(await rig.node.devices.history('boiler/b1', { bridge: 'test', to: startMs + 1 }), [
+        { timeMs: startMs, properties: { list: [4] } },
+      ]);
+    });
+
+    it('does not fall back to plain text when TLS is asked for', async () => {
+      const forwards = [{ from: '/out/**', table: await newTable('n int'), value_column: 'n' }];
+      await rig.start({ ...login, server: `${login.server}?sslmode=verify-full`, forwards });
+      await rig.fails(/SSL|secure|certificate/);
+    });
+
+    it('stores each message once while the server is killed and restarted', async () => {
+      assert.ok(store !== undefined);
+      const table = await newTable('id varchar(99) PRIMARY KEY, n int, at timestamp');
+      await rig.start({
+        ...login,
+        forwards: [{ from: '/out/**', table, id_column: 'id', value_column: 'n', time_column: 'at' }],
+      });
+      await rig.sendThroughOutage(20_000, store);
+      const [counts = {}] = await query(`SELECT COUNT(*) AS a, COUNT(DISTINCT n) AS b FROM ${table}`);
+      assert.deepEqual(Object.values(counts).map(Number), [20_000, 20_000]);
+    });
+  });
+}
