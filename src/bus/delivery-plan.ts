@@ -20,6 +20,8 @@ export interface Recipients {
   /** The only subscription in `plain`, if there is exactly one: the usual case. */
   readonly only: Subscriber | undefined;
   readonly groups: readonly RecipientGroup[];
+  /** The member of each group, if no group has several. */
+  readonly soleMembers?: readonly Subscriber[] | undefined;
   /** True when priorities differ: then the priorities run one after another. */
   readonly tiered: boolean;
   /** What `publish` returns when all of `plain` take the event and nobody else is involved. */
@@ -37,12 +39,21 @@ export interface RecipientGroup {
 export const emptyReceipt: Receipt = Object.freeze({ local: 0, nodes: 0, groups: 0, dropped: 0 });
 
 /**
- * The plan of a single matching subscription; `undefined` if the plan depends on the topic or the subscription is not
- * plain.
+ * The plan of a single matching subscription; `undefined` if the plan depends on the topic.
  */
 export function buildPlanOfOne(subscriber: Subscriber): DeliveryPlan | undefined {
-  return subscriber.isPlain ? new OnePlan(subscriber) : undefined;
+  if (subscriber.isPlain) return new OnePlan(subscriber);
+  if (subscriber.filter.only !== undefined) return undefined;
+  let plan = plansOfOne.get(subscriber);
+  if (plan === undefined) {
+    plan = buildPlan([subscriber], undefined);
+    plansOfOne.set(subscriber, plan);
+  }
+  return plan;
 }
+
+/** A member of a group, such as a rule, may get the topics of more devices than the cache holds. */
+const plansOfOne = new WeakMap<Subscriber, DeliveryPlan>();
 
 /**
  * Makes the plan for all subscriptions that match a topic. `topic` is undefined for a broadcast: then `only` is not
@@ -109,10 +120,13 @@ function buildRecipients(subscribers: readonly Subscriber[]): Recipients {
   );
   const plain = sorted.filter(({ options }) => options.group === undefined);
   const first = sorted[0]?.options.priority;
+  const groups = collectGroups(sorted);
+  const isSole = groups.length > 0 && plain.length + groups.length === sorted.length;
   return {
     plain,
     only: plain.length === 1 ? plain[0] : undefined,
-    groups: collectGroups(sorted),
+    groups,
+    soleMembers: isSole ? sorted.filter(({ options }) => options.group !== undefined) : undefined,
     tiered: sorted.some(({ options }) => options.priority !== first),
     receipt: Object.freeze({ local: plain.length, nodes: 0, groups: 0, dropped: 0 }),
   };
@@ -134,6 +148,12 @@ const noGroups: readonly RecipientGroup[] = [];
 
 const oneReceipt: Receipt = Object.freeze({ local: 1, nodes: 0, groups: 0, dropped: 0 });
 
-const noRecipients: Recipients = { plain: [], only: undefined, groups: [], tiered: false, receipt: emptyReceipt };
+const noRecipients: Recipients = {
+  plain: [],
+  only: undefined,
+  groups: [],
+  tiered: false,
+  receipt: emptyReceipt,
+};
 
 const emptyPlan: DeliveryPlan = { own: noRecipients, foreign: noRecipients };

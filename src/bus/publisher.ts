@@ -251,6 +251,15 @@ export class Publisher {
     const { recipients, route } = wide;
     const theirs = route?.groups ?? noGroups;
     if (!isElecting(recipients.groups, route, wide.options)) return noElection;
+    const { soleMembers } = recipients;
+    if (soleMembers !== undefined && theirs.length === 0 && wide.options.exceptGroups === undefined) {
+      return { chosen: soleMembers, groups: soleMembers.length, dropped: 0, winners: undefined };
+    }
+    return this.#electAmongMany(wide, theirs, except);
+  }
+
+  #electAmongMany(wide: WideEvent, theirs: readonly RouteGroup[], except: ReadonlySet<string> | undefined): Election {
+    const { recipients } = wide;
     const choice = { key: wide.options.key ?? wide.topic, except };
     const chosen: Subscriber[] = [];
     const byNode = new Map<string, string[]>();

@@ -138,6 +138,39 @@ export function topicToSegments(topic: string): string[] {
 /** Returns the segments of a topic that match `{name}` in a pattern, by name. Empty when the topic does not match. */
 export function readCaptures(pattern: TopicPattern, topic: string): Readonly<Record<string, string>> {
   if (pattern.captures.length === 0) return {};
+  return scanCaptures(pattern, topic) ?? searchCaptures(pattern, topic);
+}
+
+/** Reads the captures without splitting the topic. `undefined` for a pattern that needs a search. */
+function scanCaptures({ segments, captures }: TopicPattern, topic: string): Record<string, string> | undefined {
+  const found: Record<string, string> = {};
+  let start = 1;
+  let next = 0;
+  for (let index = 0; index < segments.length; index += 1) {
+    const segment = segments[index] ?? '';
+    if (segment === '**') return index === segments.length - 1 ? found : undefined;
+    const end = findSegmentEnd(topic, start, segment);
+    if (end < 0) return {};
+    const capture = next < captures.length ? captures[next] : undefined;
+    if (capture?.index === index) {
+      if (capture.name === '__proto__') return undefined;
+      found[capture.name] = topic.slice(start, end);
+      next += 1;
+    }
+    start = end + 1;
+  }
+  return start > topic.length ? found : {};
+}
+
+/** -1 if the topic has another segment there, or none. */
+function findSegmentEnd(topic: string, start: number, segment: string): number {
+  if (start > topic.length) return -1;
+  const slashAt = topic.indexOf('/', start);
+  const end = slashAt < 0 ? topic.length : slashAt;
+  return segment === '*' || topic.slice(start, end) === segment ? end : -1;
+}
+
+function searchCaptures(pattern: TopicPattern, topic: string): Readonly<Record<string, string>> {
   const segments = topicToSegments(topic);
   const places = placeSegments(pattern.segments, segments, 0, 0);
   if (places === undefined) return {};
@@ -153,6 +186,7 @@ export function readCaptures(pattern: TopicPattern, topic: string): Readonly<Rec
 export function topicSegment(name: string): string {
   assertText('a name for a segment', name);
   if (name === '') return '%';
+  if (/^[\w.:-]+$/.test(name)) return name;
   return name.replaceAll(
     /[/*{},+#%\u0000-\u001f\u007f]/g,
     (char) => `%${char.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`,
