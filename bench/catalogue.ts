@@ -5,6 +5,7 @@ import { logBench } from './log/suite.js';
 import { bridgeBench } from './bridge/suite.js';
 import { objectsBench } from './objects/suite.js';
 import { registryBench } from './registry/suite.js';
+import { rulesBench } from './rules/suite.js';
 import { busBench } from './suite/bus.js';
 import { failureBench } from './suite/failure.js';
 import { interestBench } from './suite/interest.js';
@@ -32,6 +33,7 @@ export const benches: readonly Bench[] = [
   objectsBench,
   gatewayBench,
   bridgeBench,
+  rulesBench,
   microBench,
 ];
 

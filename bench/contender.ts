@@ -219,4 +219,4 @@ export interface Entry {
 }
 
 /** What a contender can do. */
-export type Kind = 'rpc' | 'registry' | 'bus' | 'stream' | 'cluster' | 'local' | 'log';
+export type Kind = 'rules' | 'rpc' | 'registry' | 'bus' | 'stream' | 'cluster' | 'local' | 'log';

@@ -2,6 +2,7 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Entry, Kind, ServerProgram } from './contender.js';
+import { ruleEntries } from './rules/entries.js';
 import { rootDir } from './harness/paths.js';
 import type { Payload } from './payload.js';
 
@@ -37,7 +38,7 @@ export const itself: Entry = {
   family: 'scalebus',
   module: 'bench/ours/node.ts',
   variant: '',
-  does: ['rpc', 'bus', 'stream', 'cluster', 'local', 'registry', 'log'],
+  does: ['rules', 'rpc', 'bus', 'stream', 'cluster', 'local', 'registry', 'log'],
   settings: 'defaults',
   packages: [],
   groups: true,
@@ -203,6 +204,7 @@ export const entries: readonly Entry[] = [
   },
   ...rsocket(),
   ...stores(),
+  ...ruleEntries,
   ...local(),
 ];
 
