@@ -5,6 +5,7 @@
  * To use a copy of this folder elsewhere, install scalebus as the README says, and `npm install mqtt tsx log-update picocolors`.
  */
 import { createLogUpdate } from 'log-update';
+import { startBoiler } from './boiler.js';
 import { type Fleet, startFleet } from './devices.js';
 import type { View } from './process.js';
 import { startChildren } from './children.js';
@@ -20,6 +21,7 @@ const notes: string[] = [];
 let view: View | undefined;
 let viewAtMs = startedMs;
 let fleet: Fleet | undefined;
+let boiler: ReturnType<typeof startBoiler> | undefined;
 let ending: Promise<void> | undefined;
 
 const children = startChildren({
@@ -29,6 +31,7 @@ const children = startChildren({
   },
   onListening: (urls) => {
     fleet ??= startFleet({ urls, count: 20 });
+    boiler ??= startBoiler(urls[0] ?? '');
   },
   onView: (latest) => {
     view = latest;
@@ -58,7 +61,7 @@ async function stop(code: number, reason: string | undefined): Promise<void> {
   clearTimeout(deadline);
   clearInterval(drawing);
   const last = view;
-  await fleet?.stop();
+  await Promise.all([fleet?.stop(), boiler?.stop()]);
   await children.stop();
   screen.done();
   if (once) console.log(JSON.stringify(summarize(last, code, reason), undefined, 2));

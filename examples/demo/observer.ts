@@ -1,10 +1,12 @@
 /** The observer process: a node that counts and records events, and serves the console. It reports to its parent process twice a second. */
-import { ClusterError, createConsole, createNode } from 'scalebus';
+import { fileURLToPath } from 'node:url';
+import { clusterAlarms, ClusterError, createConsole, createNode, startRules } from 'scalebus';
 import { dataOf, label, type Rates, rateService, report, serveRate, stopOnSignal, type View } from './process.js';
 
 const node = createNode({ name: 'observer', label, ...dataOf('observer') });
 await node.start();
 serveRate(node, '/answer/**');
+await startRules(node, [fileURLToPath(new URL('rules/boiler.yaml', import.meta.url))]);
 
 const seen = { reports: 0, alarms: 0, acknowledged: 0, refused: 0 };
 const lastAlarms: string[] = [];
@@ -14,7 +16,7 @@ const lastRoundTripsMs: number[] = [];
 node.bus.subscribe('/device/{product}/{device}/message/property/report', ({ source }) => {
   if (source !== node.name) seen.reports += 1;
 });
-node.bus.subscribe('/alarm/**', ({ source, value }) => {
+node.bus.subscribe('/alarm/too-warm/*', ({ source, value }) => {
   if (source !== node.name) seen.alarms += 1;
   remember(lastAlarms, describeAlarm(value), 5);
 });
@@ -32,6 +34,8 @@ node.members$.subscribe((event) => {
   for (const { name, status, address } of changed) members.set(name, { name, status, address });
 });
 
+let boiler = 'no alarm';
+setInterval(() => void readBoiler(), 500).unref();
 setInterval(() => void reportView(), 500).unref();
 stopOnSignal(node);
 
@@ -71,9 +75,20 @@ async function reportView(): Promise<void> {
     rates,
     seen: { ...seen },
     lastAlarms,
+    boiler,
     lastRoundTripsMs,
   };
   report(view);
+}
+
+async function readBoiler(): Promise<void> {
+  if (node.state !== 'running') return;
+  const {
+    alarms: [alarm],
+    partial,
+  } = await clusterAlarms(node).list({ rule: 'boiler-hot' });
+  if (alarm !== undefined) boiler = alarm.seen ? 'hot, acknowledged' : 'hot; acknowledge its alarm in the console';
+  else if (!partial) boiler = 'no alarm';
 }
 
 function remember<T>(list: T[], item: T, max: number): void {

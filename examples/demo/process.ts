@@ -34,6 +34,8 @@ export interface View {
     readonly acknowledged: number;
     readonly refused: number;
   };
+  /** The state of its alarm. */
+  readonly boiler?: string;
   readonly lastAlarms: readonly string[];
   readonly lastRoundTripsMs: readonly number[];
 }

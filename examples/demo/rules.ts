@@ -1,11 +1,13 @@
 /** The rules process: a node that keeps the registry and runs the rules. Run it alone with `npx tsx examples/demo/rules.ts`. */
 import { readFile } from 'node:fs/promises';
-import { createNode } from 'scalebus';
+import { fileURLToPath } from 'node:url';
+import { createNode, startRules } from 'scalebus';
 import { dataOf, label, report, serveRate, stopOnSignal } from './process.js';
 
 const node = createNode({ name: 'rules', label, registry: true, ...dataOf('rules') });
 await node.start();
 serveRate(node, '/alarm/**');
+await startRules(node, [fileURLToPath(new URL('rules/boiler.yaml', import.meta.url))]);
 
 // As resources, the rules can be edited in the console. After a restart the registry still has them, with those edits.
 if ((await node.resources.get('rule')).length === 0) {

@@ -38,7 +38,7 @@ export function viewLines(shown: Shown): string[] {
     `  ${devices}: ${fleet?.reports ?? 0} reports, ${fleet?.commands ?? 0} commands`,
     ...(view === undefined ? [pc.yellow('  the observer is starting'), ''] : seenLines(view)),
     '',
-    pc.bold('  last alarms'),
+    pc.bold('  last alarms') + (view?.boiler === undefined ? '' : `    boiler b1: ${view.boiler}`),
     ...lastLines(view?.lastAlarms ?? [], linesOfAlarms, pc.red),
     '',
     ...lastLines(notes, linesOfNotes, pc.dim),
