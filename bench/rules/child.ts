@@ -95,9 +95,9 @@ function averageByHand({ bus }: Package.ClusterNode, windowMs: number): NodeJS.T
 
 async function runRule(node: Package.ClusterNode, fields: object): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'bench-rules-'));
+  await writeFile(join(folder, 'rule.yaml'), JSON.stringify({ name: 'bench', from, to: '/out/{device}', ...fields }));
   await startRules(node, [join(folder, 'rule.yaml')]);
   await rm(folder, { recursive: true });
-  await startRules(node, [join(folder, 'rule.yaml')]).finally(() => rm(folder, { recursive: true }));
 }
 
 /** Sends reports of a device until another node answers. The rule counts them, so a lost or doubled one shows. */

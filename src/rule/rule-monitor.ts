@@ -18,6 +18,7 @@ export class RuleMonitor {
   readonly counters: RuleCounters = createRuleCounters();
   readonly watchers: Listeners<RuleTrace> = new Listeners();
   lastError: RuleFailure | undefined = undefined;
+  note: string | undefined = undefined;
   readonly #rule: string;
   readonly #deps: { readonly clock: Clock; readonly logger: Logger };
 
@@ -52,6 +53,14 @@ export class RuleMonitor {
   outputFailed(error: unknown, message?: RuleMessage): void {
     this.counters.actionsFailed += 1;
     this.report(error, message);
+  }
+
+  /** State was dropped, because the rule has another meaning now. */
+  reset(keyCount: number): void {
+    this.counters.reset += keyCount;
+    if (this.note !== undefined) return;
+    this.note = 'its state starts again, because each, time, window, aggregate, at or strict changed';
+    this.#deps.logger.warn(`a rule was replaced, and ${this.note}`, { rule: this.#rule });
   }
 
   /** Makes an error the last failure. */

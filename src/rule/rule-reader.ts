@@ -3,6 +3,7 @@ import type { Clock } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
 import { parsePattern, type TopicPattern } from '../core/topic.js';
 import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, RuleValue } from '../spi/rule.js';
+import { type CaptureReader, createCaptureReader } from './rule-captures.js';
 import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
 import { type CreateNode, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
@@ -22,6 +23,7 @@ export interface CompiledRule extends RuleMemory {
   readonly file: string;
   readonly from: readonly string[];
   readonly placement: RulePlacement;
+  readonly capturesOf: CaptureReader;
   /** The key of what the rule publishes. */
   readonly key: RuleValue<string> | undefined;
   /** The filters that `plan` does not have: `everyMs` without `each`, and those of the program. */
@@ -104,6 +106,7 @@ export class RuleReader {
       placement: yaml.choice(fields.find('placement'), ['one', 'spread']),
       key: key ?? (hasEach ? stateKeyOf : undefined),
       filters,
+      capturesOf: createCaptureReader(scope.patterns),
       buildActions: (context, fail) => buildFlow({ ...flow, actions }, context, fail),
       text: yaml.documentOf(node),
       explainWhere: explainCondition(fields.find('where'), reader.eventExpressions),

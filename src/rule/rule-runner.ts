@@ -75,9 +75,9 @@ export class RuleRunner implements Startable {
     return this.#find(name).keyed?.describe(key);
   }
 
-  /** Hands the state over. The reason `deleted` says that no node runs the rules any more, so their state is deleted. Idempotent. */
+  /** Hands the state over. The reason `deleted` says that no node runs the rules any more, so their state is deleted. `removed`: they go on, on other nodes. Idempotent. */
   stop(reason?: string): Promise<void> {
-    this.#stopping ??= this.#stop(reason === 'deleted');
+    this.#stopping ??= this.#stop(reason);
     return this.#stopping;
   }
 
@@ -88,10 +88,10 @@ export class RuleRunner implements Startable {
     await Promise.all(starts);
   }
 
-  async #stop(isDeleted: boolean): Promise<void> {
+  async #stop(reason: string | undefined): Promise<void> {
     for (const rule of this.#rules) rule.unsubscribe();
     await Promise.allSettled([this.#changing]);
-    await Promise.all(this.#rules.map((rule) => rule.stop(isDeleted)));
+    await Promise.all(this.#rules.map((rule) => rule.stop(reason)));
   }
 
   #find(name: string): RunningRule {

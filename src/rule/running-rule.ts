@@ -32,7 +32,6 @@ export class RunningRule {
   #run: RunActions = () => undefined;
   #joins: RuleJoins | undefined;
   #isPaused = false;
-  #note: string | undefined;
 
   constructor(deps: RuleRunnerDeps, rule: CompiledRule, options: RuleRunnerOptions) {
     const { concurrencyMax = 256, queueMax = 4096, drainMs = 2000, keysMax = 100_000 } = options;
@@ -70,7 +69,8 @@ export class RunningRule {
     this.#joins?.close();
     [this.rule, this.#run, this.#joins] = [next, run, joins];
     this.monitor.lastError = undefined;
-    this.#noteReset(before !== undefined && (!stays || old.plan.shape !== next.plan.shape));
+    this.monitor.note = undefined;
+    if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);
     this.#subscribe();
     if (stays) before.state.reload(next.plan);
     else await before?.erase();
@@ -85,13 +85,14 @@ export class RunningRule {
     for (const subscription of this.#subscriptions.values()) subscription.stop();
   }
 
-  /** `isDeleted`: no node runs the rule any more, so its state is deleted too. */
-  async stop(isDeleted: boolean): Promise<void> {
+  /** See `RuleRunner.stop`. */
+  async stop(reason: string | undefined): Promise<void> {
+    const isDeleted = reason === 'deleted';
     const { clock } = this.#deps;
     const { drainMs } = this.#options;
     this.unsubscribe();
     if (isDeleted) this.#clearAlarms(this.keyed);
-    await (isDeleted ? this.keyed?.erase() : this.keyed?.leave(drainMs));
+    await (isDeleted ? this.keyed?.erase() : this.keyed?.leave(drainMs, reason === 'removed'));
     const giveUp = clock.setTimer(after(clock.now(), drainMs), () => this.#cancel.cancel());
     // This ends, because the bus rejects whatever still waits after the cancellation.
     await Promise.all(this.#running);
@@ -107,7 +108,7 @@ export class RunningRule {
     } = this;
     const { name, file } = this.rule;
     const state = keyed && { keys: keyed.state.store.size, alarms: keyed.alarmCount, pending: keyed.state.outbox.size };
-    return { name, file, counters: { ...counters }, lastError, paused: this.#isPaused, state, note: this.#note };
+    return { name, file, counters: { ...counters }, lastError, paused: this.#isPaused, state, note: this.monitor.note };
   }
 
   #host(): RuleHost {
@@ -116,7 +117,8 @@ export class RunningRule {
 
   async #openJoins({ joins: plans, file }: CompiledRule): Promise<RuleJoins> {
     const host = this.#host();
-    const joins = new RuleJoins(this.#joins?.latest ?? new LatestValues(host.codec));
+    const hasLatest = plans.some(({ kind }) => kind === 'latest');
+    const joins = new RuleJoins(hasLatest ? (this.#joins?.latest ?? new LatestValues(host.codec)) : undefined);
     try {
       for (const plan of plans) await joins.open(plan, host, file, () => this.keyed?.state.reload(this.rule.plan));
       return joins;
@@ -134,13 +136,6 @@ export class RunningRule {
     if (this.#isPaused) keyed.state.pause(true);
     if (cluster !== undefined && plans.some(({ kind }) => kind === 'latest')) keyed.fetchLatest();
     return keyed;
-  }
-
-  #noteReset(isReset: boolean): void {
-    this.#note = isReset
-      ? 'its state starts again, because each, time, window, aggregate, at or strict changed'
-      : undefined;
-    if (isReset) this.#deps.logger.warn(`a rule was replaced, and ${this.#note}`, { rule: this.rule.name });
   }
 
   /** Those who show alarms must hear that these are over. No action runs, because the cause may still be there. */
@@ -216,7 +211,15 @@ export class RunningRule {
   #onEvent(given: BusEvent): void | Promise<void> {
     const { monitor, keyed } = this;
     if (this.#isPaused) return void (monitor.counters.paused += 1);
-    const event = toEvent(given);
+    const { topic, value, headers, source } = given;
+    const event: RuleEvent = {
+      topic,
+      value,
+      headers,
+      source,
+      captures: this.rule.capturesOf(given),
+      variables: undefined,
+    };
     try {
       if (keyed !== undefined) return keyed.take(this.rule.each?.(event) ?? singleKey, event);
       if (!this.#passes(event)) return monitor.ended('filtered', event);
@@ -242,13 +245,4 @@ export class RunningRule {
     this.#running.add(wait);
     return wait.finally(() => this.#running.delete(wait));
   }
-}
-
-/** Captures are escaped segments on the bus. A rule gets them unescaped. */
-function toEvent({ topic, value, headers, source, captures: segments }: BusEvent): RuleEvent {
-  const captures = { ...segments };
-  if (topic.includes('%')) {
-    for (const [name, segment] of Object.entries(segments)) captures[name] = segmentToText(segment);
-  }
-  return { topic, value, headers, source, captures, variables: undefined };
 }

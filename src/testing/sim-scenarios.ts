@@ -10,6 +10,7 @@ import { jobScenario } from './registry/job-scenario.js';
 import { raftScenario } from './registry/raft-scenario.js';
 import { registryScenario } from './registry/registry-scenario.js';
 import { runRpcSeed } from './rpc/rpc-seed.js';
+import { rulesScenario } from './rule/rules-scenario.js';
 import type { SimScenario } from './sim-scenario.js';
 import { copiesScenario } from './stream/copies-scenario.js';
 import { streamScenario } from './stream/stream-scenario.js';
@@ -39,6 +40,7 @@ export const simScenarios: readonly SimScenario[] = [
   edgeScenario,
   bridgeScenario,
   jobScenario,
+  rulesScenario,
   sessionsScenario,
   placementScenario,
   raftScenario,

@@ -22,7 +22,8 @@ describe('the guide from a device to a rule', () => {
   });
 
   it('lists expressions that are correct', () => {
-    const table = /\| to \| write \|\n[^\n]*\n([\s\S]*?)\n\n/.exec(guide)?.[1] ?? '';
+    const table =
+      /\| to \| write \|\n[^\n]*\n([\s\S]*?)\n\n/.exec(readFileSync('docs/guide/rules.md', 'utf8'))?.[1] ?? '';
     const rows = table.split('\n').filter((row) => !row.includes('`==`'));
     const expressions = rows.flatMap((row) => [...row.matchAll(/`([^`]*[(?>&][^`]*)`/g)].map(([, text = '']) => text));
     assert.ok(expressions.length > 12, expressions.join('\n'));

@@ -155,6 +155,7 @@ export class NodePlacement implements Placement {
       },
       moved: () => this.#caller.check(name),
       ended: () => void this.#homes.delete(name),
+      erased: () => void this.#views.delete(name),
     });
     if (this.#homes.size === 0) this.#present.joined(clock.now());
     this.#machine.view.isReady = this.#present.isReady(clock.now());
@@ -163,8 +164,9 @@ export class NodePlacement implements Placement {
     table.set(nodeRow, nodeRowValue(true));
     home.nodesChanged();
     // A role that needs a second node or the registry must not keep the first node of a cluster from becoming ready.
-    if (!view.strict && role.confirmAlone !== false && role.delaysStartup !== false)
+    if (!view.strict && role.confirmAlone !== false && role.delaysStartup !== false) {
       this.#deps.startup.add(`placement of ${name}`, home.ready);
+    }
     return home;
   }
 

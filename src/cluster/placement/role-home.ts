@@ -44,6 +44,8 @@ export interface RoleHomeDeps {
   readonly moved: () => void;
   /** The role is left. */
   readonly ended: () => void;
+  /** The role is erased, so a later one of its name lacks no records. */
+  readonly erased: () => void;
 }
 
 /** One role on a node that joined it. */
@@ -185,6 +187,7 @@ export class RoleHome implements PlacedRole {
   async erase(): Promise<void> {
     this.#leaving ??= { left: Promise.resolve(), untilMs: this.#deps.clock.now() };
     if (this.#deps.machine.roles.get(this.name) === this.#machine) this.end();
+    this.#deps.erased();
     await this.#store?.erase();
   }
 

@@ -33,24 +33,27 @@ export class WindowCalendar {
     const everyMs = this.#everyMs;
     const offsetMs = this.#offsetAt(timeMs);
     // Short windows keep their length when the clocks change, so the hour that comes twice has its windows twice.
-    const toTime = (localMs: number): number => (everyMs <= hourMs ? localMs - offsetMs : this.#localToTime(localMs));
+    const toTime = (localMs: number): number =>
+      hourMs % everyMs === 0 ? localMs - offsetMs : this.#localToTime(localMs);
     let stepMs = Math.floor((timeMs + offsetMs - firstMondayMs) / everyMs) * everyMs + firstMondayMs;
-    if (toTime(stepMs) > timeMs) stepMs -= everyMs;
-    else if (toTime(stepMs + everyMs) <= timeMs) stepMs += everyMs;
+    while (toTime(stepMs) > timeMs) stepMs -= everyMs;
+    while (toTime(stepMs + everyMs) <= timeMs) stepMs += everyMs;
     this.#fromMs = toTime(stepMs);
     this.#untilMs = toTime(stepMs + everyMs);
     this.#spans = Array.from({ length: this.#sizeMs / everyMs }, (_, index) => {
       const endMs = stepMs + (index + 1) * everyMs;
       return { startMs: toTime(endMs - this.#sizeMs), endMs: toTime(endMs) };
-    });
+    }).filter(({ endMs }, index, all) => endMs !== all[index - 1]?.endMs);
     return this.#spans;
   }
 
-  /** A local time that comes twice is the first one. A skipped one lies after the gap. */
+  /** A local time that comes twice is the first one. A skipped one is the moment of the change. */
   #localToTime(localMs: number): number {
     const before = localMs - this.#offsetAt(localMs - dayMs);
     if (before + this.#offsetAt(before) === localMs) return before;
-    const behind = localMs - this.#offsetAt(localMs + dayMs);
-    return behind + this.#offsetAt(behind) === localMs ? behind : before;
+    // The first minute that shows this local time or a later one.
+    let timeMs = localMs - this.#offsetAt(localMs + dayMs);
+    while (timeMs + this.#offsetAt(timeMs) < localMs) timeMs = (Math.floor(timeMs / 60_000) + 1) * 60_000;
+    return timeMs;
   }
 }

@@ -1,4 +1,5 @@
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { after, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { RuleEvent } from '../../protocol/rule/rule-effects.js';
 import type { Codec } from '../../spi/codec.js';
@@ -7,6 +8,7 @@ import { readList, type RuleRole, writeList } from './rule-role.js';
 
 /** What the forwarder needs. */
 export interface ForwarderDeps {
+  readonly clock: Clock;
   readonly role: RuleRole;
   readonly codec: Codec;
   readonly monitor: RuleMonitor;
@@ -18,17 +20,27 @@ export const forwardMsMax = 30_000;
 const waitingBytesMax = 64 * 1024 * 1024;
 const batchBytes = 256 * 1024;
 
+/** A slow confirmation must not hold back the next events, because the timers of their keys run on. */
+const waitMsMax = 40;
+
 interface Batch {
-  /** Any key of the slot. */
-  readonly key: string;
   readonly writer: ByteWriter;
   count: number;
 }
 
-/** Sends events to the owners of their keys. One call for each slot is on its way at a time, which keeps the order. Each event counts once. */
+/** The events for one slot. All its calls go to one key, which keeps them in order. */
+interface Line {
+  readonly slot: number;
+  readonly key: string;
+  readonly batches: Batch[];
+  openCount: number;
+}
+
+/** Sends events to the owners of their keys. Events collect while a call is on its way. Each of them counts once, also if the owner dies. */
 export class EventForwarder {
   readonly #deps: ForwarderDeps;
-  readonly #lines = new Map<number, Batch[]>();
+  readonly #lines = new Map<number, Line>();
+  #isTimerSet = false;
   #bytes = 0;
   /** Events wait here until it resolves. */
   gate: Promise<void> | undefined = undefined;
@@ -54,34 +66,52 @@ export class EventForwarder {
       return;
     }
     const known = this.#lines.get(slot);
-    const line = known ?? [];
-    let batch = line.at(-1);
+    const line = known ?? { slot, key, batches: [], openCount: 0 };
+    let batch = line.batches.at(-1);
     if (batch === undefined || batch.writer.length + bytes.length > batchBytes) {
-      batch = { key, writer: new ByteWriter(), count: 0 };
-      line.push(batch);
+      batch = { writer: new ByteWriter(), count: 0 };
+      line.batches.push(batch);
     }
     this.#bytes -= batch.writer.length;
     batch.writer.block(bytes);
     batch.count += 1;
     this.#bytes += batch.writer.length;
-    if (known === undefined) void this.#send(slot, line);
+    if (known === undefined) void this.#open(line);
+    else if (line.openCount > 0 && !this.#isTimerSet) this.#sendSoon();
   }
 
-  async #send(slot: number, line: Batch[]): Promise<void> {
-    const { role, codec, clockId } = this.#deps;
-    this.#lines.set(slot, line);
+  async #open(line: Line): Promise<void> {
+    this.#lines.set(line.slot, line);
     await this.gate;
-    for (let batch = line.shift(); batch !== undefined; batch = line.shift()) {
-      const { key, writer, count } = batch;
-      try {
-        const body = writeList(codec, ['events', clockId, writer.view()]);
-        await role.call({ key, body, repeat: true, timeoutMs: forwardMsMax });
-      } catch (error) {
-        this.#lose(count, error);
-      }
-      this.#bytes -= writer.length;
+    this.#send(line);
+  }
+
+  #sendSoon(): void {
+    const { clock } = this.#deps;
+    this.#isTimerSet = true;
+    clock.setTimer(after(clock.now(), waitMsMax), () => {
+      this.#isTimerSet = false;
+      for (const line of this.#lines.values()) if (line.openCount > 0) this.#send(line);
+    });
+  }
+
+  #send(line: Line): void {
+    for (const batch of line.batches.splice(0)) void this.#call(line, batch);
+    if (line.openCount === 0) this.#lines.delete(line.slot);
+  }
+
+  async #call(line: Line, { writer, count }: Batch): Promise<void> {
+    const { role, codec, clockId } = this.#deps;
+    line.openCount += 1;
+    try {
+      const body = writeList(codec, ['events', clockId, writer.view()]);
+      await role.call({ key: line.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
+    } catch (error) {
+      this.#lose(count, error);
     }
-    this.#lines.delete(slot);
+    this.#bytes -= writer.length;
+    line.openCount -= 1;
+    if (line.openCount === 0) this.#send(line);
   }
 
   #lose(count: number, error: unknown): void {

@@ -83,7 +83,7 @@ export class KeyStore {
   /** Takes over a record, which another node or another version of the rule may have written. `shiftMs` moves its timers. */
   adopt(slot: OwnedSlot, key: string, record: Uint8Array, shiftMs: number): void {
     const state = this.#convert(key, record, shiftMs);
-    if (readRecordHead(record).shape !== this.machine.plan.shape) this.#deps.monitor.counters.reset += 1;
+    if (readRecordHead(record).shape !== this.machine.plan.shape) this.#deps.monitor.reset(1);
     state.wakeMs = undefined;
     this.#count(slot, 1);
     this.save(slot, state);

@@ -37,6 +37,8 @@ export class KeyedRule {
   readonly #slots = new Map<number, OwnedSlot>();
   readonly #role: RuleRole;
   readonly #forwarder: EventForwarder;
+  /** Slots that ended without a handover. */
+  #lostCount = 0;
 
   constructor(
     deps: KeyedRuleDeps,
@@ -81,6 +83,7 @@ export class KeyedRule {
   /** Remembers the last value of a topic. Throws `too-large`. */
   takeLatest(topic: string, value: unknown): void {
     const { latest } = this.#deps.joins();
+    if (latest === undefined) return;
     const removed = latest.set(topic, value);
     for (const one of removed === undefined ? [topic] : [topic, removed]) {
       this.state.slot(this.#role.placed.slotOf(latestMark + one))?.changes.push(latest.toChange(one));
@@ -95,7 +98,7 @@ export class KeyedRule {
     for (let key = 0; keys.size < placed.slots; key += 1) keys.set(placed.slotOf(String(key)), String(key));
     const fetches = Array.from(keys.values(), async (key) => {
       const [records] = await this.#ask<[[string, Uint8Array][]]>(key, ['latest']);
-      for (const [name, record] of records) this.#deps.joins().latest.adopt(undefined, name, record);
+      for (const [name, record] of records) this.#deps.joins().latest?.adopt(undefined, name, record);
     });
     this.#forwarder.gate = Promise.all(fetches)
       .catch((error: unknown) => this.#deps.monitor.report(error))
@@ -126,8 +129,8 @@ export class KeyedRule {
     };
   }
 
-  /** Waits up to `drainMs` for events and actions, and hands the keys over. */
-  async leave(drainMs: number): Promise<void> {
+  /** Waits up to `drainMs` for events and actions, and hands the keys over. `isForGood`: the data folder need not keep what others have now. */
+  async leave(drainMs: number, isForGood: boolean): Promise<void> {
     const { clock } = this.#deps;
     const { state } = this;
     const untilMs = after(clock.now(), drainMs);
@@ -137,7 +140,9 @@ export class KeyedRule {
     state.outbox.stop();
     state.time.stop();
     for (const index of this.#slots.keys()) this.#flush(index);
+    const lostCount = this.#lostCount;
     await this.#role.placed.leave();
+    if (isForGood && this.#lostCount === lostCount) await this.erase();
   }
 
   /** Deletes all that this node has of the rule. */
@@ -159,7 +164,8 @@ export class KeyedRule {
         this.#deps.clock.afterTurn(() => void this.state.slot(index));
       },
       flush: (index) => this.#flush(index),
-      released: (index) => {
+      released: (index, reason) => {
+        if (reason === 'lost') this.#lostCount += 1;
         const slot = this.#slots.get(index);
         this.#slots.delete(index);
         if (slot !== undefined) this.state.release(slot);

@@ -5,18 +5,18 @@ import type { RuleHost, RuleTable } from './rule-host.js';
 
 /** The tables, maps and last values that `with` names. */
 export class RuleJoins {
-  readonly latest: LatestValues;
+  readonly latest: LatestValues | undefined;
   readonly #sources: { readonly plan: JoinPlan; readonly get: (key: string) => unknown }[] = [];
   readonly #opened: { close(): void }[] = [];
   #watched: RuleTable | undefined;
 
-  constructor(latest: LatestValues) {
+  constructor(latest: LatestValues | undefined) {
     this.latest = latest;
   }
 
   /** `onRows` is called when `watchedKeys` may have changed. */
   async open(plan: JoinPlan, host: RuleHost, ruleFile: string, onRows: () => void): Promise<void> {
-    if (plan.kind === 'latest') this.#sources.push({ plan, get: (topic) => this.latest.get(topic) });
+    if (plan.kind === 'latest') this.#sources.push({ plan, get: (topic) => this.latest?.get(topic) });
     else if (plan.kind === 'map') {
       const map = await host.openMap(plan.source);
       this.#opened.push(map);

@@ -8,7 +8,7 @@ import { KeyStore, type KeyStoreDeps } from './key-store.js';
 import { Outbox, type OutboxDeps, pendingMax } from './outbox.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleJoins } from './rule-joins.js';
-import { isStateKey, latestMark, outputMark, type SlotChange } from './rule-role.js';
+import { isStateKey, outputMark, type SlotChange } from './rule-role.js';
 import { RuleTime } from './rule-time.js';
 
 /** What the state of a rule needs. */
@@ -139,6 +139,7 @@ export class RuleState {
 
   #load(slot: OwnedSlot, shiftMs: number): void {
     const { placed, monitor, cluster } = this.#deps;
+    const { latest } = this.#deps.joins();
     const isNew = slot.phase === 'new';
     const nowMs = this.time.now();
     slot.phase = 'loaded';
@@ -146,8 +147,10 @@ export class RuleState {
     for (const [key, record] of placed.records(slot.index)) {
       try {
         if (isStateKey(key)) this.store.adopt(slot, key, record, shiftMs);
-        else if (key.startsWith(latestMark)) this.#deps.joins().latest.adopt(slot, key, record);
-        else if (isNew && key.startsWith(outputMark)) this.outbox.adopt(slot, record);
+        else if (key.startsWith(outputMark)) {
+          if (isNew) this.outbox.adopt(slot, record);
+        } else if (latest === undefined) slot.changes.push({ key, value: undefined });
+        else latest.adopt(slot, key, record);
       } catch (error) {
         monitor.report(error);
         slot.changes.push({ key, value: undefined });

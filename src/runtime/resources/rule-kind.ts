@@ -55,7 +55,7 @@ export function createRuleKind(
         },
         note: () => started.runner.stats()[0]?.note,
         // A rule that only moves to other nodes takes its state along.
-        stop: (reason) => started.stop(reason === 'removed' && !exists(`rule/${first.name}`) ? 'deleted' : undefined),
+        stop: (reason) => started.stop(reason === 'removed' && !exists(`rule/${first.name}`) ? 'deleted' : reason),
       };
     },
   };

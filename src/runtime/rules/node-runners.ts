@@ -14,7 +14,7 @@ import { serveRules } from './rule-service.js';
 export interface StartedRunner {
   readonly runner: RuleRunner;
   /** See `RuleRunner.stop`. */
-  stop(reason?: 'deleted'): Promise<void>;
+  stop(reason?: string): Promise<void>;
 }
 
 /** What the rules of a node share, from files and resources alike. */
@@ -60,7 +60,7 @@ export async function startRunner(
   });
   runners.add(runner);
   const metrics = new CounterMetrics(parts, readIfChanged(runner));
-  const stop = async (reason?: 'deleted'): Promise<void> => {
+  const stop = async (reason?: string): Promise<void> => {
     hide();
     await runner.stop(reason);
     if (runners.delete(runner)) metrics.stop();

@@ -41,6 +41,11 @@ function parseLines(text: string, delimiter: string): string[][] {
 
 /** `007` and long ids stay texts. Where `;` separates the cells, a number may have a decimal comma. */
 function cellToValue(cell: string, delimiter: string): unknown {
+  if (delimiter === ';' && /^-?[1-9]\d{0,2}\.\d{3}$/.test(cell)) {
+    throw refusal(
+      `${cell} has two meanings in a table with ";": write ${cell.replace('.', '')} or ${cell.replace('.', ',')}`,
+    );
+  }
   const number = delimiter === ';' ? cell.replace(',', '.') : cell;
   if (/^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?(?:e[+-]\d{1,2})?$/i.test(number)) return Number(number);
   if (/^(?:true|false)$/i.test(cell)) return cell.toLowerCase() === 'true';
