@@ -18,7 +18,7 @@ export async function buildPage(): Promise<Record<string, string>> {
     bundle: true,
     minify: true,
     format: 'esm',
-    target: ['chrome123', 'firefox120', 'safari17.5'],
+    target: ['chrome123', 'firefox124', 'safari17.5'],
     footer: { js: `/*! Contains Preact. ${licence} */` },
     logLevel: 'warning',
   });

@@ -6,7 +6,7 @@ import { Notice } from './ui/basics.js';
 import { onSubmit, useWork } from './ui/forms.js';
 
 function App(): VNode {
-  const { data: session, error } = useApi<SessionInfo | null>('session', 5000);
+  const { data: session, error } = useApi<SessionInfo | null>('session', 4000);
   if (session === undefined) {
     return (
       <main class="login">

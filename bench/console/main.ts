@@ -28,6 +28,10 @@ const httpConsole = createConsole(node, { listen: '127.0.0.1:0' });
 await httpConsole.start();
 await addDevices();
 for (let index = 0; index < topics; index += 1) node.bus.subscribe(`/topic/${index}`, () => undefined);
+// A careless program, which gives each topic a series.
+for (let index = 0; index < topics; index += 1) {
+  node.parts.metrics.counter(`program_${index % 10}_total`, 'Events', { topic: `/topic/${index}` }).add();
+}
 
 const collections: PerformanceEntry[] = [];
 new PerformanceObserver((list) => collections.push(...list.getEntries())).observe({ type: 'gc' });

@@ -25,7 +25,7 @@ kind: rule
 name: too-warm
 nodes: [hub]
 from: ${reports}
-key: device
+each: device
 alarm:
   raise: value.properties.temperature > 40
   severity: critical

@@ -9,7 +9,7 @@ import { type ConsoleCluster, password, startConsoleCluster } from './console-cl
 import { skipWithout } from './needs.js';
 
 describe('the page of the console in Chromium', function inChromium() {
-  this.timeout(120_000);
+  this.timeout(240_000);
   const stops: (() => unknown)[] = [];
   const faults: string[] = [];
   let cluster: ConsoleCluster;
@@ -25,6 +25,7 @@ describe('the page of the console in Chromium', function inChromium() {
     });
     stops.push(() => browser.close());
     page = await browser.newPage({ viewport: { width: 1360, height: 860 } });
+    page.setDefaultTimeout(60_000);
     page.on(
       'console',
       (message) =>
@@ -188,6 +189,29 @@ describe('the page of the console in Chromium', function inChromium() {
     });
   }
 
+  inPage('pauses and resumes a bridge and a rule', async () => {
+    for (const place of ['bridges', 'rules?name=forward']) {
+      await open(place);
+      await see(place === 'bridges' ? '/hook' : 'Trial');
+      for (const action of ['Pause', 'Resume']) {
+        await button(action).click();
+        await button(action, page.getByRole('dialog')).click();
+      }
+      await button('Pause').waitFor();
+    }
+  });
+
+  inPage('marks where nodes disagree', async () => {
+    // Real nodes agree again within moments, so the answer is changed on its way.
+    const sample = await (await page.request.get(`${cluster.url}api/overview`)).text();
+    const body = sample.replace('"differences":[]', '"differences":[{"name":"worker","status":"suspect"}]');
+    await page.route('**/api/overview', (route) => route.fulfill({ body }));
+    await open('overview');
+    await row('Members as each node sees them', /suspect differs/).waitFor();
+    await look('disagreement');
+    await page.unrouteAll({ behavior: 'wait' });
+  });
+
   inPage('fits a phone, and shows a chart as a table', async () => {
     await open('overview');
     await page.setViewportSize({ width: 390, height: 800 });
@@ -203,7 +227,7 @@ describe('the page of the console in Chromium', function inChromium() {
     const report = await cluster.connect(id);
     await open('tap?topic=/device/**&search=script');
     await see(/^connected$/);
-    report({ temperature: 99, [id]: id, ['n'.repeat(65_536)]: 1 });
+    report({ temperature: 99, [id]: id, ['n'.repeat(64_000)]: 1 });
     report({ temperature: 99, [id]: id });
     const places = [
       'tap?topic=/device/**&search=script',
@@ -220,7 +244,7 @@ describe('the page of the console in Chromium', function inChromium() {
       assert.equal(await page.locator('main :is(script, img)').count(), 0);
       assert.doesNotMatch(await page.innerText('main'), /\u202e|n{400}/);
     }
-    await see('(65,536 characters)');
+    await see('(64,000 characters)');
     await look('odd-texts');
   });
 

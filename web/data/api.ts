@@ -15,13 +15,14 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-let isLoggingOut = false;
+/** Aborted during a logout, which ends all reading. */
+let reading = new AbortController();
 
 /** Ends the session. Loading the page again drops all that the user has seen. */
 export async function logOut(): Promise<void> {
-  isLoggingOut = true;
+  reading.abort();
   await post('logout').catch((error: unknown) => {
-    isLoggingOut = false;
+    reading = new AbortController();
     refresh();
     throw error;
   });
@@ -42,7 +43,7 @@ async function send(path: string, init: RequestInit): Promise<Response> {
 
 /** Reads an address below `api/`. */
 export async function get<T>(path: string): Promise<T> {
-  return (await send(path, { signal: AbortSignal.timeout(15_000) })).json();
+  return (await send(path, { signal: AbortSignal.any([reading.signal, AbortSignal.timeout(15_000)]) })).json();
 }
 
 /** Sends JSON to an address below `api/`. */
@@ -104,16 +105,15 @@ export function useApi<T>(path: string | undefined, everyMs = 3000): Loaded<T> {
     let timer = 0;
     const load = async (): Promise<void> => {
       clearTimeout(timer);
-      if (isLoggingOut) return;
       const [own, startMs] = [(newest.current += 1), performance.now()];
       const result = await get<T>(path).then(
         (data) => ({ data }),
         (error: unknown) => ({ error: messageOf(error) }),
       );
-      if (own !== newest.current) return;
+      if (own !== newest.current || reading.signal.aborted) return;
       setState((before) => ({ path, data: before.path === path ? before.data : undefined, ...result }));
       if (everyMs > 0) {
-        timer = window.setTimeout(read, Math.max(everyMs, Math.min(3 * (performance.now() - startMs), 3 * everyMs)));
+        timer = window.setTimeout(read, pauseAfter('error' in result ? 0 : performance.now() - startMs, everyMs));
       }
     };
     const read = (): void => void load();
@@ -126,4 +126,9 @@ export function useApi<T>(path: string | undefined, everyMs = 3000): Loaded<T> {
     };
   }, [path, everyMs, isVisible]);
   return state.path === path ? state : {};
+}
+
+/** Addresses that are read rarely may scan much, such as the count of all devices. They get about 3 % of the time. */
+function pauseAfter(tookMs: number, everyMs: number): number {
+  return everyMs < 5000 ? everyMs : Math.max(everyMs, 30 * tookMs);
 }

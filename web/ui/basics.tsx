@@ -32,10 +32,12 @@ export function Value({ of }: { of: unknown }): VNode {
   const [isOpen, setOpen] = useState(false);
   const line = of === undefined ? '' : JSON.stringify(of);
   if (line.length <= 60) return <Code of={line} />;
+  // The report of a device begins with what its topic says already.
+  const isReport = typeof of === 'object' && of !== null && 'device' in of && 'properties' in of;
   return (
     <details class="value" onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
-        <Code of={line} />
+        <Code of={isReport ? `… ${JSON.stringify(of.properties)}` : line} />
       </summary>
       {isOpen && <pre>{toVisible(JSON.stringify(of, undefined, 2), 20_000)}</pre>}
     </details>

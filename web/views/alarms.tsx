@@ -48,7 +48,7 @@ export function Alarms({ session }: ViewProps): VNode {
                       {!seen && (
                         <Action
                           label="Acknowledge"
-                          question={`The alarm ${rule} of ${key} stays active, and is no longer repeated.`}
+                          question={`The alarm ${rule} ${key} stays active, and is no longer repeated.`}
                           fields={fields}
                           run={({ note }) => post('alarms/acknowledge', { rule, key, id, note })}
                         />
@@ -56,7 +56,7 @@ export function Alarms({ session }: ViewProps): VNode {
                       <Action
                         label="Clear"
                         isDangerous
-                        question={`This ends the alarm ${rule} of ${key}.`}
+                        question={`This ends the alarm ${rule} ${key}.`}
                         fields={fields}
                         run={({ note }) => post('alarms/clear', { rule, key, id, note })}
                       />

@@ -61,7 +61,10 @@ export function RuleEditor({ name, stored, file, from = [], session }: RuleEdito
                 text={
                   error ||
                   faults
-                    .map(({ line, expected, found }) => `Line ${line}: expected ${expected}, found ${found}`)
+                    .map(
+                      ({ line, expected, found, example }) =>
+                        `Line ${line}: expected ${expected}, found ${found}${example === undefined ? '' : `\nExample: ${example}`}`,
+                    )
                     .join('\n')
                 }
               />

@@ -1,6 +1,5 @@
-import { ClusterError, withoutCode } from '../../core/errors.js';
 import { askService } from '../console-node.js';
-import { jsonAnswer } from '../error-answer.js';
+import { errorToBody, jsonAnswer } from '../error-answer.js';
 import type { Route, RouteCall } from '../route.js';
 import { callOptions, limitField, optional, required } from '../route-input.js';
 import { forward, type RouteParts } from './route-parts.js';
@@ -62,8 +61,9 @@ export function deviceRoutes({ node }: RouteParts): readonly Route[] {
             points: await askService(node, 'scalebus.devices/history', inScope(call), callOptions(call.request)),
           });
         } catch (error) {
-          if (!(error instanceof ClusterError) || error.code !== 'not-found') throw error;
-          return jsonAnswer({ points: [], hint: withoutCode(error.message) });
+          const { code, message } = errorToBody(error);
+          if (code !== 'not-found') throw error;
+          return jsonAnswer({ points: [], hint: message });
         }
       },
     },

@@ -17,8 +17,8 @@ export interface SummarySources {
   readonly environment: NodeEnvironment;
 }
 
-/** Subscriptions between two looks at the clock. After 2 ms the node does other work. */
-const stepSize = 250;
+/** Subscriptions between two looks at the clock. After 1 ms the node does other work. */
+const stepSize = 50;
 const matchesMax = 100;
 const similarMax = 10;
 
@@ -36,6 +36,7 @@ export async function readSummary(
     count += step.length;
     for (const one of step) subscriptions.add(one, (one.queued + one.dropped + one.failed) * 1e12 + one.received);
   });
+  await new Promise<void>((resolve) => clock.afterTurn(resolve));
   const { links, lanes, ...rest } = readConnections(parts);
   const rates = meter.readRates(rowsMax);
   return {
@@ -81,13 +82,13 @@ async function inSteps(
   take: (step: readonly SubscriptionSummary[]) => void,
 ): Promise<void> {
   const step: SubscriptionSummary[] = [];
-  let pauseAt = after(clock.now(), 2);
+  let pauseAt = after(clock.now(), 1);
   for (const subscription of parts.bus.eachSubscription()) {
     if (step.push(subscription) < stepSize) continue;
     take(step.splice(0));
     if (clock.now() < pauseAt) continue;
     await new Promise<void>((resolve) => clock.afterTurn(resolve));
-    pauseAt = after(clock.now(), 2);
+    pauseAt = after(clock.now(), 1);
   }
   take(step);
 }

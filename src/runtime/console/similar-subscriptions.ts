@@ -7,9 +7,11 @@ export function findSimilar(
   matching: ReadonlySet<string>,
 ): readonly SimilarSubscription[] {
   const segments = topic.split('/').slice(1);
+  const stems = segments.map(toStem);
   return subscriptions.flatMap((subscription): SimilarSubscription[] => {
     if (matching.has(subscription.id)) return [{ ...subscription, patterns: [] }];
     for (const pattern of subscription.patterns) {
+      if (!stems.some((stem) => pattern.toLowerCase().includes(stem))) continue;
       const difference = findDifference(pattern.split('/').filter(Boolean), segments);
       if (difference !== undefined) return [{ ...subscription, patterns: [pattern], difference }];
     }
@@ -23,7 +25,7 @@ function findDifference(given: readonly string[], topic: readonly string[]): str
   const filled = Array.from({ length: rest < 0 ? 0 : topic.length - given.length + 1 }, () => '*');
   const pattern = rest < 0 ? given : given.toSpliced(rest, 1, ...filled);
   const wrong = topic.flatMap((segment, at) => (matches(pattern[at] ?? '*', segment) ? [] : [at]));
-  if (wrong.length > 1 || !topic.some((segment, at) => isAlike(pattern[at] ?? '', segment))) return undefined;
+  if (wrong.length > 1 || !topic.some((segment, at) => toStem(pattern[at] ?? '') === toStem(segment))) return undefined;
   const [at] = wrong;
   if (at !== undefined) {
     return pattern.length === topic.length
@@ -42,7 +44,7 @@ function matches(wanted: string, segment: string): boolean {
   return wanted === '*' || wanted === '**' || wanted.startsWith('{') || wanted === segment;
 }
 
-/** Equal but for capitals and a plural. */
-function isAlike(left: string, right: string): boolean {
-  return left === right || left.toLowerCase().replace(/s$/, '') === right.toLowerCase().replace(/s$/, '');
+/** A segment without capitals and plural. */
+function toStem(segment: string): string {
+  return segment.toLowerCase().replace(/s$/, '');
 }
