@@ -22,13 +22,15 @@ export interface MethodSchemas {
 /** Converts a schema by Standard JSON Schema. Without one, any value fits, and the description says why. */
 export function toJsonSchema(schema: unknown, side: 'input' | 'output', target: 'draft-2020-12' | 'draft-07'): object {
   if (schema === undefined) return {};
-  const converter = readField(readField(schema, '~standard'), 'jsonSchema');
+  // A schema of arktype is a function.
+  const standard: unknown = Reflect.get(Object(schema), '~standard');
+  const converter = readField(standard, 'jsonSchema');
   const convert = readField(converter, side);
   if (typeof convert !== 'function') {
     return { description: 'It is checked by a schema that offers no Standard JSON Schema.' };
   }
   // Otherwise one date would cost zod's whole schema.
-  const isZod = readField(readField(schema, '~standard'), 'vendor') === 'zod';
+  const isZod = readField(standard, 'vendor') === 'zod';
   const options = { target, ...(isZod && { libraryOptions: { unrepresentable: 'any' } }) };
   try {
     const { $schema: _dialect, ...rest } = JSON.parse(JSON.stringify(Reflect.apply(convert, converter, [options])));

@@ -1,5 +1,5 @@
 import { type Environment, Optional } from '@marcbachmann/cel-js';
-import { isBytes, isDate } from '../../core/data.js';
+import { isBytes, isDate, isPlainObject } from '../../core/data.js';
 import { ClusterError, errorText } from '../../core/errors.js';
 import { type DocumentField, isRecord } from '../models/document-field.js';
 
@@ -74,7 +74,8 @@ function toData(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map(toData);
   if (isBytes(value)) return Uint8Array.from(value);
-  if (isDate(value)) return value.getTime();
   if (value instanceof Optional) return value.hasValue() ? toData(value.value()) : null;
+  // `isDate` is slow for other objects.
+  if (!isPlainObject(value) && isDate(value)) return value.getTime();
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, toData(inner)]));
 }

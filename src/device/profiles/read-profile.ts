@@ -87,6 +87,9 @@ export function readProfile(document: unknown): Profile {
 
 function readTopic(field: DocumentField, environment: Environment, product: string | undefined): TopicEntry {
   field.only(['topic', ...expressionNames]);
+  for (const [, inner] of field.entries()) {
+    if (inner.given === undefined) throw inner.error('give a value, or remove the field');
+  }
   const topic = new TopicTemplate(field.at('topic'));
   const has = (name: string): boolean => field.at(name).given !== undefined;
   const isSkipped = !['online', 'report', 'event', 'reply'].some(has);

@@ -10,6 +10,7 @@ export function readDocuments<T>(
   read: (value: unknown) => T,
 ): readonly T[] {
   const text = repairYaml(given);
+  const hint = /\.json$/i.test(file) ? 'JSON allows no comments' : 'a value with ": ", braces or ! needs quotes';
   const lineCounter = new LineCounter();
   const refuse = (offset: number, cause: unknown): ClusterError => {
     const { line, col } = lineCounter.linePos(offset);
@@ -21,7 +22,7 @@ export function readDocuments<T>(
     if (fault !== undefined) {
       const habit = findYamlHabit(text);
       if (habit === undefined) {
-        throw refuse(fault.pos[0], `${fault.message}; a value with ": ", braces or ! needs quotes`);
+        throw refuse(fault.pos[0], `${fault.message}; ${hint}`);
       }
       const { line, column } = habit.place;
       throw new ClusterError(

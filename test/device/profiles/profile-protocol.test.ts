@@ -85,6 +85,7 @@ describe('a profile', () => {
       ['a/{device}\n    event: alarm', /p.yaml:4:12: .*write a text as/],
       ['a/{device}\n    online: !value.off', /p.yaml:4:.*needs quotes/],
       ['a/b\n    report: value', /p.yaml:3:12: .*name the device/],
+      ['a/{device}\n    online:', /online: give a value/],
       ['a/x{device}', /whole levels/],
       ['a/{value}', /cannot use the name \{value\}/],
       ["a/{device}\ncommands: [{ topic: 'a/{room}' }]", /commands\[0\].topic/],

@@ -2,6 +2,7 @@ import { deepEqual, equal, match, ok, rejects } from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { type } from 'arktype';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
 import { type BrowserClient, type BrowserOptions, connect } from '../../../src/clients/browser/index.js';
@@ -25,7 +26,7 @@ const tree = z.object({
 const shop = defineService('shop', {
   version: '1.0.0',
   methods: {
-    price: call({ input: z.object({ item: z.string() }), output: z.number() }),
+    price: call({ input: z.object({ item: z.string() }), output: type('number') }),
     user: call<void, string | undefined>(),
     walk: call({ input: tree }),
     hang: call(),
@@ -217,6 +218,7 @@ describe('clients without Node', function suite() {
     deepEqual(components.schemas.callShopWalkInput.properties.children.items, {
       $ref: '#/components/schemas/callShopWalkInput',
     });
+    deepEqual(components.schemas.callShopPriceOutput, { type: 'number' });
     equal(paths['/api/services/secret/read'], undefined);
     sold.declare(back.bus);
     defineEvent('/other', z.date()).declare(back.bus);

@@ -8,6 +8,7 @@ import {
   createNode,
   loadDeviceProtocol,
   loadProducts,
+  startListener,
   type MqttBrokerOptions,
 } from '../../../src/index.js';
 import { isJetLinksSignature } from '../../../src/runtime/products/jetlinks-login.js';
@@ -76,6 +77,27 @@ describe('existing devices on a broker', function suite() {
     deepEqual(await ask('zigbee2mqtt/hall%2Flight', 'state', 'ON'), { state: 'ON' });
     bridge.publish('zigbee2mqtt/bridge/state', '{"state":"offline"}');
     await until(light, 'offline');
+  });
+
+  it('works as a client of another broker, where it also asks Sparkplug nodes for their birth', async () => {
+    await listen(['json'], { devices: false });
+    const other = await join();
+    const topics: string[] = [];
+    other.on('message', (topic, payload) => {
+      topics.push(topic);
+      if (!topic.endsWith('push')) return;
+      other.publish(
+        topic.replace('push', 'queued'),
+        JSON.stringify({ downlink_queued: JSON.parse(String(payload)).downlinks[0] }),
+      );
+    });
+    await other.subscribeAsync(['v3/+/devices/+/down/push', 'spBv1.0/g/NCMD/n']);
+    await other.publishAsync('spBv1.0/g/NDATA/n', Buffer.of(0x18, 1), { retain: true, qos: 1 });
+    await other.publishAsync('v3/farm/devices/d/up', '{"uplink_message":{}}', { retain: true, qos: 1 });
+    await startListener(node, { connect: url, protocol: await loadDeviceProtocol(['things-stack', 'sparkplug']) });
+    await until('things-stack/d', 'online');
+    equal(await ask('things-stack/d', 'push', { frm_payload: 'AQ==' }), 'queued');
+    await eventually('the rebirth', () => topics.includes('spBv1.0/g/NCMD/n'));
   });
 
   it('logs a device of JetLinks in, and commands it although it has not subscribed', async () => {

@@ -29,6 +29,7 @@ export function readDiscovery(levels: readonly string[], given: Config): Discove
   const device = [expand(config['device'])['identifiers']].flat().map(toText).find(isName) ?? owner;
   const shared = Object.fromEntries(Object.entries(config).filter(([key]) => sharedKeys.test(key)));
   const components = isRecord(config['components']) ? Object.entries(config['components']) : [];
+  if (components.length > 500) return { device, bindings: [], faults: ['a device has up to 500 components'] };
   const entities =
     platform === 'device'
       ? components.map(([name, own]) => [name, { ...shared, ...expand(own) }] as const)

@@ -112,7 +112,9 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   }
 
   #read(bindings: ReadonlySet<Binding>, payload: Uint8Array, client: DeviceClient): Decoded {
-    if (payload.length > payloadBytesMax) return payloadFault('a state has up to 64 KiB');
+    if (payload.length * Math.max(64, bindings.size) > 64 * payloadBytesMax) {
+      return payloadFault('a state has up to 64 KiB, and up to 4 MiB for all entities that read it');
+    }
     const text = bytesToText(payload);
     const names = { value: text, json: findJson(text) };
     const reports = new Map<string, Map<string, unknown>>();

@@ -12,6 +12,8 @@ export type ValueTemplate = (names: { readonly value: unknown; readonly json?: u
  */
 export function compileTemplate(text: string): ValueTemplate {
   if (text.length > 1000) throw unsupported('more than 1000 characters');
+  // Each of them can copy the payload.
+  if (text.split(/[|+]|\{\{/).length > 17) throw unsupported('more than 16 outputs, filters and sums');
   const parts = text
     .trim()
     .split(/(\{\{.*?\}\}|\{%.*?%\})/s)

@@ -48,12 +48,13 @@ export class Birth {
   /** One report, and a further one for each stored or repeated value. `unknown` counts aliases that the birth did not have. */
   read(payload: WireMessage, origin: DeviceOrigin): { readonly reports: DeviceMessage[]; readonly unknown: number } {
     const groups: Group[] = [];
+    const sentAt = payload.integer(payloadFields.timestamp) ?? 0n;
     let unknown = 0;
     for (const metric of payload.messages(payloadFields.metrics)) {
       const known = this.#identify(metric);
       if (known === undefined) unknown += 1;
       else if (known.name !== 'bdSeq' && !isDefinition(metric)) {
-        groupFor(groups, metric, known.name, payload).values.set(known.name, readMetricValue(metric, known.type));
+        groupFor(groups, metric, known.name, sentAt).values.set(known.name, readMetricValue(metric, known.type));
       }
     }
     const toReport = ({ time, values }: Group): DeviceMessage => ({
@@ -79,8 +80,8 @@ interface Group {
   readonly values: Map<string, unknown>;
 }
 
-function groupFor(groups: Group[], metric: WireMessage, name: string, payload: WireMessage): Group {
-  const time = Number(metric.integer(metricFields.timestamp) ?? payload.integer(payloadFields.timestamp) ?? 0);
+function groupFor(groups: Group[], metric: WireMessage, name: string, sentAt: bigint): Group {
+  const time = Number(metric.integer(metricFields.timestamp) ?? sentAt);
   const isStored = metric.integer(metricFields.isHistorical) === 1n;
   const last = groups.at(-1);
   if (last?.isStored === isStored && !last.values.has(name) && (!isStored || last.time === time)) {

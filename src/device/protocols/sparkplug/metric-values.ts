@@ -99,9 +99,11 @@ function toFloat(bytes: Uint8Array): number {
   if (bytes.length === 8) return view.getFloat64(0, true);
   if (bytes.length !== 4) throw damaged();
   const exact = view.getFloat32(0, true);
-  return (
-    [6, 7, 8].map((digits) => Number(exact.toPrecision(digits))).find((short) => Math.fround(short) === exact) ?? exact
-  );
+  for (let digits = 6; digits <= 8; digits += 1) {
+    const short = Number(exact.toPrecision(digits));
+    if (Math.fround(short) === exact) return short;
+  }
+  return exact;
 }
 
 function readLittleEndian(bytes: Uint8Array): bigint {

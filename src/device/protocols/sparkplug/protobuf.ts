@@ -5,59 +5,81 @@ export type WireValue = bigint | Uint8Array;
 
 /** The fields of one message, by number. It shares memory with its bytes. Throws `protocol` for damaged bytes. */
 export class WireMessage {
-  readonly #fields = new Map<number, WireValue[]>();
+  readonly #numbers: number[] = [];
+  readonly #values: WireValue[] = [];
   readonly #bytes: Uint8Array;
   #at = 0;
+  /** A birth is read three times. */
+  #last: { readonly field: number; readonly messages: readonly WireMessage[] } | undefined;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
     while (this.#at < bytes.length) {
       const tag = Number(this.#readInteger());
-      const value = this.#readValue(tag & 7);
-      const values = this.#fields.get(tag >>> 3);
-      if (values === undefined) this.#fields.set(tag >>> 3, [value]);
-      else values.push(value);
+      this.#values.push(this.#readValue(tag & 7));
+      if (this.#numbers.push(tag >>> 3) > fieldsMax) {
+        throw new ClusterError('too-large', `it has more than ${fieldsMax} metrics or rows`);
+      }
     }
   }
 
   all(field: number): readonly WireValue[] {
-    return this.#fields.get(field) ?? [];
+    return this.#values.filter((_value, index) => this.#numbers[index] === field);
   }
 
   integer(field: number): bigint | undefined {
-    const value = this.#fields.get(field)?.at(-1);
+    const value = this.#find(field);
     return typeof value === 'bigint' ? value : undefined;
   }
 
   bytes(field: number): Uint8Array | undefined {
-    const value = this.#fields.get(field)?.at(-1);
+    const value = this.#find(field);
     return typeof value === 'bigint' ? undefined : value;
   }
 
   messages(field: number): readonly WireMessage[] {
-    return this.all(field).flatMap((value) => (typeof value === 'bigint' ? [] : new WireMessage(value)));
+    if (!this.#numbers.includes(field)) return [];
+    if (this.#last?.field !== field) {
+      const messages = this.all(field)
+        .filter((value) => typeof value !== 'bigint')
+        .map((bytes) => new WireMessage(bytes));
+      this.#last = { field, messages };
+    }
+    return this.#last.messages;
+  }
+
+  #find(field: number): WireValue | undefined {
+    for (let index = this.#numbers.length - 1; index >= 0; index -= 1) {
+      if (this.#numbers[index] === field) return this.#values[index];
+    }
+    return undefined;
   }
 
   #readValue(wireType: number): WireValue {
-    if (wireType === 0) return this.#readInteger();
+    if (wireType === 0) return BigInt(this.#readInteger());
     const length = wireType === 2 ? Number(this.#readInteger()) : fixedLengths[wireType];
     if (length === undefined || length > this.#bytes.length - this.#at) throw damaged();
     this.#at += length;
     return this.#bytes.subarray(this.#at - length, this.#at);
   }
 
-  #readInteger(): bigint {
-    let value = 0n;
-    for (let shift = 0n; shift < 70n; shift += 7n) {
+  /** Up to seven bytes fit into a number, which is faster. */
+  #readInteger(): number | bigint {
+    const start = this.#at;
+    let value = 0;
+    for (let factor = 1; this.#at - start < 10; factor *= 128) {
       const byte = this.#bytes[this.#at++];
       if (byte === undefined) break;
-      value |= BigInt(byte & 0x7f) << shift;
-      if (byte < 0x80) return value;
+      value += (byte & 0x7f) * factor;
+      if (byte >= 0x80) continue;
+      if (this.#at - start <= 7) return value;
+      return this.#bytes.subarray(start, this.#at).reduceRight((sum, one) => (sum << 7n) | BigInt(one & 0x7f), 0n);
     }
     throw damaged();
   }
 }
 
+const fieldsMax = 50_000;
 const fixedLengths: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
 
 /** The error for bytes that do not follow the format. */
