@@ -47,6 +47,8 @@ export interface Connection {
   pause(): void;
   /** Delivers bytes again. */
   resume(): void;
+  /** Optional, inside `onBytes`: the next read waits a millisecond, so that many small packets come together. */
+  readLater?(): void;
   /** Sends what is buffered, then closes both directions within a limited time. */
   end(): void;
   /** Closes at once. What is buffered is lost. */

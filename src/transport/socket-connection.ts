@@ -55,6 +55,7 @@ export class SocketConnection implements Connection {
   /** The system has not taken all bytes: `onDrain` follows when it has. */
   #isDrainOwed = false;
   #isPaused = false;
+  #readsLater = false;
   #isReadingStopped = false;
   #isDeliverPlanned = false;
 
@@ -107,6 +108,10 @@ export class SocketConnection implements Connection {
     this.#planDeliver();
   }
 
+  readLater(): void {
+    this.#readsLater = true;
+  }
+
   end(): void {
     if (this.#state !== 'open') return;
     this.#state = 'ending';
@@ -133,7 +138,7 @@ export class SocketConnection implements Connection {
       const isTaken = this.#reading.mayRead();
       if (isTaken) this.#handlers.onBytes(bytes);
       else this.#held.push(bytes.slice());
-      if (isTaken && this.#reading.mayReadMore()) return true;
+      if (isTaken && this.#reading.mayReadMore()) return !this.#readsLater || this.#restReading();
       // The time limit of this turn is reached: this connection goes on when its turn comes.
       this.#isReadingStopped = true;
       this.#planDeliver();
@@ -142,6 +147,13 @@ export class SocketConnection implements Connection {
     this.#held.push(bytes.slice());
     this.#isReadingStopped = this.#held.length >= this.#heldBytesMax;
     return !this.#isReadingStopped;
+  }
+
+  #restReading(): false {
+    this.#readsLater = false;
+    this.#isReadingStopped = true;
+    this.#clock.setTimer(after(this.#clock.now(), 1), () => this.#planDeliver());
+    return false;
   }
 
   #isOver(): boolean {

@@ -97,7 +97,11 @@ describe('a bridge to mosquitto', function () {
       const terminal = new KeptTerminal();
       for (const [program = '', ...words] of (steps[step] ?? '').split('\n').map((line) => line.split(' '))) {
         if (program === 'scalebus') {
-          await createProgram(terminal).run([...words, '--node', address, '--timeout', '60000']);
+          assert.equal(
+            await createProgram(terminal).run([...words, '--node', address, '--timeout', '60000']),
+            0,
+            terminal.notes.join(),
+          );
         } else terminal.line((await execute(program, words, { timeout: patienceMs })).stdout);
       }
       const shown = stripVTControlCharacters(terminal.lines.join('\n'));
@@ -109,6 +113,11 @@ describe('a bridge to mosquitto', function () {
     await startPrograms()
       .runFile('node', ['src/cli/main.ts', ...(lines[3] ?? []), '--listen', address, '--seed', address])
       .until(/plant/, 0, patienceMs);
+    await eventually(
+      'the registry',
+      async () => (await createProgram(new KeptTerminal()).run(['get', '--node', address])) === 0,
+      patienceMs,
+    );
     await Promise.all(ports.map(untilListening));
     writeFileSync(join(folder, 'cloud.yaml'), yaml);
     assert.deepEqual(await type(0), []);

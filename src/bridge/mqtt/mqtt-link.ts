@@ -67,9 +67,9 @@ export class MqttLink implements BridgeLink {
       onBytes: (bytes) => {
         this.#machine.receive(clock.now(), bytes);
         if (!this.#isDelivering && this.#inbox.hasMessages) void this.#deliverAll();
-        // Servers confirm one by one. While they have enough to do, one write in a millisecond is much cheaper than one for each answer.
-        if (this.#machine.inFlight > busyInFlight) this.#alarm.set(clock.now() + 1);
-        else this.#run();
+        this.#run();
+        // Servers confirm one by one. While they have enough to do, waking up for each answer only slows both sides.
+        if (this.#machine.inFlight > busyInFlight && bytes.length < 2 * busyInFlight) connection.readLater?.();
       },
       onDrain: () => this.#run(),
       onClosed: (end) => {
