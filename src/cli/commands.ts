@@ -11,6 +11,7 @@ import { addBrokerCommands } from './broker-commands.js';
 import { addRegistryCommands } from './add-registry-commands.js';
 import { addBridgeCommands } from './bridge-commands.js';
 import { CommandFailure, exitCodeOf, exitCodes } from './exit-code.js';
+import { addDeviceCommands } from './devices/add-device-commands.js';
 import { addObjectCommands } from './object-commands.js';
 import {
   callOne,
@@ -109,6 +110,7 @@ function buildCommands(context: CommandContext): Command {
   };
   addStreamCommands(program, parts);
   addRegistryCommands(program, parts, terminal);
+  addDeviceCommands(program, parts);
   addObjectCommands(program, parts);
   addRuleCommands(program, parts, terminal);
   addAlarmCommands(program, parts);

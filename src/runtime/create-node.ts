@@ -18,7 +18,7 @@ import type { Streams } from '../spi/streams.js';
 import type { NodeStreams } from '../stream/node-streams.js';
 import { type RunningParts, startParts, stopParts } from './assemble.js';
 import type { ClusterNode, NodeState } from './cluster-node.js';
-import { createLazyDevices } from './devices/lazy-devices.js';
+import { createLazyDevices, loadDevices } from './devices/lazy-devices.js';
 import type { NodeEnvironment, OpenStorage } from './environment.js';
 import { createLazyShared } from './placement/lazy-shared.js';
 import type { RunningPlacement } from './placement/start-placement.js';
@@ -270,6 +270,8 @@ class AssembledNode implements ClusterNode {
       storage: this.#storage,
       codec,
       registry: this.#registry,
+      devices: this.devices,
+      openDevices: async (edge) => (await loadDevices(this)).openEdge(edge),
     });
     this.#modules.add('streams', () => running.stop());
     // Bridges stop just before their queues, and so after the listeners that feed them.

@@ -1,6 +1,7 @@
 import { bridgeScenario } from './bridge/bridge-scenario.js';
 import { sessionsScenario } from './broker/sessions-scenario.js';
 import { busScenario } from './bus/bus-scenario.js';
+import { devicesScenario } from './devices/devices-scenario.js';
 import { edgeScenario } from './edge/edge-scenario.js';
 import { eventScenario } from './event-scenario.js';
 import { membershipScenario } from './membership/membership-scenario.js';
@@ -42,6 +43,7 @@ export const simScenarios: readonly SimScenario[] = [
   jobScenario,
   rulesScenario,
   sessionsScenario,
+  devicesScenario,
   placementScenario,
   raftScenario,
   registryScenario,

@@ -81,7 +81,7 @@ export class HeldDevices {
       report: (properties, timeMs) => this.outbox.report(name, timeMs, properties),
       close: (reason) => {
         held.isConnected = false;
-        if (held.onlineForMs === undefined || reason === 'reported' || reason === 'stopping') this.#end(held, reason);
+        if (held.onlineForMs === undefined || reason === 'reported' || reason === 'stopping') this.end(held, reason);
       },
     };
   }
@@ -135,7 +135,7 @@ export class HeldDevices {
 
   stop(): Promise<void> {
     this.#rounds.stop();
-    for (const devices of this.#slots.values()) for (const held of devices.values()) this.#end(held, 'stopping');
+    for (const devices of this.#slots.values()) for (const held of devices.values()) this.end(held, 'stopping');
     return this.outbox.stop();
   }
 
@@ -239,11 +239,12 @@ export class HeldDevices {
   }
 
   #drop(held: HeldDevice, reason: Parameters<DevicePort['drop']>[0]): void {
-    this.#end(held, reason);
+    this.end(held, reason);
     if (held.isConnected) held.port.drop(reason);
   }
 
-  #end(held: HeldDevice, reason: string): void {
+  /** Ends a device without a word to its port. */
+  end(held: HeldDevice, reason: string): void {
     if (held.state === 'ended') return;
     const { name, edge, ref } = held;
     this.#remove(held);

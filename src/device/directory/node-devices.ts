@@ -31,6 +31,7 @@ import type { DeviceRecord } from './device-record.js';
 import { DeviceWatch } from './device-watch.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { DirectoryOwner, type OwnerDeps } from './directory-owner.js';
+import { type DeviceEdge, EdgeDevices } from './edge-devices.js';
 import { followOldNodes } from './follow-old-nodes.js';
 import { GatewayHost } from './gateway-host.js';
 
@@ -43,7 +44,7 @@ export interface NodeDevicesDeps extends OwnerDeps {
 /** The devices of the cluster, seen from one node. */
 export class NodeDevices implements Devices {
   readonly host: GatewayHost;
-  readonly context: DirectoryContext;
+  readonly #context: DirectoryContext;
   readonly #deps: NodeDevicesDeps;
   readonly #owner: DirectoryOwner;
   readonly #commands: ClusterCommands;
@@ -51,7 +52,7 @@ export class NodeDevices implements Devices {
   readonly #oldNodes: BusSubscription;
 
   constructor(context: DirectoryContext, deps: NodeDevicesDeps) {
-    this.context = context;
+    this.#context = context;
     this.#deps = deps;
     this.#owner = new DirectoryOwner(context, deps);
     this.host = new GatewayHost(context, this.#owner);
@@ -74,7 +75,7 @@ export class NodeDevices implements Devices {
 
   watch(options: ScopedFilter & { readonly signal?: AbortSignal } = {}): DeviceWatch {
     checkFilter(options, 'signal');
-    return new DeviceWatch(this.context, this.#owner, options, this.#watches);
+    return new DeviceWatch(this.#context, this.#owner, options, this.#watches);
   }
 
   async put(device: DeviceName, entry: DeviceEntry = {}): Promise<'added' | 'changed' | 'unchanged'> {
@@ -141,7 +142,7 @@ export class NodeDevices implements Devices {
   }
 
   async history(device: DeviceName, options: DeviceHistoryOptions = {}): Promise<readonly DevicePoint[]> {
-    return readHistory(this.#deps.history, nameToRef(toName(device)), options, this.context.clock.wallMs());
+    return readHistory(this.#deps.history, nameToRef(toName(device)), options, this.#context.clock.wallMs());
   }
 
   async log(device: DeviceName): Promise<readonly DeviceLogEntry[]> {
@@ -151,7 +152,9 @@ export class NodeDevices implements Devices {
 
   /** Checks a login that a device protocol has read. One without a proof passes only for a device without secrets. */
   async login({ device, secret, verify }: DeviceLogin): Promise<DeviceVerdict> {
-    if (verify !== undefined) return this.host.login(device, (secrets) => verify(secrets, this.context.clock.wallMs()));
+    if (verify !== undefined) {
+      return this.host.login(device, (secrets) => verify(secrets, this.#context.clock.wallMs()));
+    }
     if (secret === undefined) return this.host.identify(device);
     const { secrets } = this.#deps;
     // Hashes have one length, so the comparison does not show the length of the secret.
@@ -169,6 +172,11 @@ export class NodeDevices implements Devices {
     return verdict === 'admitted'
       ? { kind: verdict, allows: (device) => refToName(device) === name }
       : { kind: 'refused', reason: verdict };
+  }
+
+  /** An edge begins to tell the states of its devices. */
+  openEdge(edge: DeviceEdge): EdgeDevices {
+    return new EdgeDevices(this.#context, this.host.held, edge);
   }
 
   /** Records and events may have been lost, or two halves of the cluster have met. */
@@ -197,7 +205,7 @@ export class NodeDevices implements Devices {
     let unsent = this.host.held.outbox.activityOf(name);
     if (node !== undefined && claim?.isOld !== true) {
       const newest = await holders.activity(node, name).catch((error: unknown) => {
-        reportRetry(this.context, error);
+        reportRetry(this.#context, error);
         return noActivity;
       });
       unsent = mergeActivity(unsent, newest);

@@ -28,6 +28,8 @@ export function ruleOn(present: Claim | undefined, claim: Claim, isLive: (claim:
     const isNewer = claim.epoch === present.epoch ? claim.version > present.version : claim.epoch > present.epoch;
     return isNewer ? 'accepted' : 'stale';
   }
+  // An edge that one node has lost may have come back at another one.
+  if (claim.state === 'unknown') return 'stale';
   const isTaken = present.session !== undefined && isLive(present);
   if (claim.session === undefined) return !isTaken && claim.version > present.version ? 'accepted' : 'stale';
   return !isTaken || isNewerSession(claim, present) ? 'accepted' : 'superseded';

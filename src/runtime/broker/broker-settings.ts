@@ -112,6 +112,7 @@ const listenerKinds: Kinds = {
 /** The required and the optional fields of each kind. */
 const loginKinds = {
   accounts: [{}, {}],
+  devices: [{}, {}],
   certificate: [{}, {}],
   anonymous: [{}, {}],
   jetlinks: [{}, {}],

@@ -3,7 +3,7 @@ import type { BrokerAuthenticate } from '../../broker/access.js';
 /** One way to log in. The first one that knows a client decides. */
 export type MqttLogin =
   | BrokerAuthenticate
-  | { readonly kind: 'accounts' | 'certificate' | 'anonymous' }
+  | { readonly kind: 'accounts' | 'devices' | 'certificate' | 'anonymous' }
   | { readonly kind: 'password-file'; readonly file: string }
   | { readonly kind: 'jetlinks' }
   | JwtLogin

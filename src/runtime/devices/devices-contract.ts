@@ -37,7 +37,7 @@ interface Command extends Omit<DeviceCommandOptions, 'signal'> {
   readonly input?: unknown;
 }
 
-/** `node.devices` for the command line, the console and accounts. */
+/** `node.devices` for the command line and the console. */
 export type DevicesMethods = {
   readonly list: MethodDefinition<'call', (DeviceQuery & Scoped) | undefined, DevicePage>;
   readonly count: MethodDefinition<'call', (DeviceFilter & Scoped) | undefined, Record<DeviceState, number>>;

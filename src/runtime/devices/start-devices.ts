@@ -52,7 +52,7 @@ export async function startDevices(
   // Another node may have missed this one, although this one missed nobody.
   const unlisten = parts.links().listen(() => devices.onMembersChanged());
   serveHolder(rpc, devices.host);
-  rpc.register(devicesContract, devicesHandlers(devices, parts.access), { id: 'node' });
+  rpc.register(devicesContract, devicesHandlers(devices), { id: 'node' });
   const metrics = new CounterMetrics(parts, () => [
     { name: 'scalebus_devices_events_total', help: 'What the device directory did, by event', labels: {}, events },
     {

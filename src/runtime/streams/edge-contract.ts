@@ -53,6 +53,7 @@ export type EdgeMethods = {
   readonly plan: MethodDefinition<'stream', { readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>;
   readonly live: MethodDefinition<'channel', LiveMessage, LiveMessage | LiveStart>;
   readonly calls: MethodDefinition<'channel', CallMessage, CallMessage>;
+  readonly devices: MethodDefinition<'channel', unknown, true>;
   readonly position: MethodDefinition<'call', { readonly stream: string; readonly log: string }, number>;
   readonly send: MethodDefinition<'channel', LineMessage, number>;
   readonly find: MethodDefinition<'call', NamedStream, FoundLog>;
@@ -63,11 +64,12 @@ export type EdgeMethods = {
 
 /** The service of a hub for its edges. It is the only one that an account may call. */
 export const edgeContract: ServiceContract<EdgeMethods> = defineService('scalebus.edge', {
-  version: '1.2.0',
+  version: '1.3.0',
   methods: {
     plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>(),
     live: channel<LiveMessage, LiveMessage | LiveStart>(),
     calls: channel<CallMessage, CallMessage>(),
+    devices: channel<unknown, true>(),
     position: call<{ readonly stream: string; readonly log: string }, number>({ idempotent: true }),
     send: channel<LineMessage, number>(),
     find: call<NamedStream, FoundLog>({ idempotent: true }),

@@ -12,6 +12,7 @@ import { checkCollectable } from '../../stream/definition.js';
 import type { Transfer } from '../../stream/stream-host.js';
 import type { NodeStreams } from '../../stream/node-streams.js';
 import { prefixTopics } from '../../stream/prefix-topics.js';
+import { type OpenEdgeDevices, takeEdgeStates } from '../devices/edge-states.js';
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog, LiveStart } from './edge-contract.js';
 import type { EdgeOffers } from './edge-offers.js';
@@ -29,6 +30,7 @@ export interface HubParts {
   readonly bus: BusApi;
   readonly rpc: RpcManager;
   readonly access: Access;
+  readonly openDevices: OpenEdgeDevices;
   readonly offers: EdgeOffers;
   readonly paths: SourcePaths;
   readonly logger: Logger;
@@ -60,6 +62,7 @@ export function edgeHandlers(parts: HubParts): ServiceHandlers<EdgeMethods> {
       const isWanted = (service: string): boolean => access.allows(edge, 'serve', service);
       return carryCalls(messages, { rpc, logger, edge, peer: edge, isOffered, isWanted, running });
     },
+    devices: takeEdgeStates(access, parts.openDevices),
     position: ({ stream, log }, context) => {
       check(stream, context);
       return streams.hostOf(stream).transferPosition(stream, log);

@@ -19,6 +19,8 @@ import type { TopicGroups } from '../../edge/live-link.js';
 import type { SharedTable } from '../../spi/tables.js';
 import { Pace } from '../../edge/pace.js';
 import type { BusApi } from '../../spi/bus.js';
+import type { Devices } from '../../spi/devices.js';
+import { tellHub } from '../devices/edge-states.js';
 import { runCalls } from './run-calls.js';
 import { runLive } from './run-live.js';
 import type { LaneCodec } from '../../spi/codec.js';
@@ -49,6 +51,7 @@ export interface EdgeDeps {
   readonly environment: EdgeEnvironment;
   readonly streams: NodeStreams;
   readonly bus: BusApi;
+  readonly devices: Devices;
   readonly rpc: RpcManager;
   readonly plan: StoredPlan | undefined;
   readonly holds: FirstHolds | undefined;
@@ -94,7 +97,7 @@ export function startEdge(options: ResolvedEdgeOptions, deps: EdgeDeps): EdgeAge
 async function dialHub(
   { hub, name, key }: ResolvedEdgeOptions,
   { clock, random, secrets, connections, logger, metrics }: EdgeEnvironment,
-  { bus, rpc: services, codec, port, node, table, groupsOf }: EdgeDeps,
+  { bus, rpc: services, codec, port, node, table, groupsOf, devices }: EdgeDeps,
   pace: Pace | undefined,
 ): Promise<HubConnection> {
   const self = { name, epoch: clock.wallMs() };
@@ -121,6 +124,8 @@ async function dialHub(
   const channels = [
     (signal: AbortSignal) => runLive(client, { bus, logger, metrics, groupsOf, edge: name }, signal),
     (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),
+    (signal: AbortSignal) =>
+      tellHub((states) => client.devices(states, { signal }), { rpc: services, devices }, signal),
   ];
   const carrier = new LiveCarrier({ self: node, table, row: `$edge ${name}`, channels, clock, logger });
   const close = async (): Promise<void> => {

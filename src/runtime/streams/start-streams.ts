@@ -23,6 +23,8 @@ import { edgeContract, edgeOffersContract } from './edge-contract.js';
 import { EdgeOffers } from './edge-offers.js';
 import { edgeHandlers } from './edge-service.js';
 import { FirstHolds, StoredPlan } from './edge-streams.js';
+import type { Devices } from '../../spi/devices.js';
+import type { OpenEdgeDevices } from '../devices/edge-states.js';
 import { HubPort } from './hub-port.js';
 import { type EdgeOffer, SourcePaths } from './source-paths.js';
 import type { ResolvedEdgeOptions } from '../options/edge-options.js';
@@ -52,6 +54,8 @@ export interface StreamsDeps {
   readonly storage: NodeStorage | undefined;
   readonly codec: LaneCodec;
   readonly registry: Registry;
+  readonly devices: Devices;
+  readonly openDevices: OpenEdgeDevices;
 }
 
 /** The streams of a running node. */
@@ -92,7 +96,7 @@ export async function startStreams(deps: StreamsDeps): Promise<RunningStreams> {
     local === undefined ? undefined : new Collections({ streams, local, paths, hub: port, clock, logger });
   const live = { node: self, table: parts.streamTable, groupsOf: createGroupFinder(parts.bus, clock) };
   const edge = { ...live, environment, streams, bus: parts.bus, rpc: parts.rpc, plan, holds, codec, paths, port };
-  const agent = options.edge === undefined ? undefined : startEdge(options.edge, edge);
+  const agent = options.edge === undefined ? undefined : startEdge(options.edge, { ...edge, devices: deps.devices });
   if (agent !== undefined) {
     local?.showUpstreams((stream) => agent.infoOf(stream));
   }
@@ -120,7 +124,7 @@ function followAccounts({ parts: { links }, options: { access } }: StreamsDeps, 
 }
 
 function serveEdges(
-  { parts, options, environment }: StreamsDeps,
+  { parts, options, environment, openDevices }: StreamsDeps,
   hub: { readonly streams: NodeStreams; readonly paths: SourcePaths; readonly offers: EdgeOffers },
 ): void {
   const { access } = options;
@@ -128,7 +132,17 @@ function serveEdges(
   const groupsOf = createGroupFinder(parts.bus, clock);
   parts.rpc.register(
     edgeContract,
-    edgeHandlers({ ...hub, bus: parts.bus, rpc: parts.rpc, access, logger, metrics, groupsOf, compressor }),
+    edgeHandlers({
+      ...hub,
+      openDevices,
+      bus: parts.bus,
+      rpc: parts.rpc,
+      access,
+      logger,
+      metrics,
+      groupsOf,
+      compressor,
+    }),
     {
       id: 'node',
     },

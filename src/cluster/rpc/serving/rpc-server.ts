@@ -345,6 +345,6 @@ function firstOf<T>(items: ReadonlyMap<string, T> | undefined): T | undefined {
 
 /** An account may call only services that check by themselves what it may do. All others trust members and guests that know the cluster key. */
 function findAccountFault({ peer }: Link, service: string): ClusterError | undefined {
-  if (peer.account === undefined || service === 'scalebus.edge' || service === 'scalebus.devices') return undefined;
+  if (peer.account === undefined || service === 'scalebus.edge') return undefined;
   return new ClusterError('unauthorized', `account ${peer.account} may not call ${service}`);
 }

@@ -1,0 +1,63 @@
+/** What a column of a device file means. `key` is the name of a label, setting or secret. */
+export interface Column {
+  readonly title: string;
+  readonly field: 'id' | 'product' | 'parent' | 'labels' | 'disabled' | 'enabled' | 'label' | 'setting' | 'secret';
+  readonly key: string;
+}
+
+/** Titles in lower case, without spaces and punctuation. Of several in one file the first counts, and the others are labels. */
+const aliases: readonly (readonly [Column['field'], readonly string[]])[] = [
+  [
+    'id',
+    [
+      'deviceid',
+      '设备id',
+      'id',
+      'device',
+      'deveui',
+      'serialnumber',
+      'serialno',
+      'serial',
+      'sn',
+      'imei',
+      'devicename',
+      'thingname',
+      'name',
+    ],
+  ],
+  [
+    'product',
+    ['productid', '产品id', 'productkey', 'product', 'productname', 'deviceprofile', 'devicetype', 'type', 'model'],
+  ],
+  ['parent', ['parent', 'parentid', 'parentdevice', '父设备id', 'gatewayid', 'gateway']],
+  ['labels', ['labels', 'tags']],
+  ['disabled', ['disabled']],
+  ['enabled', ['enabled', 'active']],
+];
+
+const passwordTitles: ReadonlySet<string> = new Set([
+  'password',
+  'pwd',
+  'secret',
+  'devicesecret',
+  'token',
+  'accesstoken',
+  'key',
+  '密码',
+]);
+
+/** Says what each title means. An unknown one is a label, unless it sounds like a secret: every reader sees labels. */
+export function findColumns(titles: readonly string[]): readonly Column[] {
+  const words = titles.map((title) => title.toLowerCase().replaceAll(/[\s_.*#-]/g, ''));
+  const fields = new Map(aliases.map(([field, names]) => [names.find((name) => words.includes(name)), field]));
+  return titles.map((title, index): Column => {
+    const word = words[index] ?? '';
+    const field = fields.get(word);
+    if (field !== undefined) return { title, field, key: '' };
+    const [, prefix = '', key = title] = /^(label|setting|secret)s?[.:](.+)$/i.exec(title) ?? [];
+    const named = (['label', 'setting', 'secret'] as const).find((kind) => kind === prefix.toLowerCase());
+    if (named !== undefined) return { title, field: named, key };
+    if (passwordTitles.has(word)) return { title, field: 'secret', key: 'password' };
+    return { title, field: /pass|secret|secure|token|psk|key$/.test(word) ? 'secret' : 'label', key };
+  });
+}
