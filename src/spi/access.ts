@@ -16,7 +16,7 @@ export interface Rights {
   readonly serve: readonly string[];
   /** Streams that it may read. */
   readonly follow: readonly string[];
-  /** Devices that it may see and command: `*`, `product/*`, `product/id` or `label=value`. */
+  /** If not empty, the only devices that it has in the console: `*`, `product/*`, `product/id` or `label=value`. */
   readonly devices: readonly string[];
   /** Areas of the console that it may look at. */
   readonly view: readonly string[];

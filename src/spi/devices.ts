@@ -212,6 +212,8 @@ export interface DeviceHost {
   login(device: DeviceRef, verify: (secrets: Readonly<Record<string, string>>) => boolean): Promise<DeviceVerdict>;
   /** The device is online at this node. A second call replaces the port, without `drop`; the earlier handle then does nothing. */
   attach(device: DeviceRef, port: DevicePort): AttachedDevice;
+  /** The device has said that it is offline. Ends it at the node that has it. */
+  leave(device: DeviceRef): void;
   /** Adds a line to the log of a known device. */
   log(device: DeviceRef, kind: DeviceLogEntry['kind'], text: string): void;
 }
@@ -233,7 +235,7 @@ export interface DevicePort {
    */
   command(command: PortCommand): Promise<unknown>;
   /** The host has ended the device here, and has told the cluster. The gateway MUST forget it. After `moved` and `kicked` it disconnects it. */
-  drop(reason: 'moved' | 'kicked' | 'silent' | 'parent-offline'): void;
+  drop(reason: 'moved' | 'kicked' | 'silent' | 'parent-offline' | 'reported'): void;
 }
 
 /** A command on the node that has its device. */

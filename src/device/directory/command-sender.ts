@@ -48,12 +48,12 @@ export class CommandSender {
     abort?.start(() => cancel.cancel());
     try {
       const topic = commandTopic(nameToRef(name), order.name);
+      if (!this.#holders.hasOldResponder(topic)) return failure('offline', `no node has device ${name}`);
       const { value } = await this.#context.bus.request(topic, input, { timeoutMs, cancel, headers: { wait } });
       return wait === 'sent' ? { status: 'sent' } : { status: 'replied', output: value };
     } catch (error) {
       const outcome = gatewayErrorToOutcome(error);
       if (outcome.status !== 'failed') return outcome;
-      if (outcome.reason === 'offline') return failure('offline', `no node has device ${name}`);
       // A request that times out does not show whether any node had the device.
       return outcome.reason === 'no-answer' ? failure('unknown-answer', outcome.message) : outcome;
     } finally {

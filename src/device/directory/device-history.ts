@@ -2,13 +2,15 @@ import { reportTopic } from '../../core/device-topic.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { checkOptionNames, optionError } from '../../core/option-checks.js';
 import { matchesSegments, parsePattern, topicToSegments } from '../../core/topic.js';
-import type { DeviceRef } from '../../spi/device.js';
-import type { DeviceHistoryOptions, DevicePoint, ReadDeviceHistory } from '../../spi/devices.js';
+import type { DeviceHistoryOptions, DevicePoint, DeviceStatus, ReadDeviceHistory } from '../../spi/devices.js';
 import type { Streams } from '../../spi/streams.js';
+import { nameToRef } from './device-name.js';
 
 /** Where earlier reports are. */
 export interface HistorySources {
   readonly streams: Streams;
+  /** What stands before the topics of an edge. */
+  readonly prefixOf: (edge: string) => string | undefined;
   /** Reads an ISO text; NaN if it is none. It depends on the time zone of the machine. */
   readonly parseDate: (text: string) => number;
   /** Reads the database that a bridge writes. Throws `not-found`. */
@@ -22,7 +24,7 @@ const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h
 /** Reads earlier reports of a device. Rejects with `too-large` instead of leaving points out. */
 export async function readHistory(
   sources: HistorySources,
-  device: DeviceRef,
+  { device: name, edge }: DeviceStatus,
   options: DeviceHistoryOptions,
   nowMs: number,
 ): Promise<readonly DevicePoint[]> {
@@ -32,7 +34,10 @@ export async function readHistory(
   const fromMs = toTime(sources, 'from', from ?? toMs - 3_600_000, nowMs);
   if (fromMs > toMs) throw optionError('from', 'give a time before the option to', from);
   const everyMs = every === undefined ? undefined : toDurationMs('every', every);
-  const read = bridge === undefined ? readStream(sources.streams, stream) : sources.ofBridge(bridge);
+  const prefix = edge === undefined ? '' : (sources.prefixOf(edge) ?? '');
+  const device = nameToRef(name);
+  const topic = prefix + reportTopic({ ...device, id: device.id.slice(prefix.length) });
+  const read = bridge === undefined ? readStream(sources.streams, stream, topic) : sources.ofBridge(bridge);
   const periods = new Map<number, Period>();
   for await (const { timeMs, properties } of read(device, { fromMs, toMs })) {
     const key = everyMs === undefined ? periods.size : timeMs - (timeMs % everyMs);
@@ -70,9 +75,8 @@ function toPoint({ timeMs, values }: Period): DevicePoint {
   return { timeMs, properties: Object.fromEntries(means) };
 }
 
-function readStream(streams: Streams, name: string | undefined): ReadDeviceHistory {
-  return async function* (device, { fromMs, toMs }) {
-    const topics = reportTopic(device);
+function readStream(streams: Streams, name: string | undefined, topics: string): ReadDeviceHistory {
+  return async function* (_device, { fromMs, toMs }) {
     const stream = await streams.open(name ?? (await findStream(streams, topics)));
     // Reports that an edge kept arrive late, so the reading cannot end at the first one after the range.
     for await (const event of stream.read({ from: { time: Math.max(0, fromMs) }, topics, untilNow: true })) {

@@ -7,6 +7,7 @@ import { matches, type ScopedFilter, type StateEvent } from './device-info.js';
 import { type OwnerCalls, type Owners, statesPerPage } from './directory-calls.js';
 import type { DirectoryContext } from './directory-context.js';
 import { forEachAtOnce } from './pacer.js';
+import { forgetS } from './record-sweeper.js';
 import { Rounds } from './rounds.js';
 
 interface Watched {
@@ -169,7 +170,10 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   #settleMissing(slot: number, watched: Watched): boolean {
     const { clock, members } = this.#context;
     const { epoch, ...event } = watched.event;
-    if (epoch === undefined) return true;
+    if (epoch === undefined) {
+      if (event.version / 1e6 < clock.wallMs() / 1000 - forgetS) this.#slots.get(slot)?.delete(event.device);
+      return true;
+    }
     const isLive = members.get(event.node ?? '') === epoch;
     watched.missingAt ??= clock.now();
     if (clock.now() < watched.missingAt + (isLive ? repairMs : 400)) {

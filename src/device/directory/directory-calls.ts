@@ -16,7 +16,7 @@ export interface Eviction {
   readonly name: string;
   readonly session: number;
   readonly version: number;
-  readonly reason: 'moved' | 'kicked' | 'removed';
+  readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
 }
 
 /** The devices of a slot after this name. */
@@ -29,6 +29,8 @@ export interface OwnerCalls {
   readonly get: [undefined, { readonly record: DeviceRecord; readonly isPartial: boolean }];
   readonly put: [{ readonly entry: DeviceEntry; readonly bySelf: boolean }, 'added' | 'changed' | 'unchanged'];
   readonly remove: [undefined, boolean];
+  /** The device has said that it is offline, at a node that does not have it. */
+  readonly leave: [undefined, void];
   readonly keep: [KeptCommand, undefined];
   readonly tell: [readonly DeviceNews[], readonly Eviction[]];
   /** If the digest differs: the devices that the records give to this holder, with the hashes of their versions. */
@@ -67,6 +69,8 @@ export interface Holders {
   evict(node: string, eviction: Eviction): Promise<boolean>;
   /** What the node has not told the owner yet. */
   activity(node: string, name: string): Promise<Activity>;
+  /** Says whether a node without the directory answers a command topic. */
+  hasOldResponder(topic: string): boolean;
   /** Asks all nodes, for a short time, which one has a device. Never rejects. */
   find(name: string): Promise<string | undefined>;
 }

@@ -42,6 +42,7 @@ export class DirectoryOwner implements Owners {
     get: async ({ key, slot }) => ({ record: this.#records.read(key), isPartial: this.#records.role.isPartial(slot) }),
     put: ({ key }, input) => this.#put(key, input),
     remove: ({ key }) => this.#remove(key),
+    leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
     keep: ({ key }, command) => this.#kept.keep(key, command),
     tell: (_call, news) => this.#tell(news),
     compare: ({ slot }, input) => this.#queries.compare(slot, input),

@@ -28,12 +28,14 @@ import { type HeldDevice, HeldDevices } from './held-devices.js';
 export class GatewayHost implements DeviceHost {
   readonly held: HeldDevices;
   readonly #context: DirectoryContext;
+  readonly #owners: Owners;
   readonly #logins: DeviceLogins;
   readonly #gateways = new Set<object>();
   #subscriptions: readonly BusSubscription[] = [];
 
   constructor(context: DirectoryContext, owners: Owners) {
     this.#context = context;
+    this.#owners = owners;
     this.held = new HeldDevices(context, owners);
     this.#logins = new DeviceLogins(context, owners, this.held);
   }
@@ -76,6 +78,12 @@ export class GatewayHost implements DeviceHost {
 
   attach(device: DeviceRef, port: DevicePort): AttachedDevice {
     return this.held.attach(device, port);
+  }
+
+  leave(device: DeviceRef): void {
+    this.#owners.call(refToName(device), 'leave', undefined).catch((error: unknown) => {
+      this.#context.logger.warn('a device said that it is offline, but its record is out of reach', { device, error });
+    });
   }
 
   log(device: DeviceRef, kind: DeviceLogEntry['kind'], text: string): void {

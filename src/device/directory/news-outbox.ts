@@ -169,6 +169,8 @@ export class NewsOutbox {
         for (const eviction of evictions) this.#evict(eviction);
       } catch (error) {
         reportRetry(this.#context, error);
+        // A value that cannot be encoded must not hold back the states of its slot.
+        if (readField(error, 'code') === 'invalid-value') this.#dropValues(news);
         for (const { name } of news) names.add(name);
         await wait(clock, readField(error, 'code') === 'overloaded' ? 1000 : 100);
       }
@@ -193,6 +195,11 @@ export class NewsOutbox {
       });
     }
     return news;
+  }
+
+  #dropValues(news: readonly DeviceNews[]): void {
+    for (const { name } of news) this.#unsent.get(name)?.values?.clear();
+    this.#context.count('dropped');
   }
 
   #confirm({ name, claim }: DeviceNews): void {

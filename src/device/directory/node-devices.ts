@@ -142,7 +142,7 @@ export class NodeDevices implements Devices {
   }
 
   async history(device: DeviceName, options: DeviceHistoryOptions = {}): Promise<readonly DevicePoint[]> {
-    return readHistory(this.#deps.history, nameToRef(toName(device)), options, this.#context.clock.wallMs());
+    return readHistory(this.#deps.history, await this.get(device), options, this.#context.clock.wallMs());
   }
 
   async log(device: DeviceName): Promise<readonly DeviceLogEntry[]> {

@@ -9,7 +9,7 @@ import { Rounds } from './rounds.js';
 /** Time for claims that waited for a new owner, so that a device that has reconnected is not reported offline. */
 const arrivalMs = 400;
 /** A device without an entry is forgotten when it was offline for this time. */
-const forgetS = 7 * 86_400;
+export const forgetS = 7 * 86_400;
 
 /** Walks through the owned records: reports the devices of dead nodes, finds kept commands, and forgets old records. */
 export class RecordSweeper {

@@ -4,6 +4,7 @@ import type {
   Decoded,
   DecodedItem,
   DeviceClient,
+  DeviceFault,
   DeviceLogin,
   DeviceOrigin,
   DeviceProtocol,
@@ -148,6 +149,7 @@ export class DeviceInbox {
 
   #onDecoded(decoded: Decoded, message: TransportMessage): Outcome {
     if ('fault' in decoded) {
+      this.#logUnreadable(decoded);
       const isOtherTopic = decoded.fault === 'topic-invalid' && this.#deps.isShared;
       return isOtherTopic ? decoded.fault : this.#refuse(message, decoded.fault, decoded.why);
     }
@@ -160,6 +162,15 @@ export class DeviceInbox {
     return typeof outcome === 'string' || this.#tail !== undefined || message.response !== undefined
       ? outcome
       : this.#hold(outcome);
+  }
+
+  /** The gateway logs the refusals of a client that has one device. For other clients only the protocol knows the device. */
+  #logUnreadable({ device, why }: DeviceFault): void {
+    const { sessions, host } = this.#deps;
+    const client = this.#client;
+    if (device === undefined || !this.allows({ device })) return;
+    const isAnonymous = client.isPooled === true && client.user === undefined;
+    if (isAnonymous || sessions.of(client).length !== 1) host.log(device, 'unreadable', why);
   }
 
   /** One refused item does not cost the others. The frame has the outcome of the first refusal. */
@@ -187,6 +198,10 @@ export class DeviceInbox {
       const session = sessions.find(item.device);
       // The will of an old connection must not end the session of a new one.
       if (session?.client === this.#client) devices.leave(session);
+      // A shared subscription spreads the messages of one device over the nodes.
+      else if (this.#client.isPooled === true && this.allows({ device: item.device })) {
+        this.#deps.host.leave(item.device);
+      }
       return 'taken';
     }
     return this.#onVerdict(this.#admit(item), item, message);

@@ -30,10 +30,10 @@ export class JsonProtocol implements DeviceProtocol {
     const device = findDevice(topic.slice(0, productEnd), topic.slice(productEnd + 1, deviceEnd));
     if (device === undefined) return topicFault(topic);
     const what = topic.slice(deviceEnd + 1);
-    if (what === 'report') return decodeReport(device, payload);
-    if (what === 'reply') return decodeReply(device, payload);
+    if (what === 'report') return withSender(device, decodeReport(device, payload));
+    if (what === 'reply') return withSender(device, decodeReply(device, payload));
     const event = what.startsWith(eventPrefix) ? what.slice(eventPrefix.length) : undefined;
-    return isName(event) ? decodeEvent(device, event, payload) : topicFault(topic);
+    return isName(event) ? withSender(device, decodeEvent(device, event, payload)) : topicFault(topic);
   }
 
   findCommandTarget(filter: string): DeviceRef | undefined {
@@ -68,6 +68,10 @@ const eventPrefix = 'event/';
 
 function findDevice(product: string | undefined, id: string | undefined): DeviceRef | undefined {
   return isName(product) && isName(id) ? { product, id } : undefined;
+}
+
+function withSender(device: DeviceRef, read: DeviceMessage | DeviceFault): DeviceMessage | DeviceFault {
+  return 'fault' in read ? { ...read, device } : read;
 }
 
 function isName(level: string | undefined): level is string {

@@ -2,7 +2,6 @@ import { badCredentials, type BrokerAuthenticate, nextLogin } from '../../broker
 import { accountToRights } from '../../broker/access/account-rights.js';
 import { emptyBytes } from '../../core/bytes.js';
 import type { Access } from '../../spi/access.js';
-import type { Devices } from '../../spi/devices.js';
 import { createDeviceLogin } from '../devices/broker-login.js';
 import type { NodeParts } from '../node-parts.js';
 import type { ClusterNode } from '../cluster-node.js';
@@ -15,7 +14,6 @@ import type { WatchedFiles } from './watched-files.js';
 
 /** What logins need. */
 export interface LoginDeps {
-  readonly devices: Devices;
   readonly parts: NodeParts;
   readonly node: ClusterNode;
   readonly files: WatchedFiles;
@@ -39,7 +37,7 @@ export async function openLogin(login: MqttLogin, deps: LoginDeps): Promise<Brok
     return createSqlLogin(login, database);
   }
   if (login.kind === 'anonymous') return ({ user }) => (user === undefined ? { kind: 'admitted' } : nextLogin);
-  if (login.kind === 'devices') return createDeviceLogin(deps.devices);
+  if (login.kind === 'devices') return createDeviceLogin(deps.node.devices);
   if (login.kind === 'certificate') return byCertificate;
   onStop(parts.access.listen((account) => revoke(new Set([account]))));
   return byAccount(parts.access);

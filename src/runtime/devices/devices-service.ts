@@ -20,7 +20,8 @@ export function devicesHandlers(devices: NodeDevices): ServiceHandlers<DevicesMe
     read: async (input) => devices.read(await allowed(input)),
     log: async (input) => devices.log(await allowed(input)),
     history: async ({ device, scope, ...options }) => devices.history(await allowed({ device, scope }), options),
-    command: async ({ device, scope, name, input, ...options }, { signal }) => devices.command(await allowed({ device, scope }), name, input, { ...options, signal }),
+    command: async ({ device, scope, name, input, ...options }, { signal }) =>
+      devices.command(await allowed({ device, scope }), name, input, { ...options, signal }),
     commandAll: ({ filter, scope, name, input, ...options }, { signal }) => {
       checkFilter(filter);
       return devices.commandAll({ ...filter, scope }, name, input, { ...options, signal });

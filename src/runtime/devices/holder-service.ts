@@ -7,6 +7,7 @@ import type { Eviction, Holders } from '../../device/directory/directory-calls.j
 import type { GatewayHost } from '../../device/directory/gateway-host.js';
 import type { DeviceCommandOutcome } from '../../spi/devices.js';
 import { cancelOf } from '../cancel-of.js';
+import type { ClusterNode } from '../cluster-node.js';
 
 const holderContract = defineService('scalebus.device-holder', {
   version: '1.0.0',
@@ -37,7 +38,7 @@ export function serveHolder(rpc: RpcManager, host: GatewayHost): void {
 }
 
 /** Calls the nodes that have devices. */
-export function createHolders(rpc: RpcManager): Holders {
+export function createHolders({ rpc, bus }: Pick<ClusterNode, 'rpc' | 'bus'>): Holders {
   const client = rpc.client(holderContract);
   return {
     // The device's node ends the wait, so that a silent device is not mistaken for a silent node.
@@ -45,6 +46,10 @@ export function createHolders(rpc: RpcManager): Holders {
       client.command({ name, order }, withoutUndefined({ node, signal, timeoutMs: order.timeoutMs + 2 * answerMs })),
     evict: (node, eviction) => client.evict(eviction, { node }),
     activity: (node, name) => client.activity(name, { node, timeoutMs: answerMs }),
+    hasOldResponder: (topic) => {
+      const holders = new Set(rpc.instances(holderContract).map(({ node }) => node));
+      return bus.explain(topic).responders.some(({ node }) => !holders.has(node));
+    },
     find: (name) =>
       new Promise((resolve) => {
         const asked = rpc.instances(holderContract).map(async ({ node }) => {

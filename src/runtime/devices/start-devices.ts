@@ -38,8 +38,13 @@ export async function startDevices(
       slots,
       secrets,
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false })),
-      holders: createHolders(rpc),
-      history: { streams, ofBridge: (name) => readBridge(node, name), parseDate: Date.parse },
+      holders: createHolders(node),
+      history: {
+        streams,
+        ofBridge: (name) => readBridge(node, name),
+        prefixOf: (edge) => parts.access.prefixOf?.(edge),
+        parseDate: Date.parse,
+      },
     },
   );
   const following = node.members$.subscribe(() => {
@@ -50,7 +55,9 @@ export async function startDevices(
     devices.onMembersChanged();
   });
   // Another node may have missed this one, although this one missed nobody.
-  const unlisten = parts.links().listen(() => devices.onMembersChanged());
+  const unlisten = parts.links().listen(({ link }) => {
+    if (members.has(link.peer.name)) devices.onMembersChanged();
+  });
   serveHolder(rpc, devices.host);
   rpc.register(devicesContract, devicesHandlers(devices), { id: 'node' });
   const metrics = new CounterMetrics(parts, () => [

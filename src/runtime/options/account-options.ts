@@ -32,7 +32,7 @@ export interface Role {
   readonly serve?: readonly string[];
   /** Streams of this cluster that an edge may copy to its own, by name; `*` means every stream. @defaultValue none */
   readonly follow?: readonly string[];
-  /** Devices that the account may see and command: `*`, `boiler/*`, `boiler/b1`, or a label such as `site=north`. @defaultValue none */
+  /** Limits the devices of the console: `*`, `boiler/*`, `boiler/b1`, or a label such as `site=north`. @defaultValue no limit */
   readonly devices?: readonly string[];
   /** Areas of the console that it may look at, such as `devices`; `*` means every area. @defaultValue none */
   readonly view?: readonly string[];
