@@ -117,7 +117,7 @@ export class OpenRequest {
       onEnd: (error) => {
         this.#sources.delete(index);
         this.#ended.add(index);
-        if (error !== undefined) this.#lastFault = error;
+        if (error !== undefined && (isOfHandler(error) || !isOfHandler(this.#lastFault))) this.#lastFault = error;
         this.#open -= 1;
         if (this.#open === 0) this.#end(undefined);
       },
@@ -146,4 +146,9 @@ export class OpenRequest {
     this.#wake?.();
     this.#wake = undefined;
   }
+}
+
+/** What a handler said tells the requester more than the failure of another node does. */
+function isOfHandler(error: ClusterError | undefined): boolean {
+  return error?.ran === true && error.code !== 'no-responders';
 }

@@ -96,7 +96,7 @@ export class DirectoryOwner implements Owners {
   }
 
   onMembersChanged(): void {
-    this.#sweeper.restart();
+    this.#sweeper.onMembersChanged();
   }
 
   stop(): void {

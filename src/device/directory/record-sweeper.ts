@@ -8,6 +8,8 @@ import { Rounds } from './rounds.js';
 
 /** Time for claims that waited for a new owner, so that a device that has reconnected is not reported offline. */
 const arrivalMs = 400;
+/** When two halves meet, records can arrive before the news that their nodes are alive. */
+const meetingMs = 2000;
 /** A device without an entry is forgotten when it was offline for this time. */
 export const forgetS = 7 * 86_400;
 
@@ -18,6 +20,9 @@ export class RecordSweeper {
   readonly #onKept: (name: string) => void;
   readonly #rounds: Rounds;
   readonly #loadedAt = new Map<number, number>();
+#live: ReadonlySet<number> = new Set();
+#lostAt = -Infinity;
+#pausedUntil = -Infinity;
 
   constructor(context: DirectoryContext, records: OwnedRecords, onKept: (name: string) => void) {
     this.#context = context;
@@ -26,7 +31,16 @@ export class RecordSweeper {
     this.#rounds = new Rounds(context, arrivalMs / 2, () => this.#sweepAll());
   }
 
-  /** Members or records have changed. */
+  onMembersChanged(): void {
+    const { members, clock } = this.#context;
+    const live = new Set(Array.from(members, ([node, epoch]) => hashHolder(node, epoch)));
+    if ([...this.#live].some((holder) => !live.has(holder))) this.#lostAt = clock.now();
+    else if (live.size > this.#live.size && clock.now() > Math.max(this.#lostAt, this.#pausedUntil) + meetingMs) this.#pausedUntil = clock.now() + meetingMs;
+    if (this.#lostAt >= this.#pausedUntil - meetingMs) this.#pausedUntil = -Infinity;
+    this.#live = live;
+    this.restart();
+  }
+
   restart(): void {
     this.#rounds.restart();
   }
@@ -41,11 +55,10 @@ export class RecordSweeper {
   }
 
   #sweepAll(): Promise<void> {
-    const live = new Set(Array.from(this.#context.members, ([node, epoch]) => hashHolder(node, epoch)));
-    return forEachAtOnce([...this.#records.role.owned()], 32, (slot) => this.#sweep(slot, live));
+    return forEachAtOnce([...this.#records.role.owned()], 32, (slot) => this.#sweep(slot));
   }
 
-  async #sweep(slot: number, live: ReadonlySet<number>): Promise<void> {
+  async #sweep(slot: number): Promise<void> {
     const { clock, pacer } = this.#context;
     await pacer.take(0.5);
     const lost: string[] = [];
@@ -54,10 +67,10 @@ export class RecordSweeper {
     await this.#records.walk(slot, (name, bytes) => {
       const head = readHead(bytes);
       if (head.hasKept) this.#onKept(name);
-      if (head.holder !== 0 && !live.has(head.holder)) lost.push(name);
+      if (head.holder !== 0 && !this.#live.has(head.holder)) lost.push(name);
       else if (isUnused(head, oldS)) old.push(name);
     });
-    if (lost.length > 0 && clock.now() < (this.#loadedAt.get(slot) ?? 0) + arrivalMs) return this.restart();
+    if (lost.length > 0 && clock.now() < Math.max(this.#pausedUntil, (this.#loadedAt.get(slot) ?? 0) + arrivalMs)) return this.restart();
     while (lost.length > 0) {
       const names = lost.splice(-devicesPerTurn / 2);
       await pacer.take(names.length);

@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict';
+import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.js';
+
+describe('commands from any node', () => {
+  it('give the answer or the true reason', async () => {
+    const { fleet, cluster, devices } = await startFleet({ policy: {} });
+    const send = (name: string, options = {}): Promise<unknown> => cluster.settle(endOf(devices.command('p/a', name, 'x', options)));
+    assert.equal(await send('fan'), 'offline');
+    const device = fleet.connect('n2', 'p/a').say('report', {});
+    assert.equal(await send('fan'), 'unreachable');
+    device.subscribe();
+    assert.equal(await send('ignore', { wait: 'sent' }), 'sent');
+    const ends = [];
+    for (const name of ['fan', 'refuse', 'wrong', 'ignore', 'hang-up', 'fan']) ends.push(await send(name));
+    assert.deepEqual(ends, ['replied', 'refused', 'invalid', 'no-answer', 'unknown-answer', 'offline']);
+    await assert.rejects(devices.command('b1', 'fan'), /product\/id/);
+    await assert.rejects(devices.command('p/a', 'fan', 1, { ifOffline: 'kep' as never }), { code: 'invalid-options' });
+  });
+
+  it('still work on their topics, and a node that hangs does not hide what the device said', async () => {
+    const { fleet, cluster, node } = await startFleet();
+    fleet.connect('n2', 'p/a').subscribe();
+    const { value, source } = await cluster.settle(node.bus.request('/device/p/a/command/fan', 1));
+    assert.deepEqual([value, source], [1, 'n2']);
+    await assert.rejects(cluster.settle(node.bus.request('/device/p/b/command/fan', 1), 50), { code: 'no-responders' });
+    cluster.kill('n3', 'silent');
+    await assert.rejects(cluster.settle(node.bus.request('/device/p/a/command/refuse', 'no')), { code: 'remote' });
+  });
+
+  it('are kept until the device returns; the newest of a name wins, and they outlive their sender', async () => {
+    const { fleet, cluster, node, devices } = await startFleet();
+    const results = watchTopics(node, '/device/p/a/command-result');
+    const ids = [];
+    for (const [name, input, keepMs] of [['fan', 1, 60_000], ['light', 2, 60_000], ['fan', 3, 60_000], ['bell', 4, 500]] as const) {
+      const kept = await cluster.settle(cluster.node('n3').devices.command('p/a', name, input, { ifOffline: 'keep', keepMs }));
+      assert.equal(kept.status, 'kept');
+      ids.push(kept.id);
+    }
+    cluster.kill('n3', 'reset');
+    await cluster.pass(10_000);
+    const device = fleet.connect('n2', 'p/a').say('report', {});
+    await cluster.pass(300);
+    device.subscribe();
+    const ends = await cluster.settle(Promise.all(ids.map((id) => endOf(devices.result('p/a', id)))));
+    assert.deepEqual(ends, ['replaced', 'replied', 'replied', 'expired']);
+    assert.deepEqual([fleet.received, results.length], [[2, 3], 4]);
+  });
+
+  it('are kept in each half of a partition, so a device that visits both gets one twice', async () => {
+    const { fleet, cluster, node, devices } = await startFleet();
+    await cluster.settle(devices.command('p/a', 'fan', 1, { ifOffline: 'keep' }));
+    const { owner = '' } = (await node.parts.placement()).explain('devices', 'p/a');
+    const others = cluster.running.filter((name) => name !== owner);
+    cluster.network.faults.partition([owner], others);
+    await cluster.pass(30_000);
+    for (const name of [owner, ...others]) {
+      const device = fleet.connect(name, 'p/a').subscribe();
+      await cluster.pass(1000);
+      device.close('left');
+    }
+    assert.deepEqual(fleet.received, [1, 1]);
+  });
+
+  it('reach all devices with a label, with one outcome each', async () => {
+    const { fleet, cluster, devices } = await startFleet();
+    const puts = Array.from({ length: 1200 }, (_, index) => {
+      if (index > 0) fleet.connect(`n${1 + (index % 3)}`, `p/${index}`).subscribe();
+      return devices.put(`p/${index}`, { labels: { site: index % 2 === 0 ? 'north' : 'south' } });
+    });
+    await cluster.settle(Promise.all(puts));
+    const outcomes = await cluster.settle(collect(devices.commandAll({ labels: { site: 'north' } }, 'fan', 1)));
+    assert.deepEqual([new Set(outcomes.map(({ device }) => device)).size, fleet.received.length], [600, 599]);
+    assert.deepEqual(outcomes.filter(({ status }) => status === 'failed').map(({ device }) => device), ['p/0']);
+    await assert.rejects(collect(devices.commandAll({ label: 'x' } as never, 'fan')), { code: 'invalid-options' });
+  });
+});
