@@ -47,6 +47,13 @@ export const others: readonly Other[] = [
     run: (_options, args) => runProgram('bench/console/main.ts', args),
   },
   {
+    name: 'devices',
+    summary: '100,000 simulated devices on three nodes, of which one dies: reports, and CPU time of each callback',
+    smoke: false,
+    ownArguments: true,
+    run: (_options, args) => runProgram('bench/devices/main.ts', args),
+  },
+  {
     name: 'mqtt-sessions',
     summary: 'three MQTT brokers: messages across nodes, session moves, one million retained messages',
     smoke: false,

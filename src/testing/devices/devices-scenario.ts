@@ -100,7 +100,8 @@ class DevicesRun {
       if (kind === 'stop') await cluster.settle(cluster.stop(node.name));
       else cluster.kill(node.name, kind);
     }
-    await this.#play(8, this.#pick(kind === 'split' ? [300, 3000] : [50, 1000]));
+    // A node that hears nobody needs more than half a minute to give the others up.
+    await this.#play(8, this.#pick(kind === 'split' ? [300, 300, 2000, 2000, 2000, 2000, 2000, 11_000] : [50, 1000]));
     if (kind === 'split') cluster.network.faults.heal();
     else if (this.#up.size < 2 || this.#random.below(2) === 0) await cluster.settle(this.#start(node.name));
     await this.#play(4, 300);

@@ -52,7 +52,7 @@ describe('commands from any node', () => {
     const { owner = '' } = (await node.parts.placement()).explain('devices', 'p/a');
     const others = cluster.running.filter((name) => name !== owner);
     cluster.network.faults.partition([owner], others);
-    await cluster.pass(30_000);
+    await cluster.pass(45_000);
     for (const name of [owner, ...others]) {
       const device = fleet.connect(name, 'p/a').subscribe();
       await cluster.pass(1000);

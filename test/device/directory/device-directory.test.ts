@@ -65,7 +65,7 @@ describe('the device directory', () => {
       const answers = async (user = ''): Promise<unknown> => new Set(await cluster.settle(Promise.all(names.map((name) => logIn(devices, name + user)))));
       await cluster.settle(Promise.all(names.map((name) => devices.put(name, { secrets: { password: 'pw' } }))));
       cluster.network.faults.partition(['n1'], ['n2', 'n3']);
-      await cluster.pass(30_000);
+      await cluster.pass(45_000);
       assert.deepEqual(await answers(), new Set(ifUnreachable === 'accept' ? ['admitted'] : ['admitted', 'unavailable']));
       cluster.network.faults.heal();
       await cluster.pass(40_000);

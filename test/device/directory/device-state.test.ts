@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { loseNode } from '../../../bench/devices/lose-node.js';
 import { JsonProtocol } from '../../../src/device/gateway/json-protocol.js';
 import type { DeviceProtocol } from '../../../src/spi/device.js';
 import { findCommandFault, findWatchFaults } from '../../../src/testing/devices/devices-checker.js';
@@ -46,6 +47,26 @@ describe('the state of a device', () => {
       assert.deepEqual(raw.map(({ reason, node: from }) => [reason, from]), seen.map(() => ['node-lost', 'n3']));
     });
   }
+
+  it('is reported once for thousands of devices, a few in each callback, and costs no responder', async () => {
+    const { reported, states, events, responders, eventsPerCallbackMax } = await loseNode(4500, 4);
+    assert.deepEqual([reported, states, events, responders], [1500, 1500, 1500, 3]);
+    assert.ok(eventsPerCallbackMax <= 200, `${eventsPerCallbackMax} events in one callback`);
+  });
+
+  it('is made from the events of a node of the first release', async () => {
+    const { cluster, node, devices } = await startFleet();
+    const seen = watchStates(node);
+    const { bus } = await cluster.settle(cluster.start('old'));
+    bus.respond('/device/p/a/command/*', () => 'done');
+    await cluster.pass(500);
+    bus.publish('/device/p/a/online', { product: 'p', device: 'a', node: 'old', clientId: 'c' });
+    await cluster.until(() => seen.length === 1);
+    assert.deepEqual(await cluster.settle(devices.command('p/a', 'fan')), { status: 'replied', output: 'done' });
+    cluster.kill('old', 'reset');
+    await cluster.until(() => seen.length === 2);
+    assert.deepEqual(seen, ['p/a online', 'p/a offline node-lost']);
+  });
 
   it('is offline for the other half of a partition, until the halves meet', async () => {
     const { fleet, cluster, node } = await startFleet();
