@@ -19,7 +19,11 @@ export interface LostNodeResult {
 const names = ['n1', 'n2', 'n3'];
 
 /** Connects devices to three simulated nodes and kills one. `onCallback` runs before each callback of a node. */
-export async function loseNode(count: number, slots: number, onCallback?: (phase: string) => void): Promise<LostNodeResult> {
+export async function loseNode(
+  count: number,
+  slots: number,
+  onCallback?: (phase: string) => void,
+): Promise<LostNodeResult> {
   const cluster = new SimCluster(1, names);
   const { simulator } = cluster;
   const fleet = new SimFleet(cluster);

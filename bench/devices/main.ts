@@ -32,9 +32,17 @@ collections.push(...observer.takeRecords());
 assert.deepEqual([result.reported, result.states, result.events], [result.lost, result.lost, result.lost]);
 process.stdout.write(`${JSON.stringify({ devices: count, ...result, callbacks })}\n`);
 for (const phase of ['connect', 'kill']) {
-  const times = slow.filter((one) => one.phase === phase).map(ownMs).toSorted((one, other) => other - one);
-  const longest = times.slice(0, 5).map((ms) => ms.toFixed(1)).join(', ');
-  process.stdout.write(`${phase}: ${times.filter((ms) => ms > 10).length} callbacks above 10 ms without garbage collection; the longest: ${longest}\n`);
+  const times = slow
+    .filter((one) => one.phase === phase)
+    .map(ownMs)
+    .toSorted((one, other) => other - one);
+  const longest = times
+    .slice(0, 5)
+    .map((ms) => ms.toFixed(1))
+    .join(', ');
+  process.stdout.write(
+    `${phase}: ${times.filter((ms) => ms > 10).length} callbacks above 10 ms without garbage collection; the longest: ${longest}\n`,
+  );
 }
 
 /** CPU time includes other threads, and wall time includes other processes. So the smaller one is still an upper bound. */

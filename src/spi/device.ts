@@ -246,8 +246,8 @@ export interface DeviceCommand {
 
 /** Why a protocol cannot read or write a message, for counters and logs. */
 export interface DeviceFault {
-  /** The sender, if that much was readable. Its log gets the fault. */
-  readonly device?: DeviceRef;
+  /** The device, if that much was readable. Its log gets the fault. */
+  readonly sender?: DeviceRef;
   readonly fault: 'topic-invalid' | 'payload-invalid';
   readonly why: string;
 }

@@ -123,7 +123,8 @@ export class CallScope {
 export function isBackgroundService(service: string): boolean {
   return (
     service.startsWith('scalebus.stream') ||
-    service.startsWith('scalebus.edge') || service.startsWith('scalebus.device') ||
+    service.startsWith('scalebus.edge') ||
+    service.startsWith('scalebus.device') ||
     service === 'scalebus.mqtt-deny' ||
     service === 'scalebus.operations'
   );

@@ -110,7 +110,9 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     if (!isWanted && known === undefined) return;
     this.#digests.delete(slot);
     // An owner with a slow clock may have begun the record again.
-    if (known !== undefined && (event.version < known.event.version || this.#isMistaken(event, known))) return this.compareSoon();
+    if (known !== undefined && (event.version < known.event.version || this.#isMistaken(event, known))) {
+      return this.compareSoon();
+    }
     this.#arrivals += 1;
     // Of a device that has left the filter, the reader learns nothing more.
     this.#set(slot, isWanted ? event : { device: event.device, state: 'unknown', version: event.version }).arrival =
@@ -152,7 +154,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       await this.#context.pacer.take(page.states.length / 8);
       for (const event of page.states) {
         const watched = this.#slots.get(slot)?.get(event.device);
-if (this.#isMistaken(event, watched)) continue;
+        if (this.#isMistaken(event, watched)) continue;
         found.add(event.device);
         if (watched === undefined || watched.arrival <= begun || event.version > watched.event.version) {
           this.#set(slot, event);

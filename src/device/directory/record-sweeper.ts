@@ -11,7 +11,7 @@ const arrivalMs = 400;
 /** When two halves meet, records can arrive before the news that their nodes are alive. */
 const meetingMs = 2000;
 /** A device without an entry is forgotten when it was offline for this time. */
-export const forgetS = 7 * 86_400;
+export const forgetS: number = 7 * 86_400;
 
 /** Walks through the owned records: reports the devices of dead nodes, finds kept commands, and forgets old records. */
 export class RecordSweeper {
@@ -20,9 +20,9 @@ export class RecordSweeper {
   readonly #onKept: (name: string) => void;
   readonly #rounds: Rounds;
   readonly #loadedAt = new Map<number, number>();
-#live: ReadonlySet<number> = new Set();
-#lostAt = -Infinity;
-#pausedUntil = -Infinity;
+  #live: ReadonlySet<number> = new Set();
+  #lostAt = -Infinity;
+  #pausedUntil = -Infinity;
 
   constructor(context: DirectoryContext, records: OwnedRecords, onKept: (name: string) => void) {
     this.#context = context;
@@ -35,7 +35,9 @@ export class RecordSweeper {
     const { members, clock } = this.#context;
     const live = new Set(Array.from(members, ([node, epoch]) => hashHolder(node, epoch)));
     if ([...this.#live].some((holder) => !live.has(holder))) this.#lostAt = clock.now();
-    else if (live.size > this.#live.size && clock.now() > Math.max(this.#lostAt, this.#pausedUntil) + meetingMs) this.#pausedUntil = clock.now() + meetingMs;
+    else if (live.size > this.#live.size && clock.now() > Math.max(this.#lostAt, this.#pausedUntil) + meetingMs) {
+      this.#pausedUntil = clock.now() + meetingMs;
+    }
     if (this.#lostAt >= this.#pausedUntil - meetingMs) this.#pausedUntil = -Infinity;
     this.#live = live;
     this.restart();
@@ -70,7 +72,9 @@ export class RecordSweeper {
       if (head.holder !== 0 && !this.#live.has(head.holder)) lost.push(name);
       else if (isUnused(head, oldS)) old.push(name);
     });
-    if (lost.length > 0 && clock.now() < Math.max(this.#pausedUntil, (this.#loadedAt.get(slot) ?? 0) + arrivalMs)) return this.restart();
+    if (lost.length > 0 && clock.now() < Math.max(this.#pausedUntil, (this.#loadedAt.get(slot) ?? 0) + arrivalMs)) {
+      return this.restart();
+    }
     while (lost.length > 0) {
       const names = lost.splice(-devicesPerTurn / 2);
       await pacer.take(names.length);

@@ -165,7 +165,7 @@ export class DeviceInbox {
   }
 
   /** The gateway logs the refusals of a client that has one device. For other clients only the protocol knows the device. */
-  #logUnreadable({ device, why }: DeviceFault): void {
+  #logUnreadable({ sender: device, why }: DeviceFault): void {
     const { sessions, host } = this.#deps;
     const client = this.#client;
     if (device === undefined || !this.allows({ device })) return;

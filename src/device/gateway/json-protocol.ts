@@ -71,7 +71,7 @@ function findDevice(product: string | undefined, id: string | undefined): Device
 }
 
 function withSender(device: DeviceRef, read: DeviceMessage | DeviceFault): DeviceMessage | DeviceFault {
-  return 'fault' in read ? { ...read, device } : read;
+  return 'fault' in read ? { ...read, sender: device } : read;
 }
 
 function isName(level: string | undefined): level is string {

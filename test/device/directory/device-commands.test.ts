@@ -4,7 +4,8 @@ import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.js';
 describe('commands from any node', () => {
   it('give the answer or the true reason', async () => {
     const { fleet, cluster, devices } = await startFleet({ policy: {} });
-    const send = (name: string, options = {}): Promise<unknown> => cluster.settle(endOf(devices.command('p/a', name, 'x', options)));
+    const send = (name: string, options = {}): Promise<unknown> =>
+      cluster.settle(endOf(devices.command('p/a', name, 'x', options)));
     assert.equal(await send('fan'), 'offline');
     const device = fleet.connect('n2', 'p/a').say('report', {});
     assert.equal(await send('fan'), 'unreachable');
@@ -31,8 +32,15 @@ describe('commands from any node', () => {
     const { fleet, cluster, node, devices } = await startFleet();
     const results = watchTopics(node, '/device/p/a/command-result');
     const ids = [];
-    for (const [name, input, keepMs] of [['fan', 1, 60_000], ['light', 2, 60_000], ['fan', 3, 60_000], ['bell', 4, 500]] as const) {
-      const kept = await cluster.settle(cluster.node('n3').devices.command('p/a', name, input, { ifOffline: 'keep', keepMs }));
+    for (const [name, input, keepMs] of [
+      ['fan', 1, 60_000],
+      ['light', 2, 60_000],
+      ['fan', 3, 60_000],
+      ['bell', 4, 500],
+    ] as const) {
+      const kept = await cluster.settle(
+        cluster.node('n3').devices.command('p/a', name, input, { ifOffline: 'keep', keepMs }),
+      );
       assert.equal(kept.status, 'kept');
       ids.push(kept.id);
     }
@@ -70,7 +78,10 @@ describe('commands from any node', () => {
     await cluster.settle(Promise.all(puts));
     const outcomes = await cluster.settle(collect(devices.commandAll({ labels: { site: 'north' } }, 'fan', 1)));
     assert.deepEqual([new Set(outcomes.map(({ device }) => device)).size, fleet.received.length], [600, 599]);
-    assert.deepEqual(outcomes.filter(({ status }) => status === 'failed').map(({ device }) => device), ['p/0']);
+    assert.deepEqual(
+      outcomes.filter(({ status }) => status === 'failed').map(({ device }) => device),
+      ['p/0'],
+    );
     await assert.rejects(collect(devices.commandAll({ label: 'x' } as never, 'fan')), { code: 'invalid-options' });
   });
 });

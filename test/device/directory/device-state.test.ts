@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { loseNode } from '../../../bench/devices/lose-node.js';
 import { JsonProtocol } from '../../../src/device/gateway/json-protocol.js';
+import { loadDevices } from '../../../src/runtime/devices/lazy-devices.js';
 import type { DeviceProtocol } from '../../../src/spi/device.js';
 import { findCommandFault, findWatchFaults } from '../../../src/testing/devices/devices-checker.js';
 import { SimFleet } from '../../../src/testing/devices/sim-fleet.js';
@@ -27,7 +28,10 @@ describe('the state of a device', () => {
     device.close('left');
     await cluster.pass(1500);
     assert.deepEqual(seen, ['p/a online', 'p/a offline left']);
-    assert.equal(raw.filter(({ version }, index) => Number(version) > Number(raw[index - 1]?.['version'] ?? 0)).length, 12);
+    assert.equal(
+      raw.filter(({ version }, index) => Number(version) > Number(raw[index - 1]?.['version'] ?? 0)).length,
+      12,
+    );
   });
 
   for (const how of ['reset', 'silent'] as const) {
@@ -43,8 +47,14 @@ describe('the state of a device', () => {
       await cluster.until(() => node.members().length === 2);
       await cluster.until(() => seen.length === 12, 1000);
       await cluster.pass(20_000);
-      assert.deepEqual(seen.toSorted(), names.slice(0, 12).map((name) => `${name} offline node-lost`));
-      assert.deepEqual(raw.map(({ reason, node: from }) => [reason, from]), seen.map(() => ['node-lost', 'n3']));
+      assert.deepEqual(
+        seen.toSorted(),
+        names.slice(0, 12).map((name) => `${name} offline node-lost`),
+      );
+      assert.deepEqual(
+        raw.map(({ reason, node: from }) => [reason, from]),
+        seen.map(() => ['node-lost', 'n3']),
+      );
     });
   }
 
@@ -81,7 +91,10 @@ describe('the state of a device', () => {
     await cluster.pass(20_000);
     assert.equal(near.length, 24);
     for (const name of names) {
-      assert.deepEqual(far.filter((line) => line.startsWith(name)), [`${name} online`, `${name} offline node-lost`, `${name} online`]);
+      assert.deepEqual(
+        far.filter((line) => line.startsWith(name)),
+        [`${name} online`, `${name} offline node-lost`, `${name} online`],
+      );
       assert.equal(raw.findLast(({ device }) => device === name.slice(2))?.['reason'], undefined);
     }
   });
@@ -108,6 +121,16 @@ describe('the state of a device', () => {
     device.say('report', {});
     await cluster.pass(100);
     assert.deepEqual(seen, ['p/a online', 'p/a silent', 'p/a online']);
+  });
+
+  it('is offline when the device says so at another node', async () => {
+    const { fleet, cluster, node } = await startFleet();
+    const seen = watchStates(node);
+    fleet.connect('n2', 'p/a').subscribe();
+    await cluster.until(() => seen.length === 1);
+    (await loadDevices(node)).host.leave({ product: 'p', id: 'a' });
+    await cluster.pass(100);
+    assert.deepEqual(seen, ['p/a online', 'p/a offline reported']);
   });
 
   it('follows the parent, unless the child has its own time', async () => {
@@ -139,6 +162,7 @@ describe('the state of a device', () => {
     await pair.settle(fleet.open(cluster.node('edge')));
     const { devices } = cluster.node('hub');
     const seen = watchStates(cluster.node('hub'));
+    await pair.define('hub', 'reports', { topics: ['/hall/**'] });
     const device = fleet.connect('edge', 'p/a').subscribe();
     fleet.connect('edge', 'private/b').subscribe();
     await cluster.until(() => seen.length === 1);
@@ -147,6 +171,8 @@ describe('the state of a device', () => {
     assert.equal(await pair.settle(endOf(devices.command('p/hall/a', 'refuse', 2))), 'refused');
     assert.equal((await pair.settle(devices.get('p/hall/a'))).edge, 'edge1');
     assert.deepEqual((await pair.settle(devices.read('p/hall/a'))).properties, { t: 1 });
+    await cluster.pass(500);
+    assert.equal((await pair.settle(devices.history('p/hall/a'))).length, 1);
     cluster.network.faults.partition(['hub'], ['edge']);
     await cluster.until(() => seen.length === 2, 200_000);
     assert.equal(await pair.settle(endOf(devices.command('p/hall/a', 'fan'))), 'unreachable');
@@ -154,13 +180,25 @@ describe('the state of a device', () => {
     await cluster.until(() => seen.length === 3);
     device.close('left');
     await cluster.pass(3000);
-    assert.deepEqual(seen, ['online', 'unknown edge-lost', 'online', 'offline left'].map((state) => `p/hall/a ${state}`));
+    assert.deepEqual(
+      seen,
+      ['online', 'unknown edge-lost', 'online', 'offline left'].map((state) => `p/hall/a ${state}`),
+    );
   });
 
   it('has a checker that finds repeated states, stale states and false reasons', () => {
     const online = { device: 'p/a', state: 'online' } as const;
     assert.equal(findWatchFaults([online, online], new Set(['p/b'])).length, 3);
-    const facts = { name: 'answer', token: 1, output: 2, received: 1, wasCalm: true, wasConnected: true, wasSplit: false, wasKept: true };
+    const facts = {
+      name: 'answer',
+      token: 1,
+      output: 2,
+      received: 1,
+      wasCalm: true,
+      wasConnected: true,
+      wasSplit: false,
+      wasKept: true,
+    };
     for (const result of ['replied', 'refused', 'offline', 'no-answer', 'unknown-answer', 'unreachable', 'expired']) {
       assert.notEqual(findCommandFault({ ...facts, result }), undefined);
     }

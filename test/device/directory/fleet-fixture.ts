@@ -16,7 +16,12 @@ interface FleetSetup {
 }
 
 /** Three simulated nodes with gateways: n1, n2 and n3. `devices` and `node` belong to n1. */
-export async function startFleet({ policy, options, protocol }: FleetSetup = {}): Promise<{ fleet: SimFleet; cluster: SimCluster; node: ClusterNode; devices: Devices }> {
+export async function startFleet({ policy, options, protocol }: FleetSetup = {}): Promise<{
+  fleet: SimFleet;
+  cluster: SimCluster;
+  node: ClusterNode;
+  devices: Devices;
+}> {
   const names = ['n1', 'n2', 'n3'];
   const cluster = new SimCluster(5, names);
   const fleet = new SimFleet(cluster, protocol);
@@ -41,7 +46,9 @@ function pass<T>(value: T): Checked<T> {
 export function watchStates({ devices }: ClusterNode, filter?: DeviceFilter): string[] {
   const seen: string[] = [];
   void (async () => {
-    for await (const { device, state, reason = '' } of devices.watch(filter)) seen.push(`${device} ${state} ${reason}`.trim());
+    for await (const { device, state, reason = '' } of devices.watch(filter)) {
+      seen.push(`${device} ${state} ${reason}`.trim());
+    }
   })();
   return seen;
 }
@@ -55,7 +62,10 @@ export function watchTopics({ bus }: ClusterNode, ...patterns: string[]): Record
 
 /** The status of a command, or the reason of its failure. */
 export function endOf(command: Promise<{ status: string }>): Promise<unknown> {
-  return command.then(({ status }) => status, (error: unknown) => readField(readField(error, 'details'), 'reason') ?? error);
+  return command.then(
+    ({ status }) => status,
+    (error: unknown) => readField(readField(error, 'details'), 'reason') ?? error,
+  );
 }
 
 export async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {

@@ -1,14 +1,27 @@
 import assert from 'node:assert/strict';
 import { type Claim, loseNode, mergeClaims, ruleOn, Versions } from '../../../src/protocol/presence/presence.js';
 
-const online = (node: string, version: number, session = version): Claim => ({ state: 'online', node, epoch: 1, version, session, sinceMs: 0 });
+const online = (node: string, version: number, session = version): Claim => ({
+  state: 'online',
+  node,
+  epoch: 1,
+  version,
+  session,
+  sinceMs: 0,
+});
 const offline = (node: string, version: number): Claim => ({ state: 'offline', node, epoch: 1, version, sinceMs: 0 });
 
 describe('claims about a device', () => {
   it('let the newest connection stay, and only its node end it', () => {
     const claims = [online('b', 12), online('b', 14, 8), offline('b', 12), offline('a', 8), offline('a', 12)];
-    assert.deepEqual(claims.map((claim) => ruleOn(online('a', 10), claim, () => true)), ['accepted', 'superseded', 'stale', 'stale', 'accepted']);
-    assert.equal(ruleOn(online('a', 10), online('b', 2), () => false), 'accepted');
+    assert.deepEqual(
+      claims.map((claim) => ruleOn(online('a', 10), claim, () => true)),
+      ['accepted', 'superseded', 'stale', 'stale', 'accepted'],
+    );
+    assert.equal(
+      ruleOn(online('a', 10), online('b', 2), () => false),
+      'accepted',
+    );
   });
 
   it('are merged in favour of the half that had the node', () => {
