@@ -1,3 +1,4 @@
+import { matchesSegments, topicToSegments } from '../core/topic.js';
 import type { BusEvent, PublishOptions } from '../spi/bus.js';
 import { messagingAttributes, type Tracing } from '../spi/tracing.js';
 import { checkEventOptions } from './event-options.js';
@@ -39,7 +40,7 @@ export function traceHandler(
   if (headers['traceparent'] === undefined) return handle(event);
   const template = topic.startsWith('/device/')
     ? '/device/{product}/{device}/**'
-    : filter.patterns.find(({ exact }) => !exact)?.text;
+    : filter.patterns.find(({ exact, segments }) => !exact && matchesSegments(segments, topicToSegments(topic)))?.text;
   const attributes = {
     ...messagingAttributes('process', 'process', topic),
     'messaging.destination.subscription.name': id,

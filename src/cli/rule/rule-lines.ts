@@ -1,10 +1,9 @@
-import { isUtf8 } from 'node:buffer';
 import pc from 'picocolors';
 import { toJson } from '../../core/plain-json.js';
-import { bytesToText } from '../../core/text.js';
 import type { FlowBox, RuleActivity } from '../../rule/rule-view.js';
 import { timeToText } from '../../runtime/date-text.js';
 import type { RuleInfo, RuleRow } from '../../runtime/rules/rule-contract.js';
+import { valueToText } from '../../runtime/rules/value-text.js';
 import type { RuleKeyInfo } from '../../spi/rule-state.js';
 
 const outcomes = ['filtered', 'throttled', 'held', 'late', 'failed', 'out'];
@@ -84,10 +83,6 @@ function boxToLines(box: FlowBox): string[] {
 
 function listToLines(kind: string, steps: readonly FlowBox[] = []): string[] {
   return steps.length === 0 ? [] : boxToLines({ id: kind, kind, text: '', line: 0, steps });
-}
-
-function valueToText(value: unknown): string {
-  return value instanceof Uint8Array && isUtf8(value) ? `bytes ${bytesToText(value)}` : toJson(value);
 }
 
 /** The text of a device must not control the terminal. */

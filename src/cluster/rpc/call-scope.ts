@@ -8,7 +8,7 @@ import type { TurnClock } from './turn-clock.js';
  * All nodes of a process share one storage. On Node 20 each storage adds work to every promise, and a simulation kills thousands of nodes
  * without stopping them.
  */
-const storage = new AsyncLocalStorage<{ readonly scope: CallScope; readonly call: CallContext }>();
+const storage = new AsyncLocalStorage<{ readonly scope: CallScope; readonly call: CallContext } | undefined>();
 let storageUsers = 0;
 
 /**
@@ -128,6 +128,13 @@ export function isBackgroundService(service: string): boolean {
     service === 'scalebus.mqtt-deny' ||
     service === 'scalebus.operations'
   );
+}
+
+/** Runs work that does not belong to the call that caused it, so that its own calls inherit no deadline. */
+export async function outsideCalls<T>(work: () => Promise<T>): Promise<T> {
+  // Leaves the synchronous part of the handler.
+  await Promise.resolve();
+  return storage.getStore() === undefined ? work() : storage.run(undefined, work);
 }
 
 /** The global in which version 1 of the API stores the registered SDK, for all copies of the API in a process. */

@@ -29,7 +29,7 @@ export function createRuleKind(
     const details = result.faults.map(({ line, column, expected, found, example = '' }) => ({
       line,
       column,
-      message: `expected ${expected}, found ${found}; example: ${example}`,
+      message: `expected ${expected}, found ${found} (example: ${example})`,
     }));
     throw new ClusterError('invalid-options', details.map(({ message }) => message).join('; '), { details });
   };

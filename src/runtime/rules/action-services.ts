@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { outsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { CancelToken } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
@@ -42,7 +43,7 @@ class ActionServices implements RuleServices {
   }
 
   invoke(service: string, method: string, input: unknown, options?: InvokeOptions): Promise<unknown> {
-    return this.#node.rpc.invoke(service, method, input, options);
+    return outsideCalls(() => this.#node.rpc.invoke(service, method, input, options));
   }
 
   command(
@@ -50,7 +51,9 @@ class ActionServices implements RuleServices {
   ): ReturnType<RuleServices['command']> {
     const abort = new AbortController();
     const unlisten = cancel.listen(() => abort.abort());
-    return this.#node.devices.command(device, name, input, { ...options, signal: abort.signal }).finally(unlisten);
+    return outsideCalls(() =>
+      this.#node.devices.command(device, name, input, { ...options, signal: abort.signal }),
+    ).finally(unlisten);
   }
 
   async append(name: string, { value, ...options }: RuleOutput): Promise<number> {
@@ -66,7 +69,7 @@ class ActionServices implements RuleServices {
   }
 
   forward(name: string, { topic, value, ...options }: RuleOutput): Promise<void> {
-    return this.#node.bridges.send(name, topic, value, options);
+    return outsideCalls(() => this.#node.bridges.send(name, topic, value, options));
   }
 
   map(name: string): SharedMap {

@@ -17,6 +17,7 @@ import { productsOf } from '../products/node-products.js';
 import { SecondBudget } from '../telemetry/follow-feed.js';
 import { actionServicesOf } from './action-services.js';
 import type { RuleInfo, RuleRow } from './rule-contract.js';
+import { valueToText } from './value-text.js';
 import { watchRule } from './watch-rule.js';
 
 interface Served {
@@ -153,7 +154,7 @@ export class ServedRules {
     };
     if (lastError === undefined) return row;
     const { timeMs, message, event } = lastError;
-    const shown = event === undefined ? {} : { event: `${event.topic} ${toJson(shorten(event.value))}` };
+    const shown = event === undefined ? {} : { event: `${event.topic} ${valueToText(shorten(event.value))}` };
     return { ...row, lastError: { timeMs, node, message: cut(message), ...shown } };
   }
 

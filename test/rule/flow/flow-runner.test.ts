@@ -110,6 +110,19 @@ describe('the steps of a rule', () => {
     });
   }
 
+  it('do not inherit the deadline of a call that published their event', async () => {
+    const node = cluster.node('a');
+    const contract = defineService('s', { version: '1.0.0', methods: { publish: call<string>() } });
+    node.rpc.register(contract, { publish: (topic) => void node.bus.publish(topic, '/out') });
+    await cluster.settle(
+      runRuleText(node, 'name: r\nfrom: /in\nsteps: [{ delay: 5s }, { call: { service: s, method: publish } }]'),
+    );
+    const out = node.bus.subscribe('/out', () => undefined);
+    await cluster.settle(node.rpc.client(contract).publish('/in', { timeoutMs: 1000 }));
+    await cluster.pass(6000);
+    assert.equal(out.stats.received, 1);
+  });
+
   it('write a map that a rule on another node reads', async () => {
     const [a, b] = [cluster.node('a'), cluster.node('b')];
     await cluster.settle(runRuleText(a, 'name: w\nfrom: /set/{id}\nset: { map: m, key: id }'));
