@@ -1,7 +1,5 @@
 import type { CancelToken } from '../core/cancel.js';
-import type { DeviceCommandOptions, DeviceCommandResult } from './devices.js';
 import type { RpcApi } from './rpc.js';
-import type { SharedMap } from './shared.js';
 
 /** What the built-in actions of rules take from their node. A trial has services that only record. Every promise MUST settle in a limited time. */
 export interface RuleServices {
@@ -11,13 +9,13 @@ export interface RuleServices {
     device: { readonly product: string; readonly id: string },
     name: string,
     input: unknown,
-    options: Omit<DeviceCommandOptions, 'signal'> & { readonly cancel: CancelToken },
-  ): Promise<DeviceCommandResult>;
+    options: CommandDelivery & { readonly timeoutMs: number; readonly cancel: CancelToken },
+  ): Promise<CommandOutcome>;
   /** Resolves with the sequence number when the stream has the event. */
   append(stream: string, event: RuleOutput): Promise<number>;
   /** Resolves when the event is in the queue of the bridge. */
   forward(bridge: string, event: RuleOutput): Promise<void>;
-  map(name: string): Pick<SharedMap, 'get' | 'set' | 'delete'>;
+  map(name: string): RuleMap;
   /** Resolves with any status. MUST NOT follow redirects. Errors MUST NOT show more of the URL than its host. */
   fetch(request: HttpRequest, cancel: CancelToken): Promise<HttpAnswer>;
   sendMail(mail: Mail, cancel: CancelToken): Promise<void>;
@@ -28,6 +26,28 @@ export interface RuleServices {
   readonly onStep: ((report: StepReport) => void) | undefined;
   /** In a trial: the results of named steps. */
   readonly answers?: ReadonlyMap<string, unknown>;
+}
+
+// State machines import this file, so it cannot use the types of `node.devices` and `node.shared`, which need Node.
+
+/** The options of `node.devices.command` that a rule can give. */
+export interface CommandDelivery {
+  readonly wait: 'replied' | 'sent';
+  readonly ifOffline: 'fail' | 'keep';
+  readonly keepMs?: number;
+}
+
+/** A command that did not fail. */
+export interface CommandOutcome {
+  readonly status: 'replied' | 'sent' | 'kept';
+  readonly output?: unknown;
+}
+
+/** The part of a shared map that steps use. */
+export interface RuleMap {
+  get(key: string): Promise<unknown>;
+  set(key: string, value: unknown, options?: { readonly ttlMs?: number }): Promise<void>;
+  delete(key: string): Promise<boolean>;
 }
 
 /** An event for a stream or a bridge. */

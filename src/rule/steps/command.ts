@@ -1,6 +1,6 @@
 import { commandTopic } from '../../core/device-topic.js';
 import { ClusterError } from '../../core/errors.js';
-import type { DeviceCommandOptions, DeviceCommandResult } from '../../spi/devices.js';
+import type { CommandDelivery, CommandOutcome } from '../../spi/rule-services.js';
 import type { RuleContext, RuleFieldMap, RuleMessage, RuleNode, RuleStep, RuleValue } from '../../spi/rule.js';
 import { countHop, idHeader } from '../rule-hops.js';
 import { readTimeout, servicesOf } from './step-parts.js';
@@ -30,14 +30,14 @@ export interface CommandSettings {
   readonly input: RuleValue | undefined;
   readonly timeoutMs: number;
   /** With it the command goes through the directory of devices. */
-  readonly delivery?: DeviceCommandOptions | undefined;
+  readonly delivery?: CommandDelivery | undefined;
   /** The topic for the device's answer, or for the reason why there is none. */
   readonly answerTo: RuleValue<string> | undefined;
 }
 
 const fieldNames = ['product', 'device', 'name', 'input', 'timeoutMs', 'answerTo', 'wait', 'ifOffline', 'keepMs'];
 
-function readDelivery(fields: RuleFieldMap): DeviceCommandOptions | undefined {
+function readDelivery(fields: RuleFieldMap): CommandDelivery | undefined {
   const wait = fields.optional('wait')?.choice(['replied', 'sent']) ?? 'replied';
   const ifOffline = fields.optional('ifOffline')?.choice(['fail', 'keep']) ?? 'fail';
   const keep = fields.optional('keepMs');
@@ -73,7 +73,7 @@ class CommandNode implements RuleNode {
       tookMs: clock.now() - begin,
     });
     counters.commands += 1;
-    let result: DeviceCommandResult;
+    let result: CommandOutcome;
     try {
       result = await this.#send(message, device, name, input);
     } catch (error) {
@@ -82,7 +82,7 @@ class CommandNode implements RuleNode {
       throw error;
     }
     const isReplied = result.status === 'replied';
-    const value = result.status === 'replied' ? result.output : result;
+    const value = isReplied ? result.output : result;
     if (isReplied) counters.answered += 1;
     this.#publishAnswer(message, { ...about(), ok: true, ...(isReplied ? { output: value } : result) });
     output({ ...message, value });
@@ -93,7 +93,7 @@ class CommandNode implements RuleNode {
     device: { product: string; id: string },
     name: string,
     input: unknown,
-  ): Promise<DeviceCommandResult> {
+  ): Promise<CommandOutcome> {
     const { bus, cancel } = this.#context;
     const { timeoutMs, delivery } = this.#settings;
     if (delivery !== undefined) {
