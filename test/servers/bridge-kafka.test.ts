@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { createPrivateKey } from 'node:crypto';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import type { Socket } from 'node:net';
 import { Consumer, Producer, stringDeserializers } from '@platformatic/kafka';
 import {
   createKafkaTopic,
@@ -162,6 +164,37 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     );
   });
 
+  for (const [idempotent, values] of [
+    [true, [1, 2, 3]],
+    [false, [1, 2, 2, 3]],
+  ] as const) {
+    it(`stores ${values.join()} when an answer is lost, with idempotent: ${idempotent}`, async () => {
+      const topic = await newTopic(1);
+      const sockets: Socket[] = [];
+      const note = (message: unknown): void => void sockets.push((message as { socket: Socket }).socket);
+      subscribe('net.client.socket', note);
+      rig.onEnd(() => unsubscribe('net.client.socket', note));
+      await rig.start({ ...forwardTo(topic), idempotent });
+      await rig.send('/out/a', 1);
+      await rig.settled(1);
+      for (const socket of sockets) {
+        const [listener] = socket.listeners('data') as ((bytes: Buffer) => void)[];
+        // Answers with metadata have the broker's address.
+        socket
+          .removeAllListeners('data')
+          .on('data', (bytes) => (bytes.includes('127.0.0.1') ? listener?.(bytes) : socket.destroy()));
+      }
+      for (const value of [2, 3]) {
+        await rig.send('/out/a', value);
+        await rig.settled(value);
+      }
+      assert.deepEqual(
+        (await read(topic)).map(({ value }) => value),
+        values,
+      );
+    });
+  }
+
   it('commits an offset only after the record was handled', async () => {
     const topic = await newTopic(1);
     const committed = async (): Promise<unknown> => {
@@ -266,7 +299,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     const got = rig.collect('/in');
     await rig.node.bridges.start('back', { ...readFrom('copied'), server: both, session_timeout: '6s' });
     await rig.start({ ...forwardTo('copied'), server: both });
-    await rig.sendThroughOutage(10_000, { kill: () => second.kill(), start() {} });
+    await rig.sendThroughOutage(10_000, { kill: () => second.kill() });
     assertExactlyOnce(await read('copied'), 10_000);
     await rig.until(() => new Set(got).size === 10_000, 90_000);
   });

@@ -54,9 +54,20 @@ export function routeOf<Route>(routes: readonly Route[], { route }: BridgeMessag
   return found;
 }
 
+/** The header with the id of a message. */
+export const idHeader = 'scalebus-id';
+
+/** The header with the queue of a message and its position there. */
+export const positionHeader = 'scalebus-position';
+
+/** What stands before the number in a position. */
+export function positionPrefixOf({ origin = '', part }: BridgeContext): string {
+  return `${origin}/${part}:`;
+}
+
 /** The headers of a message, with its id and position. */
-export function headersOf(message: BridgeMessage, { origin = '', part }: BridgeContext): Map<string, string> {
-  return new Map(Object.entries(message.headers))
-    .set('scalebus-id', message.id)
-    .set('scalebus-position', `${origin}/${part}:${message.sequence}`);
+export function headersOf({ headers, id, sequence }: BridgeMessage, context: BridgeContext): Map<string, string> {
+  return new Map(Object.entries(headers))
+    .set(idHeader, id)
+    .set(positionHeader, `${positionPrefixOf(context)}${sequence}`);
 }

@@ -124,7 +124,7 @@ export class EndRig {
   }
 
   /** Sends the numbers below `count` with 100 keys, and takes the server down in the middle. */
-  async sendThroughOutage(count: number, server: { kill(): unknown; start(): unknown }): Promise<void> {
+  async sendThroughOutage(count: number, server: { kill(): unknown; start?(): unknown }): Promise<void> {
     const fill = async (start: number, end: number): Promise<void> => {
       for (let at = start; at < end; at += 500) {
         await Promise.all(Array.from({ length: 500 }, (_, n) => this.send(`/out/${n % 100}`, at + n)));
@@ -136,8 +136,10 @@ export class EndRig {
     await this.until(({ counters }) => counters.delivered >= count / 5, 200_000);
     await server.kill();
     await fill(count * 0.75, count);
-    await this.until(({ counters, state }) => counters.repeated > 0 || state === 'connecting');
-    await server.start();
+    if (server.start !== undefined) {
+      await this.until(({ counters, state }) => counters.repeated > 0 || state === 'connecting');
+      await server.start();
+    }
     await this.until(({ counters }) => counters.delivered === count, 400_000);
   }
 }

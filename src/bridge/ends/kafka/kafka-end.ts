@@ -26,7 +26,7 @@ export const kafkaEnd: BridgeEnd = {
           connectTimeout: Math.ceil(context.connectTimeoutMs / server.hosts.length),
           timeout: context.sendTimeoutMs,
           requestTimeout: context.sendTimeoutMs,
-          // Kafka recognises these repetitions. After them the bridge chooses the server.
+          // After these retries, the bridge chooses the server.
           retries: 3,
           retryDelay: 100,
           ...security(server, mechanism),

@@ -1,11 +1,15 @@
 import { crc32 } from 'node:zlib';
-import type { CompressionAlgorithmValue, Producer } from '@platformatic/kafka';
+import type { Broker, CompressionAlgorithmValue, Producer, ProducerInfo } from '@platformatic/kafka';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import type { BridgeFailure, BridgeMessage } from '../../../spi/bridge.js';
-import { headersOf, toBuffer } from '../clients.js';
+import { pause } from '../../timing.js';
+import { positionPrefixOf } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
 import { type Expression, valueToText } from '../values.js';
 import { destroyOnCancel, explain, isKafkaTopic, type KafkaClient, nestedErrors } from './kafka-client.js';
+import { murmur2 } from './murmur2.js';
+import { type PartitionBatch, produce } from './produce.js';
+import { recordsToBatch } from './record-batch.js';
 
 /** How records are written. */
 export interface WriterSettings {
@@ -17,13 +21,17 @@ export interface WriterSettings {
   readonly partitions: readonly (Expression | undefined)[];
 }
 
-interface KafkaRecord {
+type Placed = Item<{ readonly key: Buffer; readonly partition: number }>;
+
+/** The records of one partition. */
+interface Group {
   readonly topic: string;
   readonly partition: number;
-  readonly key: Buffer;
-  readonly value: Buffer;
-  readonly headers: Map<string, string>;
-  readonly timestamp: bigint;
+  readonly items: readonly Placed[];
+}
+
+interface Request extends Group, PartitionBatch {
+  result?: 'stored' | Refusal;
 }
 
 /** Errors that concern records or one topic. All others concern the link. */
@@ -36,23 +44,22 @@ const refusalKinds = new Map<unknown, Refusal['kind']>([
   ['TOPIC_AUTHORIZATION_FAILED', 'retry'],
 ]);
 
-/** The producer of one link. Calls of `send` must not overlap: the client would give both the same sequence numbers, and Kafka would drop one. */
+const attemptsMax = 4;
+const retryMs = 100;
+
+/** The producer of one link. Calls of `send` must not overlap, and after a rejection it must not be used again. */
 export class KafkaWriter {
   readonly #client: KafkaClient;
   readonly #settings: WriterSettings;
-  readonly #producer: Producer<Buffer, Buffer, string, string>;
+  /** For connections, metadata and the producer id. Its own `send` loses count of the sequence numbers when one partition refuses a request. */
+  readonly #producer: Producer;
+  readonly #sequences = new Map<string, number>();
+  #identity: ProducerInfo | undefined;
 
   constructor(client: KafkaClient, settings: WriterSettings) {
-    const { idempotent, compression, createsTopics } = settings;
     this.#client = client;
     this.#settings = settings;
-    this.#producer = new client.kafka.Producer({
-      ...client.options,
-      idempotent,
-      compression,
-      autocreateTopics: createsTopics,
-      serializers: { headerKey: client.kafka.stringSerializer, headerValue: client.kafka.stringSerializer },
-    });
+    this.#producer = new client.kafka.Producer({ ...client.options, autocreateTopics: settings.createsTopics });
     destroyOnCancel(this.#producer.connections, client.context);
   }
 
@@ -68,19 +75,30 @@ export class KafkaWriter {
   async send(batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
     const outcome = new Outcome(batch, this.#client.context);
     const { counts, missing } = await this.#lookUp(batch);
-    const items = outcome
-      .encode((message) => this.#toRecord(message, counts.get(message.topic)))
-      .filter((item) => {
-        const refusal = missing.get(item.data.topic);
-        if (refusal !== undefined) outcome.fail([item], refusal);
-        return refusal === undefined;
-      });
-    const refused = await this.#produce(items);
-    if (refused.size === 0) return outcome.failures();
-    for (const [place, group] of groupBy(items, ({ data }) => placeOf(data))) {
-      const refusal = refused.get(place);
+    if (this.#settings.idempotent) {
+      this.#identity ??= await this.#producer.initIdempotentProducer({ producerId: -1n, producerEpoch: -1 });
+    }
+    const placed = outcome.encode((message) => {
+      const key = Buffer.from(message.key);
+      const count = counts.get(message.topic);
+      return { key, partition: count === undefined ? 0 : this.#choosePartition(message, key, count) };
+    });
+    const groups = [...groupBy(placed, ({ message }) => message.topic)].flatMap(([topic, ofTopic]) => {
+      const refusal = missing.get(topic);
+      if (refusal === undefined) {
+        return Array.from(
+          groupBy(ofTopic, ({ data }) => data.partition),
+          ([partition, items]) => ({ topic, partition, items }),
+        );
+      }
+      outcome.fail(ofTopic, refusal);
+      return [];
+    });
+    const refusals = await this.#store(groups);
+    for (const [at, group] of groups.entries()) {
+      const refusal = refusals[at];
       if (refusal !== undefined) {
-        await outcome.split(group, refusal, async (half) => (await this.#produce(half)).get(place));
+        await outcome.split(group.items, refusal, async (items) => (await this.#store([{ ...group, items }]))[0]);
       }
     }
     return outcome.failures();
@@ -118,18 +136,6 @@ export class KafkaWriter {
     return { counts, missing };
   }
 
-  #toRecord(message: BridgeMessage, count: number | undefined): KafkaRecord {
-    const key = Buffer.from(message.key);
-    return {
-      topic: message.topic,
-      partition: count === undefined ? 0 : this.#choosePartition(message, key, count),
-      key,
-      value: toBuffer(message.payload),
-      headers: headersOf(message, this.#client.context),
-      timestamp: BigInt(Math.floor(message.timeMs)),
-    };
-  }
-
   #choosePartition(message: BridgeMessage, key: Buffer, count: number): number {
     const { partitions, partitioner } = this.#settings;
     const expression = partitions[message.route];
@@ -139,43 +145,68 @@ export class KafkaWriter {
       throw new ClusterError('invalid-value', `the topic ${message.topic} has no partition ${chosen.slice(0, 40)}`);
     }
     if (partitioner === 'round-robin') return message.sequence % count;
-    return (partitioner === 'crc32' ? crc32(key) : this.#client.kafka.murmur2(key) & 0x7fff_ffff) % count;
+    return (partitioner === 'crc32' ? crc32(key) : murmur2(key)) % count;
   }
 
-  /** Resolves with the partitions that refused their records. All others have stored theirs. */
-  async #produce(items: readonly Item<KafkaRecord>[]): Promise<Map<string, Refusal>> {
-    if (items.length === 0) return new Map();
-    const messages = items.map(({ data }) => data);
-    try {
-      await this.#producer.send({ messages, acks: -1 });
-      return new Map();
-    } catch (error) {
-      const refused = this.#readRefusals(error, new Set(messages.map(placeOf)));
-      // The client has not counted what the other partitions stored. With the same producer id, Kafka would drop their next records.
-      if (this.#settings.idempotent) await this.#producer.initIdempotentProducer({});
-      return refused;
+  /** Resolves with the refusal of each group that is not stored. A repetition has the same bytes, so Kafka recognises it. */
+  async #store(groups: readonly Group[]): Promise<(Refusal | undefined)[]> {
+    const { kafka, context } = this.#client;
+    const head = {
+      compression: this.#settings.compression,
+      producer: this.#identity,
+      positionPrefix: positionPrefixOf(context),
+    };
+    const requests = groups.map((group): Request => {
+      const { topic, partition, items } = group;
+      return {
+        topic,
+        partition,
+        items,
+        bytes: recordsToBatch(kafka, items, { ...head, firstSequence: this.#sequences.get(placeOf(group)) ?? 0 }),
+      };
+    });
+    for (let attempt = 1; ; attempt += 1) {
+      const open = requests.filter(({ result }) => result === undefined);
+      const { topics, brokers } = await this.#producer.metadata({
+        topics: [...new Set(open.map(({ topic }) => topic))],
+        forceUpdate: attempt > 1,
+      });
+      const byLeader = groupBy(open, ({ topic, partition }) =>
+        brokers.get(topics.get(topic)?.partitions[partition]?.leader ?? -1),
+      );
+      const results = await Promise.allSettled(
+        Array.from(byLeader, ([leader, some]) => this.#sendTo(leader, some, attempt === 1)),
+      );
+      const failed = results.find((result) => result.status === 'rejected');
+      if (failed === undefined) return requests.map(({ result }) => (result === 'stored' ? undefined : result));
+      if (attempt === attemptsMax || context.cancel.cancelled) throw failed.reason;
+      await pause(context.clock, retryMs);
     }
   }
 
-  /** Throws the error again unless it says for each partition that it has stored or refused its records. */
-  #readRefusals(error: unknown, open: Set<string>): Map<string, Refusal> {
+  /** Rejects unless each request has a result afterwards. */
+  async #sendTo(leader: Broker | undefined, requests: readonly Request[], isFirst: boolean): Promise<void> {
+    if (leader === undefined) throw new ClusterError('unavailable', 'Kafka: a partition has no leader');
     const { protocolErrors, protocolErrorsCodesById } = this.#client.kafka;
-    const refused = new Map<string, Refusal>();
-    for (const stored of listAt(readField(error, 'produced'), 'offsets')) {
-      open.delete(placeOf({ topic: readField(stored, 'topic'), partition: readField(stored, 'partition') }));
-    }
-    for (const topic of nestedErrors(error).flatMap((inner) => listAt(readField(inner, 'response'), 'responses'))) {
-      for (const answer of listAt(topic, 'partitionResponses')) {
-        const place = placeOf({ topic: readField(topic, 'name'), partition: readField(answer, 'index') });
-        const code = Number(readField(answer, 'errorCode'));
-        const id = protocolErrorsCodesById[code] ?? '';
-        const kind = refusalKinds.get(id);
-        if (kind !== undefined) refused.set(place, { kind, reason: `Kafka: ${protocolErrors[id]?.message ?? id}` });
-        if (kind !== undefined || code === 0) open.delete(place);
+    const codes = await produce(this.#client, await this.#producer.connections.get(leader), requests);
+    let failure: string | undefined;
+    for (const [at, request] of requests.entries()) {
+      if (codes[at] === 0) {
+        request.result = 'stored';
+        this.#sequences.set(
+          placeOf(request),
+          ((this.#sequences.get(placeOf(request)) ?? 0) + request.items.length) % 2 ** 31,
+        );
+        continue;
       }
+      const id = protocolErrorsCodesById[codes[at] ?? -1] ?? `error ${codes[at]}`;
+      const reason = `Kafka: ${protocolErrors[id]?.message ?? id}`;
+      // An earlier attempt may be stored. Then its sequence numbers must not be used for other records.
+      const kind = isFirst ? refusalKinds.get(id) : undefined;
+      if (kind === undefined) failure = reason;
+      else request.result = { kind, reason };
     }
-    if (open.size > 0) throw error;
-    return refused;
+    if (failure !== undefined) throw new ClusterError('unavailable', failure);
   }
 }
 
@@ -188,11 +219,6 @@ function toTopicRefusal(topic: string, error: unknown): Refusal {
   return { kind, reason: `${withoutCode(explain(error).message)} (${topic})` };
 }
 
-function placeOf({ topic, partition }: { readonly topic: unknown; readonly partition: unknown }): string {
-  return `${String(topic)}:${String(partition)}`;
-}
-
-function listAt(value: unknown, name: string): unknown[] {
-  const list = readField(value, name);
-  return Array.isArray(list) ? list : [];
+function placeOf({ topic, partition }: Group): string {
+  return `${topic}:${partition}`;
 }

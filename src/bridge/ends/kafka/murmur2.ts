@@ -1,0 +1,14 @@
+const factor = 0x5bd1_e995;
+
+/** The hash by which Kafka's client for Java chooses a partition, without its sign. That of our client library is slow, because it uses BigInt. */
+export function murmur2(key: Buffer): number {
+  const whole = key.length & ~3;
+  let hash = 0x9747_b28c ^ key.length;
+  for (let at = 0; at < whole; at += 4) {
+    const word = Math.imul(key.readInt32LE(at), factor);
+    hash = Math.imul(hash, factor) ^ Math.imul(word ^ (word >>> 24), factor);
+  }
+  if (whole < key.length) hash = Math.imul(hash ^ key.readUIntLE(whole, key.length - whole), factor);
+  hash = Math.imul(hash ^ (hash >>> 13), factor);
+  return (hash ^ (hash >>> 15)) & 0x7fff_ffff;
+}
