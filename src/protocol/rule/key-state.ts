@@ -88,7 +88,8 @@ function weighData(value: unknown, leftBytes: number): number {
   if (typeof value !== 'object' || value === null) return 8;
   if (ArrayBuffer.isView(value)) return value.byteLength;
   let bytes = 2;
-  const isList = Array.isArray(value) || isMap(value) || isSet(value);
+  // `isMap` and `isSet` are slow when they say no.
+  const isList = Array.isArray(value) || (Symbol.iterator in value && (isMap(value) || isSet(value)));
   if (!isList) for (const name of Object.keys(value)) bytes += name.length;
   for (const item of isList ? value : Object.values(value)) {
     bytes += weighData(item, leftBytes - bytes);

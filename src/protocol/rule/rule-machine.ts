@@ -7,6 +7,7 @@ import { type KeyState, type OpenWindow, toKept, valueBytesMax, weigh } from './
 import { addToWindows } from './open-windows.js';
 import { keyToMessage, type RuleEffects, type RuleEvent, type KeyOutput } from './rule-effects.js';
 import { type RulePlan, type WindowPlan, windowsMax } from './rule-plan.js';
+import { dayMs } from './window-calendar.js';
 
 /** An event that is further ahead of the clock counts as now. */
 const futureMsMax = 60_000;
@@ -97,6 +98,9 @@ export class RuleMachine {
     const { time, window } = this.plan;
     if (time === undefined) return Math.max(nowMs, state.closedMs ?? nowMs);
     let timeMs = time(event);
+    if (Math.abs(timeMs * 1000 - nowMs) < dayMs) {
+      throw new ClusterError('handler-failed', 'time gives seconds, and needs milliseconds: multiply it by 1000');
+    }
     if (timeMs > nowMs + futureMsMax) {
       this.#effects.count('future');
       timeMs = Math.max(nowMs, state.eventMs ?? nowMs);

@@ -2,7 +2,7 @@ import { hashText } from '../../core/hash.js';
 import type { RulePlan } from '../../protocol/rule/rule-plan.js';
 import { dayMs } from '../../protocol/rule/window-calendar.js';
 import type { RuleField, RuleValue } from '../../spi/rule.js';
-import type { ExpressionCompiler } from '../rule-expression.js';
+import { builtInNames, type ExpressionCompiler } from '../rule-expression.js';
 import { readAlarm } from './read-alarm.js';
 import { type JoinPlan, readJoins, readKey } from './read-joins.js';
 import { readEventTime, readSchedule, readTimeZone } from './read-times.js';
@@ -69,7 +69,7 @@ export class PlanReader {
     this.#joins = readJoins(find('with'), find('alarm') === undefined ? [] : [eachText, 'key']);
     this.eventExpressions = this.#addNames(this.#joins.map(({ name }) => name));
     this.#plan = {
-      keyCapture: expressions.names.includes(eachText) ? eachText : undefined,
+      keyCapture: expressions.names.includes(eachText) && !builtInNames.includes(eachText) ? eachText : undefined,
       time,
       lateMs: time === undefined ? 0 : readLate(find('late')),
       nextAt: this.#readAt(),
@@ -113,12 +113,7 @@ export class PlanReader {
     const { used } = this.#expressions;
     const isUsed = (name: string): boolean => this.#hasNames && (used.has(name) || this.#usedEarly.includes(name));
     const { keyCapture, window } = this.#plan;
-    const known = new Set([
-      'key',
-      'nowMs',
-      'published',
-      keyCapture === 'topic' || keyCapture === 'source' ? '' : keyCapture,
-    ]);
+    const known = new Set(['key', 'nowMs', 'published', keyCapture]);
     const event =
       window !== undefined && this.eventExpressions.names.some((name) => used.has(name) && !known.has(name));
     return { previous: isUsed('previous'), elapsed: isUsed('elapsedMs'), published: isUsed('published'), event };
@@ -133,6 +128,9 @@ export class PlanReader {
     }
     for (const name of find('at') === undefined ? [] : ['from', 'each', 'time', 'window', 'alarm']) {
       find(name)?.refuse(`either at or ${name}`, 'both');
+    }
+    if ((find('alarm') ?? find('window')) !== undefined && find('each') === undefined) {
+      find('key')?.refuse('"each", which gives each key its own alarm or window', 'key without each');
     }
     if (find('alarm') !== undefined) {
       find('everyMs')?.refuse(

@@ -23,6 +23,7 @@ export interface KeyStoreDeps {
 
 /** A search for idle keys reads all records. After one that found few, the next waits for this time. */
 const searchEveryMs = 5000;
+const blockBytes = 32_768;
 
 /** The keys of a rule on this node. A key is decoded when something happens to it, and is only a record again after the next write. */
 export class KeyStore {
@@ -36,6 +37,8 @@ export class KeyStore {
   /** The key that was unused for longest is the last. */
   readonly #idle: { readonly slot: OwnedSlot; readonly key: string; readonly usedMs: number }[] = [];
   #searchedMs = -Infinity;
+  /** Records share a block, whose bytes never change. */
+  #writer = new ByteWriter();
 
   constructor(deps: KeyStoreDeps, machine: RuleMachine) {
     this.#deps = deps;
@@ -95,7 +98,7 @@ export class KeyStore {
     const [newest, ...others] = states.toSorted((left, right) => right.usedMs - left.usedMs);
     if (newest === undefined) return undefined;
     for (const other of others) mergeAlarms(newest, other);
-    return this.#encode(new ByteWriter(), newest);
+    return this.#encode(newest);
   }
 
   /** All changes of a slot. They MUST be written before its next key is read. */
@@ -103,9 +106,8 @@ export class KeyStore {
     const { changed, changes } = slot;
     slot.changes = [];
     if (changed.size === 0) return changes;
-    const writer = new ByteWriter(64 * changed.size + 64);
     for (const state of changed.values()) {
-      changes.push({ key: state.key, value: state.isStored ? this.#encode(writer, state) : undefined });
+      changes.push({ key: state.key, value: state.isStored ? this.#encode(state) : undefined });
     }
     this.changedCount -= changed.size;
     slot.changed = new Map();
@@ -130,8 +132,10 @@ export class KeyStore {
     return adaptState(plan, state, shape);
   }
 
-  #encode(writer: ByteWriter, state: KeyState): Uint8Array | undefined {
+  #encode(state: KeyState): Uint8Array | undefined {
     const { codec, cluster } = this.#deps;
+    if (this.#writer.length > blockBytes) this.#writer = new ByteWriter(blockBytes + 1024);
+    const writer = this.#writer;
     const start = writer.length;
     try {
       writeKeyRecord(writer, { shape: this.machine.plan.shape, clock: cluster?.clockId ?? 0 }, state, codec);

@@ -161,7 +161,7 @@ export class KeyedRule {
       },
       loaded: (index) => {
         this.#slots.set(index, new OwnedSlot(index));
-        this.#deps.clock.afterTurn(() => void this.state.slot(index));
+        this.#deps.clock.afterTurn(() => this.state.planLoad());
       },
       flush: (index) => this.#flush(index),
       released: (index, reason) => {
@@ -174,7 +174,7 @@ export class KeyedRule {
   }
 
   #flush(index: number): void {
-    const slot = this.#slots.get(index);
+    const slot = this.state.slot(index);
     if (this.state.outbox.sweep()) this.state.outbox.sweep();
     if (slot !== undefined) this.state.write(slot);
   }

@@ -14,8 +14,10 @@ export interface PendingOutput {
 /** What a rule has in memory of a slot, for as long as this node owns it without a break. */
 export class OwnedSlot {
   readonly index: number;
-  /** `new`: its records are not read yet. */
-  phase: 'new' | 'loaded' | 'released' = 'new';
+  /** `new`: its records are not read yet. `stale`: its keys must be read again. */
+  phase: 'new' | 'stale' | 'loaded' | 'released' = 'new';
+  /** The next reading moves its timers by this time. */
+  shiftMs: number = 0;
   /** Timers wait until then, so that the events which waited for the slot go first. */
   quietUntilMs: number = 0;
   keyCount: number = 0;

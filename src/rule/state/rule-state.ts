@@ -20,7 +20,7 @@ export interface RuleStateDeps extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'c
 /** Changes without an output are written after this time. */
 const writeAfterMs = 150;
 /** With more decoded keys the write comes earlier: young objects are cheap for the garbage collector. */
-const changedMax = 2048;
+const changedMax = 1024;
 /** Keys whose timers end in one turn of the event loop. */
 const wakesMax = 1000;
 const quietMs = 100;
@@ -57,7 +57,7 @@ export class RuleState {
   slot(index: number): OwnedSlot | undefined {
     if (this.#writeMs === Infinity) this.#followClock();
     const slot = this.#deps.slots.get(index);
-    if (slot?.phase === 'new') this.#load(slot, 0);
+    if (slot !== undefined && slot.phase !== 'loaded') this.#load(slot);
     return slot;
   }
 
@@ -122,11 +122,20 @@ export class RuleState {
 
   /** Reads all keys again: for another version of the rule, or with timers that end later by `shiftMs`. */
   reload(plan: RulePlan, shiftMs = 0): void {
-    const slots = [...this.#deps.slots.values()].filter(({ phase }) => phase === 'loaded');
     this.writeAll();
-    for (const slot of slots) this.store.unload(slot);
+    for (const slot of this.#deps.slots.values()) {
+      if (slot.phase === 'new') continue;
+      this.store.unload(slot);
+      slot.phase = 'stale';
+      slot.shiftMs += shiftMs;
+    }
     this.store.machine = new RuleMachine(plan, this.#effects);
-    for (const slot of slots) this.#load(slot, shiftMs);
+    this.planLoad();
+  }
+
+  /** Slots are read a few in each turn of the event loop, or when an event needs them. */
+  planLoad(): void {
+    this.time.wakeAt(this.time.now());
   }
 
   /** Timers stand still during a pause. Otherwise every device would be silent after it. */
@@ -137,7 +146,15 @@ export class RuleState {
     if (!isPaused) this.reload(this.store.machine.plan, nowMs - sinceMs);
   }
 
-  #load(slot: OwnedSlot, shiftMs: number): void {
+  #loadSome(): void {
+    const sizeMax = this.store.size + wakesMax;
+    for (const slot of this.#deps.slots.values()) {
+      if (slot.phase !== 'loaded' && this.store.size < sizeMax) this.#load(slot);
+    }
+    if (this.store.size >= sizeMax) this.planLoad();
+  }
+
+  #load(slot: OwnedSlot): void {
     const { placed, monitor, cluster } = this.#deps;
     const { latest } = this.#deps.joins();
     const isNew = slot.phase === 'new';
@@ -146,7 +163,7 @@ export class RuleState {
     if (isNew && cluster !== undefined) slot.quietUntilMs = nowMs + quietMs;
     for (const [key, record] of placed.records(slot.index)) {
       try {
-        if (isStateKey(key)) this.store.adopt(slot, key, record, shiftMs);
+        if (isStateKey(key)) this.store.adopt(slot, key, record, slot.shiftMs);
         else if (key.startsWith(outputMark)) {
           if (isNew) this.outbox.adopt(slot, record);
         } else if (latest === undefined) slot.changes.push({ key, value: undefined });
@@ -156,6 +173,7 @@ export class RuleState {
         slot.changes.push({ key, value: undefined });
       }
     }
+    slot.shiftMs = 0;
     this.write(slot);
     this.#watch(slot, nowMs);
     this.planWrite();
@@ -206,6 +224,7 @@ export class RuleState {
 
   #wake(): void {
     this.#followClock();
+    this.#loadSome();
     const nowMs = this.time.now();
     for (let left = wakesMax; left > 0 && this.#nextWakeMs() <= nowMs;) {
       const keys = this.store.wakes.take(left);

@@ -1,4 +1,5 @@
 import type { Subscription } from 'rxjs';
+import { outsideCalls } from '../../cluster/rpc/call-scope.js';
 import { after, type CancelTimer } from '../../core/clock.js';
 import { hashText } from '../../core/hash.js';
 import type { ClusterNode } from '../cluster-node.js';
@@ -54,7 +55,7 @@ export class PeerClocks {
       const isKnown = await this.#ask(name);
       if (this.#timers.get(name) === cancel) this.#plan(name, isKnown ? askEveryMs : answerMsMax);
     };
-    const cancel = clock.setTimer(after(clock.now(), waitMs), () => void ask());
+    const cancel = clock.setTimer(after(clock.now(), waitMs), () => void outsideCalls(ask));
     this.#timers.set(name, cancel);
   }
 

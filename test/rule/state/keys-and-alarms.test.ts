@@ -120,6 +120,11 @@ describe('an alarm', () => {
 });
 
 describe('a rule with state is refused', () => {
+  it('with key in place of each', () => {
+    const text = 'name: r\nfrom: /in/{device}\nkey: device\nalarm: { raise: value }';
+    assert.throws(() => textToRules(text, new Simulator({ seed: 1 })), /key without each/);
+  });
+
   const mistakes = {
     'window: 7m': /divides a day/,
     'window: 5': /5m/,

@@ -112,8 +112,8 @@ describe('the time of rules', () => {
       rule.send('a', at(time));
     }
     assert.deepEqual([await until('10:05:06.999'), await until('10:05:07')], [[], [['a', 2]]]);
-    rule.send('a', at('10:04:59'), '2026-01-05T11:05:02+01:00', 'yesterday');
-    assert.deepEqual([await until('11:00'), rule.stats.counters.late, rule.stats.counters.failed], [[['a', 2]], 1, 1]);
+    rule.send('a', at('10:04:59'), '2026-01-05T11:05:02+01:00', 'yesterday', at('10:05') / 1000);
+    assert.deepEqual([await until('11:00'), rule.stats.counters.late, rule.stats.counters.failed], [[['a', 2]], 1, 2]);
   });
 
   it('lets a device whose clock is a day ahead or behind affect only itself', async () => {
