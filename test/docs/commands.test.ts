@@ -233,7 +233,7 @@ async function faultOfScalebus(args: readonly string[]): Promise<string | undefi
   const told = terminal.notes.join('\n');
   // These need no node, and only read a file of the reader.
   if (/^(protocol|product)$/.test(args[0] ?? '') && /^$|ENOENT|Cannot find module/.test(told)) return undefined;
-  const readsFile = isNode || args[0] === 'registry';
+  const readsFile = isNode || args[1] === 'try' || args[0] === 'registry';
   return told.includes(reached) || (readsFile && told.includes('ENOENT')) ? undefined : told;
 }
 
