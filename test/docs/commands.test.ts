@@ -41,6 +41,9 @@ const foreign: ReadonlySet<string> = new Set([
   'openssl',
   'jq',
   'echo',
+  'sha256sum',
+  'mv',
+  'cp',
 ]);
 
 describe('commands of the documents', () => {
@@ -227,8 +230,8 @@ async function faultOfScalebus(args: readonly string[]): Promise<string | undefi
   const terminal = new KeptTerminal();
   const reached = 'as far as this test goes';
   const program = createProgram(terminal, () => Promise.reject(new Error(reached)));
-  // A node would start; a config file that there is not stops it once its flags were read.
-  const isNode = args[0] === 'node';
+  // A node would start, and the doctor would dial the addresses of the example. A missing config file stops both before that.
+  const isNode = args[0] === 'node' || args[0] === 'doctor';
   await program.run(isNode ? [...args, '--config', '/no/such/file.yaml'] : args);
   const told = terminal.notes.join('\n');
   // These need no node, and only read a file of the reader.
