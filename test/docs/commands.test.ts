@@ -35,6 +35,7 @@ const shellWords: ReadonlySet<string> = new Set([
 const foreign: ReadonlySet<string> = new Set([
   'git',
   'curl',
+  'mosquitto',
   'mosquitto_passwd',
   'mosquitto_pub',
   'mosquitto_sub',
