@@ -4,6 +4,9 @@ import type { Logger } from '../core/logger.js';
 import type { BusEvent } from './bus.js';
 import type { Connection } from './connections.js';
 import type { ReadDeviceHistory } from './devices.js';
+import type { BridgeFailure } from './bridge-results.js';
+
+export type { BridgeFailure } from './bridge-results.js';
 
 /** One kind of outside system. An end knows only its protocol. The bridge has the queue, the failover, the retries, the deadlines and the counters. */
 export interface BridgeEnd {
@@ -153,18 +156,6 @@ export interface BridgeMessage {
   readonly headers: Readonly<Record<string, string>>;
   /** The event before the mapping, for expressions and templates of the end. */
   readonly event: BusEvent;
-}
-
-/** A message of a batch that the server did not take. */
-export interface BridgeFailure {
-  /** Its place in the batch. */
-  readonly index: number;
-  /**
-   * `retry`: it comes again after a pause, and its key waits; later messages of this key in the batch SHOULD fail too. `refused` and `too-large`:
-   * it goes to the dead letters.
-   */
-  readonly kind: 'retry' | 'refused' | 'too-large';
-  readonly reason: string;
 }
 
 /** A message on its way in. */

@@ -1,4 +1,7 @@
 import type { BridgeEnd } from './bridge.js';
+import type { BridgeCounters, BridgeServerInfo } from './bridge-results.js';
+
+export type { BridgeCounters, BridgeDropReason, BridgeServerInfo } from './bridge-results.js';
 
 /** Bridges carry events to outside systems and back. Methods with a name reject with `not-found` if there is no such bridge. */
 export interface Bridges {
@@ -40,20 +43,6 @@ export interface BridgePage {
 /** `backup`: connected, but not to the first server. `away`: no node can send from the queue now. */
 export type BridgeState = 'connected' | 'backup' | 'paused' | 'connecting' | 'away';
 
-/** Why a message left the queue without delivery. All but `queue-limit` and `damaged` go to the dead letters. */
-export type BridgeDropReason = 'refused' | 'too-large' | 'attempts' | 'mapping' | 'queue-limit' | 'damaged';
-
-/** At every moment, `taken = delivered + waiting + inFlight + dropped`. They are stored with the queue. */
-export interface BridgeCounters {
-  readonly taken: number;
-  readonly delivered: number;
-  readonly waiting: number;
-  readonly inFlight: number;
-  readonly dropped: Readonly<Record<BridgeDropReason, number>>;
-  /** How often a message was sent again. It is not part of the sum. */
-  readonly repeated: number;
-}
-
 /** Events that are not in the queue, since the start of their node. `arriving`: on their way to it. `missed`: it could not take them. */
 export type BridgeIntakeCounters = Readonly<Record<'arriving' | 'filtered' | 'looped' | 'missed', number>>;
 
@@ -61,15 +50,6 @@ export type BridgeIntakeCounters = Readonly<Record<'arriving' | 'filtered' | 'lo
 export type BridgeReceiveCounters = Readonly<
   Record<'published' | 'unheard' | 'filtered' | 'looped' | 'repeated' | 'dead', number>
 >;
-
-/** The health of one server. `recovering`: its probes succeed. `standby`: it has not failed, and is not needed. */
-export interface BridgeServerInfo {
-  readonly url: string;
-  readonly state: 'active' | 'connecting' | 'recovering' | 'failed' | 'standby';
-  /** Failures in a row, and the last one. */
-  readonly failures: number;
-  readonly error?: string;
-}
 
 /** One queue with its connection. */
 export interface BridgePartInfo {

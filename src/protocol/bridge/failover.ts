@@ -1,5 +1,5 @@
 import { jitterMs, type Random } from '../../core/random.js';
-import type { BridgeServerInfo } from '../../spi/bridges.js';
+import type { BridgeServerInfo } from '../../spi/bridge-results.js';
 
 /** The times of a failover. */
 export interface FailoverRules {

@@ -1,6 +1,6 @@
 import { ClusterError, readField } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
-import type { BridgeCounters } from '../../spi/bridges.js';
+import type { BridgeCounters } from '../../spi/bridge-results.js';
 
 /** Sequences from the first number to before the second one. */
 export type Span = readonly [first: number, next: number];

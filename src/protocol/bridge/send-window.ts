@@ -1,5 +1,4 @@
-import type { BridgeFailure } from '../../spi/bridge.js';
-import type { BridgeCounters, BridgeDropReason } from '../../spi/bridges.js';
+import type { BridgeCounters, BridgeDropReason, BridgeFailure } from '../../spi/bridge-results.js';
 import { countSpans, type SendProgress, type Span } from './progress.js';
 
 /** Limits of batches, rate and attempts. */

@@ -1,0 +1,34 @@
+/** A message of a batch that the server did not take. */
+export interface BridgeFailure {
+  /** Its place in the batch. */
+  readonly index: number;
+  /**
+   * `retry`: it comes again after a pause, and its key waits; later messages of this key in the batch SHOULD fail too. `refused` and `too-large`:
+   * it goes to the dead letters.
+   */
+  readonly kind: 'retry' | 'refused' | 'too-large';
+  readonly reason: string;
+}
+
+/** At every moment, `taken = delivered + waiting + inFlight + dropped`. They are stored with the queue. */
+export interface BridgeCounters {
+  readonly taken: number;
+  readonly delivered: number;
+  readonly waiting: number;
+  readonly inFlight: number;
+  readonly dropped: Readonly<Record<BridgeDropReason, number>>;
+  /** How often a message was sent again. It is not part of the sum. */
+  readonly repeated: number;
+}
+
+/** Why a message left the queue without delivery. All but `queue-limit` and `damaged` go to the dead letters. */
+export type BridgeDropReason = 'refused' | 'too-large' | 'attempts' | 'mapping' | 'queue-limit' | 'damaged';
+
+/** The health of one server. `recovering`: its probes succeed. `standby`: it has not failed, and is not needed. */
+export interface BridgeServerInfo {
+  readonly url: string;
+  readonly state: 'active' | 'connecting' | 'recovering' | 'failed' | 'standby';
+  /** Failures in a row, and the last one. */
+  readonly failures: number;
+  readonly error?: string;
+}
