@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
 import { useEffect, useErrorBoundary, useRef, useState } from 'preact/hooks';
 import type { SessionInfo } from '../src/console/access/session-answers.js';
-import { logOut, messageOf } from './data/api.js';
+import type { AlarmPage } from '../src/spi/rule-state.js';
+import { logOut, messageOf, useApi } from './data/api.js';
 import { useCluster, type ViewProps } from './data/cluster.js';
 import { linkTo, viewName } from './data/place.js';
 import { Notice, Text } from './ui/basics.js';
@@ -38,7 +39,8 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
             </h1>
             <p>{view?.about ?? 'There is no such view, or your roles do not include it.'}</p>
           </div>
-          <div role="status">
+          <div class="row" role="status">
+            {session.view.includes('alarms') && session.modules.includes('alarms') && <AlarmCount />}
             <Health cluster={cluster} session={session} />
           </div>
         </header>
@@ -69,6 +71,16 @@ function Health({ cluster: { data, error } }: ViewProps): VNode | null {
   return (
     <a class={`badge large ${data.problems[0]?.tone ?? 'good'}`} href={linkTo('overview')}>
       {['All nodes healthy', '1 problem'][length] ?? `${length} problems`}
+    </a>
+  );
+}
+
+function AlarmCount(): VNode | null {
+  const total = useApi<AlarmPage>('alarms?limit=1', 5000).data?.total ?? 0;
+  if (total === 0) return null;
+  return (
+    <a class="badge large warn" href={linkTo('alarms')}>
+      {total === 1 ? '1 alarm' : `${total} alarms`}
     </a>
   );
 }

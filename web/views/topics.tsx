@@ -34,7 +34,10 @@ function Rates({ cluster, mayTap }: { cluster: Cluster; mayTap: boolean }): VNod
     }
   }
   const rows = [...topics.values()]
-    .toSorted((left, right) => Math.round(right.rate) - Math.round(left.rate) || left.topic.localeCompare(right.topic))
+    .toSorted(
+      (left, right) =>
+        Math.round(10 * right.rate) - Math.round(10 * left.rate) || left.topic.localeCompare(right.topic),
+    )
     .slice(0, 50);
   const highest = Math.max(...rows.map(({ rate }) => rate));
   return (
