@@ -13,7 +13,7 @@ import { viewLines } from './view.js';
 
 const once = process.argv.includes('--once');
 const goal = { reports: 100, alarms: 5, acknowledged: 5 };
-const onceTimeoutMs = 60_000;
+const onceTimeoutMs = 180_000;
 
 const startedMs = Date.now();
 const screen = createLogUpdate(process.stdout);

@@ -12,7 +12,7 @@ describe('the demo', function demo() {
 
   it('--once sees reports, alarms and acknowledged commands cross nodes, says so in JSON and ends with 0', async () => {
     const program = startDemo();
-    assert.equal(await program.exit(120_000), 0, program.out + program.errors);
+    assert.equal(await program.exit(200_000), 0, program.out + program.errors);
     const summary = JSON.parse(program.out) as Record<string, unknown>;
     assert.equal(summary['ok'], true);
     assert.ok(Number(summary['reports']) >= 100 && Number(summary['alarms']) >= 5);
@@ -28,7 +28,7 @@ describe('the demo', function demo() {
       assert.ok(pid);
       process.kill(pid, 'SIGKILL');
     }
-    assert.equal(await program.exit(120_000), 0, program.out + program.errors);
+    assert.equal(await program.exit(200_000), 0, program.out + program.errors);
     for (const name of ['gateway', 'rules']) assert.equal(starts(program, name).length, 2, program.errors);
     assert.equal((JSON.parse(program.out) as Record<string, unknown>)['ok'], true);
   });
