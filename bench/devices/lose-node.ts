@@ -1,3 +1,4 @@
+import { after } from '../../src/core/clock.js';
 import { SimFleet } from '../../src/testing/devices/sim-fleet.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
@@ -54,10 +55,11 @@ export async function loseNode(
     before = seen.events;
     onCallback?.(phase);
   };
-  for (let index = 0; index < count; index += 1) {
+  const connect = (index: number): void => {
     fleet.connect(`n${1 + (index % 3)}`, `meter/m${index}`).subscribe();
-    if (index % 20 === 0) await cluster.pass(0.2);
-  }
+    if (index + 1 < count) simulator.setTimer(after(simulator.now(), 0.002), () => connect(index + 1));
+  };
+  connect(0);
   await cluster.until(() => seen.states === count);
   await cluster.pass(2000);
   phase = 'kill';

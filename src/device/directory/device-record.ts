@@ -2,7 +2,7 @@ import { ClusterError } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
 import { type Claim, mergeClaims } from '../../protocol/presence/presence.js';
 import type { Codec } from '../../spi/codec.js';
-import type { DeviceCommandOutcome, DeviceEntry } from '../../spi/devices.js';
+import type { DeviceCommandOutcome, DeviceEntry, DeviceState } from '../../spi/devices.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 
 /** A command on its way to the node of a device. */
@@ -47,6 +47,8 @@ export const endedMax = 32;
 export interface RecordHead {
   readonly hasKept: boolean;
   readonly hasEntry: boolean;
+  /** The state of the device. Without it, the rest of the record must be read. */
+  readonly state: DeviceState | undefined;
   /** The result of `hashHolder` for the node that has the device; 0 if none has it. */
   readonly holder: number;
   /** The result of `hashVersion` for the claim. */
@@ -57,6 +59,7 @@ export interface RecordHead {
   readonly changedS: number;
 }
 
+const states = [undefined, 'online', 'offline', 'silent', 'unknown'] as const;
 const format = 1;
 const headBytes = 18;
 
@@ -76,6 +79,7 @@ export function readHead(bytes: Uint8Array): RecordHead {
   return {
     hasKept: (flags & 1) > 0,
     hasEntry: (flags & 2) > 0,
+    state: states[(flags >> 2) & 7],
     holder: readWord(bytes, 2),
     version: readWord(bytes, 6),
     revision: readWord(bytes, 10),
@@ -112,7 +116,7 @@ export class DirectoryWire {
     const body = this.encode(record);
     const bytes = new Uint8Array(headBytes + body.length);
     const head = new DataView(bytes.buffer);
-    bytes.set([format, (kept.length > 0 ? 1 : 0) + (entry === undefined ? 0 : 2)]);
+    bytes.set([format, (kept.length > 0 ? 1 : 0) + (entry === undefined ? 0 : 2) + 4 * states.indexOf(claim?.state ?? (entry && 'unknown'))]);
     head.setUint32(2, claim?.session === undefined ? 0 : hashHolder(claim.node, claim.epoch));
     head.setUint32(6, hashVersion(name, claim?.version ?? 0));
     head.setUint32(10, hashVersion(name, revision));

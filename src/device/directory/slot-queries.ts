@@ -32,7 +32,14 @@ export class SlotQueries {
 
   async count(slot: number, query: ScopedQuery): Promise<Record<DeviceState, number>> {
     const counts = { online: 0, offline: 0, silent: 0, unknown: 0 };
-    await this.#select(slot, query, '', ({ state }) => (counts[state] += 1) > 0);
+    if (query.scope !== undefined || query.parent !== undefined || Object.keys(query.labels ?? {}).length > 0) {
+      await this.#select(slot, query, '', ({ state }) => (counts[state] += 1) > 0);
+      return counts;
+    }
+    await this.#records.walk(slot, (name, bytes) => {
+      const state = readHead(bytes).state ?? this.#records.wire.readRecord(bytes).claim?.state;
+      if (state !== undefined && matchesName(query, name)) counts[state] += 1;
+    });
     return counts;
   }
 
@@ -62,7 +69,7 @@ export class SlotQueries {
       if (name > after && matchesName(query, name)) names.push(name);
     });
     for (const [index, name] of names.toSorted().entries()) {
-      if (index % 16 === 15) await this.#pacer.take(4);
+      if (index % 16 === 4) await this.#pacer.take(4);
       const record = this.#records.read(name);
       if (record.entry === undefined && record.claim === undefined) continue;
       const state = toStateEvent(name, record);
