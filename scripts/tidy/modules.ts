@@ -188,7 +188,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     { name: /^(jose|bcryptjs)$/, files: /\/broker\// },
     { name: /^(pg|mysql2\/promise|nodemailer)$/, dynamic: true },
   ],
-  cli: [node, { name: /^(commander|yaml|log-update|picocolors)$/ }],
+  cli: [node, { name: /^(commander|yaml|log-update|picocolors|csv-parse\/sync)$/ }],
   // Simulated MQTT clients do not share their packet code with the broker.
   testing: [node, ...rxjs, { name: /^mqtt-packet$/ }],
   // NestJS has loaded all of RxJS already.

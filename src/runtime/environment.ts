@@ -13,7 +13,7 @@ import type { Metrics } from '../spi/metrics.js';
 import type { ProcessFacts } from '../spi/registry.js';
 import type { Cipher, Secrets } from '../spi/secrets.js';
 import type { NodeBridges } from './bridges/node-bridges.js';
-import type { startDevices } from './devices/start-devices.js';
+import type { StartDevices } from './devices/devices-environment.js';
 import type { StartObjects } from './objects/start-objects.js';
 import type { StartPlacement } from './placement/start-placement.js';
 import type { StartRegistry } from './registry/start-registry.js';
@@ -64,7 +64,7 @@ export interface LoadedModules {
   readonly startRegistry: StartRegistry;
   readonly startResources: StartResources;
   readonly startStreams: StartStreams;
-  readonly startDevices: typeof startDevices;
+  readonly startDevices: StartDevices;
   readonly startObjects: StartObjects;
   readonly startPlacement: StartPlacement;
 }

@@ -232,6 +232,9 @@ export interface DeviceRef {
   readonly id: string;
 }
 
+/** `silent`: it sent nothing for too long. `unknown`: it was never seen, or its edge is cut off. */
+export type DeviceState = 'online' | 'offline' | 'silent' | 'unknown';
+
 /** A command to a device. */
 export interface DeviceCommand {
   /** The device repeats this id in its reply. */

@@ -1,6 +1,6 @@
 import type { CancelToken } from '../core/cancel.js';
 import type { Unlisten } from '../core/listeners.js';
-import type { Authenticate, DeviceRef } from './device.js';
+import type { Authenticate, DeviceRef, DeviceState } from './device.js';
 
 /** The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives `invalid-value`. */
 export interface Devices {
@@ -47,8 +47,7 @@ export interface Devices {
 /** `product/id`, or both parts. */
 export type DeviceName = string | DeviceRef;
 
-/** `silent`: it sent nothing for too long. `unknown`: it was never seen, or its edge is cut off. */
-export type DeviceState = 'online' | 'offline' | 'silent' | 'unknown';
+export type { DeviceState };
 
 /** The state of a device. */
 export interface DeviceStatus {

@@ -116,7 +116,12 @@ export class DirectoryWire {
     const body = this.encode(record);
     const bytes = new Uint8Array(headBytes + body.length);
     const head = new DataView(bytes.buffer);
-    bytes.set([format, (kept.length > 0 ? 1 : 0) + (entry === undefined ? 0 : 2) + 4 * states.indexOf(claim?.state ?? (entry && 'unknown'))]);
+    bytes.set([
+      format,
+      (kept.length > 0 ? 1 : 0) +
+        (entry === undefined ? 0 : 2) +
+        4 * states.indexOf(claim?.state ?? (entry && 'unknown')),
+    ]);
     head.setUint32(2, claim?.session === undefined ? 0 : hashHolder(claim.node, claim.epoch));
     head.setUint32(6, hashVersion(name, claim?.version ?? 0));
     head.setUint32(10, hashVersion(name, revision));

@@ -1,4 +1,4 @@
-import type { DeviceState } from '../../spi/devices.js';
+import type { DeviceState } from '../../spi/device.js';
 
 /** What one node says about a device. */
 export interface Claim {

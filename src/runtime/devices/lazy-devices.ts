@@ -2,16 +2,16 @@ import { ClusterError } from '../../core/errors.js';
 import type { NodeDevices } from '../../device/directory/node-devices.js';
 import type { Devices } from '../../spi/devices.js';
 import type { ClusterNode } from '../cluster-node.js';
-import type { NodeEnvironment } from '../environment.js';
 import { productsOf } from '../products/node-products.js';
 import { checkRunning } from '../running-node.js';
+import type { DevicesEnvironment } from './devices-environment.js';
 
 interface LazyDevices extends Devices {
   readonly load?: () => Promise<NodeDevices>;
 }
 
 /** Loads the device directory and placement at the first use. */
-export function createLazyDevices(node: ClusterNode, { modules, secrets }: NodeEnvironment): Devices {
+export function createLazyDevices(node: ClusterNode, { modules, secrets }: DevicesEnvironment): Devices {
   let loading: Promise<NodeDevices> | undefined;
   const start = async (): Promise<NodeDevices> =>
     (modules ?? (await import('./start-devices.js'))).startDevices(node, { secrets, products: productsOf(node) });

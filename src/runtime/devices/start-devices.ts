@@ -7,7 +7,7 @@ import type { ReadDeviceHistory } from '../../spi/devices.js';
 import type { Products } from '../../spi/product.js';
 import type { Secrets } from '../../spi/secrets.js';
 import type { Bridges } from '../../spi/bridges.js';
-import type { LazyBridges } from '../bridges/lazy-bridges.js';
+import type { NodeBridges } from '../bridges/node-bridges.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { CounterMetrics } from '../counter-metrics.js';
 import { checkRunning } from '../running-node.js';
@@ -79,7 +79,7 @@ export async function startDevices(
 }
 
 function readBridge(
-  { bridges }: { readonly bridges: Bridges & Partial<Pick<LazyBridges, 'load'>> },
+  { bridges }: { readonly bridges: Bridges & { readonly load?: () => Promise<NodeBridges> } },
   name: string,
 ): ReadDeviceHistory {
   const load = must(bridges.load, 'a node that createNode made');
