@@ -165,7 +165,7 @@ class AssembledNode implements ClusterNode {
     const links: NodeParts['links'] = () => this.#running().links;
     const { access } = this.#options;
     const storage = this.#storage;
-    const sockets = { deviceConnections, deviceDatagrams: datagrams };
+    const sockets = { deviceConnections, deviceDatagrams: this.#environment.deviceDatagrams ?? datagrams };
     return { clock, random, logger, metrics, ...sockets, access, storage, placement, links, onStop };
   }
 

@@ -36,6 +36,8 @@ export interface NodeEnvironment {
   readonly connections: Connections;
   /** Connections without TLS for devices, also when the links use TLS. */
   readonly deviceConnections: Connections;
+  /** Default: `datagrams`. */
+  readonly deviceDatagrams?: Datagrams;
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Packs what an edge sends to its hub. Simulations give one that needs no real time. Default: deflate, on other threads. */

@@ -42,6 +42,8 @@ export interface DeviceClient {
   readonly takesOver?: boolean | undefined;
   /** It stands for devices that have nothing to do with each other, so it cannot log in as one of them. */
   readonly isPooled?: boolean | undefined;
+  /** It also delivers topics that belong to no device, as another broker does. They are no faults. */
+  readonly hasOtherTopics?: boolean | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */
   allows(device: DeviceRef): boolean;
   /** Sets the handlers for everything that happens on this connection. Called once. */

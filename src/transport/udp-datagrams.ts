@@ -21,6 +21,8 @@ export interface UdpDatagramsOptions {
   readonly metrics?: Metrics;
   /** Gets a warning when datagrams cannot be sent, at most once a minute for each reason. @defaultValue none */
   readonly logger?: Logger;
+  /** The text of that warning. @defaultValue one about gossip */
+  readonly sendFailedText?: string;
   /** Limits the rate of these warnings. */
   readonly clock: Pick<Clock, 'now'>;
 }
@@ -39,7 +41,11 @@ export class UdpDatagrams implements Datagrams {
       'scalebus_datagram_send_failed_total',
       'Datagrams that the system refused to send, or whose address is none.',
     );
-    this.#failures = { counter, faults: new FaultLog(options.clock, options.logger ?? silentLogger) };
+    this.#failures = {
+      counter,
+      text: options.sendFailedText ?? sendFailedText,
+      faults: new FaultLog(options.clock, options.logger ?? silentLogger),
+    };
   }
 
   bind(local: Address): Promise<DatagramSocket> {
@@ -74,6 +80,7 @@ export class UdpDatagrams implements Datagrams {
 
 interface SendFailures {
   readonly counter: Counter;
+  readonly text: string;
   readonly faults: FaultLog;
 }
 
@@ -127,7 +134,7 @@ class UdpSocket implements DatagramSocket {
   #onFailed(cause: unknown): void {
     this.#failures.counter.add();
     const reason = findSystemCode(cause) ?? 'unknown';
-    this.#failures.faults.warn(sendFailedText, reason, { reason });
+    this.#failures.faults.warn(this.#failures.text, reason, { reason });
   }
 
   readonly #onMessage = (message: Buffer, from: RemoteInfo): void => {

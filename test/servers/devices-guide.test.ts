@@ -52,7 +52,7 @@ describe('the guide to devices, word for word', function guide() {
     const [, name, value = ''] = /^export (\w+)=(.*)/.exec(line) ?? [];
     if (name !== undefined) shell.env[name] = value;
     else if (given.startsWith('scalebus node')) {
-      shell.start(`${line} --port 0`);
+      shell.start(`${line} --listen 127.0.0.1:0`);
       await printed('node gate ');
       shell.env['SCALEBUS_NODE'] = /^node gate (\S+)/m.exec(shell.output)?.[1] ?? '';
     } else if (given.startsWith('scalebus sub')) {

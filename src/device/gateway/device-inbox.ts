@@ -150,7 +150,8 @@ export class DeviceInbox {
   #onDecoded(decoded: Decoded, message: TransportMessage): Outcome {
     if ('fault' in decoded) {
       this.#logUnreadable(decoded);
-      const isOtherTopic = decoded.fault === 'topic-invalid' && this.#deps.isShared;
+      const isOtherTopic =
+        decoded.fault === 'topic-invalid' && (this.#deps.isShared || this.#client.hasOtherTopics === true);
       return isOtherTopic ? decoded.fault : this.#refuse(message, decoded.fault, decoded.why);
     }
     const isPlain = 'kind' in decoded && decoded.kind !== 'login';
@@ -262,8 +263,10 @@ export class DeviceInbox {
       devices.heard(parent, own);
     }
     const session = sessions.find(origin.device);
-    if (session?.client === this.#client) return session;
-    if (!this.allows(origin)) return 'not-authorized';
+    const isOwn = session?.client === this.#client;
+    // The rights of a pool change when its credentials are checked again.
+    if ((!isOwn || this.#client.isPooled === true) && !this.allows(origin)) return 'not-authorized';
+    if (isOwn) return session;
     if (session !== undefined && !takesOver && origin.via === undefined) return session;
     return this.#open(origin, session) ?? 'overloaded';
   }

@@ -35,6 +35,7 @@ export class RequestClients {
       counters.dropped += 1;
       return 'retry';
     }
+    if ((user?.length ?? 0) > userLengthMax) return 'bad-credentials';
     if (settings.authenticate === undefined) return this.#open(user ?? '', credentials);
     // A hook can decide by the address, so an admission holds only for the host that got it.
     const key = JSON.stringify([user, password, certificate, remote.slice(0, remote.lastIndexOf(':'))]);
@@ -81,6 +82,7 @@ export class RequestClients {
   }
 }
 
+const userLengthMax = 256;
 const admissionMs = 60_000;
 
 /** Credentials as the hook gets them. */

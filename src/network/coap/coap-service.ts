@@ -121,20 +121,21 @@ export class CoapService implements DatagramService {
     return command === undefined ? noCommand : withOptions(this.#offer(request, command, command.resolve), notCached);
   }
 
-  #observe(request: Request): CoapAnswer {
-    const { from, packet, client, path, key } = request;
+  #observe({ from, packet, client, path, key, size }: Request): CoapAnswer {
+    // The packet is a part of a large buffer, which an observer must not keep.
+    const token = Buffer.from(Uint8Array.from(packet.token).buffer);
     const observer = new CoapObserver(this.#context, {
       box: client.box,
       path,
       notify: (command, onFetched) =>
-        this.#endpoint.confirm(from, packet.token, this.#toNotification(this.#offer(request, command, onFetched))),
+        this.#endpoint.confirm(from, token, this.#toNotification(this.#offer({ key, size }, command, onFetched))),
       onEnd: () => void this.#observers.delete(key),
     });
     this.#observers.set(key, observer);
     return this.#toNotification({ code: content });
   }
 
-  #offer({ key, size }: Request, { message }: WaitingCommand, onFetched: () => void): CoapAnswer {
+  #offer({ key, size }: Pick<Request, 'key' | 'size'>, { message }: WaitingCommand, onFetched: () => void): CoapAnswer {
     const body = this.#context.settings.hasTopics ? messageToLine(message) : message.payload;
     return this.#blocks.offer(key, { code: content, body, onFetched }, size);
   }

@@ -54,8 +54,7 @@ export class WebSocketService implements ConnectionService {
     const credentials = readCredentials(request, stream.connection);
     const { origin, host } = request.headers;
     if (context.settings.paused) return turnAway(stream, 503);
-    // Libraries of devices name the server itself or `file://`. Other origins are web pages.
-    if (origin !== undefined && ![...this.#origins, 'file://', `http://${host}`, `https://${host}`].includes(origin)) {
+    if (origin !== undefined && !this.#allowsOrigin(origin, host)) {
       context.report('notAuthorized', credentials.remote, `the option origins does not have ${origin.slice(0, 100)}`);
       return turnAway(stream, 403);
     }
@@ -69,6 +68,15 @@ export class WebSocketService implements ConnectionService {
       client.allows = admission.allows;
       client.open(this.#accept);
     });
+  }
+
+  /** Libraries of devices name `file://` or the server itself. A web page can give its own DNS name our address, so a name needs logins. */
+  #allowsOrigin(origin: string, host = ''): boolean {
+    if (origin === 'file://' || this.#origins.includes(origin)) return true;
+    const isAddress = /^(?:[\d.]+|\[.+\]|localhost)(?::\d+)?$/.test(host);
+    return (
+      origin.replace(/^https?:\/\//, '') === host && (isAddress || this.#context.settings.authenticate !== undefined)
+    );
   }
 
   #createClient(socket: WebSocket, stream: ConnectionStream, { remote, user }: Credentials): FrameClient {

@@ -36,6 +36,7 @@ export class BrokerClient implements DeviceClient {
   readonly user: undefined = undefined;
   readonly takesOver = true;
   readonly isPooled = true;
+  readonly hasOtherTopics = true;
   readonly devicesMax: number = Infinity;
   readonly #context: ComponentContext;
   readonly #connection: Connection;

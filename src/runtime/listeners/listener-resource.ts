@@ -16,7 +16,8 @@ export async function checkListener(
   resources: ResourceOptions,
   document: ResourceDocument,
 ): Promise<void> {
-  planListener(await documentToOptions(node, resources, document));
+  // The node that checks a document may not be selected, and need not have its variable.
+  planListener(withPassword(await documentToOptions(node, resources, document), (name) => name));
 }
 
 /** Starts the listener of a document. Of the nodes that would connect to the same peer, all but one stay paused. */
@@ -25,7 +26,7 @@ export async function runListener(
   resources: ResourceOptions,
   first: ResourceDocument,
 ): Promise<RunningResource> {
-  let options = await documentToOptions(node, resources, first);
+  let options = withPassword(await documentToOptions(node, resources, first));
   let candidacy: Candidacy | undefined;
   let lastChange: Promise<unknown> = Promise.resolve();
   const forThisNode = (given: DeviceListenerOptions): DeviceListenerOptions =>
@@ -45,12 +46,29 @@ export async function runListener(
   };
   takePart();
   return {
-    update: async (document) => change(await documentToOptions(node, resources, document)),
+    update: async (document) => change(withPassword(await documentToOptions(node, resources, document))),
     stop: async () => {
       await listener.stop();
       candidacy?.stop();
     },
   };
+}
+
+/** Reads `password: { env: NAME }`. Without the prefix, the author of a resource could send any secret of a node to a broker. */
+function withPassword(
+  options: DeviceListenerOptions,
+  read = (name: string): string | undefined => process.env[name],
+): DeviceListenerOptions {
+  const name = readField(options.password, 'env');
+  if (typeof name !== 'string') return options;
+  if (!name.startsWith('LISTENER_')) {
+    throw new ClusterError('invalid-options', 'password: give a variable that begins with LISTENER_');
+  }
+  const password = read(name);
+  if (password === undefined) {
+    throw new ClusterError('invalid-options', `password: set the variable ${name} on this node`);
+  }
+  return { ...options, password };
 }
 
 function isForOneNode({ connect, share }: DeviceListenerOptions): boolean {

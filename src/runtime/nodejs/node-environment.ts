@@ -48,6 +48,12 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
       writesAtOnce: true,
       isForClients: true,
     }),
+    deviceDatagrams: new UdpDatagrams({
+      clock,
+      metrics,
+      logger,
+      sendFailedText: 'a datagram for a device cannot be sent: check the network and the firewall',
+    }),
     hostTags: readHostTags(),
     processUsage: () => {
       const { user, system } = process.cpuUsage();

@@ -104,6 +104,37 @@ describe('devices on HTTP', function suite() {
     assert.deepEqual([slow.isClosed, site.reports, listener.stats().network['connections']], [true, ['r1 {}'], 0]);
   });
 
+  it('lose no report when they hang up without waiting for the response', async () => {
+    const site = await Site.open();
+    await site.listen({ listen, authenticate: async () => ({ kind: 'admitted', allows: () => true }) });
+    for (let count = 0; count < 20; count += 1) {
+      const { connection } = await site.dial();
+      connection.write(Buffer.from(post('/room/r1/report', '{}', basic(`u${count}:p`))));
+      connection.end();
+    }
+    await site.pass(100);
+    assert.equal(site.reports.length, 20);
+  });
+
+  it('lose a right within a minute after the hook has taken it', async () => {
+    const site = await Site.open();
+    const answers = [true, false].map((isAllowed) => ({ kind: 'admitted', allows: () => isAllowed }) as const);
+    await site.listen({ listen, authenticate: () => answers.shift() ?? assert.fail('the database is down') });
+    for (const status of [204, 403, 503]) {
+      assert.equal(await statusOf(site, post('/room/r1/report', '{}')), status);
+      await site.pass(60_000);
+    }
+  });
+
+  it('have their values converted or refused by the model of their product', async () => {
+    const site = await Site.open();
+    await site.deploy('{ kind: product, name: room, ifInvalid: refuse, properties: { t: { type: number, max: 50 } } }');
+    await site.listen({ listen });
+    assert.match(await ask(site, post('/room/r1/report', '{"t":51}')), /400.*maximum/s);
+    await ask(site, post('/room/r1/report', '{"t":"7"}'));
+    assert.deepEqual(site.reports, ['r1 {"t":7}']);
+  });
+
   it('get the answer of their protocol as the response', async () => {
     const site = await Site.open();
     await site.listen({
@@ -128,6 +159,7 @@ describe('devices on WebSocket', function suite() {
     const peer = await (await site.dial()).say(upgrade());
     const frame = textFrame('room/r1/report {}');
     for (let cut = 0; cut < frame.length; cut += 1) await peer.say(frame.subarray(0, cut), frame.subarray(cut));
+    assert.equal(await statusOf(site, upgrade('/', 'Host: b.example\r\nOrigin: http://b.example\r\n')), 403);
     const endless = await (await site.dial()).say(upgrade(), Buffer.of(0x82, 0xff, 0, 0, 0, 1, 0, 0, 0, 0));
     const result = await site.command('room/r1', 'fan');
     await peer.say(textFrame(`room/r1/reply ${replyTo(peer.take(), 'on')}`));

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet, parser } from 'mqtt-packet';
 import { must } from '../../../src/core/assert.js';
+import { loadDeviceProtocol } from '../../../src/runtime/products/load-protocol.js';
 import type { Connection } from '../../../src/spi/connections.js';
 import { replyTo, Site } from './site.js';
 
@@ -10,6 +11,7 @@ class TurnBroker {
   readonly filters = new Set<string>();
   readonly commands: string[] = [];
   readonly acknowledged: number[] = [];
+  login = '';
   #count = 0;
 
   readonly accept = (connection: Connection): void => {
@@ -32,8 +34,10 @@ class TurnBroker {
 
   #onPacket(connection: Connection, packet: Packet): void {
     const { messageId = 0 } = packet;
-    if (packet.cmd === 'connect') connection.write(Buffer.of(0x20, 2, 0, 0));
-    else if (packet.cmd === 'pingreq') connection.write(Buffer.of(0xd0, 0));
+    if (packet.cmd === 'connect') {
+      this.login = `${packet.username}:${String(packet.password)}`;
+      connection.write(Buffer.of(0x20, 2, 0, 0));
+    } else if (packet.cmd === 'pingreq') connection.write(Buffer.of(0xd0, 0));
     else if (packet.cmd === 'puback') this.acknowledged.push(messageId);
     else if (packet.cmd === 'publish') {
       this.commands.push(`${packet.topic} ${packet.payload.toString()}`);
@@ -54,12 +58,38 @@ describe('devices of another MQTT broker', function suite() {
     await site.listen({ connect: 'mqtt://field', messageBytesMax: 200, acknowledge: 'handled' });
     const ids = Array.from({ length: 1100 }, (_, index) => index + 1);
     for (const id of ids) broker.publish(`room/r${id}/report`, id === 50 ? ' '.repeat(300) : '{}');
-    await site.pass(100_000);
+    await site.pass(5000);
     assert.deepEqual([broker.acknowledged, site.reports.length], [ids, 1099]);
     broker.clients[0]?.destroy();
     assert.equal(await site.state('room/r1'), 'offline');
     broker.publish('room/r1/report', '{}');
     assert.equal(await site.state('room/r1'), 'online');
+  });
+
+  it('follow a profile, and stay online while they are quiet', async () => {
+    const [site, broker] = [await Site.open(), new TurnBroker()];
+    await site.serve(1883, broker.accept);
+    const listener = await site.listen({ connect: 'mqtt://field', protocol: await loadDeviceProtocol('tasmota') });
+    broker.publish('tele/plug/LWT', 'Online');
+    broker.publish('something/else', '');
+    await site.pass(700_000);
+    const result = await site.command('tasmota/plug', 'Power', 'ON');
+    broker.publish('stat/plug/RESULT', '{"POWER":"ON"}');
+    assert.deepEqual([broker.commands, await result()], [['cmnd/plug/Power ON'], { POWER: 'ON' }]);
+    broker.publish('tele/plug/LWT', 'Offline');
+    assert.deepEqual([await site.state('tasmota/plug'), listener.stats().lastRefused], ['offline', undefined]);
+  });
+
+  it('are reached with a password from a variable that is meant for listeners', async () => {
+    const [site, broker] = [await Site.open(), new TurnBroker()];
+    await site.serve(1883, broker.accept);
+    const document =
+      "{ kind: listener, name: l, connect: 'mqtt://field', user: 007, password: { env: LISTENER_TEST } }";
+    await assert.rejects(site.deploy(document.replace('LISTENER_', 'OTHER_')), /begins with LISTENER_/);
+    process.env['LISTENER_TEST'] = 'pw';
+    await site.deploy(document).finally(() => Reflect.deleteProperty(process.env, 'LISTENER_TEST'));
+    await site.until(() => broker.login !== '');
+    assert.equal(broker.login, '007:pw');
   });
 
   it('stay on one node of a shared subscription, whichever node gets their messages', async () => {
