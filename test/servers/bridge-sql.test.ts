@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
+import { chownSync, statSync, writeFileSync } from 'node:fs';
 import { createConnection } from 'mysql2/promise';
 import { Client } from 'pg';
 import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
-import { EndRig, guideFile, startMs } from '../bridge/ends/end-rig.js';
+import { EndRig, guideFile, readTls, startMs, tlsFiles } from '../bridge/ends/end-rig.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipBecause } from './needs.js';
 
@@ -117,6 +118,22 @@ for (const [type, database] of [
       const forwards = [{ from: '/out/**', table: await newTable('n int'), value_column: 'n' }];
       await rig.start({ ...login, server: `${login.server}?sslmode=verify-full`, forwards });
       await rig.fails(/SSL|secure|certificate/);
+      if (type === 'mysql') return;
+      const folder = String((await query('SHOW data_directory'))[0]?.['data_directory']);
+      const { uid, gid } = statSync(folder);
+      for (const [name, bytes] of [
+        ['server.crt', readTls().cert],
+        ['server.key', readTls().key],
+      ] as const) {
+        writeFileSync(`${folder}/${name}`, bytes, { mode: 0o600 });
+        chownSync(`${folder}/${name}`, uid, gid);
+      }
+      await query('ALTER SYSTEM SET ssl = on');
+      await query('SELECT pg_reload_conf()');
+      await rig.fails(/certificate/);
+      await rig.start({ ...login, ssl: { cacertfile: tlsFiles.ca }, forwards });
+      await rig.send('/out/a', 1);
+      await rig.settled(1);
     });
 
     it('stores each message once while the server is killed and restarted', async () => {

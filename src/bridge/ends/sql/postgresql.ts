@@ -32,7 +32,7 @@ export async function loadPostgresql(): Promise<Dialect> {
       const client = new pg.Client({
         ...login,
         password: () => password,
-        ssl: tls === undefined ? false : { ...tls },
+        ssl: tls === undefined ? false : { host: login.host, ...tls },
         stream: () => socket,
       });
       client.on('error', onError);
