@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Command } from 'commander';
 import pc from 'picocolors';
 import type { MethodInput, MethodOutput } from '../cluster/rpc/rpc-manager.js';
@@ -5,7 +6,7 @@ import { ClusterError } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
 import { timeToText } from '../runtime/date-text.js';
 import { alarmsContract, type AlarmsMethods } from '../runtime/rules/alarms-contract.js';
-import type { Alarm } from '../spi/rule-state.js';
+import type { Alarm, AlarmPage, AlarmQuery } from '../spi/rule-state.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import type { GuestFlags, GuestWork } from './guest-commands.js';
 
@@ -44,13 +45,25 @@ export function addAlarmCommands(
 async function list(work: GuestWork, rule: string | undefined): Promise<void> {
   let isPartial = false;
   for (let after: string | undefined = ''; after !== undefined;) {
-    const page: MethodOutput<AlarmsMethods['list']> = await ask(work, 'list', { rule, after, limit: 1000 });
+    const page: AlarmPage = await readPage(work, { rule, after, limit: 1000 });
     for (const alarm of page.alarms) print(work, alarm);
-    if (page.total === 0 && !work.json) work.terminal.note('no alarm is active');
+    if (page.total === 0 && !work.json) {
+      work.terminal.note(page.partial ? 'no active alarm was found' : 'no alarm is active');
+    }
     isPartial ||= page.partial;
     after = page.next;
   }
   if (isPartial) work.terminal.note('partial: a node has failed or cannot be reached, so alarms may be missing');
+}
+
+/** Right after the death of a node its alarms would seem to be gone, so it waits for their new owner. */
+async function readPage(work: GuestWork, query: AlarmQuery): Promise<AlarmPage> {
+  const deadline = AbortSignal.timeout(Math.ceil(work.timeoutMs));
+  for (;;) {
+    const page = await ask(work, 'list', query);
+    if (page.moving === undefined || deadline.aborted) return page;
+    await pause(250);
+  }
 }
 
 function print({ terminal, json }: GuestWork, alarm: Alarm): void {

@@ -75,6 +75,8 @@ export interface AlarmPage {
   readonly next?: string;
   /** True if alarms may be missing, because a node cannot be reached or state was lost. */
   readonly partial: boolean;
+  /** Present while some keys have no owner that answers. A later list has their alarms. */
+  readonly moving?: true;
 }
 
 /** What a person does with an alarm. */

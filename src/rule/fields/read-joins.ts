@@ -8,6 +8,8 @@ export interface JoinPlan {
   /** The file, the name of the map, or the pattern of the topics. */
   readonly source: string;
   readonly keyOf: RuleValue<string>;
+  /** The expression of `key`. */
+  readonly keyText?: string;
   /** True if the rows of the table are keys that a `silent` alarm watches. */
   readonly isWatched: boolean;
 }
@@ -63,6 +65,6 @@ function readJoin(name: string, field: RuleField, watched: readonly string[]): J
   }
   const keyWhat = 'an expression that gives the key to look up, such as device';
   const keyOf = readKey(fields.required('key'), keyWhat);
-  const isWatched = watched.length > 0 && watched.includes(fields.optional('key')?.literal(keyWhat).trim() ?? '');
-  return { name, kind, source, keyOf, isWatched };
+  const keyText = fields.optional('key')?.literal(keyWhat).trim() ?? '';
+  return { name, kind, source, keyOf, keyText, isWatched: watched.includes(keyText) };
 }

@@ -7,8 +7,8 @@ export interface RuleHost {
   readonly codec: Codec;
   /** Without it the state stays in this process. */
   cluster?(): Promise<RuleCluster>;
-  /** Opens a CSV file that `ruleFile` names. Rejects with `invalid-options`. */
-  openTable(name: string, ruleFile: string, onChange: () => void): Promise<RuleTable>;
+  /** Opens a CSV file that `ruleFile` names. `keyName` may name its key column. Rejects with `invalid-options`. */
+  openTable(name: string, ruleFile: string, onChange: () => void, keyName?: string): Promise<RuleTable>;
   openMap(name: string): Promise<Pick<LocalMap, 'get' | 'close'>>;
 }
 
@@ -23,7 +23,7 @@ export interface RuleCluster {
   aheadOf(clockId: number): number;
 }
 
-/** Rows by their first column. */
+/** Rows by their key. */
 export interface RuleTable {
   rows(): ReadonlyMap<string, unknown>;
   close(): void;

@@ -22,7 +22,12 @@ export class RuleJoins {
       this.#opened.push(map);
       this.#sources.push({ plan, get: (key) => map.get(key) });
     } else {
-      const table = await host.openTable(plan.source, ruleFile, plan.isWatched ? onRows : () => undefined);
+      const table = await host.openTable(
+        plan.source,
+        ruleFile,
+        plan.isWatched ? onRows : () => undefined,
+        plan.keyText,
+      );
       if (plan.isWatched) this.#watched ??= table;
       this.#opened.push(table);
       this.#sources.push({ plan, get: (key) => table.rows().get(key) });

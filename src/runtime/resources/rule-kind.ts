@@ -37,7 +37,7 @@ export function createRuleKind(
   return {
     check: (document) => {
       const rule = compile(document);
-      for (const { kind, source } of rule.joins) if (kind === 'table') tableOf(document, source);
+      for (const { kind, source, keyText } of rule.joins) if (kind === 'table') tableOf(document, source, keyText);
       compiled.set(document, rule);
     },
     start: async (first) => {
@@ -46,7 +46,7 @@ export function createRuleKind(
         node,
         [ruleOf(first)],
         {},
-        { openTable: async (name) => tableOf(newest, name) },
+        { openTable: async (name, _file, _onChange, keyName) => tableOf(newest, name, keyName) },
       );
       return {
         update: (document) => {
@@ -61,7 +61,7 @@ export function createRuleKind(
   };
 }
 
-function tableOf({ files }: ResourceDocument, name: string): RuleTable {
+function tableOf({ files }: ResourceDocument, name: string, keyName?: string): RuleTable {
   const file = files.get(name);
   if (file === undefined) {
     throw new ClusterError('invalid-options', `with: write "table: !file ${name}", so that every node gets the file`);
@@ -70,6 +70,6 @@ function tableOf({ files }: ResourceDocument, name: string): RuleTable {
   if (read.kind !== 'text') {
     throw new ClusterError('invalid-options', `with: ${name}, line ${read.line}: expected ${read.expected}`);
   }
-  const rows = readTable(read.text);
+  const rows = readTable(read.text, keyName);
   return { rows: () => rows, close: () => undefined };
 }

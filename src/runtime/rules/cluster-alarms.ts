@@ -46,9 +46,19 @@ async function list({ rpc, cluster }: AlarmsNode, query: ReturnType<typeof readQ
   const places = [...found.keys()].toSorted().slice(0, query.limit);
   const { total, isComplete } = countAlarms(parts);
   // Nobody can tell a dead node from one that raises alarms on the other side of a partition.
-  const partial = !isComplete || cluster.partition.lostCount > 0 || answers.some(({ kind }) => kind === 'error');
+  const partial =
+    !isComplete ||
+    parts.some((part) => part.partial) ||
+    cluster.partition.lostCount > 0 ||
+    answers.some(({ kind }) => kind === 'error');
   const next = found.size > query.limit ? { next: places.at(-1) ?? '' } : {};
-  return { alarms: places.flatMap((place) => found.get(place) ?? []), total, partial, ...next };
+  return {
+    alarms: places.flatMap((place) => found.get(place) ?? []),
+    total,
+    partial,
+    ...next,
+    ...(isComplete ? {} : { moving: true }),
+  };
 }
 
 function countAlarms(parts: readonly OwnAlarms[]): { total: number; isComplete: boolean } {
@@ -62,7 +72,7 @@ function countAlarms(parts: readonly OwnAlarms[]): { total: number; isComplete: 
       counts.set(slot, count);
     }
   }
-  return { total, isComplete: parts.every(({ rule, slots, partial }) => !partial && rules.get(rule)?.size === slots) };
+  return { total, isComplete: parts.every(({ rule, slots }) => rules.get(rule)?.size === slots) };
 }
 
 async function change({ rpc }: AlarmsNode, wish: AlarmWish): Promise<Alarm> {

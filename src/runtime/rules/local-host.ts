@@ -13,12 +13,12 @@ export function createLocalHost(parts: Pick<NodeParts, 'clock' | 'logger'>): Rul
   return {
     codec: (codec ??= createMsgpackCodec({ codeGeneration: false })),
     openMap: async () => ({ get: () => undefined, close: () => undefined }),
-    openTable: async (name, ruleFile, onChange) => {
+    openTable: async (name, ruleFile, onChange, keyName) => {
       const files = new WatchedFiles(parts);
       let rows: ReadonlyMap<string, unknown> = new Map();
       let isOpen = false;
       await files.watch([resolve(dirname(ruleFile), name)], (text) => {
-        rows = readTable(text);
+        rows = readTable(text, keyName);
         if (isOpen) onChange();
       });
       isOpen = true;

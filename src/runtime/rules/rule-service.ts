@@ -201,7 +201,10 @@ async function tryRules(
     ...given,
     cancel,
     language: served.language,
-    host: { codec: createLocalHost(node.parts).codec, openTable: (table) => served.openTable(table, names()) },
+    host: {
+      codec: createLocalHost(node.parts).codec,
+      openTable: (table, _file, _onChange, keyName) => served.openTable(table, names(), keyName),
+    },
     nowMs: clock.wallMs(),
     onActivity: (entry) =>
       activity.length < activityMax ? void activity.push(shortenActivity(entry)) : cancel.cancel(),

@@ -4,8 +4,8 @@ import { ClusterError, errorText } from '../../core/errors.js';
 const rowsMax = 100_000;
 const lengthMax = 16 * 1024 * 1024;
 
-/** The rows of a CSV file by their first column. The first line names the columns. Throws `invalid-options`. */
-export function readTable(given: string): ReadonlyMap<string, unknown> {
+/** The rows of a CSV file by the column `keyName`, or else by the first one. The first line names the columns. Throws `invalid-options`. */
+export function readTable(given: string, keyName?: string): ReadonlyMap<string, unknown> {
   if (given.length > lengthMax) throw refusal(`a table has at most ${lengthMax} characters`);
   // Excel may name the separator in a line of its own.
   const text = given.replace(/^\uFEFF?(?:sep=.(?=\r|\n))?/i, '');
@@ -15,10 +15,30 @@ export function readTable(given: string): ReadonlyMap<string, unknown> {
   const twice = names.find((name, index) => name !== '' && names.indexOf(name) < index);
   if (twice !== undefined) throw refusal(`two columns are called ${JSON.stringify(twice)}`);
   if (lines.length > rowsMax) throw refusal(`a table has at most ${rowsMax} rows, not ${lines.length}`);
+  return linesToRows(
+    names,
+    lines,
+    delimiter,
+    names.find((name) => name.toLowerCase() === keyName?.toLowerCase()),
+  );
+}
+
+function linesToRows(
+  names: readonly string[],
+  lines: readonly string[][],
+  delimiter: string,
+  keyName: string | undefined,
+): Map<string, unknown> {
+  const keyAt = names.findIndex((name) => name !== '' && name === (keyName ?? name));
   const rows = new Map<string, unknown>();
-  for (const [key = '', ...cells] of lines) {
-    if (rows.has(key)) throw refusal(`two rows have the key ${JSON.stringify(key)}; the first column is the key`);
-    const values = [key, ...cells.map((cell) => cellToValue(cell, delimiter))];
+  for (const cells of lines) {
+    const key = cells[keyAt] ?? '';
+    if (cells.some((cell, index) => cell !== '' && names[index] === '')) {
+      throw refusal('a column has no name; the first line must name all columns');
+    }
+    if (key === '') throw refusal(`a row has nothing in the key column ${names[keyAt]}`);
+    if (rows.has(key)) throw refusal(`two rows have ${JSON.stringify(key)} in the key column ${names[keyAt]}`);
+    const values = cells.map((cell, index) => (index === keyAt ? key : cellToValue(cell, delimiter)));
     rows.set(key, Object.fromEntries(names.flatMap((name, index) => (name === '' ? [] : [[name, values[index]]]))));
   }
   return rows;
@@ -46,7 +66,7 @@ function cellToValue(cell: string, delimiter: string): unknown {
       `${cell} has two meanings in a table with ";": write ${cell.replace('.', '')} or ${cell.replace('.', ',')}`,
     );
   }
-  const number = delimiter === ';' ? cell.replace(',', '.') : cell;
+  const number = (delimiter === ';' ? cell.replace(',', '.') : cell).replace('\u2212', '-');
   if (/^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?(?:e[+-]\d{1,2})?$/i.test(number)) return Number(number);
   if (/^(?:true|false)$/i.test(cell)) return cell.toLowerCase() === 'true';
   return cell === '' ? null : cell;

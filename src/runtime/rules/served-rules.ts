@@ -125,13 +125,15 @@ export class ServedRules {
   }
 
   /** A trial must not read other files of the node than the tables that its rules use. */
-  async openTable(table: string, preferred: readonly string[]): Promise<RuleTable> {
+  async openTable(table: string, preferred: readonly string[], keyName?: string): Promise<RuleTable> {
     const name = [...preferred, ...this.#rules.keys()].find(
       (one) =>
         this.#rules.has(one) &&
         this.#compiled(one).joins.some(({ kind, source }) => kind === 'table' && source === table),
     );
-    if (name !== undefined) return this.#find(name).host.openTable(table, this.#compiled(name).file, () => undefined);
+    if (name !== undefined) {
+      return this.#find(name).host.openTable(table, this.#compiled(name).file, () => undefined, keyName);
+    }
     throw new ClusterError('invalid-options', `no rule of this node has the table ${table}; use scalebus rule try`);
   }
 

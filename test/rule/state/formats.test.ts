@@ -88,11 +88,16 @@ describe('a table of a rule', () => {
     }
   });
 
+  it('has its keys in the column that the rule names', () => {
+    assert.deepEqual([...readTable('max,Device\n5,1\n5,2', 'device').keys()], ['1', '2']);
+  });
+
   it('is refused with the reason', () => {
     const faults = {
       '': /names of its columns/,
       'a,b\n1': /line 2/,
       'a;b\nx;1.500': /1500 or 1,500/,
+      'Title,\nid,max': /no name/,
       'a,a': /two columns/,
       'a\n1\n1': /two rows/,
     };

@@ -43,6 +43,7 @@ describe('rules with state in a cluster', function () {
     const { cluster } = rules;
     await send(cluster, 'a', ['seen', 'cleared'], true);
     cluster.network.faults.isolate('a');
+    assert.equal((await list(cluster, 'a')).moving, true);
     await cluster.pass(30_000);
     await cluster.settle(clusterAlarms(cluster.node('a')).acknowledge({ rule: 'r', key: 'seen', by: 'ann' }));
     await send(cluster, 'a', ['both', 'left'], true);
