@@ -211,30 +211,35 @@ export class RunningRule {
   #onEvent(given: BusEvent): void | Promise<void> {
     const { monitor, keyed } = this;
     if (this.#isPaused) return void (monitor.counters.paused += 1);
-    const { topic, value, headers, source } = given;
-    const event: RuleEvent = {
-      topic,
-      value,
-      headers,
-      source,
-      captures: this.rule.capturesOf(given),
-      variables: undefined,
-    };
+    let event: RuleEvent | undefined;
     try {
-      if (keyed !== undefined) return keyed.take(this.rule.each?.(event) ?? singleKey, event);
-      if (!this.#passes(event)) return monitor.ended('filtered', event);
+      // Most events fail `where`, and then cost no message of their own.
+      const isFirst = this.rule.isWhereFirst && monitor.watchers.size === 0;
+      if (isFirst && this.rule.plan.where?.(given) === false) return monitor.ended('filtered', given);
+      event = this.#toEvent(given);
+      if (keyed !== undefined) return keyed.take(this.#keyOf(event), event);
+      if (!isFirst && !this.#passes(event)) return monitor.ended('filtered', event);
     } catch (error) {
-      return monitor.failed(error, event);
+      return monitor.failed(error, event ?? given);
     }
     monitor.counters.matched += 1;
     const wait = this.#run(event);
     return wait === undefined ? undefined : this.#track(wait);
   }
 
+  #toEvent(given: BusEvent): RuleEvent {
+    const { topic, value, headers, source } = given;
+    return { topic, value, headers, source, captures: this.rule.capturesOf(given), variables: undefined };
+  }
+
+  #keyOf(event: RuleEvent): string {
+    return this.rule.each?.(event) ?? singleKey;
+  }
+
   #passes(event: RuleEvent): boolean {
     const { each, plan } = this.rule;
     if (each !== undefined || this.#joins !== undefined) {
-      event.variables = { key: each?.(event) ?? singleKey };
+      event.variables = { key: this.#keyOf(event) };
       this.#joins?.join(event, event.variables);
     }
     return plan.where === undefined || plan.where(event);

@@ -27,7 +27,7 @@ const documented: readonly (readonly [string, string, string])[] = [
   ['src/device/gateway/device-gateway.ts', 'GatewayOptions', 'docs/reference/devices.md'],
   ['src/runtime/gateway.ts', 'NodeGatewayOptions', 'docs/reference/devices.md'],
   ['src/runtime/gateway.ts', 'NodeGateway', 'docs/reference/devices.md'],
-  ['src/rule/rule-runner.ts', 'RuleRunnerOptions', 'docs/reference/devices.md'],
+  ['src/rule/runner-options.ts', 'RuleRunnerOptions', 'docs/reference/devices.md'],
   ['src/rule/rule-compiler.ts', 'RuleExtensions', 'docs/reference/devices.md'],
   ['src/runtime/node-rules.ts', 'NodeRules', 'docs/reference/devices.md'],
   ['src/cluster/rpc/rpc-options.ts', 'RpcOptions', 'docs/reference/rpc.md'],

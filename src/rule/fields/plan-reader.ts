@@ -31,6 +31,8 @@ export interface RuleMemory {
   readonly plan: RulePlan;
   readonly each: RuleValue<string> | undefined;
   readonly joins: readonly JoinPlan[];
+  /** True if `where` can decide before the captures of an event are read. */
+  readonly isWhereFirst: boolean;
   /** Its role in placement; `undefined` if it remembers nothing. */
   readonly role: { readonly name: string; readonly strict: boolean } | undefined;
 }
@@ -53,6 +55,7 @@ export class PlanReader {
   readonly #hasNames: boolean;
   /** The names that the expressions up to `aggregate` use. */
   #usedEarly: readonly string[] = [];
+  readonly #isWhereFirst: boolean;
 
   constructor(findField: FindField, expressions: ExpressionCompiler) {
     this.#expressions = expressions;
@@ -68,12 +71,14 @@ export class PlanReader {
     if (this.#hasNames) this.#addStateNames(eachText);
     this.#joins = readJoins(find('with'), find('alarm') === undefined ? [] : [eachText, 'key']);
     this.eventExpressions = this.#addNames(this.#joins.map(({ name }) => name));
+    const where = find('where')?.condition('a condition, such as value.properties.temperature > 30');
+    this.#isWhereFirst = !this.#hasNames && [...expressions.used].every((name) => builtInNames.includes(name));
     this.#plan = {
       keyCapture: expressions.names.includes(eachText) && !builtInNames.includes(eachText) ? eachText : undefined,
       time,
       lateMs: time === undefined ? 0 : readLate(find('late')),
       nextAt: this.#readAt(),
-      where: find('where')?.condition('a condition, such as value.properties.temperature > 30'),
+      where,
       window: ifGiven(find('window'), (field) => this.#readWindow(field)),
       alarm: ifGiven(find('alarm'), readAlarm),
       select: find('select')?.value(),
@@ -96,7 +101,7 @@ export class PlanReader {
       joins.some(({ kind }) => kind === 'latest');
     const everyMs = throttle?.count('a whole number of milliseconds, 1 or more');
     const plan = { ...this.#plan, name, keeps, everyMs, shape: hashText(JSON.stringify(this.#meaning)) >>> 0 };
-    return { plan, each: this.#each, joins, role: this.#readRole(name, hasState) };
+    return { plan, each: this.#each, joins, isWhereFirst: this.#isWhereFirst, role: this.#readRole(name, hasState) };
   }
 
   #readRole(name: string, hasState: boolean): RuleMemory['role'] {
