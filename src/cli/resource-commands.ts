@@ -6,6 +6,8 @@ import { toJson } from '../core/plain-json.js';
 import { readSources, refuseFaults } from '../registry/resources/read-sources.js';
 import { noRegistryError } from '../runtime/resources/lazy-resources.js';
 import { resourceContract, type ResourceMethods } from '../runtime/resources/resource-contract.js';
+import { pause } from '../registry/client/waiting.js';
+import { holdProcess, NodeClock } from '../runtime/nodejs/node-clock.js';
 import { readResourceFiles } from '../runtime/resources/resource-files.js';
 import type { NodeReport, ResourceCommit, ResourceSource } from '../spi/resources.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
@@ -71,12 +73,21 @@ async function ask<Name extends keyof ResourceMethods>(
   method: Name,
   input: MethodInput<ResourceMethods[Name]>,
 ): Promise<MethodOutput<ResourceMethods[Name]>> {
-  const nodes = (await guest.instances(resourceContract.name)).map(({ node }) => node);
+  const nodes = await findServingNodes(guest);
   const node = nodes.includes(guest.host.name) ? guest.host.name : nodes[0];
   if (node === undefined) throw noRegistryError();
   const answer = await guest.invoke(resourceContract.name, method, input, { node, timeoutMs });
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the node serves this contract
   return answer as MethodOutput<ResourceMethods[Name]>;
+}
+
+/** A node that has just started is still loading the service. */
+async function findServingNodes(guest: GuestWork['guest']): Promise<readonly string[]> {
+  for (let attempt = 0; ; attempt += 1) {
+    const instances = await guest.instances(resourceContract.name);
+    if (instances.length > 0 || attempt === 20) return instances.map(({ node }) => node);
+    await pause(holdProcess(new NodeClock()), 100);
+  }
 }
 
 function read({ terminal }: GuestWork, { file = [] }: Flags): Promise<readonly ResourceSource[]> {
