@@ -72,7 +72,17 @@ export class ConsoleApp {
     if (!(caller instanceof Caller)) return caller;
     if (path !== '/metrics') return this.#answerApi(request, caller);
     caller.require('view', 'metrics');
-    return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: await this.#parts.metricsText() };
+    return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: await this.#readMetrics() };
+  }
+
+  /** Ten thousand series take some milliseconds, so making and sending their text each get their own turn. */
+  async #readMetrics(): Promise<string> {
+    const { clock, metricsText } = this.#parts;
+    const pause = (): Promise<void> => new Promise((resolve) => void clock.setTimer(after(clock.now(), 1), resolve));
+    await pause();
+    const text = await metricsText();
+    await pause();
+    return text;
   }
 
   async #answerApi(request: ConsoleRequest, caller: Caller): Promise<Answer> {
