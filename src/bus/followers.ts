@@ -1,4 +1,6 @@
 import { matchesSegments, type TopicPattern, topicToSegments } from '../core/topic.js';
+import type { BusEvent } from '../spi/bus.js';
+import { traceTopicHeader } from '../spi/tracing.js';
 
 /**
  * The subscriptions in the cluster whose pattern begins with `/trace/` or `/logging/`. Nodes make these events only for them: a subscription
@@ -49,6 +51,11 @@ export class Followers {
 /** True for the topics of spans and log lines. */
 export function isTelemetryTopic(topic: string): boolean {
   return topic.startsWith('/trace/') || topic.startsWith('/logging/');
+}
+
+/** True for a span or log line of a node. A program's own events on these topics do not have the header. */
+export function isForFollowers({ topic, headers }: Pick<BusEvent, 'topic' | 'headers'>): boolean {
+  return headers[traceTopicHeader] === '' && isTelemetryTopic(topic);
 }
 
 function beginningOf(pattern: string): readonly string[] {

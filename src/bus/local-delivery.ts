@@ -3,7 +3,8 @@ import type { TopicPattern } from '../core/topic.js';
 import type { Random } from '../core/random.js';
 import { chooseCandidate, type Candidate } from '../protocol/bus/group.js';
 import { TopicTrie, type TopicMatch } from '../protocol/bus/topic-trie.js';
-import type { SharedEvent } from './event.js';
+import { noHeaders, type SharedEvent } from './event.js';
+import { isForFollowers, isTelemetryTopic } from './followers.js';
 import { Barrier } from './barrier.js';
 import { buildPlan, buildPlanOfOne, type Recipients, type RecipientGroup, type DeliveryPlan } from './delivery-plan.js';
 import type { Subscriber } from './subscriber.js';
@@ -105,6 +106,9 @@ function deliverNow(
   event: SharedEvent,
   done: Barrier | undefined,
 ): number {
+  if (event.headers !== noHeaders && isForFollowers(event)) {
+    return offerToFollowers(recipients.plain.concat(chosen), event, done);
+  }
   if (recipients.tiered) return deliverTiers([...recipients.plain, ...chosen].toSorted(byPriority), event, done);
   let taken = 0;
   const { only } = recipients;
@@ -114,6 +118,12 @@ function deliverNow(
     if (chosen[index]?.offer(event, undefined, done) === true) taken += 1;
   }
   return taken;
+}
+
+/** A rule or bridge for all topics must not act on the log because an operator looks at it. */
+function offerToFollowers(all: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
+  const followers = all.filter(({ filter }) => filter.matching(event.topic).some((text) => isTelemetryTopic(text)));
+  return deliverTiers(followers.toSorted(byPriority), event, done);
 }
 
 function offerEach(plain: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {

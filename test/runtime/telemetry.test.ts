@@ -30,6 +30,19 @@ describe('traces and logs', () => {
     await cluster.until(() => a.bus.tracing === undefined);
   });
 
+  it("reach only followers, while a program's own events on such topics reach everyone", async () => {
+    const { a } = await start();
+    const local: string[] = [];
+    a.bus.subscribe('/**', ({ topic }) => local.push(topic), { group: { name: 'all', strategy: 'oldest' } });
+    const [all, followed] = [await follow('/**'), await follow('/trace/device/**', '/logging/error/*')];
+    a.bus.publish(report, 1);
+    a.parts.logger.error('lost');
+    a.bus.publish('/logging/own', 1);
+    await cluster.pass(100);
+    assert.deepEqual(new Set(followed.map(({ topic }) => topic)), new Set([`/trace${report}`, '/logging/error/a']));
+    for (const topics of [local, all.map(({ topic }) => topic)]) assert.deepEqual(topics, [report, '/logging/own']);
+  });
+
   it('stay off with follow: false', async () => {
     const { a } = await start({ telemetry: { follow: false } });
     const seen = await follow('/trace/**', '/logging/**');
