@@ -59,6 +59,10 @@ const codes: Record<DeviceCommandFailure, ErrorCode> = {
 /** Throws the error of a failed command. */
 export function outcomeToResult(outcome: DeviceCommandOutcome): DeviceCommandResult {
   if (outcome.status !== 'failed') return outcome;
-  const { reason, message, output } = outcome;
-  throw new ClusterError(codes[reason], `${reason}: ${message}`, { details: withoutUndefined({ reason, output }) });
+  throw failureToError(outcome);
+}
+
+/** The error that the caller of a failed command gets. */
+export function failureToError({ reason, message, output }: DeviceCommandOutcome & { status: 'failed' }): ClusterError {
+  return new ClusterError(codes[reason], `${reason}: ${message}`, { details: withoutUndefined({ reason, output }) });
 }

@@ -4,6 +4,7 @@ import { commandTopic } from '../../core/device-topic.js';
 import type { Claim } from '../../protocol/presence/presence.js';
 import type { DeviceCommandOutcome } from '../../spi/devices.js';
 import { callErrorToOutcome, failure, gatewayErrorToOutcome } from './command-outcome.js';
+import { traceCommand } from './command-spans.js';
 import { nameToRef } from './device-name.js';
 import type { Order } from './device-record.js';
 import type { Holders } from './directory-calls.js';
@@ -38,7 +39,9 @@ export class CommandSender {
   }
 
   sendTo(node: string, name: string, order: Order, signal?: AbortSignal): Promise<DeviceCommandOutcome | undefined> {
-    return this.#holders.command(node, name, order, signal).catch(callErrorToOutcome);
+    return traceCommand(this.#context.bus.tracing, { kind: 'client', name, order }, (traced) =>
+      this.#holders.command(node, name, traced, signal).catch(callErrorToOutcome),
+    );
   }
 
   async #request(name: string, order: Order, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {

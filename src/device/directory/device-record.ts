@@ -11,6 +11,8 @@ export interface Order {
   readonly input: unknown;
   readonly wait: 'replied' | 'sent';
   readonly timeoutMs: number;
+  /** The headers of its trace, on the way to the device's node. They are never stored. */
+  readonly trace?: Readonly<Record<string, string>>;
 }
 
 /** A command that waits for its device. */

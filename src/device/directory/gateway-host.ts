@@ -17,6 +17,7 @@ import type {
   PortCommand,
 } from '../../spi/devices.js';
 import { failure, gatewayErrorToOutcome } from './command-outcome.js';
+import { traceCommand } from './command-spans.js';
 import { DeviceLogins } from './device-logins.js';
 import { findName, refToName } from './device-name.js';
 import type { Order } from './device-record.js';
@@ -92,7 +93,13 @@ export class GatewayHost implements DeviceHost {
   }
 
   /** Sends a command to a device of this node; `undefined` if it is not here. */
-  async command(name: string, order: Order, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
+  command(name: string, order: Order, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
+    return traceCommand(this.#context.bus.tracing, { kind: 'server', name, order }, () =>
+      this.#command(name, order, caller),
+    );
+  }
+
+  async #command(name: string, order: Order, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
     const { clock } = this.#context;
     const held = this.held.find(name);
     if (held === undefined) return undefined;

@@ -17,15 +17,16 @@ interface Span {
 }
 
 const device = '/device/{product}/{device}/**';
-const actions =
-  "steps: [{ command: { product: boiler, device: '{id}', name: fan } }, { bridge: cloud }]\nonFailure: { to: /failed, select: error }";
+const actions = (wait: string): string =>
+  `steps: [{ command: { product: boiler, device: '{id}', name: fan, wait: ${wait} } }, { bridge: cloud }]\nonFailure: { to: /failed, select: error }`;
 
 describe('the trace of a message of an MQTT device', () => {
-  for (const [kind, fields] of Object.entries({
-    filter: 'where: value.properties.t > 30',
-    alarm: 'each: id\nalarm: { raise: value.properties.t > 30 }',
-  })) {
-    it(`goes through a ${kind} rule on another node, to its command and its bridge`, async () => {
+  for (const [kind, fields, wait] of [
+    ['filter', 'where: value.properties.t > 30', 'replied'],
+    ['filter', 'where: value.properties.t > 30', 'sent'],
+    ['alarm', 'each: id\nalarm: { raise: value.properties.t > 30 }', 'replied'],
+  ] as const) {
+    it(`goes through a ${kind} rule on another node, to its command (wait: ${wait}) and its bridge`, async () => {
       const data = mkdtempSync(join(tmpdir(), 'scalebus-trace-'));
       const web = await startWebServer([]);
       const gateway = createNode({ name: 'gateway', port: 0, seeds: [], logger: false });
@@ -42,9 +43,10 @@ describe('the trace of a message of an MQTT device', () => {
         const broker = createMqttBroker(gateway, { listen: '127.0.0.1:0', devices: true });
         await Promise.all([broker.start(), rules.start()]);
         await rules.bridges.start('cloud', { server: `http://${web.host}`, forwards: [{ from: '/none' }] });
-        await runRuleText(rules, `name: cool\nfrom: /device/boiler/{id}/message/**\n${fields}\n${actions}`);
+        await runRuleText(rules, `name: cool\nfrom: /device/boiler/{id}/message/**\n${fields}\n${actions(wait)}`);
         const boiler = await connectAsync(`mqtt://${broker.address}`, { reconnectPeriod: 0 });
-        boiler.on('message', (_, command) => boiler.publish('boiler/b1/reply', command));
+        const commanded = new Promise((resolve) => boiler.once('message', resolve));
+        if (wait === 'replied') boiler.on('message', (_, command) => boiler.publish('boiler/b1/reply', command));
         await boiler.subscribeAsync('boiler/b1/command/+');
         const spans: Span[] = [];
         const expected = [
@@ -69,6 +71,7 @@ describe('the trace of a message of an MQTT device', () => {
         boiler.publish('boiler/b1/report', '{"t":31}');
         assert.equal((await end).value, 'whole');
         assert.deepEqual(new Set(spans.map(({ traceId }) => traceId)).size, 1);
+        assert.equal(await commanded, 'boiler/b1/command/fan');
         assert.equal(web.got.length, 1);
         await boiler.endAsync();
       } finally {
