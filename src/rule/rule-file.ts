@@ -81,7 +81,7 @@ export class RuleFile {
     for (const { tag = '', range } of tagged) {
       const expected =
         tag === '!file'
-          ? '!file only for a table; a secret is { file: PATH }'
+          ? '!file only for a table; a secret is { file: NAME }'
           : 'single quotes around a value that begins with !';
       this.#report(this.#yaml.placeAt(this.#text.lastIndexOf('!', range[0])), expected, `the YAML tag ${tag}`);
     }

@@ -23,7 +23,7 @@ export const fieldExamples: Readonly<Record<string, string>> = {
   to: '/hot/{device}',
   command: "{ product: boiler, device: '{device}', name: fan, input: { on: true } }",
   call: '{ service: stock, method: count, input: { id: device } }',
-  http: "{ url: 'https://example.com/boilers/{device}', headers: { authorization: { env: TOKEN } } }",
+  http: "{ url: 'https://example.com/boilers/{device}', headers: { authorization: { env: RULE_TOKEN } } }",
   notify: "{ webhook: https://example.com/hook, text: '{device} is hot', every: 15m }",
   stream: 'readings',
   bridge: 'cloud',

@@ -1,6 +1,6 @@
 import type { RuleStep, RuleValue } from '../../spi/rule.js';
 import { countHop } from '../rule-hops.js';
-import { createAction, readTimeout, selectedValue, servicesOf } from './step-parts.js';
+import { createAction, readTimeout, selectedValue, servicesOf, withStepId } from './step-parts.js';
 
 /** `call`: calls a method of a service and hands on its answer. */
 export const call: RuleStep<CallSettings> = {
@@ -19,7 +19,10 @@ export const call: RuleStep<CallSettings> = {
       const value = input === undefined ? selectedValue(context, message) : input(message);
       // Services may trust the headers of a call, so those of a device stay behind.
       const { traceparent } = message.headers;
-      const headers = countHop({ ...message, headers: traceparent === undefined ? {} : { traceparent } }, service);
+      const headers = countHop(
+        { ...withStepId(context, message), headers: traceparent === undefined ? {} : { traceparent } },
+        service,
+      );
       return services.invoke(service, method, value, { timeoutMs, headers, cancel: context.cancel });
     });
   },

@@ -3,7 +3,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { CommandDelivery, CommandOutcome } from '../../spi/rule-services.js';
 import type { RuleContext, RuleFieldMap, RuleMessage, RuleNode, RuleStep, RuleValue } from '../../spi/rule.js';
 import { countHop, idHeader } from '../rule-hops.js';
-import { readTimeout, servicesOf } from './step-parts.js';
+import { readTimeout, servicesOf, withStepId } from './step-parts.js';
 
 /** `command`: sends a command to a device and hands on its answer. */
 export const command: RuleStep<CommandSettings> = {
@@ -75,7 +75,7 @@ class CommandNode implements RuleNode {
     counters.commands += 1;
     let result: CommandOutcome;
     try {
-      result = await this.#send(message, device, name, input);
+      result = await this.#send(withStepId(this.#context, message), device, name, input);
     } catch (error) {
       const { code, message: why } = ClusterError.from(error, 'internal');
       this.#publishAnswer(message, { ...about(), ok: false, code, error: why });
@@ -99,8 +99,8 @@ class CommandNode implements RuleNode {
     if (delivery !== undefined) {
       return servicesOf(this.#context).command(device, name, input, { ...delivery, timeoutMs, cancel });
     }
-    // The gateway reads `wait`, so it must not come from the event.
-    const { wait: _, ...passed } = message.headers;
+    // The gateway reads `wait`, and the id is that of another output. Neither must come from the event.
+    const { wait: _wait, [idHeader]: _id, ...passed } = message.headers;
     const headers = { ...passed, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
     const answer = await bus.request(commandTopic(device, name), input, { timeoutMs, cancel, headers });
     return { status: 'replied', output: answer.value };
@@ -110,6 +110,6 @@ class CommandNode implements RuleNode {
     const { answerTo } = this.#settings;
     if (answerTo === undefined) return;
     const topic = answerTo(message);
-    this.#context.bus.publish(topic, value, { headers: countHop(message, topic) });
+    this.#context.bus.publish(topic, value, { headers: countHop(withStepId(this.#context, message), topic) });
   }
 }

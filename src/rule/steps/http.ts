@@ -11,6 +11,7 @@ import {
   selectedValue,
   servicesOf,
 } from './step-parts.js';
+import { UsedSecrets } from './used-secrets.js';
 
 /** `http`: sends a request and hands on `{ status, body }`. A status outside 200 to 299 fails the step. */
 export const http: RuleStep<HttpTarget & { readonly body: RuleValue | undefined }> = {
@@ -63,13 +64,17 @@ export async function sendRequest(
   if (id !== undefined) headers['idempotency-key'] = encodeURI(id);
   const { traceparent = '' } = message.headers;
   if (/^[\da-f-]{55}$/.test(traceparent)) headers['traceparent'] = traceparent;
-  for (const [name, text] of target.headers) headers[name] = await text(message, services);
-  const url = await target.url(message, services);
+  const secrets = new UsedSecrets(services);
+  for (const [name, text] of target.headers) headers[name] = await text(message, secrets);
+  const url = await target.url(message, secrets);
   const answer = await services.fetch({ method, url, headers, body, timeoutMs }, context.cancel);
   const { status } = answer;
   if (status >= 200 && status < 300) return answer;
   const code = status >= 500 || status === 408 || status === 429 ? 'unavailable' : 'rejected';
-  const why = status < 400 ? 'redirects are not followed, so give the final URL' : toJson(answer.body).slice(0, 200);
+  const why =
+    status < 400
+      ? 'redirects are not followed, so give the final URL'
+      : secrets.hide(toJson(answer.body)).slice(0, 200);
   throw new ClusterError(code, `the server answered ${method} with status ${status}: ${why}`);
 }
 
@@ -86,11 +91,19 @@ function readUrl(field: RuleField): RuleValue<string> {
   const text = field.literal(what);
   if (text === '') return () => '';
   if (!/^https?:\/\/[^\s/\\?#{}@]+([/?]|$)/i.test(text)) field.refuse(what, 'another text');
-  return field.text(what, escapeUrlPart);
+  const urlOf = field.text(what, encodeURIComponent);
+  const nameless = countNameless(text.replaceAll(/\{[^{}]*\}/g, 'x'));
+  return (message) => {
+    const url = urlOf(message);
+    if (countNameless(url) === nameless) return url;
+    throw new ClusterError('invalid-value', 'an empty text, "." or ".." cannot be a part of a URL before its ?');
+  };
 }
 
-function escapeUrlPart(text: string): string {
-  // No escape keeps these from changing the path.
-  if (text === '.' || text === '..') throw new ClusterError('invalid-value', `"${text}" cannot be a part of a URL`);
-  return encodeURIComponent(text);
+/** No escape keeps these segments from changing the path: `/meters/{id}` would mean all meters. */
+function countNameless(url: string): number {
+  return url
+    .replace(/[?#].*/s, '')
+    .split('/')
+    .filter((segment) => /^\.{0,2}$/.test(segment)).length;
 }

@@ -98,7 +98,7 @@ function readServer(field: RuleField): RuleValue<string> {
 function readLogin(field: RuleField | undefined): SecretText | undefined {
   if (field === undefined) return undefined;
   return readSecretText(field, (plain) => {
-    const text = plain.literal('a text, { env: NAME } or { file: PATH }');
+    const text = plain.literal('a text, { env: NAME } or { file: NAME }');
     return () => text;
   });
 }

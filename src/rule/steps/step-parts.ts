@@ -30,13 +30,18 @@ export function findActionId({ step = '' }: RuleContext, { id }: RuleMessage): s
   return id === undefined ? undefined : `${id}/${step}`;
 }
 
+/** The message with the id for the header `rule-id`. Two steps of a list must not look like repetitions of each other. */
+export function withStepId({ step = '' }: RuleContext, message: RuleMessage): RuleMessage {
+  return message.id !== undefined && step.includes('.') ? { ...message, id: `${message.id}/${step}` } : message;
+}
+
 /** The event that a stream or a bridge gets. */
 export function toOutput(context: RuleContext, message: RuleMessage, topic: string): RuleOutput {
   const id = findActionId(context, message);
   return {
     topic,
     value: selectedValue(context, message),
-    headers: countHop(message, topic),
+    headers: countHop(withStepId(context, message), topic),
     ...(id === undefined ? {} : { id }),
     ...(context.key === undefined ? {} : { key: context.key(message) }),
   };
@@ -51,15 +56,23 @@ export function readTimeout(fields: RuleFieldMap): number {
 }
 
 /** A text that may come from outside the rule file. */
-export type SecretText = (message: RuleMessage, services: RuleServices) => string | Promise<string>;
+export type SecretText = (message: RuleMessage, services: Pick<RuleServices, 'readSecret'>) => string | Promise<string>;
 
-/** Reads `{ env: NAME }`, `{ file: PATH }`, or else what `readPlain` takes. */
+/** A rule chooses its server. Without these limits, its author could send any secret of a node there. */
+const secretNames = {
+  env: { form: /^RULE_\w+$/, what: 'a variable that begins with RULE_' },
+  file: { form: /^\w[\w.-]*$/, what: 'the name of a file in the folder SCALEBUS_RULE_SECRETS, without a path' },
+};
+
+/** Reads `{ env: NAME }`, `{ file: NAME }`, or else what `readPlain` takes. */
 export function readSecretText(field: RuleField, readPlain: (field: RuleField) => RuleValue<string>): SecretText {
   if (!field.isMap) return readPlain(field);
-  const fields = field.fields('{ env: NAME } or { file: PATH }', ['env', 'file']);
+  const fields = field.fields('{ env: NAME } or { file: NAME }', ['env', 'file']);
   const source = fields.optional('file') === undefined ? 'env' : 'file';
   if (source === 'file') fields.optional('env')?.refuse('env or file', 'both');
   const name = fields.required(source).literal('the name of an environment variable or a file');
+  const { form, what } = secretNames[source];
+  if (name !== '' && !form.test(name)) fields.required(source).refuse(what, JSON.stringify(name));
   return (_, services) => services.readSecret(source, name);
 }
 

@@ -1,6 +1,6 @@
 import type { RuleStep, RuleValue } from '../../spi/rule.js';
 import { countHop } from '../rule-hops.js';
-import { ignoreOutput } from './step-parts.js';
+import { ignoreOutput, withStepId } from './step-parts.js';
 
 /**
  * `to`: publishes the selected value on a topic. The headers of the message are kept, with a count of the rules that the event has passed, so
@@ -8,11 +8,12 @@ import { ignoreOutput } from './step-parts.js';
  */
 export const to: RuleStep<RuleValue<string>> = {
   read: (field) => field.topic('a topic, such as /alarm/{device}'),
-  compile: (topicOf, { bus, counters, key, select }) => ({
+  compile: (topicOf, context) => ({
     kind: 'publish',
     handle(message, output) {
+      const { bus, counters, key, select } = context;
       const topic = topicOf(message);
-      const headers = countHop(message, topic);
+      const headers = countHop(withStepId(context, message), topic);
       const options = key === undefined ? { headers } : { headers, key: key(message) };
       const value = select === undefined ? message.value : select(message);
       const receipt = bus.publish(topic, value, options);

@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { outsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { CancelToken } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
@@ -20,6 +21,11 @@ export function actionServicesOf(node: ClusterNode): ActionServices {
   const services = ofNodes.get(node) ?? new ActionServices(node);
   ofNodes.set(node, services);
   return services;
+}
+
+function findSecretsFolder(): string {
+  const given = process.env['SCALEBUS_RULE_SECRETS'] ?? '';
+  return given === '' ? '/run/secrets/rules' : given;
 }
 
 class ActionServices implements RuleServices {
@@ -88,7 +94,7 @@ class ActionServices implements RuleServices {
   }
 
   async readSecret(source: 'env' | 'file', name: string): Promise<string> {
-    const read = source === 'file' ? decodeTextFile(await readFile(name)) : undefined;
+    const read = source === 'file' ? decodeTextFile(await readFile(join(findSecretsFolder(), name))) : undefined;
     const fromFile = read?.kind === 'text' ? read.text : undefined;
     const text = (source === 'env' ? process.env[name] : fromFile)?.trim() ?? '';
     if (text !== '') return text;

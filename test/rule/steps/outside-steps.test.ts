@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import type { ClusterNode } from '../../../src/runtime/cluster-node.js';
 import { createNode } from '../../../src/runtime/create-node.js';
 import { actionServicesOf } from '../../../src/runtime/rules/action-services.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { runRuleText } from '../cluster-rules.js';
+import { outputsOf } from '../trial-fixture.js';
 import { type KeepingServer, type KeptRequest, startMailServer, startWebServer } from './outside-servers.js';
 
 describe('steps that reach other servers', () => {
@@ -57,12 +61,62 @@ describe('steps that reach other servers', () => {
     statuses.push(400, 302);
     assert.match(String(await run(step)), /status 400/);
     assert.match(String(await run(step)), /redirects are not followed/);
-    assert.match(String(await run(step, '..')), /cannot be a part of a URL/);
+    for (const part of ['..', '']) assert.match(String(await run(step, part)), /cannot be a part of a URL/);
     assert.match(String(await run('http: { url: { env: RULE_TEST_NONE } }')), /RULE_TEST_NONE } has no text/);
     assert.equal(web.got.length, 2);
     statuses.push(0);
     assert.match(String(await run(`http: { url: 'http://${web.host}', timeoutMs: 50 }`)), /within 50 ms/);
     statuses.length = 0;
+  });
+
+  it('read only the secrets that are meant for rules, and none in a trial', async () => {
+    const step = (secret: string): string => `http: { url: 'http://${web.host}', headers: { token: { ${secret} } } }`;
+    await assert.rejects(run(step('env: SCALEBUS_KEY')), /begins with RULE_/);
+    const folder = mkdtempSync(join(tmpdir(), 'scalebus-secrets-'));
+    process.env['SCALEBUS_RULE_SECRETS'] = folder;
+    try {
+      writeFileSync(join(folder, 'token'), 'abc\n');
+      for (const path of [join(folder, 'token'), '../token']) {
+        await assert.rejects(run(step(`file: ${path}`)), /without a path/);
+      }
+      await run(step('file: token'));
+    } finally {
+      delete process.env['SCALEBUS_RULE_SECRETS'];
+      rmSync(folder, { recursive: true });
+    }
+    assert.deepEqual(
+      web.got.map(({ headers }) => headers['token']),
+      ['abc'],
+    );
+    const tried = await outputsOf('name: r\nfrom: /in\nhttp: { url: { env: RULE_TEST_TOKEN } }', [
+      { topic: '/in', value: 1 },
+    ]);
+    assert.deepEqual(tried, ['POST { env: RULE_TEST_TOKEN } 1']);
+  });
+
+  it('hide a secret that the server repeats in its refusal', async () => {
+    process.env['RULE_TEST_TOKEN'] = `http://${web.host}/ticket`;
+    statuses.push(404);
+    assert.equal(
+      await run('http: { url: { env: RULE_TEST_TOKEN } }'),
+      'the server answered POST with status 404: {"***":7}',
+    );
+  });
+
+  it('give each step of one output its own id', async () => {
+    const ids = new Set<string | undefined>();
+    node.bus.respond('/device/p/d/command/*', ({ headers }) => ids.add(headers['rule-id']).size);
+    const end = new Promise((resolve) =>
+      node.bus.subscribe('/end', ({ headers }) => resolve(ids.add(headers['rule-id']))),
+    );
+    const command = '{ command: { product: p, device: d, name: turn } }';
+    await runRuleText(
+      node,
+      `name: r\nfrom: /in\nalarm: { raise: value }\nsteps: [${command}, ${command}, { to: /end }]`,
+    );
+    node.bus.publish('/in', true);
+    await end;
+    assert.equal(ids.size, 3);
   });
 
   it('post the text of a webhook in the given form', async () => {
@@ -83,6 +137,19 @@ describe('steps that reach other servers', () => {
 });
 
 describe('the repeat limit of notify', () => {
+  it('reads an entry of version 1', async () => {
+    const { map, key, value } = JSON.parse(readFileSync('test/fixtures/rule-notices-1.json', 'utf8')) as {
+      map: string;
+      key: string;
+      value: number;
+    };
+    const text = `name: load\nfrom: /load\nset: { map: ${map}, key: value.key, value: value.value }\n---
+name: r\nfrom: /in/*\nnotify: { webhook: 'http://chat.test', text: '{value}', body: text, every: 2m }`;
+    const events = [119, 121].map((seconds) => ({ topic: '/in/x', value: seconds, atMs: value + seconds * 1000 }));
+    const sent = await outputsOf(text, [{ topic: '/load', value: { key, value }, atMs: value }, ...events]);
+    assert.deepEqual(sent, ['POST http://chat.test "121"']);
+  });
+
   it('counts only what was sent, and holds after the node has died', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c']);
     const sent: string[] = [];
