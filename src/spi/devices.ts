@@ -47,7 +47,7 @@ export interface Devices {
 /** `product/id`, or both parts. */
 export type DeviceName = string | DeviceRef;
 
-export type { DeviceState };
+export type { DeviceState } from './device.js';
 
 /** The state of a device. */
 export interface DeviceStatus {
