@@ -93,8 +93,22 @@ groups:
           severity: warning
         annotations:
           summary: The queue of an MQTT client is full. See scalebus client ls.
+      - alert: ScalebusBridgeServerFailed
+        expr: max_over_time(scalebus_bridge_server{state="failed"}[2m]) == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A bridge cannot use one of its servers. See scalebus bridge info.
+      - alert: ScalebusBridgeDrops
+        expr: delta(scalebus_bridge_dropped[5m]) > 0
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: A bridge has given up messages. See scalebus bridge info.
       - alert: ScalebusRuleFails
-        expr: increase(scalebus_rule_events_total{event="failed"}[5m]) > 0
+        expr: increase(scalebus_rule_events_total{event=~"failed|actionsFailed"}[5m]) > 0
         for: 10m
         labels:
           severity: warning

@@ -185,6 +185,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     ...rxjs,
     { name: /^csv-parse\/sync$/ },
     { name: /^mqtt-packet$/, files: /\/mqtt-load\.ts$/ },
+    { name: /^@opentelemetry\/api$/, files: /\/telemetry\// },
     { name: /^(jose|bcryptjs)$/, files: /\/broker\// },
     { name: /^(pg|mysql2\/promise|nodemailer)$/, dynamic: true },
   ],

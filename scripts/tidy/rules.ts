@@ -64,10 +64,12 @@ export function cycleRule(sources: readonly Source[]): readonly string[] {
   return wrong;
 }
 
-/** A file has at most `codeLinesMax` lines of code; blank lines and comments are free. */
+/** A file has at most `codeLinesMax` lines of code; blank lines and comments are free. The list of public names has no code, and stays in one place. */
 export const lengthRule: FileRule = (source) => {
   const count = codeLineCount(source);
-  return count > codeLinesMax ? [`${source.path}: ${count} code lines, ${codeLinesMax} at most`] : [];
+  return count > codeLinesMax && !isEntry(source.path)
+    ? [`${source.path}: ${count} code lines, ${codeLinesMax} at most`]
+    : [];
 };
 
 // The patterns use character classes, so that they do not match these lines.

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Command } from 'commander';
 import pc from 'picocolors';
 import type { MethodInput, MethodOutput } from '../cluster/rpc/rpc-manager.js';
@@ -7,6 +6,8 @@ import { toJson } from '../core/plain-json.js';
 import { timeToText } from '../runtime/date-text.js';
 import { alarmsContract, type AlarmsMethods } from '../runtime/rules/alarms-contract.js';
 import type { Alarm, AlarmPage, AlarmQuery } from '../spi/rule-state.js';
+import { pause } from '../registry/client/waiting.js';
+import { holdProcess, NodeClock } from '../runtime/nodejs/node-clock.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import type { GuestFlags, GuestWork } from './guest-commands.js';
 
@@ -62,7 +63,7 @@ async function readPage(work: GuestWork, query: AlarmQuery): Promise<AlarmPage> 
   for (;;) {
     const page = await ask(work, 'list', query);
     if (page.moving === undefined || deadline.aborted) return page;
-    await pause(250);
+    await pause(holdProcess(new NodeClock()), 250);
   }
 }
 

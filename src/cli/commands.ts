@@ -176,7 +176,7 @@ function addSubscribeCommands(program: Command, context: CommandContext): void {
   guestCommand(program, context, 'sub <pattern...>', 'print events')
     .option('--count <N>', 'stop after N events')
     .option('--group <NAME>', 'share the events with the other subscribers of this group')
-    .option('--record <FILE>', 'also add the events to this file, for "rule try --replay"')
+    .option('--record <FILE>', 'also add the events to this file, for a replay by "rule try"')
     .action(async (patterns: string[], flags: GuestFlags & Partial<Record<'count' | 'group' | 'record', string>>) => {
       const options = {
         countMax: countOf(flags.count, 'count'),

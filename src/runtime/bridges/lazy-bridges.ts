@@ -3,9 +3,9 @@ import { checkFunction, optionError } from '../../core/option-checks.js';
 import type { BridgeEnd } from '../../spi/bridge.js';
 import type { Bridges } from '../../spi/bridges.js';
 import type { RuleFunctions } from '../../spi/rule.js';
+import type { Secrets } from '../../spi/secrets.js';
 import type { NodeStreams } from '../../stream/node-streams.js';
 import type { ClusterNode } from '../cluster-node.js';
-import type { NodeEnvironment } from '../environment.js';
 import { checkRunning } from '../running-node.js';
 import type { NodeBridges } from './node-bridges.js';
 
@@ -26,7 +26,10 @@ export class LazyBridges implements Bridges {
 
   constructor(
     node: ClusterNode,
-    { modules, secrets }: NodeEnvironment,
+    {
+      modules,
+      secrets,
+    }: { readonly modules?: { readonly NodeBridges: typeof NodeBridges }; readonly secrets: Secrets },
     loadStreams: () => Promise<NodeStreams>,
     functions: RuleFunctions = {},
   ) {

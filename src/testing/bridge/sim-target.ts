@@ -1,4 +1,3 @@
-import { Buffer } from 'node:buffer';
 import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser } from 'mqtt-packet';
 import type { Connection } from '../../spi/connections.js';
 import type { SimCluster } from '../sim-cluster.js';
@@ -67,7 +66,7 @@ export class SimTarget {
     this.#connections.add(connection);
     connection.listen({
       onBytes: (bytes) => {
-        if (!this.#isSilent) reader.parse(Buffer.from(bytes));
+        if (!this.#isSilent) reader.parse(new Uint8Array(bytes) as Parameters<typeof reader.parse>[0]);
       },
       onDrain: () => undefined,
       onClosed: () => void this.#connections.delete(connection),
