@@ -52,9 +52,15 @@ export class Site extends Plant {
     assert.match(states, pattern);
   }
 
-  /** Modules load in real time, so there is no simulated deadline. */
-  load<T>(work: Promise<T>): Promise<T> {
-    return this.settle(work, Number.MAX_SAFE_INTEGER);
+  /** Even a loaded module is imported in real time. Simulated time waits for the loader, so that no deadline passes meanwhile. */
+  async load<T>(work: Promise<T>): Promise<T> {
+    let isSettled = false;
+    void Promise.allSettled([work]).finally(() => {
+      isSettled = true;
+    });
+    do await import('../../../src/core/assert.js');
+    while (!(await this.simulator.runUntil(() => isSettled, 20)));
+    return work;
   }
 
   async dial(address = 'a:7000'): Promise<Peer> {
@@ -166,6 +172,9 @@ function toAddress(text: string): Address {
 }
 
 async function loadModules(): Promise<void> {
+  await import('../../../src/device/gateway/device-gateway.js');
+  await import('../../../src/device/gateway/json-protocol.js');
+  await import('../../../src/device/session/session-table.js');
   await import('../../../src/runtime/listeners/listener-resource.js');
   await import('../../../src/network/http/http-service.js');
   await import('../../../src/network/http/websocket-service.js');
