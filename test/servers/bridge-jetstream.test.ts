@@ -56,6 +56,7 @@ describe('a bridge to a real JetStream', () => {
     };
     return {
       server,
+      connection,
       manager,
       client,
       read,
@@ -109,6 +110,26 @@ describe('a bridge to a real JetStream', () => {
     assert.equal((await read('out')).length, 2);
     await manager.streams.add({ name: 'later' });
     await rig.settled(3, 5);
+  });
+
+  it('gives up a message that only a plain subscriber hears', async () => {
+    const { connection, fields } = await start();
+    connection.subscribe('plain');
+    await connection.flush();
+    await rig.start({ ...fields, send_timeout: '1s', retry: { attempts: 1 } });
+    await Promise.all([rig.send('/plain', 1), rig.send('/out/a', 2)]);
+    await rig.settled(1, 1);
+  });
+
+  it('tells the server that a slow handler still has a message', async () => {
+    const { connection, client, fields } = await start();
+    const answers: string[] = [];
+    connection.subscribe('$JS.ACK.>', { callback: (_, answer) => void answers.push(answer.string()) });
+    rig.node.bus.subscribe('/in', () => eventually('a sign of progress', () => answers.length >= 2, 25_000));
+    await client.publish('orders.new', '1');
+    await rig.start({ ...fields, subscription: [{ remote_topic: 'orders.>', to: '/in' }] });
+    await rig.until(() => answers.includes('+ACK'));
+    assert.deepEqual(answers.slice(0, 2), ['+WPI', '+WPI']);
   });
 
   it('stores each message once while the server is killed and restarted', async () => {

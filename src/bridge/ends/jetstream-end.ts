@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { connect } from 'node:net';
 import type * as JetStream from '@nats-io/jetstream';
 import type * as Nats from '@nats-io/transport-node';
+import { after } from '../../core/clock.js';
 import { ClusterError, errorText, readField } from '../../core/errors.js';
 import { textToBytes, utf8Length } from '../../core/text.js';
 import type {
@@ -32,6 +33,7 @@ interface Source {
 
 const packages = '@nats-io/transport-node@3.4 @nats-io/jetstream@3.4';
 const unconfirmedMax = 1000;
+const ackWaitMs = 10_000;
 /** The server closes the connection at a line of 4096 bytes. */
 const subjectBytesMax = 3900;
 /** The codes of JetStream for a message and for headers above the limit. */
@@ -88,6 +90,7 @@ export const jetstreamEnd: BridgeEnd = {
         connection.closed().then(onLost, onLost);
         const session = { nats, jetstream, connection, context: { ...context, onLost } };
         return {
+          hasDeadlines: true,
           send: (batch) => publish(session, batch),
           async receive(deliver) {
             for (const source of sources) await consume(session, source, deliver);
@@ -116,9 +119,8 @@ function waitForGreeting(server: BridgeServer, { cancel }: BridgeContext): Promi
 }
 
 async function publish(
-  { nats, jetstream, connection, context }: Session,
-  batch: readonly BridgeMessage[],
-): Promise<BridgeFailure[]> {
+session: Session, batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
+  const { nats, jetstream, connection, context } = session;
   const client = jetstream.jetstream(connection, { timeout: context.sendTimeoutMs });
   const outcome = new Outcome(batch, context);
   const items = outcome.encode((message) => {
@@ -133,7 +135,7 @@ async function publish(
       try {
         await client.publish(subject, item.message.payload, { msgID: item.message.id, headers });
       } catch (error) {
-        outcome.fail([item], toRefusal(error, subject));
+        outcome.fail([item], await toRefusal(session, error, subject));
       }
     }),
   );
@@ -153,23 +155,44 @@ function toSubject(topic: string): string {
 }
 
 /** Throws the error again if it concerns the link. */
-function toRefusal(error: unknown, subject: string): Refusal {
+async function toRefusal(session: Session, error: unknown, subject: string): Promise<Refusal> {
   const reason = errorText(error);
   if (tooLargeCodes.has(readField(error, 'code')) || reason.includes('max_payload')) {
     return { kind: 'too-large', reason };
   }
-  if (readField(error, 'name') === 'JetStreamNotEnabled') {
+  const isSilent = error instanceof session.nats.TimeoutError;
+  if (isSilent ? await hasNoStream(session, subject) : readField(error, 'name') === 'JetStreamNotEnabled') {
     return { kind: 'retry', reason: `no stream of JetStream has the subject ${subject}` };
   }
   if (/permissions violation for publish/i.test(reason)) return { kind: 'retry', reason };
-  throw error;
+  throw isSilent ? new ClusterError('deadline-exceeded', `no answer within ${session.context.sendTimeoutMs} ms`) : error;
+}
+
+/** While a plain subscriber listens to a subject without a stream, a message gets no answer at all. */
+async function hasNoStream({ jetstream, connection, context }: Session, subject: string): Promise<boolean> {
+  const manager = await jetstream.jetstreamManager(connection, { checkAPI: false, timeout: context.connectTimeoutMs });
+  return manager.streams.find(subject).then(() => false, (error: unknown) => readField(error, 'name') === 'StreamNotFoundError');
+}
+
+/** The server is told that the messages in this set are still being handled. Otherwise it would repeat all that wait for a slow handler. */
+function trackWaiting({ connection, context: { clock, cancel } }: Session, ackWaitNs = ackWaitMs * 1e6): Set<JetStream.JsMsg> {
+  const waiting = new Set<JetStream.JsMsg>();
+  const renew = (): void => {
+    if (connection.isClosed()) return;
+    for (const message of waiting) message.working();
+    cancelTimer = clock.setTimer(after(clock.now(), Math.max(100, ackWaitNs / 4e6)), renew);
+  };
+  let cancelTimer = clock.setTimer(clock.now(), renew);
+  cancel.listen(() => cancelTimer());
+  return waiting;
 }
 
 async function consume(
-  { jetstream, connection, context }: Session,
+  session: Session,
   source: Source,
   deliver: (batch: readonly ReceivedMessage[]) => Promise<void>,
 ): Promise<void> {
+  const { jetstream, connection, context } = session;
   const manager = await jetstream.jetstreamManager(connection, { checkAPI: false });
   const stream = source.stream ?? (await manager.streams.find(source.subject));
   const info = await manager.consumers.info(stream, source.consumer).catch((error: unknown) => {
@@ -179,7 +202,7 @@ async function consume(
       filter_subject: source.subject,
       deliver_policy: source.start,
       ack_policy: 'explicit',
-      ack_wait: 10e9,
+      ack_wait: ackWaitMs * 1e6,
       max_ack_pending: unconfirmedMax,
     });
   });
@@ -187,15 +210,15 @@ async function consume(
     .jetstream()
     .consumers.getConsumerFromInfo(info)
     .consume({ max_messages: unconfirmedMax, abort_on_missing_resource: true });
+  const waiting = trackWaiting(session, info.config.ack_wait);
   const read = async (): Promise<void> => {
-    let count = 0;
     for await (const message of messages) {
+      waiting.add(message);
       const delivered = deliver([toMessage(source.route, message)])
         .then(() => message.ack())
-        .catch(context.onLost);
-      // The server repeats unconfirmed messages, so its own limit is not enough.
-      count += 1;
-      if (count % unconfirmedMax === 0) await delivered;
+        .catch(context.onLost).finally(() => waiting.delete(message));
+      // A consumer that the user has made may have no limit.
+      if (waiting.size > unconfirmedMax) await delivered;
     }
   };
   context.cancel.listen(() => messages.stop());

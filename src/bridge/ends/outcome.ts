@@ -21,6 +21,7 @@ export class Outcome {
   readonly #refusals = new Map<number, Refusal>();
   readonly #clock: Clock;
   readonly #searchEnd: MonotonicMs;
+  #hasStored = false;
 
   constructor(
     batch: readonly BridgeMessage[],
@@ -51,13 +52,14 @@ export class Outcome {
   /** Sends items. If the server refuses them together, it sends halves, in order, until the bad ones are found. */
   async send<Data>(items: readonly Item<Data>[], attempt: Attempt<Data>): Promise<void> {
     if (items.length === 0) return;
-    // A batch full of bad messages needs many requests. It would miss its deadline again and again.
-    if (this.#refusals.size > 0 && this.#clock.now() > this.#searchEnd) {
-      this.fail(items, { kind: 'retry', reason: 'the server refused other messages of the batch' });
+    // A batch that needs many requests would miss its deadline again and again.
+    if ((this.#hasStored || this.#refusals.size > 0) && this.#clock.now() > this.#searchEnd) {
+      this.fail(items, { kind: 'retry', reason: 'the batch needs too many requests: lower batch.messages' });
       return;
     }
     const refusal = await attempt(items);
-    if (refusal !== undefined) await this.split(items, refusal, attempt);
+    if (refusal === undefined) this.#hasStored = true;
+    else await this.split(items, refusal, attempt);
   }
 
   /** Continues like `send` with items that were refused together. */

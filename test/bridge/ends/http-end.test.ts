@@ -132,7 +132,7 @@ describe('the HTTP end', () => {
       integers: 'n',
     };
     await rig.start({ server: `http://127.0.0.1:${port}/write?precision=ms`, format: 'influx', forwards: [forward] });
-    const good = { room: 'x,y=z', at: startMs, fields: { n: 1, t: 2, on: true, say: '"\\', none: null } };
+    const good = { room: 'x,y=z', at: startMs, fields: { n: 1, t: 2, on: true, say: '\n"\\', none: null } };
     const faults = [
       { room: 'a\nb' },
       { room: 'a\\' },
@@ -148,7 +148,7 @@ describe('the HTTP end', () => {
     });
     await rig.settled(2, faults.length);
     assert.deepEqual(lines.split('\n'), [
-      String.raw`a\ b,room=x\,y\=z n=1i,t=2,on=true,say="\"\\" ${startMs}`,
+      String.raw`a\ b,room=x\,y\=z n=1i,t=2,on=true,say="\\n\"\\" ${startMs}`,
       'a\\ b value=7 1000',
       '',
     ]);

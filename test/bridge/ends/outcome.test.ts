@@ -53,6 +53,15 @@ describe('the outcome of a batch', () => {
     );
   });
 
+  it('keeps what is stored when good messages need too many requests', async () => {
+    let nowMs = 0;
+    const batch = ['a', 'b', 'c'].map((key) => ({ key }) as BridgeMessage);
+    const outcome = new Outcome(batch, { clock: { now: () => nowMs } as Clock, sendTimeoutMs: 100 });
+    const store = (): Promise<undefined> => Promise.resolve(void (nowMs += 40));
+    for (const item of outcome.encode(({ key }) => key)) await outcome.send([item], store);
+    assert.deepEqual(outcome.failures().map(({ index, kind }) => [index, kind]), [[2, 'retry']]);
+  });
+
   it('ends the search before the deadline, and has the rest sent again', async () => {
     const { requests, failures } = await run(
       Array.from({ length: 1000 }, () => true),

@@ -69,7 +69,8 @@ function escapeName(name: string, special = /[,= ]/g): string {
 function toField(value: unknown, isInteger: boolean): string {
   if (typeof value === 'boolean') return String(value);
   if (typeof value !== 'number' && typeof value !== 'bigint') {
-    return `"${valueToText(value).replaceAll(/["\\]/g, '\\$&')}"`;
+    // A server that splits the body into lines first would read the rest of the text as another point.
+    return `"${valueToText(value).replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\\\n')}"`;
   }
   if (isInteger ? Number.isInteger(Number(value)) : Number.isFinite(Number(value))) {
     return isInteger ? `${value}i` : String(value);

@@ -5,8 +5,8 @@ import type { Refusal } from '../outcome.js';
 /** A parameter of a statement. */
 export type Cell = string | number | boolean | Uint8Array | null;
 
-/** The types of columns whose values need a conversion. */
-export type ColumnKind = 'time' | 'json' | 'number' | 'other';
+/** The types of columns whose values need a conversion. Only a `binary` column reads bytes as they are. */
+export type ColumnKind = 'time' | 'json' | 'number' | 'binary' | 'other';
 
 /** Where a database is. */
 export interface DatabaseLogin {

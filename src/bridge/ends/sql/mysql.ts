@@ -8,6 +8,7 @@ import type { ColumnKind, Database, Dialect } from './database.js';
 const timeTypes = new Set([7, 10, 12]);
 const numberTypes = new Set([0, 1, 2, 3, 4, 5, 8, 9, 246]);
 const jsonType = 245;
+const binaryCharacterSet = 63;
 /** Errors of values with a general SQL state: a cut value, a wrong value, no partition for it, a CHECK. */
 const valueErrors = new Set<unknown>([1265, 1366, 1526, 3819]);
 
@@ -62,5 +63,6 @@ function kindOf(field: FieldPacket): ColumnKind {
   const { columnType = -1 } = field;
   if (timeTypes.has(columnType)) return 'time';
   if (numberTypes.has(columnType)) return 'number';
-  return columnType === jsonType || readField(field, 'extendedFormat') === 'json' ? 'json' : 'other';
+  if (columnType === jsonType || readField(field, 'extendedFormat') === 'json') return 'json';
+  return field.characterSet === binaryCharacterSet ? 'binary' : 'other';
 }

@@ -23,6 +23,7 @@ export async function loadPostgresql(): Promise<Dialect> {
     ...[DATE, TIMESTAMP, TIMESTAMPTZ].map((type) => [type, 'time'] as const),
     ...[json, JSONB].map((type) => [type, 'json'] as const),
     ...[INT2, INT4, INT8, FLOAT4, FLOAT8, NUMERIC].map((type) => [type, 'number'] as const),
+    [pg.types.builtins.BYTEA, 'binary'],
   ]);
   return {
     defaultPort: 5432,

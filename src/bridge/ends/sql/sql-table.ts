@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { isBytes } from '../../../core/data.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
 import { toJson } from '../../../core/plain-json.js';
@@ -110,7 +111,7 @@ export class SqlTable {
     if (kind === 'json') return toJson(value);
     if (typeof value === 'boolean') return kind === 'number' ? Number(value) : value;
     if (typeof value === 'number' && Number.isFinite(value)) return value;
-    return isBytes(value) ? toBuffer(value) : valueToText(value);
+    return isBytes(value) ? bytesToCell(toBuffer(value), kind) : valueToText(value);
   }
 
   /** PostgreSQL does not change a row twice in one statement. */
@@ -120,6 +121,13 @@ export class SqlTable {
       ? rows
       : [...new Map(rows.map((row) => [toJson(places.map((at) => row[at])), row])).values()];
   }
+}
+
+/** Both databases would read the bytes of the text `21.5` as a binary number. */
+function bytesToCell(bytes: Buffer, kind: ColumnKind | undefined): Cell {
+  if (kind === 'binary') return bytes;
+  if (isUtf8(bytes)) return bytes.toString();
+  throw new ClusterError('invalid-value', 'bytes that are no text need a column of a binary type');
 }
 
 function escapedBytesMax(cell: Cell): number {
