@@ -73,7 +73,9 @@ export class Forwards {
     if (match === undefined) throw new Error('no forward matches its topic any more');
     const { sequence, timeMs } = record;
     const id =
-      (kind === 'sent' ? record.headers[idHeader] : undefined) ?? record.id ?? `${origin}-${timeMs}-${sequence}`;
+      (kind === 'sent' ? findGivenId(record.headers, index) : undefined) ??
+      record.id ??
+      `${origin}-${timeMs}-${sequence}`;
     const { route, forward } = match;
     const event = toEvent(record, match, id);
     const { topic, key, headers } = addressOf(match, event, origin);
@@ -113,6 +115,24 @@ export function toEvent(
 export function keyOf(forward: Forward, event: BusEvent): string {
   const key = forward.key === undefined ? event.topic : forward.key(event);
   return typeof key === 'string' ? key : toJson(key);
+}
+
+/** Each forward needs its own id, or a server would drop the second message as a repetition. */
+function findGivenId(headers: Texts, index: number): string | undefined {
+  const id = headers[idHeader];
+  return id === undefined || index === 0 ? id : `${id}#${index + 1}`;
+}
+
+/** About how much memory a value takes. */
+export function estimateBytes(value: unknown): number {
+  if (typeof value === 'string') return value.length;
+  if (typeof value !== 'object' || value === null) return 8;
+  if (ArrayBuffer.isView(value)) return value.byteLength;
+  let bytes = 16;
+  for (const part of value instanceof Map || value instanceof Set ? value : Object.values(value)) {
+    bytes += 8 + estimateBytes(part);
+  }
+  return bytes;
 }
 
 function addressOf(match: Match, event: BusEvent, origin: string): Address {

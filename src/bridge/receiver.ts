@@ -11,6 +11,7 @@ import {
   routeMarkToText,
   withoutHeaders,
 } from '../protocol/bridge/marks.js';
+import { valueBytesMax } from '../protocol/log/record-writer.js';
 import type { ReceivedMessage } from '../spi/bridge.js';
 import type { BusEvent, PublishOptions, Receipt } from '../spi/bus.js';
 import type { StreamEvent } from '../spi/streams.js';
@@ -24,6 +25,9 @@ import { pause } from './timing.js';
 const togetherMax = 256;
 /** Ids in each of two generations. */
 const idsMax = 50_000;
+/** What a record of the dead letters can hold, with room for our marks. A letter that does not fit would stop its subscription for ever. */
+const letterHeadersBytesMax = 32 * 1024;
+const letterBytesMax = valueBytesMax - 1024;
 const topicHeader = 'scalebus-remote-topic';
 
 /** Publishes the messages of subscriptions on the bus. */
@@ -146,15 +150,23 @@ export class Receiver {
     const { self, name, received } = this.#parts;
     const { key, route, topic, payload } = message;
     // The message may be here because of its headers.
+    let bytes = 0;
     const kept = Object.entries(headersOf(message))
-      .filter((pair) => pair.every(fits))
+      .filter((pair) => pair.every(fits) && (bytes += utf8Length(pair.join(''))) <= letterHeadersBytesMax)
       .slice(0, headersMax - 1);
-    const mark = routeMarkToText({ kind: 'received', index: route, waiter: '' });
+    // Without a route, a replay does not publish it.
+    const isCut = payload.length > letterBytesMax;
+    const mark = routeMarkToText({ kind: 'received', index: isCut ? -1 : route, waiter: '' });
     const headers = { ...Object.fromEntries(kept), [routeHeader]: mark, [topicHeader]: topic.slice(0, 2048) };
-    const letter = { topic: `/bridge/${name}/received`, value: payload, source: self, headers };
+    const letter = {
+      topic: `/bridge/${name}/received`,
+      value: isCut ? payload.subarray(0, 1024) : payload,
+      source: self,
+      headers,
+    };
     await this.#dead.add(
       key !== undefined && fits(key) ? { ...letter, key } : letter,
-      this.#file.secrets.describe(error),
+      this.#file.secrets.describe(error) + (isCut ? `; only the beginning of its ${payload.length} bytes is kept` : ''),
     );
     received.dead += 1;
   }

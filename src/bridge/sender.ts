@@ -7,7 +7,7 @@ import type { StreamEvent } from '../spi/streams.js';
 import type { BridgeParts, QueueHome, Receipt } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
-import { Forwards, type Outgoing } from './forwards.js';
+import { estimateBytes, Forwards, type Outgoing } from './forwards.js';
 import type { ServerLinks } from './server-links.js';
 import { Alarm, pause } from './timing.js';
 
@@ -106,13 +106,31 @@ export class Sender {
     const { sequence } = record;
     try {
       const message = this.#forwards.toMessage(record, this.#origin);
+      const keptBytes = message.value === record.value ? 0 : estimateBytes(record.value);
       this.window.add(
         nowMs,
-        { sequence, key: message.key, bytes: message.payload.length, attempts: 0, stage: 'new', record, message },
+        {
+          sequence,
+          key: message.key,
+          bytes: message.payload.length,
+          keptBytes,
+          attempts: 0,
+          stage: 'new',
+          record,
+          message,
+        },
         true,
       );
     } catch (error) {
-      const item: Outgoing = { sequence, key: '', bytes: 4096, attempts: 0, stage: 'new', record, message: undefined };
+      const item: Outgoing = {
+        sequence,
+        key: '',
+        bytes: 4096 + estimateBytes(record.value),
+        attempts: 0,
+        stage: 'new',
+        record,
+        message: undefined,
+      };
       this.window.add(nowMs, item, false);
       void this.#bury({ item, reason: 'mapping', text: this.#file.secrets.describe(error) });
     }

@@ -33,6 +33,7 @@ interface Attempt {
   readonly working: Set<Promise<unknown>>;
   link?: BridgeLink;
   isLeaving?: boolean;
+  hasSent?: boolean;
 }
 
 const closeMs = 1000;
@@ -52,6 +53,8 @@ export class ServerLinks {
     leave: () => void this.#leave(this.#file.sendTimeoutMs),
   };
   #attempt: Attempt | undefined;
+  /** Links that have sent and failed since the last answer. */
+  #failedSenders = 0;
 
   /** Begins to connect. */
   constructor(file: BridgeFile, parts: BridgeParts, user: LinkUser) {
@@ -75,10 +78,12 @@ export class ServerLinks {
     const attempt = must(this.#attempt, 'the attempt of an open link');
     const link = must(attempt.link, 'an open link');
     const send = async (): Promise<void> => {
+      attempt.hasSent = true;
       const sent = link.send(batch);
       const { bus, clock, name } = this.#parts;
       const answer = link.hasDeadlines === true ? sent : within(clock, this.#file.sendTimeoutMs, sent);
       onAnswer(await (bus.tracing === undefined ? answer : traceBatch(bus.tracing, name, batch, answer)));
+      this.#failedSenders = 0;
     };
     this.#watch(attempt, send());
   }
@@ -142,7 +147,10 @@ export class ServerLinks {
       ...this.#describe(attempt.server),
       error,
     });
-    this.failover.failed(this.#parts.clock.now(), error, readField(cause, 'code') === 'deadline-exceeded');
+    if (attempt.hasSent === true) this.#failedSenders += 1;
+    // A server that is slow to fail each batch looks like one that has worked for a while.
+    const isSilent = this.#failedSenders > 1 || readField(cause, 'code') === 'deadline-exceeded';
+    this.failover.failed(this.#parts.clock.now(), error, isSilent);
     attempt.cancel.cancel();
     void this.#close(attempt);
     this.#user.onClosed();

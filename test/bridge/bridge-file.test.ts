@@ -39,6 +39,14 @@ describe('a bridge file', function () {
     it(`refuses ${text}`, () => assert.rejects(read(text), { code: 'invalid-options', message }));
   }
 
+  it('names a webhook without the token in its path', async () => {
+    const { servers, secrets } = await read(`server: https://t0/hooks/${'a1'.repeat(12)}?x=1`);
+    assert.deepEqual(
+      [servers[0]?.label, secrets.describe(`no ${'a1'.repeat(12)}`)],
+      ['https://t0/hooks/***', 'no ***'],
+    );
+  });
+
   it('gives each server its own login, or the common one', async () => {
     const { servers } = await read(
       '{ username: u, password: p, ssl: true, hybrid_servers: [tcp://t0, "tcp://v:a%40b@[::1]:5", { server: tcp://t2, password: q, ssl: false }] }',

@@ -51,6 +51,19 @@ describe('the subscriptions of a bridge', function () {
     assert.equal((await lab.info()).received.published, 2);
   });
 
+  it('go on after messages that are too large for the dead letters', async () => {
+    const { lab, deliver } = await openEcho({ subscription: [{ to: '/in', decode: 'json' }] });
+    const headers = Object.fromEntries(Array.from({ length: 10 }, (_, n) => [`h${n}`, 'x'.repeat(8000)]));
+    await lab.cluster.settle(
+      deliver([
+        { ...message('1'), headers },
+        { ...message('2'), payload: new Uint8Array(2 ** 24) },
+      ]),
+    );
+    assert.equal((await lab.info()).received.dead, 2);
+    assert.match((await lab.deadReasons()).join(), /only the beginning/);
+  });
+
   it('wait for the start of their node', async () => {
     const { lab, deliver } = await openEcho({ subscription: [{ to: '/in' }] });
     const { cluster, node } = lab;

@@ -116,11 +116,17 @@ for (const [type, database] of [
 
     it('reads bytes as a text, except for a binary column', async () => {
       const table = await newTable(`n float8, raw ${type === 'mysql' ? 'blob' : 'bytea'}`);
-      await rig.start({ ...login, forwards: [{ from: '/out/**', table, columns: { n: 'value.n', raw: 'value.raw' } }] });
+      await rig.start({
+        ...login,
+        forwards: [{ from: '/out/**', table, columns: { n: 'value.n', raw: 'value.raw' } }],
+      });
       const raw = Buffer.from([0xff, 0]);
       await rig.send('/out/a', ...['21.5', raw, '12345678'].map((n) => ({ n: Buffer.from(n), raw })));
       await rig.settled(2, 1);
-      assert.deepEqual(await query(`SELECT * FROM ${table} ORDER BY n`), [21.5, 12_345_678].map((n) => ({ n, raw })));
+      assert.deepEqual(
+        await query(`SELECT * FROM ${table} ORDER BY n`),
+        [21.5, 12_345_678].map((n) => ({ n, raw })),
+      );
     });
 
     it('does not fall back to plain text when TLS is asked for', async () => {

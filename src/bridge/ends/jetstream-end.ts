@@ -118,8 +118,7 @@ function waitForGreeting(server: BridgeServer, { cancel }: BridgeContext): Promi
   }).finally(() => socket.destroy());
 }
 
-async function publish(
-session: Session, batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
+async function publish(session: Session, batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
   const { nats, jetstream, connection, context } = session;
   const client = jetstream.jetstream(connection, { timeout: context.sendTimeoutMs });
   const outcome = new Outcome(batch, context);
@@ -165,17 +164,25 @@ async function toRefusal(session: Session, error: unknown, subject: string): Pro
     return { kind: 'retry', reason: `no stream of JetStream has the subject ${subject}` };
   }
   if (/permissions violation for publish/i.test(reason)) return { kind: 'retry', reason };
-  throw isSilent ? new ClusterError('deadline-exceeded', `no answer within ${session.context.sendTimeoutMs} ms`) : error;
+  throw isSilent
+    ? new ClusterError('deadline-exceeded', `no answer within ${session.context.sendTimeoutMs} ms`)
+    : error;
 }
 
 /** While a plain subscriber listens to a subject without a stream, a message gets no answer at all. */
 async function hasNoStream({ jetstream, connection, context }: Session, subject: string): Promise<boolean> {
   const manager = await jetstream.jetstreamManager(connection, { checkAPI: false, timeout: context.connectTimeoutMs });
-  return manager.streams.find(subject).then(() => false, (error: unknown) => readField(error, 'name') === 'StreamNotFoundError');
+  return manager.streams.find(subject).then(
+    () => false,
+    (error: unknown) => readField(error, 'name') === 'StreamNotFoundError',
+  );
 }
 
 /** The server is told that the messages in this set are still being handled. Otherwise it would repeat all that wait for a slow handler. */
-function trackWaiting({ connection, context: { clock, cancel } }: Session, ackWaitNs = ackWaitMs * 1e6): Set<JetStream.JsMsg> {
+function trackWaiting(
+  { connection, context: { clock, cancel } }: Session,
+  ackWaitNs = ackWaitMs * 1e6,
+): Set<JetStream.JsMsg> {
   const waiting = new Set<JetStream.JsMsg>();
   const renew = (): void => {
     if (connection.isClosed()) return;
@@ -216,7 +223,8 @@ async function consume(
       waiting.add(message);
       const delivered = deliver([toMessage(source.route, message)])
         .then(() => message.ack())
-        .catch(context.onLost).finally(() => waiting.delete(message));
+        .catch(context.onLost)
+        .finally(() => waiting.delete(message));
       // A consumer that the user has made may have no limit.
       if (waiting.size > unconfirmedMax) await delivered;
     }

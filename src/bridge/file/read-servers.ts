@@ -4,7 +4,7 @@ import type { SecretKeeper } from './secret-keeper.js';
 
 /** A server of a bridge file. */
 export interface ServerEntry extends Pick<BridgeServer, 'url' | 'scheme'> {
-  /** Its address for people, without the query, which may hold a token. */
+  /** Its address for people, without the query and the long parts of an HTTP path, which may be tokens. */
   readonly label: string;
   /** Reads the current secrets. */
   open(isTlsScheme: boolean): Promise<BridgeServer>;
@@ -49,7 +49,10 @@ function readServer(fields: Fields, common: Login, secrets: SecretKeeper): Serve
     const tls = (await (own.tls ?? common.tls)?.()) ?? (isTlsScheme ? { rejectUnauthorized: true } : undefined);
     return { ...address, username: await read('username'), password: await read('password'), tls };
   };
-  return { url, scheme, label: url.replace(/\?.*/, ''), open };
+  const path = address.path.replace(/\?.*/, '');
+  const tokens = scheme.startsWith('http') ? path.split('/').filter(({ length }) => length >= 20) : [];
+  const label = tokens.reduce((text, token) => text.replace(secrets.keep(token), '***'), url.replace(/\?.*/, ''));
+  return { url, scheme, label, open };
 }
 
 /** Its errors do not quote the address, which may hold a password. */

@@ -1,3 +1,4 @@
+import { utf8Length } from '../../core/text.js';
 import { idHeader } from '../../protocol/bridge/marks.js';
 import type { ClientMachine } from '../../protocol/mqtt/client/client-machine.js';
 import { type ClientMessage, serverCodeToText } from '../../protocol/mqtt/client/client-packets.js';
@@ -115,12 +116,12 @@ export class MqttOutbox {
     }
     const { topic, payload, headers, id, route, timeMs } = message;
     let properties = this.#findProperties(message);
-    if (properties === undefined) return 'MQTT does not allow this topic';
+    if (properties === undefined) return 'MQTT does not allow this topic, or a header is longer than 65535 bytes';
     const expiry = headers['mqtt-expiry-ms'];
     if (expiry !== undefined) {
       const leftMs = Number(expiry) - (wallMs - timeMs);
       if (leftMs <= 0) return 'the message has expired in the queue';
-      if (leftMs > 0) properties = { ...properties, messageExpiry: Math.ceil(leftMs / 1000) };
+      if (leftMs > 0) properties = { ...properties, messageExpiry: Math.min(0xffff_ffff, Math.ceil(leftMs / 1000)) };
     }
     const flags = this.#settings.forwards[route];
     return {
@@ -136,7 +137,7 @@ export class MqttOutbox {
   #findProperties({ topic, headers }: BridgeMessage): Properties | undefined {
     const known = this.#checked.get(headers);
     if (known?.topic === topic) return known.properties;
-    if (!isTopic(topic)) return undefined;
+    if (!isTopic(topic) || Object.values(headers).some((text) => utf8Length(text) > 0xffff)) return undefined;
     const found = headersToProperties(headers) ?? {};
     // The ordered list of the publisher does not have what bridges have added.
     const listed = (found.userProperties ?? []).filter(([name]) => !name.startsWith('scalebus-'));

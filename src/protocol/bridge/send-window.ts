@@ -18,6 +18,8 @@ export interface WindowItem {
   readonly sequence: number;
   readonly key: string;
   readonly bytes: number;
+  /** Memory that it holds beside what is sent, such as its value before the mapping. */
+  readonly keptBytes?: number;
   attempts: number;
   stage: 'new' | 'sent' | 'finished';
 }
@@ -93,7 +95,7 @@ export class SendWindow<Item extends WindowItem> {
     if (this.#items.length > 2 * this.#size + 1000) this.#forgetFinished();
     this.#items.push(item);
     this.#size += 1;
-    this.#bytes += item.bytes;
+    this.#bytes += item.bytes + (item.keptBytes ?? 0);
     if (!canBeSent) return;
     if (this.#readyCount === 0) this.#readySinceMs = nowMs;
     this.#ready.push(item);
@@ -260,7 +262,7 @@ export class SendWindow<Item extends WindowItem> {
   #finish(item: Item): void {
     item.stage = 'finished';
     this.#size -= 1;
-    this.#bytes -= item.bytes;
+    this.#bytes -= item.bytes + (item.keptBytes ?? 0);
   }
 
   #forgetFinished(): void {

@@ -115,7 +115,7 @@ export function showResource({ id, source }: StoredResource): string {
       const names = path.flatMap((node) => (isPair(node) ? [String(node.key)] : [])).join('.');
       // The key of a forward is an expression too.
       const hasSecretName = secretName.test(names) && names !== 'forwards.key';
-      if (!hasSecretName && !urlWithPassword.test(value.source ?? '')) return;
+      if (!hasSecretName && ![urlWithPassword, urlWithToken].some((url) => url.test(value.source ?? ''))) return;
       const [start, end] = value.range;
       text += `${source.slice(done, start)}!hidden secret${source[end - 1] === '\n' ? '\n' : ''}`;
       done = end;
@@ -125,4 +125,5 @@ export function showResource({ id, source }: StoredResource): string {
 }
 
 const secretName = /(?:key|password|passwordHash|passphrase|secret|token|authorization|credentials)$/i;
+const urlWithToken = /^nats:\/\/[^/]*@|^https?:\/\/[^?]*[?&](?:sig|code)=/i;
 const urlWithPassword = /^[\w:+-]{1,30}\/\/(?:[^/:]*:[^@]*@|.*[?&](?:p|[\w-]{0,30}(?:key|password|secret|token))=)/i;

@@ -59,7 +59,10 @@ describe('the outcome of a batch', () => {
     const outcome = new Outcome(batch, { clock: { now: () => nowMs } as Clock, sendTimeoutMs: 100 });
     const store = (): Promise<undefined> => Promise.resolve(void (nowMs += 40));
     for (const item of outcome.encode(({ key }) => key)) await outcome.send([item], store);
-    assert.deepEqual(outcome.failures().map(({ index, kind }) => [index, kind]), [[2, 'retry']]);
+    assert.deepEqual(
+      outcome.failures().map(({ index, kind }) => [index, kind]),
+      [[2, 'retry']],
+    );
   });
 
   it('ends the search before the deadline, and has the rest sent again', async () => {

@@ -43,6 +43,17 @@ function open() {
 }
 
 describe('the MQTT client', () => {
+  it('tells a server that refuses the client from one that closes because of a message', () => {
+    for (const [reasonCode, kind] of [
+      [0x97, 'refused'],
+      [0x95, 'closed'],
+    ] as const) {
+      const { machine, seen } = open();
+      machine.receive(0, Buffer.concat([connack, encode({ cmd: 'disconnect', reasonCode })]));
+      assert.equal(seen.at(-1), `failed ${kind}`);
+    }
+  });
+
   it('follows the terms of the server, and writes what another parser reads', () => {
     const { machine } = open();
     machine.receive(0, connack);

@@ -39,6 +39,8 @@ export interface ClientEffects<Token> {
 
 /** A large message gets the time that it needs on a line of 64 kbit/s. */
 const slowBytesPerMs = 8;
+/** Reasons for a DISCONNECT that no single message causes: busy, shutdown, keep-alive, take-over, rates, quota, administrator, move, time limit. */
+const clientRefusals: ReadonlySet<number> = new Set([0x89, 0x8b, 0x8d, 0x8e, 0x96, 0x97, 0x98, 0x9c, 0x9d, 0x9f, 0xa0]);
 
 /**
  * One connection of an MQTT client. The driver writes `takeOutput()` after its calls, and calls `tick` at `nextMs`. It publishes at QoS 0 and 1:
@@ -186,7 +188,10 @@ export class ClientMachine<Token> {
     else if (packet.kind === 'pingresp') this.#pings = Math.max(0, this.#pings - 1);
     else if (packet.kind === 'pubrel') this.#output.bytes(writeAcknowledgement('pubcomp', packet.packetId));
     else if (packet.kind === 'disconnect') {
-      this.#fail('closed', `the server disconnects: ${serverCodeToText(packet.code)}`);
+      this.#fail(
+        clientRefusals.has(packet.code) ? 'refused' : 'closed',
+        `the server disconnects: ${serverCodeToText(packet.code)}`,
+      );
     } else if (packet.kind === 'suback' && this.#subscribing.delete(packet.packetId)) {
       this.#effects.subscribed(packet.packetId, packet.codes);
     } else this.#failProtocol();
