@@ -123,7 +123,7 @@ export class SqlTable {
   }
 }
 
-/** Both databases would read the bytes of the text `21.5` as a binary number. */
+/** PostgreSQL would read the bytes of the text `21.5` as a binary number. */
 function bytesToCell(bytes: Buffer, kind: ColumnKind | undefined): Cell {
   if (kind === 'binary') return bytes;
   if (isUtf8(bytes)) return bytes.toString();
