@@ -78,6 +78,8 @@ describe('devices on the port of an MQTT broker', function devices() {
       await answerTo({ cmd: 'subscribe', messageId: 1, subscriptions });
       for (const text of ['1', '2']) node.bus.publish('/mqtt/news', text, { headers: { 'mqtt-qos': '1' } });
       let open = await answerTo();
+      // A command whose caller has given up is never sent.
+      await assert.rejects(node.devices.command('room/r1', 'late', 1, { timeoutMs: 20 }), /was not sent/);
       const command = codeOf(node.bus.request(fan, 1));
       const topics: string[] = [];
       while (topics.length < 2) {

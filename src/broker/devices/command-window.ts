@@ -2,6 +2,8 @@ import { ClusterError } from '../../core/errors.js';
 import { packetIdMax } from '../../protocol/mqtt/session.js';
 
 interface Command {
+  /** Identifies the command for `withdraw`. */
+  readonly key: object;
   /** Sends the packet. Returns false if it is too large for the client. */
   readonly write: (packetId: number) => boolean;
   readonly resolve: () => void;
@@ -23,14 +25,24 @@ export class CommandWindow {
   }
 
   /** Resolves when the client has acknowledged the command. */
-  send(write: Command['write']): Promise<void> {
+  send(key: object, write: Command['write']): Promise<void> {
     if (this.#waiting.length >= waitingMax) {
       return Promise.reject(new ClusterError('overloaded', 'the client does not acknowledge its commands'));
     }
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ write, resolve, reject });
+      this.#waiting.push({ key, write, resolve, reject });
       this.proceed();
     });
+  }
+
+  /** Removes a command that was not sent yet. Says whether there was one. */
+  withdraw(key: object): boolean {
+    const index = this.#waiting.findIndex((command) => command.key === key);
+    if (index < 0) return false;
+    this.#waiting
+      .splice(index, 1)[0]
+      ?.reject(new ClusterError('unavailable', 'the client had no room for the command'));
+    return true;
   }
 
   onPuback(packetId: number, code: number): void {

@@ -81,7 +81,8 @@ export class DeviceView implements DeviceClient {
     this.#handlers = handlers;
   }
 
-  async send({ topic, payload, qos, headers, retain = false, isPushed = false }: TransportMessage): Promise<void> {
+  async send(command: TransportMessage): Promise<void> {
+    const { topic, payload, qos, headers, retain = false, isPushed = false } = command;
     const filters = [...(this.#filters ?? [])].filter(([filter]) => matchesFilter(filter, topic));
     if ((filters.length === 0 && !isPushed) || this.#grant.mayRead?.(topic) === false) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
@@ -104,8 +105,12 @@ export class DeviceView implements DeviceClient {
       return this.#client.publish(delivery, false);
     };
     if (qos > 0 && filters.some(([, filter]) => filter.qos > 0)) {
-      await (this.#window ??= new CommandWindow(() => this.#client.commandsMax)).send(write);
+      await (this.#window ??= new CommandWindow(() => this.#client.commandsMax)).send(command, write);
     } else if (!write(0)) throw commandTooLarge();
+  }
+
+  withdraw(command: TransportMessage): boolean {
+    return this.#window?.withdraw(command) ?? false;
   }
 
   close(reason: CloseReason): void {
