@@ -280,8 +280,6 @@ export interface DeviceProtocol {
   claimsFilter?(filter: string): boolean;
   /** Writes a command as a message for the client that carries the device. Returns a fault if it cannot carry the name or input. */
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault;
-  /** Reads the credentials of the transport. `undefined`: they do not have the form of this protocol. */
-  login?(attempt: ConnectAttempt): DeviceLogin | undefined;
 }
 
 /** A device that is connected to this node, with the client that carries it. */

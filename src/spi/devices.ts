@@ -198,15 +198,15 @@ export interface DeviceLogEntry {
   readonly text: string;
 }
 
+/** `parent`: the entry of a child must name its parent. `entry`: only if it has secrets or a parent. */
+export type ChildCheck = 'parent' | 'entry';
+
 /** What the gateways of a node tell the cluster. It publishes `online` and `offline`, and answers the command topics. */
 export interface DeviceHost {
   /** A gateway starts. It calls the returned function when it stops. */
   open(): Unlisten;
-  /**
-   * Says whether a device may come online; at once if its product accepts every device. With `needsParent`, its entry must name `via` as its
-   * parent. Logs a refusal. Never rejects.
-   */
-  admit(device: DeviceRef, via?: DeviceRef, needsParent?: boolean): DeviceVerdict | Promise<DeviceVerdict>;
+  /** Says whether a device may come online; at once if its product accepts every device and there is no `check`. Logs a refusal. Never rejects. */
+  admit(device: DeviceRef, via?: DeviceRef, check?: ChildCheck): DeviceVerdict | Promise<DeviceVerdict>;
   /** Checks a login with the secrets of a device. Logs a refusal. Never rejects. */
   login(device: DeviceRef, verify: (secrets: Readonly<Record<string, string>>) => boolean): Promise<DeviceVerdict>;
   /** The device is online at this node. A second call replaces the port, without `drop`; the earlier handle then does nothing. */

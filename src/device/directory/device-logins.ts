@@ -67,7 +67,7 @@ export class DeviceLogins {
     if (verify === undefined) return undefined;
     if (secrets === undefined) return isOpen ? undefined : ['not-authorized', 'it has no secret'];
     try {
-      return verify(secrets) ? undefined : ['bad-credentials', 'its secret is wrong'];
+      return isTrue(verify(secrets)) ? undefined : ['bad-credentials', 'its secret is wrong'];
     } catch (error) {
       this.#context.logger.warn('a device protocol failed to check a login', { error });
       return ['bad-credentials', 'its protocol failed to check the login'];
@@ -87,4 +87,12 @@ export class DeviceLogins {
     const isAccepted = this.#policyFor(applicant).ifUnreachable === 'accept';
     return isAccepted ? undefined : ['unavailable', 'its record is out of reach'];
   }
+}
+
+/** Only `true` is a proof. A promise is none, whatever it resolves with. */
+function isTrue(answer: unknown): boolean {
+  if (!(answer instanceof Promise)) return answer === true;
+  // The error below is the report. A rejection without a handler would end the process.
+  void Promise.allSettled([answer]);
+  throw new TypeError('verify must not be async');
 }

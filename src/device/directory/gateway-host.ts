@@ -9,6 +9,7 @@ import type { BusEvent, BusSubscription } from '../../spi/bus.js';
 import type { DeviceRef } from '../../spi/device.js';
 import type {
   AttachedDevice,
+  ChildCheck,
   DeviceCommandOutcome,
   DeviceHost,
   DeviceLogEntry,
@@ -61,11 +62,13 @@ export class GatewayHost implements DeviceHost {
     };
   }
 
-  admit(device: DeviceRef, via?: DeviceRef, needsParent = false): DeviceVerdict | Promise<DeviceVerdict> {
+  admit(device: DeviceRef, via?: DeviceRef, check?: ChildCheck): DeviceVerdict | Promise<DeviceVerdict> {
     if (findName(device) === undefined) return 'not-authorized';
     const policy = this.#context.products.find(device.product)?.model;
     const isOpen = policy === undefined || ((policy.ifUnknown ?? 'accept') === 'accept' && via === undefined);
-    return isOpen && !needsParent ? 'admitted' : this.#logins.decide({ device, via, needsParent });
+    return isOpen && check === undefined
+      ? 'admitted'
+      : this.#logins.decide({ device, via, needsParent: check === 'parent' });
   }
 
   login(device: DeviceRef, verify: (secrets: Readonly<Record<string, string>>) => boolean): Promise<DeviceVerdict> {

@@ -15,7 +15,7 @@ import type {
   SubscribeOutcome,
   TransportMessage,
 } from '../../spi/device.js';
-import type { DeviceHost, DeviceVerdict } from '../../spi/devices.js';
+import type { ChildCheck, DeviceHost, DeviceVerdict } from '../../spi/devices.js';
 import type { Products } from '../../spi/product.js';
 import type { DeviceCommands } from './device-commands.js';
 import { checkByModel, type DevicePublisher } from './device-publisher.js';
@@ -56,6 +56,7 @@ export class DeviceInbox {
   /** The end of the last message that later ones must wait for. */
   #tail: Promise<MessageOutcome> | undefined;
   #waiting = 0;
+  #waitingBytes = 0;
   /** How often the directory was asked. */
   #admissions = 0;
   #isClosed = false;
@@ -121,15 +122,22 @@ export class DeviceInbox {
   }
 
   #enqueue(tail: Promise<MessageOutcome>, message: TransportMessage): Outcome {
-    if (this.#waiting >= waitingMax) return this.#refuse(message, 'overloaded', 'too many of its messages wait');
+    if (this.#waiting >= waitingMax && this.#waitingBytes >= waitingBytesMax) {
+      return this.#refuse(message, 'overloaded', 'too many of its messages wait');
+    }
     const kept = { ...message, payload: Uint8Array.from(message.payload) };
-    return this.#hold(tail.then(() => this.#read(kept)));
+    return this.#hold(
+      tail.then(() => this.#read(kept)),
+      kept.topic.length + kept.payload.length + waitingCostBytes,
+    );
   }
 
-  #hold(work: Promise<MessageOutcome>): Promise<MessageOutcome> {
+  #hold(work: Promise<MessageOutcome>, bytes = 0): Promise<MessageOutcome> {
     this.#waiting += 1;
+    this.#waitingBytes += bytes;
     this.#tail = work.finally(() => {
       this.#waiting -= 1;
+      this.#waitingBytes -= bytes;
       if (this.#waiting === 0) this.#tail = undefined;
     });
     return this.#tail;
@@ -235,9 +243,15 @@ export class DeviceInbox {
     const own = (parent: DeviceVerdict): DeviceVerdict | Promise<DeviceVerdict> =>
       parent !== 'admitted' || session?.client === this.#client
         ? parent
-        : host.admit(device, via, via !== undefined && (this.#isProven || !this.#client.allows(device)));
+        : host.admit(device, via, via && this.#findChildCheck(device));
     const parent = via === undefined ? 'admitted' : this.#admit({ device: via });
     return typeof parent === 'string' ? own(parent) : parent.then(own);
+  }
+
+  #findChildCheck(child: DeviceRef): ChildCheck | undefined {
+    if (this.#isProven || !this.#client.allows(child)) return 'parent';
+    // A login without a secret must not be a way around the secret of another device.
+    return this.#identity === undefined ? undefined : 'entry';
   }
 
   #onVerdict(verdict: DeviceVerdict | Promise<DeviceVerdict>, item: DeviceItem, message: TransportMessage): Outcome {
@@ -332,7 +346,11 @@ export class DeviceInbox {
   }
 }
 
-const waitingMax = 64;
+/** More than a broker reads from one client before it waits. Further messages may wait while they are small. */
+const waitingMax = 128;
+const waitingBytesMax = 1_048_576;
+/** About the memory of a waiting message without its topic and payload. */
+const waitingCostBytes = 1024;
 
 function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
   return before !== 'taken' || next === 'no-subscribers' ? before : next;

@@ -1,4 +1,5 @@
 import { isBytes } from '../../core/data.js';
+import { isPlainObject } from '../../core/data.js';
 import { textToBytes } from '../../core/text.js';
 import type { FrameMessage } from '../../spi/device-definition.js';
 import type { DecodedItem, DeviceOrigin, DeviceRef, TransportMessage } from '../../spi/device.js';
@@ -18,8 +19,8 @@ export function addItems(items: DecodedItem[], message: FrameMessage, product: s
   if (origin !== undefined) {
     const before = items.length;
     if (login !== undefined) {
-      if (!speaker.isPooled) speaker.device = origin.device;
       items.push(toLogin(origin.device, login === true ? {} : login));
+      if (!speaker.isPooled) speaker.device = origin.device;
     }
     addContent(items, message, origin);
     if (message.online === false) items.push({ kind: 'offline', ...origin });
@@ -95,14 +96,27 @@ function toName(field: string, value: unknown): string {
   throw new TypeError(`${field} must be a whole number, or a text of 1 to 64 characters`);
 }
 
-function toLogin(device: DeviceRef, { secret, verify, refusal }: Extract<FrameMessage['login'], object>): DecodedItem {
+function toLogin(device: DeviceRef, login: Extract<FrameMessage['login'], object>): DecodedItem {
+  checkLogin(login);
+  const { secret, verify, refusal } = login;
+  // A device that leaves out its secret must not get further than one with a wrong secret.
+  const needsProof = 'secret' in login || 'verify' in login;
   return {
     kind: 'login',
     device,
-    secret,
+    secret: needsProof && verify === undefined ? (secret ?? '') : secret,
     verify,
     refusal: refusal === undefined ? undefined : frameToMessage(refusal, ''),
   };
+}
+
+const loginFields: ReadonlySet<string> = new Set(['secret', 'verify', 'refusal']);
+
+/** `false`, a promise or a misspelled field must not count as a login without a secret. */
+function checkLogin(login: unknown): void {
+  const isObject = typeof login === 'object' && login !== null && isPlainObject(login);
+  if (isObject && Object.keys(login).every((name) => loginFields.has(name))) return;
+  throw new TypeError('login must be true, or { secret, verify, refusal }');
 }
 
 function addContent(

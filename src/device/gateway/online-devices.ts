@@ -29,6 +29,9 @@ export interface OnlineDevice {
   readonly attached: AttachedDevice;
 }
 
+/** Shared by all gateways, because an MQTT client may report for a device that another gateway of the node carries. */
+const allStates = new WeakMap<DeviceSession, OnlineDevice>();
+
 /** The devices that a gateway's clients carry. It keeps the session table and the node's device host in step. */
 export class OnlineDevices {
   readonly #deps: OnlineDevicesDeps;
@@ -80,7 +83,7 @@ export class OnlineDevices {
 
   /** A device has sent something. */
   heard(session: DeviceSession, origin: DeviceOrigin): void {
-    const state = this.#states.get(session);
+    const state = this.find(session);
     const { via } = origin;
     if (state === undefined) return;
     if (via === undefined || (via.id === state.via?.id && via.product === state.via.product)) state.attached.heard();
@@ -92,9 +95,9 @@ export class OnlineDevices {
     this.#close(session, 'reported');
   }
 
-  /** What is kept for a device; `undefined` if another gateway of this node carries it. */
+  /** What is kept for a device, whichever gateway of this node carries it. */
   find(session: DeviceSession): OnlineDevice | undefined {
-    return this.#states.get(session);
+    return this.#states.get(session) ?? allStates.get(session);
   }
 
   #onSession(event: SessionEvent): void {
@@ -120,7 +123,9 @@ export class OnlineDevices {
     });
     // A subscriber of `online` may have ended the session already.
     if (this.#deps.sessions.find(device) !== session) return attached.close('lost');
-    this.#states.set(session, { attached, via, reportTopic: reportTopic(device), orderKey: orderKeyOf(device) });
+    const state = { attached, via, reportTopic: reportTopic(device), orderKey: orderKeyOf(device) };
+    this.#states.set(session, state);
+    allStates.set(session, state);
   }
 
   #close(session: DeviceSession, reason: string): void {

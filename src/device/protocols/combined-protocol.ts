@@ -1,10 +1,8 @@
 import type {
-  ConnectAttempt,
   Decoded,
   DeviceClient,
   DeviceCommand,
   DeviceFault,
-  DeviceLogin,
   DeviceProtocol,
   DeviceRef,
   EncodedCommand,
@@ -73,10 +71,6 @@ export class CombinedProtocol implements DeviceProtocol {
         why: 'the device has sent no message that shows its protocol',
       }
     );
-  }
-
-  login(attempt: ConnectAttempt): DeviceLogin | undefined {
-    return this.#protocols.map((protocol) => protocol.login?.(attempt)).find((login) => login !== undefined);
   }
 
   #remember(client: DeviceClient, { product, id }: DeviceRef, protocol: DeviceProtocol): void {

@@ -83,6 +83,20 @@ describe('the device directory', () => {
     });
   }
 
+  it('keeps a burst of messages while it admits their device, within a limit', async () => {
+    const { fleet, cluster, node } = await startFleet({ policy: { ifUnknown: 'register' } });
+    const reports = watchTopics(node, '/device/*/*/message/**');
+    for (const [name, text, kept] of [
+      ['p/small', '', 200],
+      ['p/large', 'x'.repeat(10_000), 128],
+    ] as const) {
+      const device = fleet.connect('n1', name);
+      for (let count = 0; count < 200; count += 1) device.say('report', { text });
+      await cluster.pass(1000);
+      assert.equal(reports.splice(0).length, kept);
+    }
+  });
+
   for (const ifUnreachable of ['refuse', 'accept'] as const) {
     it(`lets known devices in without a majority; where the record is missing: ${ifUnreachable}`, async () => {
       const { cluster, devices } = await startFleet({ policy: { ifUnknown: 'refuse', ifUnreachable } });

@@ -15,7 +15,7 @@ const lines = defineDeviceProtocol({
   frame: { delimiter: '\n' },
   decode: (_, { text }) => {
     const [word, ...rest] = text.split(' ');
-    if (word === 'I') return { device: rest[0] ?? '', login: { secret: rest[1] } };
+    if (word === 'I') return { device: rest[0] ?? '', login: rest[1] === undefined || { secret: rest[1] } };
     if (word === 'OK') return { reply: { output: rest.join('') } };
     return rest.map((child) => ({ device: child, via: true, properties: { word } }));
   },

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { defineDeviceProtocol } from '../../../src/device/gateway/define-device-protocol.js';
+import type { FrameMessage } from '../../../src/spi/device-definition.js';
+import { Site } from './site.js';
+
+/** Each line is a login and a report of its first word, and a report of each further word as a child. */
+async function send(login: unknown, line: string): Promise<[isClosed: boolean, reports: string[]]> {
+  const protocol = defineDeviceProtocol({
+    product: 'p',
+    needsLogin: true,
+    frame: { delimiter: '\n' },
+    decode: (_, { text }) =>
+      text
+        .split(' ')
+        .map(
+          (device, index) => ({ device, properties: {}, ...(index === 0 ? { login } : { via: true }) }) as FrameMessage,
+        ),
+  });
+  const site = await Site.open();
+  await site.listen({ listen: 'tcp://a:7000', protocol });
+  await site.settle(site.node('a').devices.put('p/known', { secrets: { password: 'pw' } }));
+  const peer = await (await site.dial()).say(`${line}\n`);
+  return [peer.isClosed, site.reports];
+}
+
+describe('the login of a device protocol', function suite() {
+  this.timeout(120_000);
+
+  for (const [title, login, device] of [
+    ['false', false, 'new'],
+    ['a secret that the device left out', { secret: undefined }, 'new'],
+    ['a misspelled field', { password: 'x' }, 'new'],
+    ['an async verify', { verify: async () => false }, 'known'],
+  ] as const) {
+    it(`is refused with ${title}`, async () => {
+      assert.deepEqual(await send(login, device), [true, []]);
+    });
+  }
+
+  it('is accepted if verify returns true', async () => {
+    assert.deepEqual(await send({ verify: () => true }, 'known'), [false, ['known {}']]);
+  });
+
+  it('without a secret cannot carry a device that has one', async () => {
+    assert.deepEqual(await send(true, 'new known child'), [false, ['new {}', 'child {}']]);
+  });
+});
