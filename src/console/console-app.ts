@@ -30,11 +30,14 @@ export interface ConsoleParts extends GuardParts {
 
 /** Between two checks that the viewer of live data is still logged in. */
 const recheckMs = 10_000;
+/** One account must not take all places for live data. */
+const viewersOfUserMax = 25;
 
 /** Answers the HTTP requests of the console. It knows no socket. */
 export class ConsoleApp {
   readonly guard: RequestGuard;
   readonly #parts: ConsoleParts;
+  readonly #viewers = new Set<Caller>();
 
   constructor(parts: ConsoleParts) {
     this.#parts = parts;
@@ -98,7 +101,7 @@ export class ConsoleApp {
       return { ...refusal(405, `${path} takes ${allowed}`), headers: { allow: allowed } };
     }
     const answer = await this.#run(found, request, caller);
-    return 'run' in answer ? this.#whileAdmitted(answer, request) : answer;
+    return 'run' in answer ? this.#whileAdmitted(answer, request, caller) : answer;
   }
 
   async #run({ route, path }: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<Answer> {
@@ -120,7 +123,13 @@ export class ConsoleApp {
   }
 
   /** Ends live data after a logout or a new password. The status is sent already, so an error becomes the event `failed`. */
-  #whileAdmitted({ run }: LiveAnswer, request: ConsoleRequest): LiveAnswer {
+  #whileAdmitted({ run }: LiveAnswer, request: ConsoleRequest, caller: Caller): LiveAnswer {
+    if (
+      caller.account !== undefined &&
+      [...this.#viewers].filter(({ name }) => name === caller.name).length >= viewersOfUserMax
+    ) {
+      throw new ClusterError('overloaded', `${caller.name} has ${viewersOfUserMax} live answers open: close one`);
+    }
     const { clock } = this.#parts;
     return {
       run: async (send, gone) => {
@@ -135,16 +144,18 @@ export class ConsoleApp {
           cancel = clock.setTimer(after(clock.now(), recheckMs), () => {
             this.guard
               .findCaller(request)
-              .then((caller) => (caller === undefined ? fail('the login has ended') : plan()), fail);
+              .then((found) => (caller.isSame(found) ? plan() : fail('the login has ended')), fail);
           });
         };
         gone.listen((reason) => end.cancel(reason));
+        this.#viewers.add(caller);
         plan();
         try {
           await run(send, end);
         } catch (error) {
           fail(error);
         }
+        this.#viewers.delete(caller);
         cancel?.();
       },
     };

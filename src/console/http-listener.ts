@@ -1,5 +1,6 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { CancelSource } from '../core/cancel.js';
+import type { Logger } from '../core/logger.js';
 import type { ConsoleApp } from './console-app.js';
 import { refusal } from './error-answer.js';
 import type { ConsoleRequest, LiveAnswer, PlainAnswer } from './http-message.js';
@@ -28,13 +29,22 @@ const safety: Readonly<Record<string, string>> = {
 /** Connects the console with Node's HTTP server, or with any framework that takes such a function. */
 export class HttpListener {
   readonly #app: ConsoleApp;
+  readonly #logger: Logger;
   readonly #viewers = new Set<ServerResponse>();
 
-  constructor(app: ConsoleApp) {
+  constructor(app: ConsoleApp, logger: Logger) {
+    this.#logger = logger;
     this.#app = app;
   }
 
-  readonly handle: RequestListener = (request, response) => void this.#handle(request, response);
+  readonly handle: RequestListener = (request, response) => {
+    this.#handle(request, response).catch((error: unknown) => {
+      this.#logger.warn('an HTTP request could not be answered', { error });
+      this.#viewers.delete(response);
+      if (!response.headersSent) response.writeHead(500, safety);
+      response.end();
+    });
+  };
 
   /** Ends what would never end by itself. */
   stop(): void {

@@ -1,3 +1,4 @@
+import { findDataFault } from '../core/data.js';
 import { ClusterError } from '../core/errors.js';
 import { bytesToText } from '../core/text.js';
 import type { InvokeOptions } from '../spi/rpc.js';
@@ -114,6 +115,15 @@ export function callOptions(request: ConsoleRequest, node = ''): InvokeOptions {
 
 /** The body as a value; nothing at all is `undefined`. */
 export function readJson({ body }: ConsoleRequest): unknown {
+  const value = parseJson(body);
+  const fault = findDataFault(value);
+  if (fault === undefined) return value;
+  throw new ClusterError('invalid-value', 'the body is nested too deeply, or has a field that cannot be sent', {
+    details: fault,
+  });
+}
+
+function parseJson(body: Uint8Array): unknown {
   if (body.length === 0) return undefined;
   try {
     return JSON.parse(bytesToText(body));

@@ -110,6 +110,11 @@ class ConsoleOnNode implements NodeConsole {
     const server = await (await this.#load()).createServer();
     server.on('request', this.handler).on('upgrade', this.upgrade);
     await bind(server, this.#listen);
+    server.on('error', (error) =>
+      this.#node.parts.logger.warn('the console could not accept a connection: check the limit of open files', {
+        error,
+      }),
+    );
     this.#server = server;
   }
 

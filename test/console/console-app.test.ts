@@ -12,7 +12,10 @@ describe('the console on a simulated clock', function simulated() {
 
   async function start(options: ConsoleOptions) {
     const cluster = new SimCluster(1, ['a']);
-    const { app } = openConsole(await cluster.start('a'), options);
+    const { app } = openConsole(
+      await cluster.start('a', { accounts: { staff: { key: 'the key of the staff', subscribe: ['/a'] } } }),
+      options,
+    );
     const headers = { host: 'localhost', 'content-type': 'application/json', cookie: '' };
     const send = (path: string, more: Partial<ConsoleRequest> = {}): Promise<Answer> =>
       cluster.settle(
@@ -69,6 +72,22 @@ describe('the console on a simulated clock', function simulated() {
     assert.deepEqual([await logIn('anna', 'right'), await logIn('ben', 'right')], [429, 200]);
     await cluster.pass(60_000);
     assert.equal(await logIn('anna', 'right'), 200);
+  });
+
+  it('limits the live answers of an account, and ends them when the user gets another account', async () => {
+    let account = 'staff';
+    const { cluster, send } = await start({ authenticate: () => ({ name: 'carl', account }) });
+    const running: Promise<void>[] = [];
+    for (let count = 0; count < 25; count += 1) {
+      const live = await send('/api/live');
+      assert.ok('run' in live);
+      running.push(live.run(() => true, new CancelSource()));
+    }
+    assert.equal(statusOf(await send('/api/live')), 429);
+    account = 'other';
+    await cluster.settle(Promise.all(running), 11_000);
+    account = 'staff';
+    assert.equal(statusOf(await send('/api/live')), 200);
   });
 
   it('gives up on a login function that never answers', async () => {

@@ -56,6 +56,11 @@ export class Caller {
     return this.account === undefined ? this.allows(right, '*') : this.#access.rightsOf(this.account)[right].length > 0;
   }
 
+  /** Says whether a new check of the login has found the same user with the same source of rights. */
+  isSame(other: Caller | undefined): boolean {
+    return other?.name === this.name && other.account === this.account && other.#mayChange === this.#mayChange;
+  }
+
   areas(right: 'view' | 'manage'): readonly AdminArea[] {
     return adminAreas.filter((area) => this.allows(right, area));
   }

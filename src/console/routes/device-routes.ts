@@ -1,5 +1,7 @@
-import { askService } from '../console-node.js';
+import { readField } from '../../core/errors.js';
+import { askService, type ConsoleNode } from '../console-node.js';
 import { errorToBody, jsonAnswer } from '../error-answer.js';
+import type { PlainAnswer } from '../http-message.js';
 import type { Route, RouteCall } from '../route.js';
 import { callOptions, limitField, optional, required } from '../route-input.js';
 import { forward, type RouteParts } from './route-parts.js';
@@ -83,11 +85,21 @@ export function deviceRoutes({ node }: RouteParts): readonly Route[] {
       path: '/api/devices/put',
       summary: 'Adds a device to the directory, or changes its entry',
       body: { ...one, entry: optional('value', 'labels, settings, secrets, parent, disabled') },
-      run: ask('put'),
+      run: (call) => putDevice(node, call),
     },
     { ...change, path: '/api/devices/kick', summary: 'Disconnects a device', body: one, run: ask('kick') },
     { ...change, path: '/api/devices/remove', summary: 'Forgets a device', body: one, run: ask('remove') },
   ];
+}
+
+/** Commands travel through the parent, so it must be one of the caller's devices too. */
+async function putDevice(node: ConsoleNode, call: RouteCall): Promise<PlainAnswer> {
+  const [parent, scope] = [readField(call.input.all['entry'], 'parent') ?? '', call.caller.deviceScope];
+  const options = callOptions(call.request);
+  if (scope !== undefined && parent !== '') {
+    await askService(node, 'scalebus.devices/get', { device: parent, scope }, options);
+  }
+  return jsonAnswer(await askService(node, 'scalebus.devices/put', inScope(call), options));
 }
 
 function inScope({ input, caller }: RouteCall): unknown {

@@ -66,7 +66,7 @@ export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenCon
     metricsText: () => readGroupMetrics(node),
     page: () => (page ??= loadPage()),
   });
-  const listener = new HttpListener(app);
+  const listener = new HttpListener(app, logger);
   const { origins = [], socketsMax = 10_000 } = options;
   const sockets = new SocketListener({ node, clock, logger, metrics, audit, guard: app.guard, origins, socketsMax });
   const files = new WatchedFiles(node.parts);

@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
 import mqtt from 'mqtt';
 import type { Receivers } from '../../../src/console/explain-receivers.js';
-import { createMqttBroker } from '../../../src/index.js';
+import { createConsole, createMqttBroker } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
 import { Consoles, key } from './console-fixture.js';
 
@@ -34,6 +38,23 @@ describe('the addresses of the console', function routes() {
     await node.stop();
     assert.deepEqual(seen, [200, 503]);
     await assert.rejects(client.status('../livez'));
+  });
+
+  it('takes a body that a framework has read, and outlasts one that is too deep', async () => {
+    const { node } = await consoles.start();
+    const { handler } = createConsole(node);
+    const server = createServer(
+      (request, response) => void json(request).then((body) => handler(Object.assign(request, { body }), response)),
+    ).listen(0, '127.0.0.1');
+    node.parts.onStop('server', () => Promise.resolve(server.close().closeAllConnections()));
+    await once(server, 'listening');
+    const publish = async (depth: number): Promise<number> => {
+      const body = `{"topic":"/a","value":${'['.repeat(depth)}${']'.repeat(depth)}}`;
+      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/api/publish`;
+      return (await fetch(url, { method: 'POST', body, headers: { 'content-type': 'application/json' } })).status;
+    };
+    assert.ok((await publish(50_000)) >= 400);
+    assert.deepEqual([await publish(1000), await publish(2)], [400, 200]);
   });
 
   it('says why each subscription would get an event or not', async () => {
@@ -132,6 +153,7 @@ describe('the addresses of the console', function routes() {
     }
     assert.deepEqual((await ben.text('devices')).match(/pump\/\w+/g), ['pump/north']);
     assert.deepEqual((await anna.text('devices?label=site=south')).match(/pump\/\w+/g), ['pump/south']);
+    assert.equal(await ben.status('devices/put', { device: 'pump/north', entry: { parent: 'pump/south' } }), 403);
     assert.equal(await ben.status('devices/read?device=pump/south'), 403);
     assert.equal(await ben.status('devices/command', { device: 'pump/south', name: 'stop' }), 403);
     assert.match(
