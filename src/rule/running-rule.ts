@@ -148,7 +148,11 @@ export class RunningRule {
       note: 'the rule was changed or deleted',
     };
     for (const alarm of keyed?.ownAlarms('', Infinity).alarms ?? []) {
-      bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...end });
+      try {
+        bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...end });
+      } catch (error) {
+        this.monitor.outputFailed(error);
+      }
     }
   }
 

@@ -14,14 +14,15 @@ export interface OutboxDeps {
   finished(): void;
 }
 
-/** Above this number of waiting outputs a rule takes no events, and its timers wait. */
-export const pendingMax = 100_000;
+const pendingMax = 100_000;
+const pendingBytesMax = 128 * 1024 * 1024;
 
 /** Keeps each output as a record until its actions have ended, so that the next owner can run them again. */
 export class Outbox {
   readonly #deps: OutboxDeps;
   readonly #queue = new BoundedQueue<PendingOutput>(2 ** 30);
   #size = 0;
+  #bytes = 0;
   #runningCount = 0;
   #finished: PendingOutput[] = [];
   #older: PendingOutput[] = [];
@@ -36,21 +37,33 @@ export class Outbox {
     return this.#size;
   }
 
+  /** The part of its limits that it uses. */
+  get fill(): number {
+    return Math.max(this.#size / pendingMax, this.#bytes / pendingBytesMax);
+  }
+
   /** Adds an output to the next write of its slot. Throws `invalid-value`. */
   add(slot: OwnedSlot, key: string, output: KeyOutput): void {
     const number = slot.outputCount;
-    slot.changes.push({ key: outputMark + output.id, value: writeList(this.#deps.codec, [key, number, output]) });
-    this.#hold({ slot, key, number, output });
+    const value = writeList(this.#deps.codec, [key, number, output]);
+    slot.changes.push({ key: outputMark + output.id, value });
+    this.#hold({ slot, key, number, output, bytes: value.length, hasEnded: false, isFirst: false, next: undefined });
   }
 
   /** Takes the record of an earlier owner. */
   adopt(slot: OwnedSlot, record: Uint8Array): void {
     const [key, number, output] = readList<[string, number, KeyOutput]>(this.#deps.codec, record);
-    this.#hold({ slot, key, number, output });
+    this.#hold({ slot, key, number, output, bytes: record.length, hasEnded: false, isFirst: false, next: undefined });
   }
 
   confirmed(outputs: readonly PendingOutput[]): void {
-    for (const output of outputs.toSorted((left, right) => left.number - right.number)) this.#queue.push(output);
+    for (const output of outputs.toSorted((left, right) => left.number - right.number)) {
+      const last = output.slot.lastOutputs.get(output.key);
+      if (last === undefined) output.isFirst = true;
+      else last.next = output;
+      output.slot.lastOutputs.set(output.key, output);
+      this.#queue.push(output);
+    }
     this.#runNext();
   }
 
@@ -64,6 +77,7 @@ export class Outbox {
 
   released(slot: OwnedSlot): void {
     this.#size -= slot.pending.size;
+    for (const { bytes } of slot.pending) this.#bytes -= bytes;
     slot.pending.clear();
   }
 
@@ -78,6 +92,7 @@ export class Outbox {
     slot.unconfirmed.push(pending);
     slot.pending.add(pending);
     this.#size += 1;
+    this.#bytes += pending.bytes;
   }
 
   #runNext(): void {
@@ -99,10 +114,20 @@ export class Outbox {
     this.#runNext();
   }
 
-  #finish(pending: PendingOutput): void {
-    if (this.#isStopped || !pending.slot.pending.delete(pending)) return;
-    this.#size -= 1;
-    this.#finished.push(pending);
+  /** A record stays as long as an earlier one of its key. Otherwise a new owner could repeat `raised` without the `cleared` behind it. */
+  #finish(ended: PendingOutput): void {
+    const { slot, key } = ended;
+    ended.hasEnded = true;
+    if (this.#isStopped || slot.phase === 'released' || !ended.isFirst) return;
+    let pending: PendingOutput | undefined = ended;
+    for (; pending?.hasEnded === true; pending = pending.next) {
+      slot.pending.delete(pending);
+      this.#size -= 1;
+      this.#bytes -= pending.bytes;
+      this.#finished.push(pending);
+    }
+    if (pending === undefined) slot.lastOutputs.delete(key);
+    else pending.isFirst = true;
     this.#deps.finished();
   }
 }

@@ -9,6 +9,12 @@ export interface PendingOutput {
   /** Later outputs of a slot have higher numbers. */
   readonly number: number;
   readonly output: KeyOutput;
+  readonly bytes: number;
+  hasEnded: boolean;
+  /** True if its key has no earlier output with a record. */
+  isFirst: boolean;
+  /** The next output of its key. */
+  next: PendingOutput | undefined;
 }
 
 /** What a rule has in memory of a slot, for as long as this node owns it without a break. */
@@ -29,6 +35,8 @@ export class OwnedSlot {
   /** The outputs that the confirmation of the next write releases. */
   unconfirmed: PendingOutput[] = [];
   readonly pending: Set<PendingOutput> = new Set();
+  /** The last confirmed one of them for each key. */
+  readonly lastOutputs: Map<string, PendingOutput> = new Map();
   /** The keys with an active alarm. */
   readonly alarms: Set<string> = new Set();
 

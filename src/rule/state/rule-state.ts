@@ -5,7 +5,7 @@ import type { KeyOutput, RuleEffects, RuleEvent } from '../../protocol/rule/rule
 import { RuleMachine } from '../../protocol/rule/rule-machine.js';
 import { type RulePlan, singleKey } from '../../protocol/rule/rule-plan.js';
 import { KeyStore, type KeyStoreDeps } from './key-store.js';
-import { Outbox, type OutboxDeps, pendingMax } from './outbox.js';
+import { Outbox, type OutboxDeps } from './outbox.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleJoins } from './rule-joins.js';
 import { isStateKey, outputMark, type SlotChange } from './rule-role.js';
@@ -67,8 +67,8 @@ export class RuleState {
     const { monitor } = this.#deps;
     let state: KeyState | undefined;
     try {
-      if (this.outbox.size >= pendingMax) {
-        throw new ClusterError('overloaded', `${pendingMax} outputs wait for the actions of the rule`);
+      if (this.outbox.fill >= 1) {
+        throw new ClusterError('overloaded', `${this.outbox.size} outputs wait for the actions of the rule`);
       }
       state = store.open(slot, key, takenMs);
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
@@ -255,7 +255,7 @@ export class RuleState {
 
   /** Timers use half of the outbox at most, so that events still fit. */
   #nextWakeMs(): number {
-    return this.#pausedMs !== undefined || this.outbox.size >= pendingMax / 2 ? Infinity : this.store.wakes.nextMs;
+    return this.#pausedMs !== undefined || this.outbox.fill >= 0.5 ? Infinity : this.store.wakes.nextMs;
   }
 
   #arm(): void {

@@ -78,6 +78,18 @@ describe('rules with state in a cluster', function () {
     assert.deepEqual(counts(), [1, 1]);
   });
 
+  it('repeat the end of an alarm too, if the actions of its raise were still running', async () => {
+    const rules = await start(`${alarm}steps: [{ if: alarm.active, delay: 20s }]`);
+    const { cluster } = rules;
+    const key = devices.find((device) => rules.ownerOf(device) !== 'c') ?? assert.fail();
+    const states: boolean[] = [];
+    cluster.node('c').bus.subscribe('/alarm/r/*', ({ value }) => states.push((value as { active: boolean }).active));
+    for (const value of [true, false, false]) await send(cluster, 'c', [key], value);
+    cluster.kill(rules.ownerOf(key) ?? '', 'reset');
+    await cluster.pass(3000);
+    assert.deepEqual(states, [true, false, true, false]);
+  });
+
   for (const strict of [false, true]) {
     it(`fire a schedule on one node, and in a partition ${strict ? 'only with the majority' : 'in each half'}`, async () => {
       const rules = await start(`name: r\nat: '* * * * * *'\nstrict: ${strict}\nto: /out/x`, strict ? voters : {});
