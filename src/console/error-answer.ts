@@ -1,3 +1,4 @@
+import { findDataFault } from '../core/data.js';
 import { ClusterError, type ErrorCode, withoutCode } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
 import type { PlainAnswer } from './http-message.js';
@@ -34,7 +35,13 @@ export function errorToAnswer(error: unknown): PlainAnswer {
 /** What a client learns of an error. */
 export function errorToBody(error: unknown): Pick<ClusterError, 'code' | 'message' | 'details' | 'ran'> {
   const { code, message, details, ran } = ClusterError.from(error, 'internal');
-  return { code, message: withoutCode(message), details, ran };
+  // A handler of this process can give anything, such as an object that contains itself.
+  return {
+    code,
+    message: withoutCode(message),
+    details: findDataFault(details) === undefined ? details : undefined,
+    ran,
+  };
 }
 
 /** An answer with a value as JSON. */

@@ -5,7 +5,7 @@ import { SocketConnection } from '../../src/console/clients/socket-connection.js
 import type { ConsoleNode } from '../../src/console/console-node.js';
 import type { ConsoleRequest } from '../../src/console/http-message.js';
 import { silentLogger } from '../../src/core/logger.js';
-import { createLocalBus } from '../../src/index.js';
+import { ClusterError, createLocalBus } from '../../src/index.js';
 import type { FixedAccess } from '../../src/spi/access.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
@@ -13,7 +13,7 @@ function open() {
   const clock = new Simulator({ seed: 1 });
   const bus = createLocalBus({ clock, random: clock.random });
   const sent: { type: string; count?: number; error?: { code: string } }[] = [];
-  const login = { isValid: true };
+  const login = { isValid: true, resources: 'ready' };
   const socket = {
     bufferedAmount: 0,
     end: '',
@@ -29,7 +29,11 @@ function open() {
   const findCaller = async () =>
     login.isValid ? new Caller({ name: 'ann', mayChange: true }, {} as FixedAccess) : undefined;
   const parts = {
-    node: { name: 'n', bus } as unknown as ConsoleNode,
+    node: {
+      name: 'n',
+      bus,
+      startup: { parts: () => [{ name: 'resources', state: login.resources }] },
+    } as unknown as ConsoleNode,
     clock,
     logger: silentLogger,
     audit: { record: () => undefined },
@@ -82,6 +86,28 @@ describe('the connection of a WebSocket client', () => {
     socket.bufferedAmount = 20_000_000;
     await say({ type: 'publish', id: 2, topic: '/b' });
     equal(socket.end, 'terminated');
+  });
+
+  it('lets a client try again while the accounts are loading', async () => {
+    const { login, socket, say } = open();
+    Object.assign(login, { isValid: false, resources: 'starting' });
+    await say({ type: 'hello', id: 0 });
+    equal(socket.end, 'unavailable');
+  });
+
+  it('reports errors and events that JSON cannot express', async () => {
+    const { bus, sent, say } = await subscribed();
+    const details: unknown[] = [];
+    details.push(details);
+    bus.respond('/b', () => {
+      throw new ClusterError('conflict', 'taken', { details });
+    });
+    await say({ type: 'request', id: 2, topic: '/b' });
+    bus.publish('/a', details);
+    deepEqual(
+      sent.map(({ type }) => type),
+      ['error', 'gap'],
+    );
   });
 
   it('limits subscriptions', async () => {

@@ -185,7 +185,14 @@ class Client implements BrowserClient {
   }
 
   async #reconnect(): Promise<void> {
-    const link = (this.#link = this.#dial());
+    try {
+      this.#link = this.#dial();
+    } catch (error) {
+      // A browser refuses some addresses at once, such as plain ones on an HTTPS page.
+      this.#onEnd(ClusterError.from(error, 'unavailable'));
+      throw error;
+    }
+    const link = this.#link;
     link.onEnd = (error) => this.#onEnd(error);
     await Promise.allSettled([link.ready]);
     if (link.error !== undefined) return;

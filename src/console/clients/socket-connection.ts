@@ -94,10 +94,9 @@ export class SocketConnection {
 
   async #checkLogin(onFound: (caller: Caller) => void): Promise<void> {
     try {
+      const refusal = this.#describeRefusal();
       const caller = await this.#parts.guard.findCaller(this.#request);
-      const why =
-        this.#session === undefined ? 'the user, password or token is missing or wrong' : 'the login has ended';
-      if (caller === undefined) this.end(new ClusterError('unauthorized', why));
+      if (caller === undefined) this.end(new ClusterError(...refusal));
       else if (this.#phase !== 'ended') onFound(caller);
     } catch (error) {
       if (errorToBody(error).code !== 'overloaded') {
@@ -105,6 +104,14 @@ export class SocketConnection {
       }
       this.end(new ClusterError('unavailable', errorText(error)));
     }
+  }
+
+  /** A client gives up after `unauthorized`, so a node that has just started must not say it. */
+  #describeRefusal(): readonly ['unauthorized' | 'unavailable', string] {
+    if (this.#session !== undefined) return ['unauthorized', 'the login has ended'];
+    return this.#parts.node.startup.parts().some(({ name, state }) => name === 'resources' && state === 'starting')
+      ? ['unavailable', 'the node is loading its accounts; try again']
+      : ['unauthorized', 'the user, password or token is missing or wrong'];
   }
 
   #admit(first: Caller, id: number): void {

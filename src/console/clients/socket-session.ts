@@ -182,7 +182,13 @@ export class SocketSession {
     if (isFull()) this.#miss(id, 1);
     else {
       this.#sendGaps();
-      send({ type: 'event', id, value: toPlain(event) });
+      try {
+        send({ type: 'event', id, value: toPlain(event) });
+      } catch (error) {
+        // An event of this process may have no JSON. The bus reports why.
+        this.#miss(id, 1);
+        throw error;
+      }
     }
   }
 

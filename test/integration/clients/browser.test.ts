@@ -181,6 +181,23 @@ describe('clients without Node', function suite() {
     deepEqual(log, ['reconnecting', 'connected', 'gap', 7]);
   });
 
+  it('pass over an address that the browser refuses to open', async () => {
+    let last: WebSocket | undefined;
+    const Strict = new Proxy(WebSocket, {
+      construct(_class, [address]: [string]) {
+        if (address.includes('/mixed/')) throw new Error('insecure');
+        return (last = new WebSocket(address));
+      },
+    });
+    const states: string[] = [];
+    await join({ ...ann, WebSocket: Strict, onState: (state) => void states.push(state), onError: () => undefined }, [
+      url,
+      `${url}mixed/`,
+    ]);
+    last?.terminate();
+    await eventually('it is connected again', () => states.includes('connected'));
+  });
+
   it("connect below a path of the program's own server", async () => {
     const mounted = createConsole(back, { accounts: true });
     const server = createServer().on('upgrade', mounted.upgrade).listen(0, '127.0.0.1').unref();
