@@ -4,7 +4,8 @@
 #   docker compose up --build
 x-node: &node
   build: { context: .., dockerfile: deploy/Dockerfile }
-  restart: on-failure
+  # With on-failure, the nodes would stay stopped after a reboot. To keep one stopped: docker compose stop
+  restart: unless-stopped
   stop_grace_period: 120s
   ulimits: { nofile: 262144 }
   secrets: [mqtt-passwords]

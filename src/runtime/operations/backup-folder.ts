@@ -1,6 +1,6 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { createWriteStream, existsSync } from 'node:fs';
-import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, open, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { ClusterError } from '../../core/errors.js';
@@ -40,9 +40,25 @@ export async function writeBackup(
   try {
     await copyCluster({ ...source, id: randomUUID(), write });
     await writeFile(join(draft, 'SHA256SUMS'), sums.join(''), { flush: true });
+    for (const entry of await readdir(draft, { recursive: true, withFileTypes: true })) {
+      if (entry.isDirectory()) await syncFolder(join(entry.parentPath, entry.name));
+    }
+    await syncFolder(draft);
     await rename(draft, target);
+    await syncFolder(dirname(target));
     return sizes;
   } finally {
     await rm(draft, { recursive: true, force: true, maxRetries: 3 });
+  }
+}
+
+/** Without this, a power failure can take the names of files that are on the disk. Windows needs none. */
+async function syncFolder(path: string): Promise<void> {
+  if (process.platform === 'win32') return;
+  const folder = await open(path, 'r');
+  try {
+    await folder.sync();
+  } finally {
+    await folder.close();
   }
 }

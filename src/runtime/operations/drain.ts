@@ -5,6 +5,13 @@ import { after } from '../../core/clock.js';
 import { type DrainRequest, operate, operationsContract } from './operations-contract.js';
 
 const drained = new WeakSet<ClusterNode>();
+/** The drains of a node that have found no reason to wait. */
+const claims = new WeakMap<ClusterNode, Set<object>>();
+
+/** Says whether the drains of other nodes have to wait for this one. */
+export function isNextToStop(node: ClusterNode): boolean {
+  return drained.has(node) || (claims.get(node)?.size ?? 0) > 0;
+}
 
 /** Says whether an operator has stopped this node. */
 export function wasDrained(node: ClusterNode): boolean {
@@ -14,31 +21,60 @@ export function wasDrained(node: ClusterNode): boolean {
 /** Waits until the cluster can do without this node, and begins to stop it. Rejects with `unavailable`, and the node keeps running. */
 export async function drain(node: ClusterNode, { waitMs }: DrainRequest, signal?: AbortSignal): Promise<void> {
   checkInteger('waitMs', waitMs, 0, 86_400_000);
-  const { clock, logger } = node.parts;
-  const untilMs = after(clock.now(), waitMs);
-  let reasons = waitMs === 0 ? [] : await findReasonsToWait(node);
-  while (reasons.length > 0 && node.state === 'running') {
-    if (clock.now() >= untilMs) {
-      throw new ClusterError('unavailable', `${node.name} keeps running, because ${reasons.slice(0, 5).join('; ')}`);
+  const { logger } = node.parts;
+  const claim = {};
+  const own = claims.get(node) ?? new Set();
+  claims.set(node, own);
+  try {
+    if (waitMs > 0) {
+      await awaitTurn(node, waitMs, (isNext) => void (isNext ? own.add(claim) : own.delete(claim)), signal);
     }
-    await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), 200), resolve));
-    signal?.throwIfAborted();
-    reasons = await findReasonsToWait(node);
+    drained.add(node);
+  } finally {
+    own.delete(claim);
   }
-  drained.add(node);
   logger.info('this node is drained, and stops');
   node.stop().catch((error: unknown) => logger.error('the node stopped with an error', { error }));
 }
 
-async function findReasonsToWait(node: ClusterNode): Promise<readonly string[]> {
-  const suspects = node.members().filter(({ status }) => status !== 'alive');
-  const others = await Promise.all(
-    node.rpc.instances(operationsContract.name).map(({ node: name }) =>
-      operate(node.rpc, { node: name, timeoutMs: 3000 }, 'condition', undefined).then(
-        ({ unsettled }) => unsettled.map((text) => `on ${name} ${text}`),
-        (error: unknown) => [`${name} does not answer: ${withoutCode(ClusterError.from(error, 'internal').message)}`],
-      ),
-    ),
-  );
-  return [...suspects.map(({ name, status }) => `${name} is ${status}`), ...others.flat()];
+/** A node says that it is next, and then asks the others again. So of two nodes at least one sees the other, and the later name gives way. */
+async function awaitTurn(
+  node: ClusterNode,
+  waitMs: number,
+  announce: (isNext: boolean) => void,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const { clock } = node.parts;
+  const untilMs = after(clock.now(), waitMs);
+  let isNext = false;
+  while (node.state === 'running') {
+    const { unsettled, rivals } = await askNodes(node);
+    signal?.throwIfAborted();
+    const reasons = [...unsettled, ...rivals.map((name) => `${name} is being drained`)];
+    if (isNext && reasons.length === 0) return;
+    isNext = unsettled.length === 0 && rivals.every((name) => name > node.name);
+    announce(isNext);
+    if (reasons.length === 0) continue;
+    if (clock.now() >= untilMs) {
+      throw new ClusterError('unavailable', `${node.name} keeps running, because ${reasons.slice(0, 5).join('; ')}`);
+    }
+    await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), 200), resolve));
+  }
+}
+
+async function askNodes(node: ClusterNode): Promise<Record<'unsettled' | 'rivals', readonly string[]>> {
+  const unsettled = node.members().flatMap(({ name, status }) => (status === 'alive' ? [] : [`${name} is ${status}`]));
+  const rivals: string[] = [];
+  const ask = async (name: string): Promise<void> => {
+    try {
+      const condition = await operate(node.rpc, { node: name, timeoutMs: 3000 }, 'condition', undefined);
+      unsettled.push(...condition.unsettled.map((text) => `on ${name} ${text}`));
+      if (name !== node.name && condition.isNextToStop) rivals.push(name);
+      if (name === node.name && condition.isVoteNeeded) unsettled.push('the registry would lose its majority');
+    } catch (error) {
+      unsettled.push(`${name} does not answer: ${withoutCode(ClusterError.from(error, 'internal').message)}`);
+    }
+  };
+  await Promise.all(node.rpc.instances(operationsContract.name).map(({ node: name }) => ask(name)));
+  return { unsettled, rivals };
 }

@@ -15,6 +15,10 @@ export interface NodeCondition {
   readonly slots: number;
   /** What has no complete copy, or is moving. */
   readonly unsettled: readonly string[];
+  /** It is being drained, and other nodes have to wait. */
+  readonly isNextToStop: boolean;
+  /** Other voters are away, and the rest are no majority without this one. */
+  readonly isVoteNeeded: boolean;
 }
 
 /** How a node is drained. */

@@ -1,11 +1,12 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
+import { bytesToText } from '../../core/text.js';
 import type { RoleInfo } from '../../spi/placement.js';
 import type { RunningParts } from '../assemble.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { OpenStorage } from '../environment.js';
 import { BackupSource } from './backup-source.js';
-import { drain } from './drain.js';
+import { drain, isNextToStop } from './drain.js';
 import { type NodeCondition, operationsContract, type OperationsMethods } from './operations-contract.js';
 
 /** What the service takes from its node. */
@@ -42,7 +43,7 @@ export function serveOperations(deps: OperationsDeps): void {
   parts.rpc.register(operationsContract, handlers, { id: 'node' });
 }
 
-async function readCondition({ node, storage, roles }: OperationsDeps): Promise<NodeCondition> {
+async function readCondition({ node, parts, storage, roles }: OperationsDeps): Promise<NodeCondition> {
   const placed = roles() ?? [];
   const isRunning = node.state === 'running';
   const streams = storage === undefined || !isRunning ? [] : await node.streams.list();
@@ -59,5 +60,25 @@ async function readCondition({ node, storage, roles }: OperationsDeps): Promise<
   ];
   const kind = storage?.pause === undefined ? 'other' : 'folder';
   const slots = placed.reduce((sum, { owned }) => sum + owned, 0);
-  return { wallMs: node.parts.clock.wallMs(), storage: storage === undefined ? 'none' : kind, slots, unsettled };
+  return {
+    wallMs: node.parts.clock.wallMs(),
+    storage: storage === undefined ? 'none' : kind,
+    slots,
+    unsettled,
+    isNextToStop: isNextToStop(node),
+    isVoteNeeded: isVoteNeeded(parts),
+  };
+}
+
+/** Each voter has a row with the addresses of all voters. With fewer than three, waiting would not help. */
+function isVoteNeeded({ registryTable: table, rpc }: RunningParts): boolean {
+  // This node has never written a row.
+  if (table.revision === 0) return false;
+  // A node that stops withdraws its services long before its rows.
+  const serving = new Set(rpc.instances('scalebus.node').map(({ node }) => node));
+  const others = table
+    .nodes()
+    .flatMap((other) => (serving.has(other.name) ? Array.from(table.rowsOf(other).values()) : []));
+  const count = Math.max(0, ...others.map((row) => bytesToText(row).split(' ').length));
+  return count >= 3 && others.length === Math.floor(count / 2);
 }

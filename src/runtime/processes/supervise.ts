@@ -67,12 +67,13 @@ const processesMax = 64;
 function follow(worker: Worker, number: number, supervisor: Supervisor): void {
   let failure: ClusterError | undefined;
   let isStopped = false;
+  let isDrained = false;
   worker.on('message', (report: ProcessReport | null) => {
     if (report?.scalebus === 'address') supervisor.onAddress(number, report.address);
     if (report?.scalebus === 'ready') supervisor.onReady(number);
     if (report?.scalebus === 'refused') supervisor.onRefused(number, report.reason);
     if (report?.scalebus === 'failed') failure = new ClusterError(report.code, `process ${number}: ${report.reason}`);
-    if (report?.scalebus === 'stopped') isStopped = true;
+    if (report?.scalebus === 'stopped') [isStopped, isDrained] = [true, report.isDrained];
   });
   worker.on('error', (cause) => {
     failure ??= ClusterError.from(cause, 'unavailable');
@@ -81,7 +82,7 @@ function follow(worker: Worker, number: number, supervisor: Supervisor): void {
     const isInterrupted = signal === 'SIGTERM' || signal === 'SIGINT';
     const reason =
       failure ?? new ClusterError('internal', `process ${number} has ended with ${signal ?? `exit code ${code}`}`);
-    supervisor.onExit(number, isStopped || isInterrupted ? undefined : reason);
+    supervisor.onExit(number, isStopped || isInterrupted ? undefined : reason, isDrained);
   });
 }
 

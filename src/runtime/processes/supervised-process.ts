@@ -3,7 +3,7 @@ import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core
 import type { ClusterNode } from '../cluster-node.js';
 import { createNodeIn } from '../create-node.js';
 import { createNodeEnvironment, createOptionSources } from '../nodejs/node-environment.js';
-import { drain } from '../operations/drain.js';
+import { drain, wasDrained } from '../operations/drain.js';
 import { type NodeOptions, resolveNodeOptions } from '../options/node-options.js';
 import { LocalConnections } from './local-connections.js';
 import { toProcessOptions } from './process-options.js';
@@ -12,7 +12,8 @@ import { drainWaitMs } from './supervisor.js';
 /** What a process tells its supervisor. */
 export type ProcessReport =
   | { readonly scalebus: 'address'; readonly address: string }
-  | { readonly scalebus: 'ready' | 'stopped' }
+  | { readonly scalebus: 'ready' }
+  | { readonly scalebus: 'stopped'; readonly isDrained: boolean }
   | { readonly scalebus: 'refused'; readonly reason: string }
   | { readonly scalebus: 'failed'; readonly code: ErrorCode; readonly reason: string };
 
@@ -41,7 +42,7 @@ export async function runSupervised(
       onJoined: () => void report({ scalebus: 'address', address: node.address }),
       onReady: () => void report({ scalebus: 'ready' }),
     });
-    await report({ scalebus: 'stopped' });
+    await report({ scalebus: 'stopped', isDrained: wasDrained(node) });
   } catch (error) {
     process.exitCode = 1;
     await report({ ...describe(error), scalebus: 'failed' });

@@ -83,8 +83,8 @@ export class Supervisor {
     this.#abortReplacing(reason);
   }
 
-  /** `failure` is `undefined` for a process that has stopped in order. */
-  onExit(number: number, failure: ClusterError | undefined): void {
+  /** `failure` is `undefined` for a process that has stopped in order. Only a drained one stays stopped. */
+  onExit(number: number, failure: ClusterError | undefined, isDrained = false): void {
     const one = this.#find(number);
     const before = one.state;
     this.#enter(one, 'down');
@@ -95,7 +95,8 @@ export class Supervisor {
     }
     if (failure !== undefined) this.#restartLater(one, before, failure);
     else if (before === 'leaving') this.#start(one);
-    else this.#abortReplacing(`process ${number} was stopped`);
+    else if (isDrained) this.#abortReplacing(`process ${number} was drained`);
+    else this.#restartLater(one, before, new ClusterError('stopped', `process ${number} was stopped by a signal`));
     return this.#endIfDown();
   }
 

@@ -31,6 +31,29 @@ describe('drain', () => {
     });
   }
 
+  it('of two nodes at the same moment stops only the one that the registry can spare', async () => {
+    const { cluster } = await new BusyCluster(1).prepare();
+    const [a, b, c] = [cluster.node('a'), cluster.node('b'), cluster.node('c')];
+    const drains = ['a', 'b'].map((node) => operate(c.rpc, { node, timeoutMs: 60_000 }, 'drain', { waitMs: 20_000 }));
+    const results = await cluster.settle(Promise.allSettled(drains));
+    assert.deepEqual([a.state, b.state].toSorted(), ['running', 'stopped']);
+    assert.match(String(results.find((one) => one.status === 'rejected')?.reason), /registry would lose its majority/);
+    await cluster.settle(c.registry.put('/still', 'works'));
+  });
+
+  it('of all nodes at the same moment ends', async () => {
+    const cluster = new SimCluster(1, ['a', 'b', 'c']);
+    await cluster.startAll({});
+    await cluster.pass(2000);
+    const all = ['a', 'b', 'c'].map((name) => cluster.node(name));
+    await cluster.settle(
+      Promise.all(
+        all.map(({ rpc, name }) => operate(rpc, { node: name, timeoutMs: 60_000 }, 'drain', { waitMs: 20_000 })),
+      ),
+    );
+    await cluster.until(() => all.every(({ state }) => state === 'stopped'));
+  });
+
   it('keeps a node running while a stream has no second copy, unless it is forced', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.startAll({ data: '/data' });

@@ -81,9 +81,16 @@ describe('the supervisor of processes', () => {
     expect('drain 1');
   });
 
-  it('leaves a drained process alone, and kills one that does not stop', async () => {
+  it('starts a process again that another program has ended with SIGTERM', async () => {
     ready(2);
     supervisor.onExit(2, undefined);
+    await clock.runAsync(101);
+    expect('start 2 at-1');
+  });
+
+  it('leaves a drained process alone, and kills one that does not stop', async () => {
+    ready(2);
+    supervisor.onExit(2, undefined, true);
     await clock.runAsync(60_000);
     supervisor.stop();
     await clock.runAsync(91_000);
