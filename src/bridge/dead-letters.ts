@@ -1,10 +1,13 @@
-import { withoutHeaders } from '../protocol/bridge/marks.js';
+import { readField } from '../core/errors.js';
+import { textToBytes } from '../core/text.js';
+import { routeHeader, viaHeader, withoutHeaders } from '../protocol/bridge/marks.js';
 import type { Progress } from '../protocol/bridge/progress.js';
 import type { StreamDefinition, StreamEvent } from '../spi/streams.js';
 import type { BridgeParts } from './bridge-parts.js';
 import { QueueWriter } from './queue-writer.js';
 
 const reasonHeader = 'dead-letter-reason';
+const cutHeadersBytesMax = 32 * 1024;
 
 /** The stream with the messages that one part of a bridge has given up. It is made by the first one. */
 export class DeadLetters {
@@ -35,14 +38,14 @@ export class DeadLetters {
     await this.#defining;
     // A stream stores an id once, and a replayed message can fail again.
     const id = `${letter.id ?? newId()} ${newId()}`;
-    await this.#writer.write({
-      topic,
-      source,
-      key,
-      id,
-      headers: { ...letter.headers, [reasonHeader]: reason },
-      value: queues.encode(letter.value),
-    });
+    const record = { topic, source, key, id, value: queues.encode(letter.value) };
+    try {
+      await this.#writer.write({ ...record, headers: { ...letter.headers, [reasonHeader]: reason } });
+    } catch (error) {
+      if (readField(error, 'code') !== 'too-large') throw error;
+      const headers = { ...cutHeaders(letter.headers), [reasonHeader]: `${reason}; some headers are not kept` };
+      await this.#writer.write({ ...record, headers });
+    }
     log.warn('a bridge has given up a message; it is in the dead letters', {
       bridge,
       topic,
@@ -76,4 +79,17 @@ export class DeadLetters {
   stop(): void {
     this.#writer.stop();
   }
+}
+
+/** Makes room for the reason. A replay needs the marks of the bridge, so they stay. */
+function cutHeaders(headers: StreamEvent['headers']): StreamEvent['headers'] {
+  let room = cutHeadersBytesMax;
+  const kept = Object.entries(headers).filter(([name, value]) => {
+    if (name === routeHeader || name === viaHeader) return true;
+    const size = textToBytes(name + value).length;
+    if (size > room) return false;
+    room -= size;
+    return true;
+  });
+  return Object.fromEntries(kept);
 }

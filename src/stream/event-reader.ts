@@ -6,6 +6,7 @@ import type { LogBatch } from '../spi/log.js';
 import type { StreamEvent, StreamGap } from '../spi/streams.js';
 
 const noCaptures: Readonly<Record<string, string>> = Object.freeze({});
+const undecodable = Symbol('undecodable');
 
 /** Decodes the values of records. */
 export type ValueDecoder = Pick<LaneDecoder, 'decode'>;
@@ -13,10 +14,12 @@ export type ValueDecoder = Pick<LaneDecoder, 'decode'>;
 /** Makes events of records. One reader for each reading: it remembers what repeats. */
 export class EventReader {
   readonly #decoder: ValueDecoder;
+  readonly #ifUndecodable: 'throw' | 'gap';
   readonly #heads = new RecordHeadReader();
   readonly #cursor = new RecordCursor();
 
-  constructor(decoder: ValueDecoder) {
+  constructor(decoder: ValueDecoder, ifUndecodable: 'throw' | 'gap' = 'throw') {
+    this.#ifUndecodable = ifUndecodable;
     this.#decoder = decoder;
   }
 
@@ -32,14 +35,16 @@ export class EventReader {
       const { sequence } = cursor;
       const head = this.#heads.read(cursor.bytes, cursor.headersStart, cursor.valueStart);
       if (head === undefined) onGap({ from: sequence, to: sequence + 1, reason: 'damaged' });
-      else if (head.missed === undefined) onEvent(this.#toEvent(head));
-      else onGap({ from: sequence, to: sequence, reason: 'not-recorded', ...head.missed });
+      else if (head.missed === undefined) {
+        const value = this.#decode();
+        if (value === undecodable) onGap({ from: sequence, to: sequence + 1, reason: 'damaged' });
+        else onEvent(this.#toEvent(head, value));
+      } else onGap({ from: sequence, to: sequence, reason: 'not-recorded', ...head.missed });
     }
   }
 
-  #toEvent(head: RecordHead): StreamEvent {
+  #toEvent(head: RecordHead, value: unknown): StreamEvent {
     const { topic, sequence, timeMs } = this.#cursor;
-    const value = this.#decode();
     const { source, headers, id, key, edge } = head;
     const event: { -readonly [Name in keyof StreamEvent]: StreamEvent[Name] } = {
       topic,
@@ -61,6 +66,7 @@ export class EventReader {
     try {
       return this.#decoder.decode(bytes, valueStart, valueEnd);
     } catch (cause) {
+      if (this.#ifUndecodable === 'gap') return undecodable;
       throw new ClusterError('invalid-value', `record ${sequence} cannot be decoded`, { cause });
     }
   }

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { pause } from '../../src/bridge/timing.js';
+import { LayoutDecoder } from '../../src/codec/layout-decoder.js';
 import { showResource } from '../../src/registry/resources/open-document.js';
 import type { StoredResource } from '../../src/registry/resources/stored-resource.js';
 import type { BridgeMessage } from '../../src/spi/bridge.js';
@@ -77,5 +79,23 @@ describe('the limits of a bridge', function () {
         'server: !hidden secret',
       );
     }
+  });
+
+  it('makes a dead letter of a message whose headers fill a record', async () => {
+    const lab = await new BridgeLab().open({ forwards: [{ value: 'value.missing' }] });
+    const headers = Object.fromEntries(Array.from({ length: 8 }, (_, index) => [`h${index}`, 'x'.repeat(8176)]));
+    await lab.cluster.settle(lab.node.bridges.send('up', '/a', {}, { headers }));
+    await lab.cluster.pass(5000);
+    assert.match((await lab.deadReasons()).join(), /^mapping: .*some headers are not kept$/s);
+  });
+
+  it('skips and reports a record that cannot be decoded', async () => {
+    const lab = await new BridgeLab().open();
+    const { mock: decode } = mock.method(LayoutDecoder.prototype, 'decode');
+    decode.mockImplementationOnce(() => assert.fail('bad bytes'), 1);
+    lab.publish(3);
+    await lab.cluster.pass(5000).finally(() => decode.restore());
+    assert.deepEqual(lab.texts, ['1', '3']);
+    assert.match(JSON.stringify((await lab.info()).counters), /"damaged":1/);
   });
 });

@@ -73,7 +73,7 @@ function createHome(hosted: HostedStream, decoder: ValueDecoder): QueueHome {
         patterns: undefined,
         untilNow: false,
       });
-      const reader = new EventReader(decoder);
+      const reader = new EventReader(decoder, 'gap');
       const next = async (): Promise<(StreamEvent | StreamGap)[] | undefined> => {
         const chunk = await source.next();
         if (chunk === undefined) return undefined;
