@@ -21,12 +21,14 @@ export interface SocketParts extends Omit<ConnectionParts, 'dropped'> {
 
 /** Connections that have not logged in yet. */
 const strangersMax = 500;
+const strangersPerAddressMax = 100;
 
 /** Accepts the WebSocket clients of `/api/socket`. */
 export class SocketListener {
   readonly #parts: SocketParts & ConnectionParts;
   readonly #open = new Set<SocketConnection>();
-  readonly #strangers = new Set<SocketConnection>();
+  /** With the address of each. */
+  readonly #strangers = new Map<SocketConnection, string>();
   readonly #gauge: Gauge;
   /** One message for each turn of the event loop, so that a fast client does not hold up the others. */
   readonly #server = new WebSocketServer({
@@ -72,6 +74,9 @@ export class SocketListener {
     if (this.#open.size >= socketsMax || this.#strangers.size >= strangersMax) {
       return refusal(503, 'too many WebSocket clients');
     }
+    if ([...this.#strangers.values()].filter((from) => from === request.from).length >= strangersPerAddressMax) {
+      return refusal(503, 'too many WebSocket clients of this address have not logged in yet');
+    }
     const origin = readHeader(request, 'origin');
     const headers = origins.includes(origin ?? '')
       ? { ...request.headers, origin: undefined, 'sec-fetch-site': undefined }
@@ -91,7 +96,7 @@ export class SocketListener {
     const connection: SocketConnection = new SocketConnection(this.#parts, client, request, () =>
       this.#strangers.delete(connection),
     );
-    this.#strangers.add(connection);
+    this.#strangers.set(connection, request.from);
     this.#gauge.set(this.#open.add(connection).size);
     client.on('message', (data: Uint8Array) => connection.onMessage(bytesToText(data)));
     client.on('pong', () => connection.onPong());

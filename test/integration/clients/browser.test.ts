@@ -246,4 +246,16 @@ describe('clients without Node', function suite() {
       [sold.topic, ['pieces']],
     );
   });
+
+  it('limits the connections of one address that have not logged in', async () => {
+    const opened = await openConsole(front);
+    const sockets = Array.from({ length: 101 }, () => new WebSocket(`${opened.url}api/socket`));
+    const results = await Promise.allSettled(sockets.map((socket) => once(socket, 'open')));
+    for (const socket of sockets) socket.terminate();
+    await opened.stop();
+    deepEqual(
+      results.flatMap((result) => (result.status === 'rejected' ? [String(result.reason)] : [])),
+      ['Error: Unexpected server response: 503'],
+    );
+  });
 });
