@@ -102,6 +102,10 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     return Promise.resolve();
   }
 
+  withdraw(message: TransportMessage): boolean {
+    return this.#outgoing.withdraw(message);
+  }
+
   close(reason: CloseReason): void {
     this.#disconnect(reason === 'overloaded' ? 'quota' : reason, reason);
   }

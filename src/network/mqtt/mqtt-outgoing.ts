@@ -1,4 +1,3 @@
-import { BoundedQueue } from '../../core/bounded-queue.js';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { TransportMessage } from '../../spi/device.js';
@@ -24,7 +23,7 @@ export interface OutgoingDeps {
  */
 export class MqttOutgoing {
   readonly #deps: OutgoingDeps;
-  readonly #queue: BoundedQueue<Waiting>;
+  readonly #queue: Waiting[] = [];
   /** In the order of sending, so the first is the oldest. */
   readonly #inFlight = new Map<number, InFlight>();
   #lastId = 0;
@@ -32,7 +31,6 @@ export class MqttOutgoing {
 
   constructor(deps: OutgoingDeps) {
     this.#deps = deps;
-    this.#queue = new BoundedQueue(deps.queueMax);
   }
 
   /** Resolves when the client has acknowledged the message. Rejects with `overloaded` if the queue is full. */
@@ -40,10 +38,19 @@ export class MqttOutgoing {
     return new Promise((resolve, reject) => {
       const waiting: Waiting = { message, resolve, reject };
       if (this.#inFlight.size < this.#deps.inFlightMax) this.#transmit(waiting);
-      else if (!this.#queue.push(waiting)) {
-        reject(new ClusterError('overloaded', `${this.#queue.max} messages already wait for the device`));
+      else if (this.#queue.length < this.#deps.queueMax) this.#queue.push(waiting);
+      else {
+        reject(new ClusterError('overloaded', `${this.#deps.queueMax} messages already wait for the device`));
       }
     });
+  }
+
+  /** Removes a message that was not sent yet. Says whether there was one. */
+  withdraw(message: TransportMessage): boolean {
+    const index = this.#queue.findIndex((waiting) => waiting.message === message);
+    if (index < 0) return false;
+    this.#queue.splice(index, 1)[0]?.reject(new ClusterError('unavailable', 'the device had no room for the message'));
+    return true;
   }
 
   /** Handles a PUBACK. `refusal` is its reason code if the client refused the message. Returns false for an unknown packet id. */

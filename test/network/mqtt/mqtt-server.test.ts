@@ -590,6 +590,21 @@ describe('an MQTT listener', () => {
       assert.deepEqual(fixture.owner.takeLog().at(-1), 'c1 lost');
     });
 
+    it('are not sent after they were withdrawn from the queue', async () => {
+      const fixture = await new MqttFixture({ inFlightMax: 1 }).start();
+      const client = await fixture.connect({ clientId: 'c1' });
+      await client.say(subscribe('#', 1));
+      const [device] = fixture.owner.clients;
+      assert.ok(device !== undefined);
+      const [first, second] = [command(), command()];
+      const outcomes = Promise.all([device.send(first), assert.rejects(device.send(second), { code: 'unavailable' })]);
+      assert.deepEqual([device.withdraw?.(first), device.withdraw?.(second)], [false, true]);
+      client.send({ cmd: 'puback', messageId: 1, reasonCode: 0 });
+      await client.turn();
+      await outcomes;
+      assert.equal(client.packets.length, 1);
+    });
+
     it('that stay unacknowledged end the client', async () => {
       const fixture = await new MqttFixture({ ackTimeoutMs: 3000 }).start();
       const client = await fixture.connect({ clientId: 'c1', keepalive: 0 });
