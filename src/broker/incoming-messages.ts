@@ -46,6 +46,8 @@ export class IncomingMessages {
   #pending: PendingAnswer[] | undefined;
   /** A QoS 0 message waits for room. */
   #isHeld = false;
+  /** Resolves when the last message that waits for the device directory is passed on or refused. */
+  #lastTurn: Promise<unknown> | undefined;
   /** Most clients use the same topic again. */
   #validTopic: string | undefined;
 
@@ -96,6 +98,7 @@ export class IncomingMessages {
     if (device === undefined) return entry.publish(message, packetId);
     const decoded = device.onMessage(message);
     if (decoded === 'not-authorized') return codes.notAuthorized;
+    if (device.isChecking || this.#lastTurn !== undefined) return this.#publishInTurn(message, packetId, decoded);
     const published = entry.publish(message, packetId);
     if (decoded === 'topic-invalid') {
       return typeof published === 'number'
@@ -104,6 +107,24 @@ export class IncomingMessages {
     }
     if (typeof decoded === 'string' && typeof published === 'number') return joinOutcomes(decoded, published, terms);
     return Promise.all([decoded, published]).then(([outcome, code]) => joinOutcomes(outcome, code, terms));
+  }
+
+  /** Subscribers get the message after the gateway has decided, and after the client's earlier messages. */
+  async #publishInTurn(
+    message: Message,
+    packetId: number,
+    decoded: MessageOutcome | Promise<MessageOutcome>,
+  ): Promise<number> {
+    const { entry, terms } = this.#deps;
+    const turn = Promise.all([decoded, this.#lastTurn]).then(([outcome]) => {
+      const isRefused = outcome === 'not-authorized' || outcome === 'retry' || outcome === 'overloaded';
+      // In an object, so that the next message does not wait until this one is stored.
+      return { outcome, published: isRefused ? codes.noSubscribers : entry.publish(message, packetId) };
+    });
+    this.#lastTurn = turn;
+    const { outcome, published } = await turn;
+    if (this.#lastTurn === turn) this.#lastTurn = undefined;
+    return joinOutcomes(outcome, await published, terms);
   }
 
   onPubrel(packetId: number): void {

@@ -95,6 +95,8 @@ export interface DeviceClientHandlers {
    * a promise delays the acknowledgement. After `retry` the component closes the connection, so that the device sends the message again.
    */
   onMessage(message: TransportMessage): MessageOutcome | Promise<MessageOutcome>;
+  /** Whether the last message may still be refused by the device directory. A broker keeps it from its subscribers until the result. */
+  isChecking?(): boolean;
   /** The client subscribes to a topic filter of its transport. It gets messages only for granted filters. */
   onSubscribe(filter: string): SubscribeOutcome;
   /** The client unsubscribes from a granted filter. */

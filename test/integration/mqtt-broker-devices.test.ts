@@ -4,6 +4,7 @@ import { connect } from 'node:net';
 import type { MqttClient } from 'mqtt';
 import { generate, type Packet, parser } from 'mqtt-packet';
 import { type LogFields, silentLogger } from '../../src/core/logger.js';
+import { loadProducts } from '../../src/index.js';
 import { eventually } from './process-fixture.js';
 import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
 
@@ -141,5 +142,20 @@ describe('devices on the port of an MQTT broker', function devices() {
       [await send('room/r1/report', 'x'), await send('room/r2/report', '{}'), await send('any', 'x')],
       [0x99, 0x87, 0],
     );
+  });
+
+  it('reach subscribers only if the directory admits them, and in order', async () => {
+    const { node, url } = await real.start({ devices: true });
+    await loadProducts(node, [{ file: 'room.yaml', text: 'name: room\nifUnknown: refuse' }]);
+    await node.devices.put('room/r1');
+    const watcher = await real.connect(url);
+    const seen: string[] = [];
+    watcher.on('message', (topic) => void seen.push(topic));
+    await watcher.subscribeAsync('#');
+    const device = await real.connect(url);
+    const topics = ['room/stranger/report', 'room/r1/report', 'news', 'room/r1/event/last'];
+    await Promise.allSettled(topics.map((topic) => device.publishAsync(topic, '{}', { qos: 1 })));
+    await eventually('the last message has arrived', () => seen.includes('room/r1/event/last'));
+    assert.deepEqual(seen, topics.slice(1));
   });
 });

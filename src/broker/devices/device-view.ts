@@ -66,6 +66,11 @@ export class DeviceView implements DeviceClient {
     return this.#window?.size ?? 0;
   }
 
+  /** The directory may still refuse the last message. */
+  get isChecking(): boolean {
+    return this.#handlers?.isChecking?.() === true;
+  }
+
   /** The client has acknowledged a message of its session. Returns false if no command was open. */
   proceed(): boolean {
     if (this.commandCount === 0) return false;

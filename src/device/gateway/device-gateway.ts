@@ -166,6 +166,7 @@ export class DeviceGateway implements Startable {
     const inbox = new DeviceInbox(this.#inboxes, client);
     client.listen({
       onMessage: (message) => inbox.onMessage(message),
+      isChecking: () => inbox.isWaiting,
       onSubscribe: (filter) => this.#onSubscribe(client, inbox, filter),
       // Filters of one device may overlap, so its session ends with the connection and not with a filter.
       onUnsubscribe: () => undefined,

@@ -66,6 +66,11 @@ export class DeviceInbox {
     this.#client = client;
   }
 
+  /** Messages wait, as they do while the directory is asked. */
+  get isWaiting(): boolean {
+    return this.#tail !== undefined;
+  }
+
   /** The client has gone. Calls `done` after its messages that still wait: many devices send one and hang up. */
   close(done: () => void): void {
     const end = (): void => {
@@ -306,6 +311,7 @@ export class DeviceInbox {
       : 'the client may not speak for it';
     if (why === undefined) {
       this.#identity = device;
+      this.#deps.devices.onLogin(this.#client, device);
       this.#isProven = login.secret !== undefined || login.verify !== undefined;
       return this.#onAdmitted({ kind: 'online', device }, message);
     }

@@ -37,6 +37,8 @@ export class OnlineDevices {
   readonly #deps: OnlineDevicesDeps;
   readonly #clients = new Set<DeviceClient>();
   readonly #states = new Map<DeviceSession, OnlineDevice>();
+  /** `product/id` of the device that a client has logged in as by its protocol. */
+  readonly #logins = new WeakMap<DeviceClient, string>();
   readonly #releases: (() => void)[] = [];
 
   constructor(deps: OnlineDevicesDeps) {
@@ -64,6 +66,11 @@ export class OnlineDevices {
   /** A client has connected. */
   add(client: DeviceClient): void {
     this.#clients.add(client);
+  }
+
+  /** A client has logged in as a device. It is disconnected when that device is kicked, whatever else it carries. */
+  onLogin(client: DeviceClient, device: DeviceRef): void {
+    this.#logins.set(client, orderKeyOf(device));
   }
 
   /** A client has gone, and its devices with it. */
@@ -116,7 +123,9 @@ export class OnlineDevices {
       command: (command) => this.#deps.command(session, command),
       drop: (reason) => {
         this.#close(session, reason);
-        if (reason === 'moved' || reason === 'kicked') {
+        const isLogin = (this.#logins.get(client) ?? client.user) === orderKeyOf(device);
+        if (reason === 'kicked' && isLogin) client.close('not-authorized');
+        else if (reason === 'moved' || reason === 'kicked') {
           this.#disconnect(client, reason === 'moved' ? 'taken-over' : 'not-authorized');
         }
       },

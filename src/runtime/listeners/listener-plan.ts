@@ -164,14 +164,20 @@ function checkLogins({ options, protocol, scheme, transport: { kind } }: Listene
   }
 }
 
-function checkExposure({ options, protocol, address, isSecure }: ListenerPlan): void {
+/** Whether only the logins of the protocol keep strangers out. */
+export function needsSecrets({ options, address }: ListenerPlan): boolean {
   const { tls = {}, listen, authenticate, insecure } = options;
+  const checksClients = authenticate !== undefined || (tls.ca !== undefined && tls.mutual !== false);
+  return listen !== undefined && !checksClients && insecure !== true && !isLoopbackHost(address.host);
+}
+
+function checkExposure(plan: ListenerPlan): void {
+  const { options, protocol, isSecure } = plan;
+  const { tls = {}, listen } = options;
   if (isSecure && (tls.cert === undefined || tls.key === undefined)) {
     throw new ClusterError('invalid-options', `option tls: give cert and key for ${listen}`);
   }
-  const hasLogins =
-    authenticate !== undefined || protocol.needsLogin === true || (tls.ca !== undefined && tls.mutual !== false);
-  if (hasLogins || insecure === true || isLoopbackHost(address.host)) return;
+  if (protocol.needsLogin === true || !needsSecrets(plan)) return;
   const todo = 'give authenticate, a protocol with needsLogin, tls with a ca, or insecure: true';
   throw new ClusterError(
     'insecure-address',

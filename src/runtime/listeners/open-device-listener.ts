@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { ComponentContext, type ComponentSettings } from '../../network/clients/component-context.js';
-import type { DeviceProtocol } from '../../spi/device.js';
+import type { Decoded, DecodedItem, DeviceProtocol } from '../../spi/device.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { createGateway, type NodeGateway } from '../gateway.js';
 import { sharedGatewayKinds } from '../options/option-kinds.js';
 import { createComponent } from './create-component.js';
-import { defaultLimits, type ListenerPlan } from './listener-plan.js';
+import { defaultLimits, type ListenerPlan, needsSecrets } from './listener-plan.js';
 import { ListenerSockets } from './listener-sockets.js';
 
 /** A listener on one socket. */
@@ -23,7 +23,7 @@ export async function openDeviceListener(node: ClusterNode, first: ListenerPlan)
   let plan = first;
   const context = new ComponentContext(node.parts, toSettings(node, plan));
   const connections = new ListenerSockets(node.parts);
-  const protocol = followProtocol(() => plan.protocol);
+  const protocol = followProtocol(() => plan);
   const gateway = createGateway(node, {
     ...Object.fromEntries(Object.entries(plan.options).filter(([name]) => name in sharedGatewayKinds)),
     protocol,
@@ -81,11 +81,25 @@ function toSettings(node: ClusterNode, { options, protocol, transport }: Listene
   };
 }
 
-function followProtocol(current: () => DeviceProtocol): DeviceProtocol {
+/** Only a message shows whether the logins of a protocol have a secret, so the check of the options cannot. */
+function checkSecrets(decoded: Decoded, plan: ListenerPlan): Decoded {
+  if ('fault' in decoded) return decoded;
+  const isUnproven = 'kind' in decoded ? lacksSecret(decoded) : decoded.some(lacksSecret);
+  if (!isUnproven || !needsSecrets(plan)) return decoded;
+  const why = 'beyond loopback a login needs secret or verify; or give the listener tls with a ca, or insecure: true';
+  return { fault: 'payload-invalid', why };
+}
+
+function lacksSecret(item: DecodedItem): boolean {
+  return item.kind === 'login' && item.secret === undefined && item.verify === undefined;
+}
+
+function followProtocol(plan: () => ListenerPlan): DeviceProtocol {
+  const current = (): DeviceProtocol => plan().protocol;
   return {
     name: current().name,
     needsLogin: current().needsLogin,
-    decode: (message, client) => current().decode(message, client),
+    decode: (message, client) => checkSecrets(current().decode(message, client), plan()),
     encode: (device, command, client) => current().encode(device, command, client),
     findCommandTarget: (filter, client) => current().findCommandTarget(filter, client),
     grantsFilter: (filter, client) => current().grantsFilter?.(filter, client) === true,

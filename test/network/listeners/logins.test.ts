@@ -4,7 +4,7 @@ import type { FrameMessage } from '../../../src/spi/device-definition.js';
 import { Site } from './site.js';
 
 /** Each line is a login and a report of its first word, and a report of each further word as a child. */
-async function send(login: unknown, line: string): Promise<[isClosed: boolean, reports: string[]]> {
+async function send(login: unknown, line: string, insecure = true): Promise<[isClosed: boolean, reports: string[]]> {
   const protocol = defineDeviceProtocol({
     product: 'p',
     needsLogin: true,
@@ -17,7 +17,7 @@ async function send(login: unknown, line: string): Promise<[isClosed: boolean, r
         ),
   });
   const site = await Site.open();
-  await site.listen({ listen: 'tcp://a:7000', protocol });
+  await site.listen({ listen: 'tcp://a:7000', protocol, insecure });
   await site.settle(site.node('a').devices.put('p/known', { secrets: { password: 'pw' } }));
   const peer = await (await site.dial()).say(`${line}\n`);
   return [peer.isClosed, site.reports];
@@ -43,5 +43,31 @@ describe('the login of a device protocol', function suite() {
 
   it('without a secret cannot carry a device that has one', async () => {
     assert.deepEqual(await send(true, 'new known child'), [false, ['new {}', 'child {}']]);
+  });
+
+  it('needs a secret beyond loopback', async () => {
+    assert.deepEqual(await send(true, 'new', false), [true, []]);
+    assert.deepEqual(await send({ secret: 'pw' }, 'known', false), [false, ['known {}']]);
+  });
+
+  it('ends when its device is removed, also beside a child that stays online', async () => {
+    const protocol = defineDeviceProtocol({
+      product: 'p',
+      needsLogin: true,
+      frame: { size: 1 },
+      decode: () => [
+        { device: 'hub', login: true },
+        { device: 'child', via: true, properties: {}, onlineForMs: 600_000 },
+      ],
+    });
+    const site = await Site.open();
+    const { devices } = site.node('a');
+    await site.listen({ listen: 'tcp://a:7000', protocol });
+    await site.settle(devices.put('p/hub', {}));
+    const peer = await (await site.dial()).say('x');
+    assert.deepEqual([await site.state('p/child'), peer.isClosed], ['online', false]);
+    await site.settle(devices.remove('p/hub'));
+    await site.pass(1000);
+    assert.equal(peer.isClosed, true);
   });
 });
