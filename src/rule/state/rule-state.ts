@@ -243,7 +243,11 @@ export class RuleState {
     const { placed, slots } = this.#deps;
     const slot = slots.get(placed.slotOf(key));
     if (slot?.phase !== 'loaded') return;
-    if (!placed.isServing(slot.index)) slot.quietUntilMs = nowMs + quietMs;
+    if (!placed.isServing(slot.index)) {
+      // The slot may serve again just before the next look. Events that waited for it must still come first.
+      slot.quietUntilMs = nowMs + 1.5 * quietMs;
+      return void store.wakes.add(key, nowMs + quietMs / 2);
+    }
     if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
     const state = store.find(slot, key);
     if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;
