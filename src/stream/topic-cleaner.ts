@@ -17,6 +17,8 @@ export class TopicCleaner {
   /** Records since the last cleaning began. */
   #fresh = 0;
   #isCleaning = false;
+  /** A look was due during the running one. */
+  #isDue = false;
 
   constructor(stream: string, log: Log, newest: NewestPerTopic, logger: Logger) {
     this.#stream = stream;
@@ -34,6 +36,7 @@ export class TopicCleaner {
 
   /** Deletes what is worth it. */
   async look(): Promise<void> {
+    this.#isDue = this.#isCleaning;
     if (this.#isCleaning) return;
     this.#isCleaning = true;
     try {
@@ -51,6 +54,7 @@ export class TopicCleaner {
     } finally {
       this.#isCleaning = false;
     }
+    if (this.#isDue) void this.look();
   }
 
   async #clean(): Promise<void> {

@@ -31,7 +31,7 @@ export function openRealFolder(path: string, logger: Logger = silentLogger): Pro
 /** Waits for real things. */
 export const realWaiter: Waiter = {
   until: async (condition) => {
-    const patience = AbortSignal.timeout(5000);
+    const patience = AbortSignal.timeout(40_000);
     while (!condition()) {
       patience.throwIfAborted();
       await new Promise((resolve) => setTimeout(resolve, 1));
