@@ -110,7 +110,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'bus/cluster': [...base, 'protocol/bus', 'bus', 'bus/lanes'],
   network: [...base, 'protocol/mqtt'],
   broker: [...base, 'protocol/mqtt'],
-  bridge: [...base, 'protocol/bridge', 'protocol/mqtt'],
+  bridge: [...base, 'protocol/bridge', 'protocol/log', 'protocol/mqtt'],
   'device/directory': [...base, 'protocol/presence'],
   'device/session': base,
   'device/gateway': base,
@@ -175,6 +175,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     { name: /^(mysql2\/promise|pg)$/, dynamic: true },
   ],
   'bridge/ends': [
+    { name: /^node:buffer$/ },
     { name: /^node:(crypto|http[s2]?|net|tls|util|zlib)$/ },
     { name: /^(@platformatic\/kafka|@nats-io\/.+|@redis\/client|mysql2\/promise|pg)$/, dynamic: true },
     { name: /^(rocketmq-client-nodejs\/|google-protobuf\/)/, dynamic: true },

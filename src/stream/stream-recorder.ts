@@ -80,9 +80,12 @@ export class StreamRecorder {
   #miss(sinceMs: number = this.#parts.clock.wallMs()): void {
     if (this.#missedSinceMs !== undefined) return;
     this.#missedSinceMs = sinceMs;
-    this.#parts.logger.warn('a stream misses events: the disk or this node is too slow for what is published', {
-      stream: this.#home.name,
-    });
+    this.#parts.logger.warn(
+      'a stream may miss events: a publishing node was lost, or the disk or this node is too slow',
+      {
+        stream: this.#home.name,
+      },
+    );
   }
 
   /** Without space on the disk, the next event tries again. */

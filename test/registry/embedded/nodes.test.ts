@@ -31,7 +31,7 @@ describe('registry/embedded: whole nodes', function nodes() {
       cluster.settle(cluster.start(name, { seeds: [], advertise: `other-${name}:1`, data: 'data', registry, logger }));
     const [a, b] = [await start('a'), await start('b')];
     await assert.rejects(cluster.settle(a.registry.put('/k', '')), /quorum-lost.*first start needs all/);
-    await cluster.until(() => warnings.includes('{"missing":["c:7700"]}'));
+    await cluster.until(() => warnings.some((fields) => fields.includes('"missing":["c:7700"]')));
     await start('c');
     await cluster.until(() => b.registry.state === 'connected');
     assert.equal(b.members().length, 1);
