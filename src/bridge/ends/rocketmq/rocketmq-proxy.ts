@@ -26,11 +26,13 @@ const defaultPort = 8081;
 
 /** Throws `invalid-options` if a package is missing. */
 export async function loadRocketmq(): Promise<RocketmqLibraries> {
+  // Each import has its own `catch`. Otherwise bundlers demand these packages from every user.
+  const missing = notInstalled('rocketmq-client-nodejs@1 google-protobuf@3');
   const [definitions, services, times] = await Promise.all([
-    import('rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js'),
-    import('rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_pb.js'),
-    import('google-protobuf/google/protobuf/timestamp_pb.js'),
-  ]).catch(notInstalled('rocketmq-client-nodejs@1 google-protobuf@3'));
+    import('rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js').catch(missing),
+    import('rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_pb.js').catch(missing),
+    import('google-protobuf/google/protobuf/timestamp_pb.js').catch(missing),
+  ]);
   return { definitions: definitions.default, services: services.default, times: times.default };
 }
 
