@@ -26,6 +26,8 @@ export function toProcessOptions(options: NodeOptions, { number, group, seeds }:
       name: offset === 0 ? group : `${group}.${number}`,
       profile: { ...profile, ports, seeds: [...seeds, ...profile.seeds] },
       seeds: options.seeds && [...seeds, ...options.seeds],
+      // The other processes exist, however busy they are. A start without them would be a partition.
+      joinTimeoutMs: seeds.length === 0 ? undefined : Math.max(10_000, options.joinTimeoutMs ?? 0),
       port: port === undefined || port === 0 ? port : port + offset,
       advertise: advertised && addressToText({ ...advertised, port: advertised.port + offset }),
       data: data === undefined ? undefined : join(data, String(number)),

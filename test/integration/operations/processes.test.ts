@@ -50,8 +50,14 @@ describe('several processes', function processes() {
       60_000,
     );
     let sent = 0;
+    // MQTT.js gives new messages back unsent, if its connection ends while it repeats older ones.
+    const publish = (text: string): void => {
+      writer.publish('n', text, { qos: 1 }, (error) => {
+        if (error instanceof Error && !writer.disconnecting) setImmediate(publish, text);
+      });
+    };
     const timer = setInterval(() => {
-      if (sent - seen.size < 50) writer.publish('n', String((sent += 1)), { qos: 1 });
+      if (sent - seen.size < 50) publish(String((sent += 1)));
     }, 20);
     real.onEnd(() => clearInterval(timer));
     process.kill(Number((await node.until(/pid a\.2 (\d+)/))[1]), 'SIGKILL');
