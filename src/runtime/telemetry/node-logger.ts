@@ -27,6 +27,8 @@ export class NodeLogger implements Logger {
     const topic = typeof given?.['topic'] === 'string' ? given['topic'] : '';
     // Many lines have a field `node` for the other node that they are about.
     const fields = {
+      // The given fields come first, and win.
+      ...given,
       nodeName: this.#node,
       ...this.tracing?.logFields(given?.['error']),
       ...findDevice(topic),
