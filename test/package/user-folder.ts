@@ -45,7 +45,7 @@ export class UserFolder {
 }
 
 /** An installation downloads packages, on a machine that may be busy. */
-export const installTimeoutMs = 300_000;
+export const installTimeoutMs = 480_000;
 
 /** What the examples of the documents need beside the package, in the versions that this project tests with. */
 const companions = ['tsx', 'mqtt', 'zod', 'esbuild', 'typescript', '@types/node'];

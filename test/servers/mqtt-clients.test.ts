@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { promisify } from 'node:util';
 import { type ClusterNode, createMqttGateway, createNode } from '../../src/index.js';
+import { readField } from '../../src/core/errors.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';
 
@@ -55,12 +56,15 @@ describe('an MQTT gateway', function gateway() {
         const reply = JSON.stringify({ id, output: { on: true } });
         void run('mosquitto_pub', ['-V', version, '-p', port, '-t', 'boiler/b1/reply', '-m', reply]);
       });
-      await eventually(
-        'the device subscribes',
-        () => node.bus.explain('/device/boiler/b1/command/fan').responders.length > 0,
-      );
-      const answer = await node.bus.request('/device/boiler/b1/command/fan', { on: true });
-      assert.deepEqual(answer.value, { on: true });
+      await eventually('the device subscribes and answers', async () => {
+        try {
+          assert.deepEqual((await node.bus.request('/device/boiler/b1/command/fan', { on: true })).value, { on: true });
+          return true;
+        } catch (error) {
+          if (readField(error, 'code') === 'no-responders') return false;
+          throw error;
+        }
+      });
     });
   }
 

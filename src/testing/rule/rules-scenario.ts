@@ -185,7 +185,9 @@ class RulesRun {
     while (!this.#rules.isAgreed && cluster.simulator.now() < fromMs + 60_000) await cluster.pass(50);
     // The lease of a dead owner may outlast its detection. A node that is left alone waits a second for others.
     const aloneMs = cluster.running.length === 1 ? 1000 : 0;
-    this.#outages.push({ fromMs, untilMs: Math.max(cluster.simulator.now() + aloneMs, fromMs + 500) });
+    // A node that comes back with its state may still merge and move slots.
+    const returnMs = ['stall', 'cut', 'partition'].includes(this.#failure) ? 3000 : 0;
+    this.#outages.push({ fromMs, untilMs: Math.max(cluster.simulator.now() + aloneMs + returnMs, fromMs + 500) });
     await this.#rules.calm();
     this.#load = 'all';
   }
