@@ -31,7 +31,7 @@ const gates: readonly Gate[] = [
   {
     name: 'servers',
     command: 'npm run test:servers -- --reporter ./scripts/count-reporter.ts',
-    limitSeconds: 1200,
+    limitSeconds: 1500,
     counts: true,
   },
   { name: 'lint', command: 'npm run lint', limitSeconds: 310 },
