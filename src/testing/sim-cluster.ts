@@ -171,7 +171,7 @@ export class SimCluster {
       modules: {
         SharedClient,
         NodeBridges,
-        startDevices: (node, given) => startDevices(node, given, this.deviceSlots),
+        startDevices: (node, deps) => startDevices(node, deps, this.deviceSlots),
         NodeJobs,
         startObjects,
         startRegistry,
