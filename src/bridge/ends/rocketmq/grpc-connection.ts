@@ -1,6 +1,7 @@
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import type { Clock } from '../../../core/clock.js';
 import { ClusterError, errorText, readField } from '../../../core/errors.js';
 import type { BridgeTls } from '../../../spi/bridge.js';
 import { hostToText } from '../clients.js';
@@ -11,12 +12,14 @@ const answerBytesMax = 4 * 1024 * 1024;
 
 /** Single gRPC calls over one socket. `@grpc/grpc-js` is not used, because it leaves the socket to a silent server open. */
 export class GrpcConnection {
+  readonly #clock: Clock;
   readonly #open: () => ClientHttp2Session;
   readonly #sockets = new Set<Socket>();
   #session: ClientHttp2Session | undefined;
   #isClosed = false;
 
-  constructor(address: { host: string; port: number }, tls: BridgeTls | undefined) {
+  constructor(address: { host: string; port: number }, tls: BridgeTls | undefined, clock: Clock) {
+    this.#clock = clock;
     const name = isIP(address.host) === 0 ? { servername: address.host } : {};
     const createConnection = (): Socket => {
       const socket: Socket =
@@ -68,7 +71,10 @@ export class GrpcConnection {
 
   close(): void {
     this.#isClosed = true;
-    this.#session?.destroy();
-    for (const socket of this.#sockets) socket.destroy();
+    // A failed call leads here while Node still walks through the streams of a GOAWAY. Destroying them now crashes the process.
+    this.#clock.setTimer(this.#clock.now(), () => {
+      this.#session?.destroy();
+      for (const socket of this.#sockets) socket.destroy();
+    });
   }
 }

@@ -53,7 +53,7 @@ export class RocketmqProxy {
     this.#server = server;
     this.#context = context;
     this.#namespace = namespace;
-    this.#client = new GrpcConnection(firstHost(server, defaultPort), server.tls);
+    this.#client = new GrpcConnection(firstHost(server, defaultPort), server.tls, context.clock);
     context.cancel.listen(() => this.close());
   }
 
