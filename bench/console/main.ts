@@ -1,8 +1,8 @@
 /** What the console costs a node with 100,000 devices and 10,000 topics. The devices have no sockets, because of the limit of open files. */
 import assert from 'node:assert/strict';
+import { existsSync, openSync, readSync } from 'node:fs';
 import { get, type IncomingMessage } from 'node:http';
 import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
-import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { createConsole, createNode } from '../../src/index.js';
 import { loadDevices } from '../../src/runtime/devices/lazy-devices.js';
@@ -21,6 +21,10 @@ const cases = {
   'api/devices/count': `"online":${devices}`,
   [`api/devices?search=d${devices - 1}`]: `meter/d${devices - 1}`,
 };
+
+const schedulerPath = '/proc/thread-self/schedstat';
+const scheduler = existsSync(schedulerPath) ? openSync(schedulerPath, 'r') : undefined;
+const schedulerText = Buffer.alloc(100);
 
 const node = createNode({ name: 'bench', port: 0, seeds: [] });
 await node.start();
@@ -44,7 +48,7 @@ for (let round = 0; round < rounds; round += 1) {
   for (const [path, expected] of Object.entries(cases)) samples.push(await measure(path, expected));
 }
 const rows = Object.keys(cases).map((path) => {
-  const sorted = (field: 'answerMs' | 'turnMs' | 'bytes'): number[] =>
+  const sorted = (field: 'answerMs' | 'turnMs' | 'cpuMs' | 'bytes'): number[] =>
     samples
       .filter((one) => one.path === path)
       .map((one) => Number(one[field].toFixed(1)))
@@ -57,6 +61,8 @@ const rows = Object.keys(cases).map((path) => {
     answerMsMax: answers.at(-1),
     turnMs: turns[rounds >> 1],
     turnMsMax: turns.at(-1),
+    cpuMs: sorted('cpuMs')[rounds >> 1],
+    cpuMsMax: sorted('cpuMs').at(-1),
   };
 });
 if (process.argv.includes('--json')) console.log(JSON.stringify({ bench: 'console', devices, topics, rows }));
@@ -69,24 +75,38 @@ interface Sample {
   readonly answerMs: number;
   /** The longest turn of the event loop during the request, without garbage collection. No callback can be longer. */
   readonly turnMs: number;
+  /** The same without the time in which the thread waited for a core. */
+  readonly cpuMs: number;
+}
+
+type Turn = readonly [from: number, to: number, waitedMs: number];
+
+/** How long this thread has waited for a core, such as behind V8's compiler. Only Linux says it; elsewhere it is 0. */
+function readWaitedMs(): number {
+  if (scheduler === undefined) return 0;
+  const length = readSync(scheduler, schedulerText, { position: 0 });
+  return Number(schedulerText.toString('latin1', 0, length).split(' ')[1]) / 1e6;
 }
 
 async function measure(path: string, expected: string): Promise<Sample> {
+  let waited = readWaitedMs();
   const start = performance.now();
   const state = { isDone: false };
   const answer = ask(path).finally(() => (state.isDone = true));
-  const turns: (readonly [number, number])[] = [];
+  const turns: Turn[] = [];
   let last = start;
   while (!state.isDone) {
     await nextTurn();
-    turns.push([last, (last = performance.now())]);
+    const [now, waitedNow] = [performance.now(), readWaitedMs()];
+    turns.push([last, now, waitedNow - waited]);
+    [last, waited] = [now, waitedNow];
   }
-  const body = await answer;
+  const body = Buffer.concat(await answer).toString();
   assert.ok(body.includes(expected), `${path}: ${body.slice(0, 200)}`);
   // Collections are reported later.
   await pause(10);
   const pauses = collections.splice(0);
-  const ownMs = ([from, to]: readonly [number, number]): number =>
+  const ownMs = ([from, to]: Turn): number =>
     pauses.reduce(
       (ms, { startTime, duration }) => (startTime >= from && startTime < to ? ms - duration : ms),
       to - from,
@@ -96,15 +116,16 @@ async function measure(path: string, expected: string): Promise<Sample> {
     bytes: Buffer.byteLength(body),
     answerMs: last - start,
     turnMs: turns.reduce((most, turn) => Math.max(most, ownMs(turn)), 0),
+    cpuMs: turns.reduce((most, turn) => Math.max(most, ownMs(turn) - turn[2]), 0),
   };
 }
 
-async function ask(path: string): Promise<string> {
-  return text(
-    await new Promise<IncomingMessage>(
-      (resolve, reject) => void get(httpConsole.url + path, resolve).on('error', reject),
-    ),
+/** The pieces are joined after the measurement, because that is work of the client. */
+async function ask(path: string): Promise<Buffer[]> {
+  const response = await new Promise<IncomingMessage>(
+    (resolve, reject) => void get(httpConsole.url + path, resolve).on('error', reject),
   );
+  return response.toArray();
 }
 
 async function addDevices(): Promise<void> {

@@ -22,7 +22,7 @@ export interface ConsoleParts extends GuardParts {
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** The answer to `/metrics`. */
-  readonly metricsText: () => string | Promise<string>;
+  readonly readMetrics: () => Promise<Uint8Array>;
   readonly routes: readonly Route[];
   /** The files of the page by name. */
   readonly page: () => Promise<ReadonlyMap<string, PageFile>>;
@@ -75,17 +75,7 @@ export class ConsoleApp {
     if (!(caller instanceof Caller)) return caller;
     if (path !== '/metrics') return this.#answerApi(request, caller);
     caller.require('view', 'metrics');
-    return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: await this.#readMetrics() };
-  }
-
-  /** Ten thousand series take some milliseconds, so making and sending their text each get their own turn. */
-  async #readMetrics(): Promise<string> {
-    const { clock, metricsText } = this.#parts;
-    const pause = (): Promise<void> => new Promise((resolve) => void clock.setTimer(after(clock.now(), 1), resolve));
-    await pause();
-    const text = await metricsText();
-    await pause();
-    return text;
+    return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: await this.#parts.readMetrics() };
   }
 
   async #answerApi(request: ConsoleRequest, caller: Caller): Promise<Answer> {

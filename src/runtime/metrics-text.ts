@@ -24,31 +24,40 @@ export interface HistogramSample {
   readonly buckets: readonly { readonly upTo: number; readonly count: number }[];
 }
 
-/** Writes metrics in the text format 0.0.4 of Prometheus. */
-export function metricsToText(families: readonly MetricFamily[]): string {
-  const lines: string[] = [];
-  for (const family of families) {
-    lines.push(`# HELP ${family.name} ${escapeHelp(family.help)}`, `# TYPE ${family.name} ${family.kind}`);
-    if (family.kind === 'histogram') {
-      for (const sample of family.series) writeHistogram(lines, family.name, sample);
-    } else {
-      for (const { labels, value } of family.series) {
-        lines.push(`${family.name}${knownLabels(labels)} ${toNumber(value)}`);
-      }
-    }
-  }
-  return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
+/** One series of any kind. */
+export type SeriesSample = MetricFamily['series'][number];
+
+/** A family whose series are read one by one. */
+export interface FamilyReader extends Omit<MetricFamily, 'series'> {
+  /** About the size of its text. */
+  readonly bytes: number;
+  readonly series: Iterable<SeriesSample>;
 }
 
-function writeHistogram(lines: string[], name: string, sample: HistogramSample): void {
-  const labels = knownLabels(sample.labels);
+/** Writes metrics in the text format 0.0.4 of Prometheus. */
+export function metricsToText(families: readonly MetricFamily[]): string {
+  return families
+    .map((family) => headToText(family) + family.series.map((sample) => seriesToText(family.name, sample)).join(''))
+    .join('');
+}
+
+/** The two lines that describe a metric. */
+export function headToText({ name, help, kind }: Omit<MetricFamily, 'series'>): string {
+  return `# HELP ${name} ${escapeHelp(help)}\n# TYPE ${name} ${kind}\n`;
+}
+
+/** The lines of one series. `first` is one more label, such as `process="1"`. */
+export function seriesToText(name: string, sample: SeriesSample, first = ''): string {
+  const own = knownLabels(sample.labels);
+  const labels = first === '' ? own : `{${first}${own === '' ? '}' : `,${own.slice(1)}`}`;
+  if ('value' in sample) return `${name}${labels} ${toNumber(sample.value)}\n`;
   const start = labels === '' ? '{' : `${labels.slice(0, -1)},`;
-  let total = 0;
+  let [text, total] = ['', 0];
   for (const { upTo, count } of sample.buckets) {
     total += count;
-    lines.push(`${name}_bucket${start}le="${toNumber(upTo)}"} ${total}`);
+    text += `${name}_bucket${start}le="${toNumber(upTo)}"} ${total}\n`;
   }
-  lines.push(`${name}_sum${labels} ${toNumber(sample.sum)}`, `${name}_count${labels} ${sample.count}`);
+  return `${text}${name}_sum${labels} ${toNumber(sample.sum)}\n${name}_count${labels} ${sample.count}\n`;
 }
 
 /** A series keeps its object of labels, so they are escaped only once. */

@@ -1,6 +1,7 @@
 import { after, type CancelTimer, type Clock } from '../core/clock.js';
 import { normalizeTopic } from '../core/topic.js';
 import { TopRows } from './console/top-rows.js';
+import { visitInTurns } from './console/visit-in-turns.js';
 
 /** Counting ends after this time without a question. */
 export const meterIdleMs = 5000;
@@ -58,10 +59,10 @@ export class TopicMeter {
   }
 
   /** The busiest topics of the last seconds, and the rate of all topics together. */
-  readRates(topicsMax: number): {
+  async readRates(topicsMax: number): Promise<{
     readonly perSecond: number;
     readonly topics: readonly (TopicRate & { readonly perSecond: number })[];
-  } {
+  }> {
     this.#keepCounting();
     const now = this.#clock.now();
     const kept = Math.exp((this.#ratedAt - now) / rateWindowMs);
@@ -69,14 +70,14 @@ export class TopicMeter {
     this.#ratedAt = now;
     const busiest = new TopRows<Counted>(topicsMax);
     let all = 0;
-    for (const counted of this.#counts.values()) {
+    await visitInTurns(this.#clock, this.#counts.values(), (counted) => {
       counted.recent = counted.recent * kept + counted.count - counted.rated;
       counted.rated = counted.count;
       all += counted.recent;
       busiest.add(counted, counted.recent);
       // A silent topic makes room for a new one.
       if (counted.recent < 0.001 && this.#counts.size > meteredTopicsMax / 2) this.#counts.delete(counted.topic);
-    }
+    });
     const seconds = Math.max(this.#recentMs, 1) / 1000;
     return {
       perSecond: all / seconds,

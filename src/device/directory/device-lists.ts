@@ -7,7 +7,7 @@ import type { Owners } from './directory-calls.js';
 import { forEachAtOnce } from './pacer.js';
 
 const states = ['online', 'offline', 'silent', 'unknown'] as const;
-const slotsAtOnce = 64;
+const slotsAtOnce = 8;
 
 /** Throws `invalid-options` for a wrong filter. A misspelled field must not select every device. */
 export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): void {
@@ -49,7 +49,7 @@ export async function listDevices(owners: Owners, given: ScopedQuery): Promise<D
 export async function countDevices(owners: Owners, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
   checkFilter(filter);
   const total = { online: 0, offline: 0, silent: 0, unknown: 0 };
-  await forEachAtOnce(owners.slots, 16, async (slot) => {
+  await forEachAtOnce(owners.slots, slotsAtOnce, async (slot) => {
     const counts = await owners.call(slot, 'count', filter);
     for (const state of states) total[state] += counts[state];
   });

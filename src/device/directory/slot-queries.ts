@@ -5,6 +5,9 @@ import { type OwnerCalls, statesPerPage } from './directory-calls.js';
 import type { OwnedRecords } from './owned-records.js';
 import type { Pacer } from './pacer.js';
 
+/** Names that cost as much as the work on two devices. */
+const namesPerStep = 64;
+
 /** Answers questions about all devices of a slot that this node owns. */
 export class SlotQueries {
   readonly #records: OwnedRecords;
@@ -36,7 +39,7 @@ export class SlotQueries {
       await this.#select(slot, query, '', ({ state }) => (counts[state] += 1) > 0);
       return counts;
     }
-    await this.#records.walk(slot, (name, bytes) => {
+    await this.#scan(slot, (name, bytes) => {
       const state = readHead(bytes).state ?? this.#records.wire.readRecord(bytes).claim?.state;
       if (state !== undefined && matchesName(query, name)) counts[state] += 1;
     });
@@ -57,6 +60,16 @@ export class SlotQueries {
     return { digest, states };
   }
 
+  /** Waits for its turn before the first record too, because the questions for many small slots arrive together. */
+  async #scan(slot: number, visit: (name: string, bytes: Uint8Array) => void): Promise<void> {
+    let visited = 0;
+    for (const [name, bytes] of this.#records.role.records(slot)) {
+      if (visited % namesPerStep === 0) await this.#pacer.take(2);
+      visited += 1;
+      visit(name, bytes);
+    }
+  }
+
   /** Gives the devices that match to `take`, in the order of their names, until it returns false. */
   async #select(
     slot: number,
@@ -65,11 +78,11 @@ export class SlotQueries {
     take: (state: StateEvent, record: DeviceRecord) => boolean,
   ): Promise<void> {
     const names: string[] = [];
-    await this.#records.walk(slot, (name) => {
+    await this.#scan(slot, (name) => {
       if (name > after && matchesName(query, name)) names.push(name);
     });
     for (const [index, name] of names.toSorted().entries()) {
-      if (index % 16 === 4) await this.#pacer.take(4);
+      if (index % 8 === 4) await this.#pacer.take(4);
       const record = this.#records.read(name);
       if (record.entry === undefined && record.claim === undefined) continue;
       const state = toStateEvent(name, record);

@@ -1,5 +1,4 @@
 import type { Explanation } from '../../bus/explain.js';
-import { after } from '../../core/clock.js';
 import { packageVersion } from '../../core/version.js';
 import type { NodeTotals, SimilarSubscription, SubscriptionSummary, SummaryQuery } from '../../spi/node-summary.js';
 import type { RunningParts } from '../assemble.js';
@@ -7,8 +6,9 @@ import type { NodeEnvironment } from '../environment.js';
 import { type NodeStats, readConnections } from '../node-stats.js';
 import { ProcessMetrics } from '../nodejs/process-metrics.js';
 import type { TopicMeter } from '../topic-meter.js';
-import { findSimilar } from './similar-subscriptions.js';
+import { compareWith } from './similar-subscriptions.js';
 import { TopRows } from './top-rows.js';
+import { visitInTurns } from './visit-in-turns.js';
 
 /** What a node answers the consoles from. */
 export interface SummarySources {
@@ -17,8 +17,6 @@ export interface SummarySources {
   readonly environment: NodeEnvironment;
 }
 
-/** Subscriptions between two looks at the clock. After 1 ms the node does other work. */
-const stepSize = 50;
 const matchesMax = 100;
 const similarMax = 10;
 
@@ -32,13 +30,12 @@ export async function readSummary(
   const rowsMax = Math.min(query.rowsMax, 100);
   const subscriptions = new TopRows<SubscriptionSummary>(rowsMax);
   let count = 0;
-  await inSteps(sources, (step) => {
-    count += step.length;
-    for (const one of step) subscriptions.add(one, (one.queued + one.dropped + one.failed) * 1e12 + one.received);
+  await visitInTurns(clock, parts.bus.eachSubscription(), (one) => {
+    count += 1;
+    subscriptions.add(one, (one.queued + one.dropped + one.failed) * 1e12 + one.received);
   });
-  await new Promise<void>((resolve) => clock.afterTurn(resolve));
   const { links, lanes, ...rest } = readConnections(parts);
-  const rates = meter.readRates(rowsMax);
+  const rates = await meter.readRates(rowsMax);
   return {
     ...rest,
     links: links.toSorted((left, right) => right.bufferedBytes - left.bufferedBytes).slice(0, rowsMax),
@@ -67,28 +64,11 @@ export async function explainWithSimilar(
   const matching = new Set(explanation.subscriptions.map(({ id }) => id));
   const matches: SimilarSubscription[] = [];
   const others: SimilarSubscription[] = [];
-  await inSteps(sources, (step) => {
-    const wanted = others.length < similarMax ? step : step.filter(({ id }) => matching.has(id));
-    for (const one of findSimilar(wanted, explanation.topic, matching)) {
-      (one.difference === undefined ? matches : others).push(one);
-    }
+  const compare = compareWith(explanation.topic);
+  await visitInTurns(sources.environment.clock, sources.parts.bus.eachSubscription(), (one) => {
+    if (matching.has(one.id)) matches.push({ ...one, patterns: [] });
+    else if (others.length < similarMax) others.push(...compare(one));
   });
-  const similar = [...matches.slice(0, matchesMax), ...others.slice(0, similarMax)];
+  const similar = [...matches.slice(0, matchesMax), ...others];
   return { ...explanation, subscriptions: explanation.subscriptions.slice(0, matchesMax), similar };
-}
-
-async function inSteps(
-  { parts, environment: { clock } }: SummarySources,
-  take: (step: readonly SubscriptionSummary[]) => void,
-): Promise<void> {
-  const step: SubscriptionSummary[] = [];
-  let pauseAt = after(clock.now(), 1);
-  for (const subscription of parts.bus.eachSubscription()) {
-    if (step.push(subscription) < stepSize) continue;
-    take(step.splice(0));
-    if (clock.now() < pauseAt) continue;
-    await new Promise<void>((resolve) => clock.afterTurn(resolve));
-    pauseAt = after(clock.now(), 1);
-  }
-  take(step);
 }

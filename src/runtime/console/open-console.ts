@@ -63,7 +63,7 @@ export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenCon
     needsLogin: () => needsLogin,
     cookies: new SessionCookies({ node, secrets, logins, sessions }),
     routes: allRoutes({ node, clock, sample }),
-    metricsText: () => readGroupMetrics(node),
+    readMetrics: () => readGroupMetrics(node),
     page: () => (page ??= loadPage()),
   });
   const listener = new HttpListener(app, logger);

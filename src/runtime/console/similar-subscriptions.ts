@@ -1,22 +1,17 @@
 import type { SimilarSubscription, SubscriptionSummary } from '../../spi/node-summary.js';
 
-/** The subscriptions that match a topic, given by their ids, and those that would match after one small change. */
-export function findSimilar(
-  subscriptions: readonly SubscriptionSummary[],
-  topic: string,
-  matching: ReadonlySet<string>,
-): readonly SimilarSubscription[] {
+/** The function gives a subscription with its difference if it would match the topic after one small change, and otherwise nothing. */
+export function compareWith(topic: string): (subscription: SubscriptionSummary) => readonly SimilarSubscription[] {
   const segments = topic.split('/').slice(1);
   const stems = segments.map(toStem);
-  return subscriptions.flatMap((subscription): SimilarSubscription[] => {
-    if (matching.has(subscription.id)) return [{ ...subscription, patterns: [] }];
+  return (subscription) => {
     for (const pattern of subscription.patterns) {
       if (!stems.some((stem) => pattern.toLowerCase().includes(stem))) continue;
       const difference = findDifference(pattern.split('/').filter(Boolean), segments);
       if (difference !== undefined) return [{ ...subscription, patterns: [pattern], difference }];
     }
     return [];
-  });
+  };
 }
 
 /** Describes the one difference between a pattern and a topic. `undefined` if there are more, or if they have no word in common. */

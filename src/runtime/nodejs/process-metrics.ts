@@ -1,7 +1,14 @@
 import { assert } from '../../core/assert.js';
 import { utf8Length } from '../../core/text.js';
 import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from '../../spi/metrics.js';
-import { knownLabels, type MetricFamily, metricsToText } from '../metrics-text.js';
+import {
+  type FamilyReader,
+  type HistogramSample,
+  knownLabels,
+  type MetricFamily,
+  metricsToText,
+  type SeriesSample,
+} from '../metrics-text.js';
 
 /** Options of `ProcessMetrics`. */
 export interface ProcessMetricsOptions {
@@ -58,7 +65,7 @@ export class ProcessMetrics implements Metrics {
         kind: 'counter',
         name,
         help,
-        series: series.map(({ labels, store }) => ({ labels, value: store.value })),
+        series: series.map(sumToSample),
       });
     }
     for (const { name, help, series } of this.#gauges.all()) {
@@ -66,7 +73,7 @@ export class ProcessMetrics implements Metrics {
         kind: 'gauge',
         name,
         help,
-        series: series.map(({ labels, store }) => ({ labels, value: store.value })),
+        series: series.map(sumToSample),
       });
     }
     for (const { name, help, series } of this.#histograms.all()) {
@@ -74,10 +81,19 @@ export class ProcessMetrics implements Metrics {
         kind: 'histogram',
         name,
         help,
-        series: series.map(({ labels, store }) => Object.assign(store.read(), { labels })),
+        series: series.map(distributionToSample),
       });
     }
     return families.toSorted((left, right) => (left.name < right.name ? -1 : 1));
+  }
+
+  /** All metrics, for a reader that takes several turns. Each value is read when the reader comes to it. */
+  readers(): readonly FamilyReader[] {
+    return [
+      ...this.#counters.readers('counter', sumToSample),
+      ...this.#gauges.readers('gauge', sumToSample),
+      ...this.#histograms.readers('histogram', distributionToSample),
+    ];
   }
 
   /** All metrics in the text format 0.0.4 of Prometheus. */
@@ -116,6 +132,14 @@ export class ProcessMetrics implements Metrics {
   }
 }
 
+function sumToSample({ labels, store }: Series<Sum>): { labels: MetricLabels; value: number } {
+  return { labels, value: store.value };
+}
+
+function distributionToSample({ labels, store }: Series<Distribution>): HistogramSample {
+  return Object.assign(store.read(), { labels });
+}
+
 const overflowLabels: MetricLabels = { overflow: 'true' };
 
 /** Beyond this size of the text, only small families get new series. */
@@ -139,6 +163,7 @@ interface Family<T> {
   readonly name: string;
   readonly help: string;
   readonly byLabels: Map<string, Series<T>>;
+  bytes: number;
 }
 
 /** All series of one kind. */
@@ -158,7 +183,7 @@ class SeriesTable<T> {
   get(name: string, help: string, labels: MetricLabels): T {
     let family = this.#families.get(name);
     if (family === undefined) {
-      family = { name, help, byLabels: new Map() };
+      family = { name, help, byLabels: new Map(), bytes: 0 };
       this.#families.set(name, family);
     }
     const known = family.byLabels.get(labelsToKey(labels));
@@ -174,9 +199,12 @@ class SeriesTable<T> {
   }
 
   forget(name: string, labels: MetricLabels): void {
-    const [byLabels, key] = [this.#families.get(name)?.byLabels, labelsToKey(labels)];
-    this.#limits.bytes -= byLabels?.get(key)?.bytes ?? 0;
-    byLabels?.delete(key);
+    const [family, key] = [this.#families.get(name), labelsToKey(labels)];
+    if (family === undefined) return;
+    const bytes = family.byLabels.get(key)?.bytes ?? 0;
+    this.#limits.bytes -= bytes;
+    family.bytes -= bytes;
+    family.byLabels.delete(key);
   }
 
   seriesOf(name: string): Iterable<Series<T>> {
@@ -191,6 +219,18 @@ class SeriesTable<T> {
     }));
   }
 
+  readers(kind: MetricFamily['kind'], read: (series: Series<T>) => SeriesSample): readonly FamilyReader[] {
+    function* readEach(all: Iterable<Series<T>>): Iterable<SeriesSample> {
+      // A copy, because a series that is forgotten and made again must not appear twice.
+      for (const series of Array.from(all)) yield read(series);
+    }
+    return Array.from(this.#families.values(), ({ byLabels, ...rest }) => ({
+      ...rest,
+      kind,
+      series: readEach(byLabels.values()),
+    }));
+  }
+
   #add(family: Family<T>, labels: MetricLabels): T {
     const key = labelsToKey(labels);
     const known = family.byLabels.get(key);
@@ -199,6 +239,7 @@ class SeriesTable<T> {
     const bytes = this.#lines * (family.name.length + utf8Length(knownLabels(own)) + 24);
     const series = { labels: own, bytes, store: this.#create(family.name) };
     this.#limits.bytes += bytes;
+    family.bytes += bytes;
     family.byLabels.set(key, series);
     return series.store;
   }

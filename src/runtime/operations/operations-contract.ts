@@ -5,6 +5,7 @@ import {
   type ServiceContract,
   stream,
 } from '../../cluster/rpc/contract.js';
+import type { FamilyLines, ProcessShare } from '../console/metrics-page.js';
 
 /** What an operator needs to know about a node before a change. */
 export interface NodeCondition {
@@ -59,7 +60,7 @@ export interface LoadResult {
 /** The methods behind `scalebus drain`, `backup`, `doctor` and `bench`. */
 export type OperationsMethods = {
   readonly condition: MethodDefinition<'call', void, NodeCondition>;
-  readonly metrics: MethodDefinition<'call', void, string>;
+  readonly metricLines: MethodDefinition<'call', ProcessShare, readonly FamilyLines[]>;
   /** Answers when the node begins to stop. */
   readonly drain: MethodDefinition<'call', DrainRequest, void>;
   readonly beginBackup: MethodDefinition<'call', string, readonly BackupFile[]>;
@@ -79,7 +80,7 @@ export const operationsContract: ServiceContract<OperationsMethods> = defineServ
   version: '1.0.0',
   methods: {
     condition: call<void, NodeCondition>({ idempotent: true }),
-    metrics: call<void, string>({ idempotent: true }),
+    metricLines: call<ProcessShare, readonly FamilyLines[]>({ idempotent: true }),
     drain: call<DrainRequest>(),
     beginBackup: call<string, readonly BackupFile[]>(),
     resumeWrites: call<string>(),

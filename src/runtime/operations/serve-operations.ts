@@ -24,7 +24,7 @@ export function serveOperations(deps: OperationsDeps): void {
   if (storage !== undefined) node.parts.onStop('backups', () => backups.stop());
   const handlers: ServiceHandlers<OperationsMethods> = {
     condition: () => readCondition(deps),
-    metrics: () => node.metricsText(),
+    metricLines: async (share) => (await import('../console/metrics-page.js')).readMetricLines(node.parts, share),
     drain: (request, { signal }) => drain(node, request, signal),
     beginBackup: (id) => {
       if (storage?.pause === undefined) throw new ClusterError('not-found', `${node.name} has no data folder`);
