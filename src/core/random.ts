@@ -58,3 +58,12 @@ export function shuffle(random: Random, items: unknown[]): void {
 export function jitterMs(random: Random, baseMs: number, share: number): number {
   return baseMs * (1 + (drawUnit(random) * 2 - 1) * share);
 }
+
+const forkCounts = new WeakMap<Random, number>();
+
+/** Like `fork`, but each call gives another generator. For parts that a node has several of, and whose ids must differ. */
+export function forkNext(random: Random, purpose: string): Random {
+  const count = forkCounts.get(random) ?? 0;
+  forkCounts.set(random, count + 1);
+  return random.fork(`${purpose} ${count}`);
+}

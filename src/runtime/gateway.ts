@@ -1,6 +1,7 @@
 import { type Address, addressToText } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import type { Unlisten } from '../core/listeners.js';
+import { forkNext } from '../core/random.js';
 import type { DeviceGateway, GatewayOptions } from '../device/gateway/device-gateway.js';
 import type { CheckLogin } from '../device/gateway/device-inbox.js';
 import { createGatewayCounters, type GatewayStats } from '../device/gateway/gateway-counters.js';
@@ -145,7 +146,7 @@ export async function openGateway(node: ClusterNode, options: NodeGatewayOptions
       protocol,
       sessions,
       clock,
-      random: random.fork('gateway'),
+      random: forkNext(random, 'gateway'),
       logger,
       host: devices.host,
       login,

@@ -3,7 +3,7 @@ import { errorText } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
+import { forkNext, type Random } from '../../core/random.js';
 import type { Admission, Authenticate, ConnectAttempt, DeviceClient, MessageOutcome } from '../../spi/device.js';
 
 /** The limits of a listener. They can change while it runs. */
@@ -73,7 +73,7 @@ export class ComponentContext {
     settings: ComponentSettings,
   ) {
     this.clock = parts.clock;
-    this.random = parts.random.fork('listener');
+    this.random = forkNext(parts.random, 'listener');
     this.#log = new LimitedLog(parts.logger, parts.clock);
     this.#settings = settings;
   }

@@ -11,6 +11,7 @@ class TurnBroker {
   readonly filters = new Set<string>();
   readonly commands: string[] = [];
   readonly acknowledged: number[] = [];
+  readonly clientIds = new Set<string>();
   login = '';
   #count = 0;
 
@@ -35,6 +36,7 @@ class TurnBroker {
   #onPacket(connection: Connection, packet: Packet): void {
     const { messageId = 0 } = packet;
     if (packet.cmd === 'connect') {
+      this.clientIds.add(packet.clientId);
       this.login = `${packet.username}:${String(packet.password)}`;
       connection.write(Buffer.of(0x20, 2, 0, 0));
     } else if (packet.cmd === 'pingreq') connection.write(Buffer.of(0xd0, 0));
@@ -64,6 +66,19 @@ describe('devices of another MQTT broker', function suite() {
     assert.equal(await site.state('room/r1'), 'offline');
     broker.publish('room/r1/report', '{}');
     assert.equal(await site.state('room/r1'), 'online');
+  });
+
+  it('have another client id and other command ids for each listener of a node', async () => {
+    const [site, broker] = [await Site.open(), new TurnBroker()];
+    await site.serve(1883, broker.accept);
+    for (let count = 0; count < 2; count += 1) {
+      const listener = await site.listen({ connect: 'mqtt://field' });
+      broker.publish('room/r1/report', '{}');
+      await site.pass(1000);
+      await site.command('room/r1', 'fan', true, { wait: 'sent' });
+      await site.settle(listener.stop());
+    }
+    assert.deepEqual([broker.clientIds.size, new Set(broker.commands).size], [2, 2]);
   });
 
   it('follow a profile, and stay online while they are quiet', async () => {
