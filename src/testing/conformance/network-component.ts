@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../core/assert.js';
-import { textToBytes } from '../../core/text.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
 import type {
   ClientEnd,
   DeviceClient,
@@ -36,14 +36,18 @@ export interface DeviceSide {
   garble(): void;
 }
 
-/** Tests that every network component must pass. */
+/** What a transport may lack. Without `connections`, a device cannot leave, be closed, or break anything but one message. */
+type TransportFeature = 'client-ids' | 'subscriptions' | 'connections';
+
+/** Tests that every network component must pass, as far as its transport does not lack the feature. */
 export function checkNetworkComponent(
   runner: TestRunner,
   name: string,
   make: () => Promise<NetworkComponentFixture>,
+  { lacks = [] }: { readonly lacks?: readonly TransportFeature[] } = {},
 ): void {
   runner.describe(`${name} as a network component`, () => {
-    for (const [title, check] of Object.entries(cases)) {
+    for (const [title, check] of Object.entries(selectCases(lacks))) {
       runner.it(title, async () => {
         const fixture = await make();
         try {
@@ -58,14 +62,25 @@ export function checkNetworkComponent(
 
 type Case = (fixture: NetworkComponentFixture, owner: Owner) => Promise<void>;
 
-const cases: Readonly<Record<string, Case>> = {
+type Cases = Readonly<Record<string, Case>>;
+
+function selectCases(lacks: readonly TransportFeature[]): Cases {
+  return {
+    ...commonCases,
+    ...(lacks.includes('client-ids') ? {} : withClientIds),
+    ...(lacks.includes('subscriptions') ? withoutSubscriptions : withSubscriptions),
+    ...(lacks.includes('connections') ? withoutConnections : withConnections),
+  };
+}
+
+const commonCases: Cases = {
   'hands over a client, and what it says': async (fixture, owner) => {
     await owner.start(fixture);
     const device = await fixture.connect('c1');
     device.say('a/b', textToBytes('hello'));
     await fixture.until(() => owner.messages.length === 1);
     const client = must(owner.clients[0], 'a client');
-    assert.equal(client.clientId, 'c1');
+    assert.notEqual(client.clientId, '');
     assert.notEqual(client.remote, '');
     const { topic, payload } = must(owner.messages[0], 'a message');
     assert.deepEqual([topic, payload], ['a/b', textToBytes('hello')]);
@@ -74,14 +89,32 @@ const cases: Readonly<Record<string, Case>> = {
   'keeps the order of one client': async (fixture, owner) => {
     await owner.start(fixture);
     const device = await fixture.connect('c1');
-    for (let number = 0; number < 200; number += 1) device.say('a', Uint8Array.of(number));
+    for (let number = 0; number < 200; number += 1) device.say('a', textToBytes(String(number)));
     await fixture.until(() => owner.messages.length === 200);
     assert.deepEqual(
-      owner.messages.map(({ payload }) => payload[0]),
+      owner.messages.map(({ payload }) => Number(bytesToText(payload))),
       Array.from({ length: 200 }, (_, number) => number),
     );
   },
 
+  'rejects an address that is taken, and leaves nothing behind': async (fixture, owner) => {
+    await owner.start(fixture);
+    await assert.rejects(fixture.settle(fixture.rival.start(() => undefined)), { code: 'address-in-use' });
+    await fixture.settle(fixture.rival.stop());
+    const device = await fixture.connect('c1');
+    assert.equal(device.closed, false);
+  },
+};
+
+const withClientIds: Cases = {
+  'names a client by its id': async (fixture, owner) => {
+    await owner.start(fixture);
+    await fixture.connect('c1');
+    assert.equal(owner.clients[0]?.clientId, 'c1');
+  },
+};
+
+const withSubscriptions: Cases = {
   'sends a client what it asked for and was granted, and nothing else': async (fixture, owner) => {
     await owner.start(fixture);
     const device = await fixture.connect('c1');
@@ -96,7 +129,20 @@ const cases: Readonly<Record<string, Case>> = {
     assert.deepEqual({ ...device.got[0] }, { topic: 'mine/x', payload: textToBytes('go') });
     await assert.rejects(fixture.settle(client.send({ ...message, topic: 'other/x' })), { code: 'unavailable' });
   },
+};
 
+const withoutSubscriptions: Cases = {
+  'sends a client a message, at the latest when it asks': async (fixture, owner) => {
+    const device = await greet(fixture, owner);
+    assert.equal(await device.ask('mine/x'), true);
+    const message = { topic: 'mine/x', payload: textToBytes('go') };
+    await fixture.settle(must(owner.clients[0], 'a client').send({ ...message, qos: 1, headers: {} }));
+    await fixture.until(() => device.got.length === 1);
+    assert.deepEqual({ ...device.got[0] }, message);
+  },
+};
+
+const withConnections: Cases = {
   'tells the end of a client once, and whether it said good-bye': async (fixture, owner) => {
     await owner.start(fixture);
     const polite = await fixture.connect('polite');
@@ -136,14 +182,6 @@ const cases: Readonly<Record<string, Case>> = {
     assert.equal(witness.closed, false);
   },
 
-  'rejects an address that is taken, and leaves nothing behind': async (fixture, owner) => {
-    await owner.start(fixture);
-    await assert.rejects(fixture.settle(fixture.rival.start(() => undefined)), { code: 'address-in-use' });
-    await fixture.settle(fixture.rival.stop());
-    const device = await fixture.connect('c1');
-    assert.equal(device.closed, false);
-  },
-
   'ends every client when it stops, and may be stopped twice': async (fixture, owner) => {
     await owner.start(fixture);
     const devices = [await fixture.connect('c1'), await fixture.connect('c2')];
@@ -153,6 +191,34 @@ const cases: Readonly<Record<string, Case>> = {
     await fixture.settle(fixture.component.stop());
   },
 };
+
+const withoutConnections: Cases = {
+  'goes on after garbage': async (fixture, owner) => {
+    const device = await greet(fixture, owner);
+    (await fixture.connect('rude')).garble();
+    await fixture.rest();
+    device.say('later', textToBytes('still here'));
+    await fixture.until(() => owner.messages.at(-1)?.topic === 'later');
+  },
+
+  'ends every client when it stops, and may be stopped twice': async (fixture, owner) => {
+    await greet(fixture, owner);
+    await fixture.settle(fixture.component.stop());
+    await fixture.settle(fixture.component.stop());
+    assert.deepEqual(owner.ends, ['stopping']);
+    const message: TransportMessage = { topic: 'a', payload: textToBytes(''), qos: 0, headers: {} };
+    await assert.rejects(must(owner.clients[0], 'a client').send(message), { code: 'unavailable' });
+  },
+};
+
+/** Starts the component, and lets one device send its first message. */
+async function greet(fixture: NetworkComponentFixture, owner: Owner): Promise<DeviceSide> {
+  await owner.start(fixture);
+  const device = await fixture.connect('c1');
+  device.say('a', textToBytes('hello'));
+  await fixture.until(() => owner.messages.length === 1);
+  return device;
+}
 
 /** Accepts all clients and records what it is told. */
 class Owner {
