@@ -9,6 +9,7 @@ import type { OwnedRecords } from './owned-records.js';
 
 const keptMax = 16;
 const retryMsMax = 10_000;
+const longAttemptMs = 900;
 /** Bytes of a kept command, and of its outcome. */
 const bytesMax = 16_384;
 
@@ -101,7 +102,9 @@ export class KeptCommands {
     // A device often reports before it subscribes to its commands.
     await this.#mark(name, first, false);
     delivery.retryMs = Math.min(2 * delivery.retryMs, retryMsMax);
-    return Math.min(delivery.retryMs, expiryMs);
+    // An attempt that waited for the device to ask was its own pause. The device may ask only for a moment.
+    const waitedMs = this.#context.clock.wallMs() - nowMs;
+    return waitedMs >= longAttemptMs ? 0 : Math.min(delivery.retryMs, expiryMs);
   }
 
   #mark(name: string, command: KeptCommand, isSending: boolean): Promise<void> {

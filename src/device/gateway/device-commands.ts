@@ -172,7 +172,9 @@ export class DeviceCommands {
       const carried = this.#bySession.get(session);
       if (carried === undefined) this.#bySession.set(session, new Set([pending]));
       else carried.add(pending);
-      releases.push(cancel.listen(() => this.#fail(id, new ClusterError('cancelled', 'the caller waits no longer'))));
+      releases.push(
+        cancel.listen(() => this.#fail(id, new ClusterError('cancelled', 'no reply while the caller waited'))),
+      );
     });
   }
 

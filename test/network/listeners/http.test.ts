@@ -64,6 +64,18 @@ describe('devices on HTTP', function suite() {
     assert.match(poll.take(), /command\/fan/);
   });
 
+  it('get a kept command whenever they ask, also without waiting', async () => {
+    const site = await Site.open();
+    await site.listen({ listen });
+    await ask(site, post('/room/r1/report', '{}'));
+    for (const sleepMs of [120_500, 127_500, 134_500]) {
+      assert.equal(await (await site.command('room/r1', 'fan', 1, { ifOffline: 'keep', wait: 'sent' }))(), 'kept');
+      await site.pass(sleepMs);
+      assert.match(await ask(site, get('/room/r1/command?wait=0')), /command\/fan/);
+      await site.pass(1000);
+    }
+  });
+
   it('log in with the directory, each only as itself, until they are removed', async () => {
     const site = await Site.open();
     await site.listen({ listen, authenticate: 'directory' });
