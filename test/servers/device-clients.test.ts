@@ -14,7 +14,9 @@ const guideLines = (program: string, address: string): string[] =>
   findAllBlocks('docs/guide/devices.md')
     .flatMap(({ text }) => text.split('\n'))
     .filter((line) => line.startsWith(`${program} `))
-    .map((line) => line.replace(/127\.0\.0\.1:\d+/, address).replace('coap-client', 'coap-client-notls'));
+    .map((line) => line.replace(/127\.0\.0\.1:\d+/, address).replace('coap-client ', 'coap-client-notls '));
+
+const pem = (name: string): string => join(rootFolder, 'test', 'fixtures', 'tls', `${name}.pem`);
 
 describe('listeners with real clients', function suite() {
   this.timeout(90_000);
@@ -71,6 +73,27 @@ describe('listeners with real clients', function suite() {
     }
   });
 
+  it('serve coap-client through the DTLS proxy of the guide', async function test() {
+    skipWithout(this, ['which', 'socat', 'coap-client-openssl']);
+    const { address } = await startListener(node, { listen: 'coap://127.0.0.1:0' });
+    const port = await freePort();
+    const [proxy = '', report = ''] = [
+      ...guideLines('socat', address),
+      ...guideLines('coap-client-openssl', `127.0.0.1:${port}`),
+    ].map((line) =>
+      line.replaceAll(/([\w-]+)\.pem/g, (_all, name: string) =>
+        pem(name.replace('server', 'node-a').replace('device', 'node-b').replace('ca', 'cluster-ca')),
+      ),
+    );
+    shell.start(proxy.replace(':5684,', `:${port},`).replace('socat', 'socat -d -d'));
+    await printed(/listening on/);
+    await shell.run(report);
+    assert.deepEqual(await nextReport(), { temperature: 71 });
+    shell.start(report.replace(/-m post -e \S+/, '-s 60').replace(/report$/, 'command'));
+    await node.devices.command('boiler/b1', 'fan', true, { ...patient, wait: 'sent' });
+    await printed(/boiler\/b1\/command\/fan /);
+  });
+
   it('serve nc on UDP', async function test() {
     skipWithout(this, ['which', 'nc']);
     const { address } = await startListener(node, { listen: 'udp://127.0.0.1:0' });
@@ -100,6 +123,39 @@ describe('listeners with real clients', function suite() {
     assert.deepEqual(await nextReport(), { volts: 230.1, limit: 10, total: 6_553_700, relay: false, door: true });
     const output = { limit: 16.5, total: -70_000, relay: true };
     assert.deepEqual(await node.devices.command('meter/hall', 'write', output, patient), { status: 'replied', output });
+  });
+
+  it('reach mosquitto and pymodbus by TLS with client certificates', async function test() {
+    skipWithout(this, ['ls', '/usr/sbin/mosquitto', '/usr/bin/mosquitto_pub', '/usr/bin/socat']);
+    skipWithout(this, ['/usr/bin/python3', '-c', 'from pymodbus.server import StartTcpServer']);
+    const [mqtts, modbus, modbuss] = [await freePort(), await freePort(), await freePort()];
+    const tls = { ca: pem('cluster-ca'), cert: pem('node-b'), key: pem('node-b-key') };
+    const settings = [
+      `user root;allow_anonymous true;listener ${mqtts} 127.0.0.1;require_certificate true`,
+      `cafile ${tls.ca};certfile ${pem('node-a')};keyfile ${pem('node-a-key')}`,
+    ];
+    shell.start(
+      `f=$(mktemp); exec 3<$f; echo '${settings.join(';').replaceAll(';', '\n')}' >$f; rm $f; /usr/sbin/mosquitto -c /dev/fd/3`,
+    );
+    const listener = await startListener(node, { connect: `mqtts://localhost:${mqtts}`, tls });
+    await until('the subscription', async () => listener.stats().network['clients'] === 1);
+    await shell.run(
+      `mosquitto_pub -h localhost -p ${mqtts} --cafile ${tls.ca} --cert ${tls.cert} --key ${tls.key} -q 1 -t a/b/report -m '{"t":1}'`,
+    );
+    assert.deepEqual(await nextReport(), { t: 1 });
+    shell.start(`/usr/bin/python3 modbus_device.py ${modbus}`);
+    shell.start(
+      `socat OPENSSL-LISTEN:${modbuss},bind=127.0.0.1,fork,cert=${pem('node-a')},key=${pem('node-a-key')},cafile=${tls.ca} TCP:127.0.0.1:${modbus}`,
+    );
+    const registers = { limit: { holding: 10 } };
+    await startListener(node, {
+      connect: `modbuss://127.0.0.1:${modbuss}`,
+      tls,
+      units: { 1: 'meter/hall' },
+      registers,
+      answerMs: 30_000,
+    });
+    assert.deepEqual(await nextReport(), { limit: 100 });
   });
 
   for (const more of [{}, { version: '5', share: 'plant', clientId: 'gate' }] as const) {

@@ -103,6 +103,12 @@ function readUrl(
   if (kind !== undefined && address !== undefined) {
     return { kind, scheme, address, isSecure: secureSchemes.has(scheme) };
   }
+  if (scheme === 'coaps') {
+    throw new ClusterError(
+      'invalid-options',
+      `option ${side}: there is no DTLS; put a DTLS proxy in front of coap://, see docs/guide/devices.md`,
+    );
+  }
   const other = side === 'listen' ? '; Modbus and existing MQTT brokers need connect instead' : '';
   throw optionError(
     `option ${side}`,

@@ -1,7 +1,9 @@
 import { ClusterError, readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { ResourceDocument, RunningResource } from '../../spi/resource-kind.js';
+import { isSupervised } from '../../transport/socket-listening.js';
 import type { ClusterNode } from '../cluster-node.js';
+import { runInOneProcess } from '../processes/run-in-one-process.js';
 import { protocolOfDocument } from '../products/document-protocol.js';
 import { importCode } from '../resources/resource-code.js';
 import type { ResourceOptions } from '../resources/resource-options.js';
@@ -20,8 +22,26 @@ export async function checkListener(
   planListener(withPassword(await documentToOptions(node, resources, document), (name) => name));
 }
 
-/** Starts the listener of a document. Of the nodes that would connect to the same peer, all but one stay paused. */
-export async function runListener(
+/** Starts the listener of a document. */
+export function runListener(
+  node: ClusterNode,
+  resources: ResourceOptions,
+  first: ResourceDocument,
+): Promise<RunningResource> {
+  const start = (document: ResourceDocument): Promise<RunningResource> => runOnNode(node, resources, document);
+  const folder = isSupervised() ? process.env['SCALEBUS_PROCESS_SOCKETS'] : undefined;
+  return folder === undefined
+    ? start(first)
+    : runInOneProcess(node.parts, first, { folder, needsOne: lacksConnections, start });
+}
+
+/** On a shared port, such a device would move to another process with each request, away from its commands. */
+function lacksConnections({ fields }: ResourceDocument): boolean {
+  return /^(?:udp|coap|https?):/.test(String(fields['listen']));
+}
+
+/** Of the nodes that would connect to the same peer, all but one stay paused. */
+async function runOnNode(
   node: ClusterNode,
   resources: ResourceOptions,
   first: ResourceDocument,

@@ -67,6 +67,7 @@ describe('a listener', function suite() {
       [{ listen: 'tcp://0.0.0.0:1' }, /could speak for any device/],
       [{ listen: 'modbus://plc' }, /need connect/],
       [{ listen: 'https://127.0.0.1:1' }, /give cert and key/],
+      [{ listen: 'coaps://127.0.0.1' }, /DTLS proxy/],
       [{ listen, tls: {} }, /tls/],
       [{ listen, authenticat: 'directory' }, /authenticate/],
       [{ listen, authenticate: 'directory' }, /carries no password/],
