@@ -41,10 +41,12 @@ export class BusRoutes {
   #currentTopic = '';
   /** Clients that got the current message, minus the subscriptions of the broker itself that got it. */
   #reached = 0;
+  /** Messages that share a confirmation share their outcome too. */
+  readonly #outcomes = new WeakMap<Promise<number>, Promise<number>>();
 
   constructor(deps: BusRoutesDeps) {
     this.#deps = deps;
-    this.#interest = new Interest(deps.bus, (event) => this.#onEvent(event));
+    this.#interest = new Interest(deps, (event) => this.#onEvent(event));
   }
 
   /** Begins to take the messages of programs. A node with a broker always chooses its own. */
@@ -102,6 +104,27 @@ export class BusRoutes {
   }
 
   #send(busTopic: string, message: Message, options: PublishOptions): Outcome {
+    const { bus, confirm, counters } = this.#deps;
+    const isConfirmed = message.qos > 0;
+    const sent =
+      isConfirmed && confirm === 'handled'
+        ? undefined
+        : bus.forwarding?.publish(busTopic, message.payload, options, isConfirmed);
+    if (sent === undefined) return this.#sendAlone(busTopic, message, options);
+    if (sent.missing === undefined) return sent.reached + this.#reached > 0 ? codes.success : codes.noSubscribers;
+    let outcome = this.#outcomes.get(sent.missing);
+    if (outcome === undefined) {
+      outcome = sent.missing.then((count) => {
+        counters.unconfirmed += count;
+        return codes.success;
+      });
+      this.#outcomes.set(sent.missing, outcome);
+    }
+    return outcome;
+  }
+
+  /** The general way, with a confirmation of its own. */
+  #sendAlone(busTopic: string, message: Message, options: PublishOptions): Outcome {
     const { bus, isAlone, counters } = this.#deps;
     const waits = this.#deps.confirm === 'handled';
     if (message.qos === 0 || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {

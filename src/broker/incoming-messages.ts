@@ -44,6 +44,8 @@ export class IncomingMessages {
   #open = 0;
   /** Acknowledgements leave in the order of their messages (4.6), also when a later message is stored first. */
   #pending: PendingAnswer[] | undefined;
+  /** The last outcome that is not known yet, with its messages. */
+  #awaited: { readonly outcome: Promise<number>; readonly answers: AwaitedAnswer[] } | undefined;
   /** A QoS 0 message waits for room. */
   #isHeld = false;
   /** Resolves when the last message that waits for the device directory is passed on or refused. */
@@ -83,28 +85,30 @@ export class IncomingMessages {
   }
 
   #accept(packet: PublishPacket, topic: string): 'more' | 'wait' {
-    const { qos, packetId } = packet;
-    const outcome = this.#publish(this.#toMessage(packet, topic), packetId);
+    const { entry, device } = this.#deps;
+    const { qos, packetId, retain } = packet;
+    const message = this.#toMessage(packet, topic);
+    const decoded = device?.onMessage(message) ?? 'topic-invalid';
+    const isPlain = decoded === 'topic-invalid' && !this.#mustTakeTurns;
+    const outcome = isPlain ? entry.publish(message, packetId) : this.#publishDecoded(message, packetId, decoded);
     if (typeof outcome === 'number') {
+      if (isPlain) device?.onPlainMessage(message, outcome);
       return outcome < 0x80 ? this.#answer(qos, packetId, outcome) : this.#refuse(packet, outcome, topic);
     }
-    void this.#answerLater({ qos, packetId, code: undefined }, outcome, topic);
+    this.#answerLater({ qos, packetId, code: undefined, topic, retain, isPlain }, outcome);
     return this.isFull ? 'wait' : 'more';
   }
 
+  get #mustTakeTurns(): boolean {
+    return this.#deps.device?.isChecking === true || this.#lastTurn !== undefined;
+  }
+
   /** The message of a device goes to the gateway, and also to the subscribers of its topic. */
-  #publish(message: Message, packetId: number): Outcome {
-    const { entry, device, terms } = this.#deps;
-    if (device === undefined) return entry.publish(message, packetId);
-    const decoded = device.onMessage(message);
+  #publishDecoded(message: Message, packetId: number, decoded: MessageOutcome | Promise<MessageOutcome>): Outcome {
+    const { entry, terms } = this.#deps;
     if (decoded === 'not-authorized') return codes.notAuthorized;
-    if (device.isChecking || this.#lastTurn !== undefined) return this.#publishInTurn(message, packetId, decoded);
+    if (this.#mustTakeTurns) return this.#publishInTurn(message, packetId, decoded);
     const published = entry.publish(message, packetId);
-    if (decoded === 'topic-invalid') {
-      return typeof published === 'number'
-        ? device.onPlainMessage(message, published)
-        : published.then((code) => device.onPlainMessage(message, code));
-    }
     if (typeof decoded === 'string' && typeof published === 'number') return joinOutcomes(decoded, published, terms);
     return Promise.all([decoded, published]).then(([outcome, code]) => joinOutcomes(outcome, code, terms));
   }
@@ -203,13 +207,28 @@ export class IncomingMessages {
     });
   }
 
-  async #answerLater(answer: PendingAnswer, outcome: Promise<number>, topic: string): Promise<void> {
-    const pending = (this.#pending ??= []);
+  /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
+  #answerLater(answer: AwaitedAnswer, outcome: Promise<number>): void {
     if (answer.qos === 0) this.#isHeld = true;
-    else pending.push(answer);
-    answer.code = await outcome;
-    if (answer.qos === 0) this.#isHeld = false;
-    if (answer.code >= 0x80) this.#report(topic, answer.code);
+    else (this.#pending ??= []).push(answer);
+    if (this.#awaited?.outcome === outcome) {
+      this.#awaited.answers.push(answer);
+      return;
+    }
+    const answers = [answer];
+    this.#awaited = { outcome, answers };
+    void outcome.then((code) => this.#onOutcome(answers, code));
+  }
+
+  #onOutcome(answers: readonly AwaitedAnswer[], code: number): void {
+    if (this.#awaited?.answers === answers) this.#awaited = undefined;
+    for (const answer of answers) {
+      answer.code = code;
+      if (answer.qos === 0) this.#isHeld = false;
+      if (answer.isPlain) this.#deps.device?.onPlainMessage(answer, code);
+      if (code >= 0x80) this.#report(answer.topic, code);
+    }
+    const pending = this.#pending ?? [];
     for (let first = pending[0]; first?.code !== undefined; first = pending[0]) {
       pending.shift();
       this.#acknowledge(first.qos, first.packetId, first.code);
@@ -250,6 +269,13 @@ interface PendingAnswer {
   readonly packetId: number;
   /** `undefined` until the message is stored. */
   code: number | undefined;
+}
+
+interface AwaitedAnswer extends PendingAnswer {
+  readonly topic: string;
+  readonly retain: boolean;
+  /** The message was not for the gateway. */
+  readonly isPlain: boolean;
 }
 
 /** Says whether a client may use a topic for a message or a will. */

@@ -1,12 +1,15 @@
-import type { BusApi, BusSubscription, EventHandler } from '../spi/bus.js';
+import type { BusApi, BusSubscription, EventHandler, WantedPatterns } from '../spi/bus.js';
+import type { Clock } from '../core/clock.js';
+import { topicLengthMax } from '../core/limits.js';
 import { filterToPattern } from '../protocol/mqtt/topic-map.js';
 
 /**
- * The one subscription of the broker on the bus. Every other node keeps its patterns, so it must stay small, whatever the clients subscribe to. It has the first
- * levels of their filters; the more different ones there are, the fewer levels. The broker itself knows each filter exactly.
+ * The one subscription of the broker on the bus. It stays small, whatever the clients subscribe to: it has the first levels of their filters; the more different
+ * ones there are, the fewer levels. Other nodes learn the whole filters, mostly as hashes.
  */
 export class Interest {
   readonly #bus: BusApi;
+  readonly #clock: Clock;
   readonly #handler: EventHandler;
   /** For each number of levels, the patterns and how many filters need them. */
   readonly #counts = depths.map(() => new Map<string, number>());
@@ -14,13 +17,17 @@ export class Interest {
   /** `undefined` if every node knows the patterns. */
   #known: Promise<void> | 'unasked' | undefined;
   #subscription: BusSubscription | undefined;
+  #wanted: WantedPatterns | undefined;
+  /** The next question to the other nodes. All changes of a turn share it. */
+  #asking: Promise<void> | undefined;
 
-  constructor(bus: BusApi, handler: EventHandler) {
+  constructor({ bus, clock }: { readonly bus: BusApi; readonly clock: Clock }, handler: EventHandler) {
     this.#bus = bus;
+    this.#clock = clock;
     this.#handler = handler;
   }
 
-  /** The patterns that other nodes see. */
+  /** The patterns of the subscription. */
   get patterns(): readonly string[] {
     return [...(this.#counts[this.#depthAt]?.keys() ?? [])];
   }
@@ -29,22 +36,22 @@ export class Interest {
     let isNew = false;
     for (const [at, levels] of depths.entries()) {
       const counts = this.#counts[at];
-      const pattern = filterToPattern(filter, levels);
+      const pattern = toWidePattern(filter, levels);
       const count = counts?.get(pattern) ?? 0;
       counts?.set(pattern, count + 1);
       if (at === this.#depthAt && count === 0) isNew = true;
     }
     while ((this.#counts[this.#depthAt]?.size ?? 0) > patternsMax) this.#depthAt += 1;
-    if (!isNew) return;
-    this.#update();
-    this.#known = 'unasked';
+    if (isNew) this.#update();
+    if (this.#wanted?.add(filterToPattern(filter)) ?? isNew) this.#known = this.#asking ?? 'unasked';
   }
 
   delete(filter: string): void {
+    this.#wanted?.delete(filterToPattern(filter));
     let isGone = false;
     for (const [at, levels] of depths.entries()) {
       const counts = this.#counts[at];
-      const pattern = filterToPattern(filter, levels);
+      const pattern = toWidePattern(filter, levels);
       const count = counts?.get(pattern) ?? 0;
       if (count > 1) counts?.set(pattern, count - 1);
       else if (counts?.delete(pattern) === true && at === this.#depthAt) isGone = true;
@@ -64,7 +71,13 @@ export class Interest {
     const end = (): void => {
       if (this.#known === known) this.#known = undefined;
     };
-    const known = this.#subscription?.ready({ scope: 'cluster', timeoutMs: readyMs }).then(end, end);
+    const known = new Promise<void>((resolve) => {
+      this.#clock.afterTurn(() => {
+        this.#asking = undefined;
+        resolve(this.#subscription?.ready({ scope: 'cluster', timeoutMs: readyMs }));
+      });
+    }).then(end, end);
+    this.#asking = known;
     this.#known = known;
     return known;
   }
@@ -79,8 +92,15 @@ export class Interest {
     if (patterns.length === 0) this.stop();
     else if (this.#subscription === undefined) {
       this.#subscription = this.#bus.subscribe(patterns, this.#handler, { id: 'mqtt-broker' });
+      this.#wanted = this.#bus.forwarding?.narrow(this.#subscription);
     } else this.#subscription.update(patterns);
   }
+}
+
+/** Escapes can make a pattern longer than the bus allows. */
+function toWidePattern(filter: string, levels: number): string {
+  const pattern = filterToPattern(filter, levels);
+  return pattern.length <= topicLengthMax ? pattern : toWidePattern(filter, levels - 1);
 }
 
 /** Levels of a filter that its pattern has. */

@@ -33,7 +33,8 @@ function checkHeaders(headers: Readonly<Record<string, string>> | null): void {
   }
   let count = 0;
   let bytes = 0;
-  for (const [name, text] of Object.entries(headers)) {
+  for (const name of Object.keys(headers)) {
+    const text = headers[name];
     if (typeof text !== 'string') throw optionError(`headers.${name}`, 'give a text', text);
     count += 1;
     bytes += utf8Length(name) + utf8Length(text);

@@ -427,7 +427,7 @@ function without(names: Iterable<string>, except: readonly string[] | undefined)
 }
 
 /** Whether the event has a group to choose a member of. */
-function isElecting(
+export function isElecting(
   own: readonly RecipientGroup[],
   route: Route | undefined,
   { exceptGroups }: PublishOptions,

@@ -30,6 +30,11 @@ export class SubscriptionHandle<
     this.#owner = owner;
   }
 
+  /** The subscriber or responder behind a handle. */
+  static partOf(handle: BusSubscription): unknown {
+    return #part in handle ? handle.#part : undefined;
+  }
+
   get id(): string {
     return this.#part.id;
   }

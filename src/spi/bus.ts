@@ -6,6 +6,8 @@ import type { Tracing } from './tracing.js';
 export interface BusApi {
   /** Present while this node makes spans. */
   readonly tracing?: Tracing | undefined;
+  /** Present in the bus of a node. */
+  readonly forwarding?: BusForwarding;
   /**
    * Publishes on a plain topic, synchronously. `value` may be a function: it is called at most once, and only if
    * somebody subscribed. Throws `invalid-topic`, and `invalid-options` or `too-large` for options that no receiver would
@@ -227,6 +229,32 @@ export interface BusSubscription {
   update(patterns: string | readonly string[], only?: OnlyValues): void;
   /** Ends the subscription: no handler is called after this returns. A second call does nothing. */
   stop(): void;
+}
+
+/** For the MQTT broker, which forwards the messages of very many clients. */
+export interface BusForwarding {
+  /** Other nodes then send only the wanted part of what the subscription matches. It MUST have no group, no `only` and no lane of its own. */
+  narrow(subscription: BusSubscription): WantedPatterns;
+  /**
+   * Publishes with options that the caller has checked. Does nothing and returns `undefined` if the event needs the general methods: for a group, a lossless
+   * subscription on another node, a key, an expiry, a hook or a span.
+   */
+  publish(topic: string, value: Uint8Array, options: PublishOptions, isConfirmed: boolean): Forwarded | undefined;
+}
+
+/** Counted patterns in normal form. They end with their subscription. */
+export interface WantedPatterns {
+  /** Returns true if the pattern is new. */
+  add(pattern: string): boolean;
+  delete(pattern: string): void;
+}
+
+/** What became of a forwarded event. */
+export interface Forwarded {
+  /** Subscriptions of this node, plus other nodes. */
+  readonly reached: number;
+  /** Many events share this promise. It gives the number of their copies that did not arrive within 5 s. `undefined` if there is nothing to wait for. */
+  readonly missing: Promise<number> | undefined;
 }
 
 /** Counters of one subscription. */

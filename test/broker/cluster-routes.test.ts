@@ -3,6 +3,7 @@ import { Interest } from '../../src/broker/interest.js';
 import { createLocalBus } from '../../src/runtime/create-local-bus.js';
 import { SimBrokers } from '../../src/testing/broker/sim-brokers.js';
 import { SimMqttClient } from '../../src/testing/broker/sim-mqtt-client.js';
+import { Simulator } from '../../src/testing/simulator.js';
 import { BrokerFixture, message } from './broker-fixture.js';
 import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers, total } from './cluster-fixture.js';
 
@@ -36,7 +37,7 @@ describe('MQTT messages in a cluster', function routes() {
   });
 
   it('need one pattern on the bus for 100,000 filters', () => {
-    const interest = new Interest(createLocalBus(), () => undefined);
+    const interest = new Interest({ bus: createLocalBus(), clock: new Simulator({ seed: 1 }) }, () => undefined);
     for (const id of numbers(100_000)) interest.add(`car/${id}/command`);
     assert.deepEqual(interest.patterns, ['/mqtt/car/**']);
     interest.stop();

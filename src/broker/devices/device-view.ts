@@ -141,10 +141,9 @@ export class DeviceView implements DeviceClient {
     return outcome;
   }
 
-  /** The broker has published a message that was not for the gateway. Returns the given reason code. */
-  onPlainMessage({ topic, retain }: MessageFields, code: number): number {
+  /** The broker has published a message that was not for the gateway. */
+  onPlainMessage({ topic, retain }: Pick<MessageFields, 'topic' | 'retain'>, code: number): void {
     if (code === codes.noSubscribers && !retain) this.#devices.reportUnwanted(topic);
-    return code;
   }
 
   onSubscribe(filter: string, qos: Qos): void {

@@ -7,7 +7,7 @@ import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import type { TopicPattern } from '../../core/topic.js';
-import type { CurrentGroupStrategy } from '../../spi/bus.js';
+import type { CurrentGroupStrategy, WantedPatterns } from '../../spi/bus.js';
 import type { LaneCodec } from '../../spi/codec.js';
 import { streamErrorCodes, type IncomingStream, type Links, type StreamSink } from '../../spi/links.js';
 import type { Membership } from '../../spi/membership.js';
@@ -141,6 +141,10 @@ export class ClusterOutlet implements Outlet {
     return this.peers().every((peer) => peer.link === undefined || peer.outLanes().every((lane) => lane.isSettled));
   }
 
+  get isRunning(): boolean {
+    return this.#isRunning;
+  }
+
   sayFinal(): void {
     for (const peer of this.#peers.peers()) for (const lane of peer.outLanes()) lane.sayFinal();
   }
@@ -169,11 +173,15 @@ export class ClusterOutlet implements Outlet {
     return this.#sendWide({ peers, lanes }, event, message);
   }
 
-  sendPlain(route: Route, topic: string, value: unknown): number {
+  sendPlain(route: Route, topic: string, value: unknown, extras?: PlainExtras): number {
     const own = this.#asRoute(route);
     let event: OutEvent;
     try {
-      event = this.#events.encodePlain(topic, own, value, this.#peers.hasBasicPeers);
+      const { hasBasicPeers } = this.#peers;
+      event =
+        extras === undefined
+          ? this.#events.encodePlain(topic, own, value, hasBasicPeers)
+          : this.#events.encode(toOutgoing(topic, value, extras), hasBasicPeers);
     } catch (error) {
       this.#onUnsendable(topic, error);
       return 0;
@@ -225,6 +233,10 @@ export class ClusterOutlet implements Outlet {
   subscribed(subscriber: Subscriber): void {
     if (hasOwnLane(subscriber.options)) this.#acceptor.addLossless(subscriber);
     this.#interest.put(subscriber, 'events');
+  }
+
+  narrow(subscriber: Subscriber): WantedPatterns {
+    return this.#interest.narrow(subscriber);
   }
 
   updated(subscriber: Subscriber, before: SubscriptionFilter): void {
@@ -382,6 +394,22 @@ export class ClusterOutlet implements Outlet {
     this.#roomWaiters.clear();
     for (const run of waiters) run();
   }
+}
+
+type PlainExtras = Pick<Outgoing, 'headers' | 'confirm'>;
+
+function toOutgoing(topic: string, value: unknown, { headers, confirm }: PlainExtras): Outgoing {
+  return {
+    route: undefined,
+    topic,
+    broadcast: false,
+    value,
+    headers,
+    key: undefined,
+    ttlMs: undefined,
+    winners: undefined,
+    confirm,
+  };
 }
 
 const winnersOnly: Pick<PeerRoute, 'peers' | 'lanes'> = { peers: [], lanes: [] };

@@ -1,3 +1,4 @@
+import { assert } from '../../core/assert.js';
 import { after, type Clock } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { silentLogger } from '../../core/logger.js';
@@ -13,6 +14,7 @@ import { ClusterOutlet } from './cluster-outlet.js';
 import { resolveClusterBusOptions, type ClusterBusOptions } from './cluster-options.js';
 import type { EventBus, EventBusDeps, EventBusOptions } from '../event-bus.js';
 import { Barrier } from '../barrier.js';
+import { Forwarding } from './forwarding.js';
 import { LinkGauges } from './link-gauges.js';
 
 /** Dependencies of a clustered bus. */
@@ -55,22 +57,24 @@ export function createClusterBus(deps: ClusterBusDeps, options: EventBusOptions 
     outlet = new ClusterOutlet(owner, outletDeps, resolveClusterBusOptions(options));
     return outlet;
   });
-  return toClusterBus(core, outlet, deps);
+  assert(outlet !== undefined, 'the bus makes its outlet at once');
+  const isHooked = (options.hooks?.onPublish ?? options.hooks?.allow) !== undefined;
+  const forwarding = new Forwarding({ clock: deps.clock, self: deps.self.name, core, outlet, isHooked });
+  return Object.assign(toClusterBus(core, outlet, deps), { forwarding });
 }
 
-function toClusterBus(core: BusCore, outlet: ClusterOutlet | undefined, deps: ClusterBusDeps): ClusterBus {
+function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps): ClusterBus {
   const { clock, metrics = noMetrics } = deps;
   const gauges = new LinkGauges(metrics, clock, () => core.links());
   // A copy of `core` would lose the methods of its prototype.
   return Object.assign(core, {
     partName: 'bus',
     start(): Promise<void> {
-      outlet?.start();
+      outlet.start();
       gauges.start();
       return Promise.resolve();
     },
     async withdraw(timeoutMs: number): Promise<void> {
-      if (outlet === undefined) return;
       outlet.withdraw();
       await within(clock, timeoutMs, (done) => outlet.whenKnown(done));
     },
@@ -80,12 +84,12 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet | undefined, deps: Cl
         whenIdle(core, done);
         return () => undefined;
       });
-      while (!isSettled(outlet) && clock.now() < deadline) await pause(clock, settleCheckMs);
+      while (!outlet.isSettled && clock.now() < deadline) await pause(clock, settleCheckMs);
     },
     async sayFinal(timeoutMs: number): Promise<void> {
       const deadline = after(clock.now(), timeoutMs);
-      outlet?.sayFinal();
-      while (!isSettled(outlet) && clock.now() < deadline) await pause(clock, settleCheckMs);
+      outlet.sayFinal();
+      while (!outlet.isSettled && clock.now() < deadline) await pause(clock, settleCheckMs);
     },
     stop(reason?: string): Promise<void> {
       gauges.stop();
@@ -97,10 +101,6 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet | undefined, deps: Cl
 
 /** How often to check whether peers have acknowledged everything; they do so within 100 ms. */
 const settleCheckMs = 10;
-
-function isSettled(outlet: ClusterOutlet | undefined): boolean {
-  return outlet === undefined || outlet.isSettled;
-}
 
 function whenIdle(core: BusCore, done: () => void): void {
   const barrier = new Barrier();

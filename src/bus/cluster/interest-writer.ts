@@ -10,7 +10,8 @@ import {
   type GroupInterest,
   type InterestKey,
 } from '../../protocol/bus/interest-row.js';
-import type { CurrentGroupStrategy } from '../../spi/bus.js';
+import type { CurrentGroupStrategy, WantedPatterns } from '../../spi/bus.js';
+import { PatternSummary } from '../../protocol/bus/pattern-summary.js';
 import type { SharedTable } from '../../spi/tables.js';
 import { hasOwnLane, laneBatchMax, type ResolvedSubscribeOptions } from '../subscribe-options.js';
 import { captureIndexOf, type SubscriptionFilter } from '../subscription-filter.js';
@@ -50,6 +51,7 @@ export class InterestWriter {
   /** For each topic without wildcards: number of subscriptions, while these topics have their own rows. */
   readonly #exact = new Map<string, number>();
   readonly #lanes = new Map<string, InterestOwner>();
+  readonly #summaries = new Map<InterestOwner, PatternSummary>();
   readonly #written = new Set<string>();
   readonly #dirty = new Set<string>();
   #isHashed = false;
@@ -65,8 +67,9 @@ export class InterestWriter {
   /** Adds a subscription or responder, or replaces its filter `before`. */
   put(part: InterestOwner, kind: InterestKind, before?: SubscriptionFilter): void {
     const old = this.#held.get(part) ?? (before === undefined ? noClaims : claimsOf(part, kind, before));
-    const claims = claimsOf(part, kind, part.filter);
-    if (part.filter.only === undefined) this.#held.delete(part);
+    const summary = this.#summaries.get(part);
+    const claims = summary?.isComplete === true ? noClaims : claimsOf(part, kind, part.filter);
+    if (part.filter.only === undefined && summary === undefined) this.#held.delete(part);
     else this.#held.set(part, claims);
     // Rows are written at the end of the turn, so peers see only the difference.
     for (const claim of old) this.#change(claim, part, -1);
@@ -74,10 +77,33 @@ export class InterestWriter {
     this.#flushLater();
   }
 
+  /** Tells peers a summary of the wanted patterns. They get the subscription's own patterns only while the summary is not complete. */
+  narrow(part: InterestOwner): WantedPatterns {
+    const summary = new PatternSummary((row, hash, by) => {
+      if (hash === undefined) this.#changePattern(interestKeyToText(row), part, by);
+      else this.#changeHash(row, hash, by);
+      this.#flushLater();
+    });
+    this.#summaries.set(part, summary);
+    this.put(part, 'events', part.filter);
+    const change = <T>(run: () => T): T => {
+      const { isComplete } = summary;
+      const result = run();
+      if (summary.isComplete !== isComplete) this.put(part, 'events');
+      return result;
+    };
+    return {
+      add: (pattern) => this.#summaries.has(part) && change(() => summary.add(pattern)),
+      delete: (pattern) => change(() => summary.delete(pattern)),
+    };
+  }
+
   /** Removes a subscription or responder. */
   remove(part: InterestOwner, kind: InterestKind): void {
     const claims = this.#held.get(part) ?? claimsOf(part, kind, part.filter);
     this.#held.delete(part);
+    this.#summaries.get(part)?.clear();
+    this.#summaries.delete(part);
     for (const claim of claims) this.#change(claim, part, -1);
     this.#flushLater();
   }

@@ -92,5 +92,5 @@ export type PeerInterest =
       readonly text: string;
       /** The segment whose hash is looked up; -1: the whole topic. */
       readonly index: number;
-      readonly buckets: Map<number, ReadonlySet<number>>;
+      readonly buckets: Map<number, Uint32Array>;
     };

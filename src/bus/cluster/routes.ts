@@ -148,7 +148,7 @@ export class Routes {
     }
     if (want.kind !== 'values') return;
     if (hashes === undefined) want.buckets.delete(key.bucket);
-    else want.buckets.set(key.bucket, new Set(hashes));
+    else want.buckets.set(key.bucket, Uint32Array.from(hashes));
     if (want.buckets.size === 0) {
       peer.interest.delete(wantKey);
       for (const pattern of patternsOf(want)) this.#events.remove(pattern, want);
@@ -248,11 +248,12 @@ const emptyRoute: PeerRoute = {
 };
 
 function buildRoute(wants: readonly PeerInterest[], topic: string | undefined): PeerRoute {
+  const matching = topic === undefined ? wants : wants.filter((want) => isWanted(want, topic));
+  if (matching.length === 0) return emptyRoute;
   const peers = new Set<Peer>();
   const lanes: { peer: Peer; key: string }[] = [];
   const groups = new Map<string, { strategy: CurrentGroupStrategy; members: Map<Peer, GroupInterest> }>();
   const memberLanes: { peer: Peer; group: string; lane: RouteLane }[] = [];
-  const matching = topic === undefined ? wants : wants.filter((want) => isWanted(want, topic));
   for (const want of matching) {
     if (want.kind === 'lane') {
       const { peer, key, interest } = want;
@@ -292,7 +293,7 @@ function buildRoute(wants: readonly PeerInterest[], topic: string | undefined): 
 function isWanted(want: PeerInterest, topic: string): boolean {
   if (want.kind !== 'values') return true;
   const hash = hashText(want.index < 0 ? topic : (topicToSegments(topic)[want.index] ?? ''));
-  return want.buckets.get(bucketOf(hash))?.has(hash) === true;
+  return want.buckets.get(bucketOf(hash))?.includes(hash) === true;
 }
 
 function addMember(

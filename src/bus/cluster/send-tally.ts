@@ -25,7 +25,7 @@ export class SendTally {
   }
 
   result(): SendResult {
-    const nodes = new Set(this.#accepted.map(({ node }) => node)).size;
+    const nodes = this.sent < 2 ? this.sent : new Set(this.#accepted.map(({ node }) => node)).size;
     return { nodes, dropped: this.refusals, accepted: this.#accepted, refused: this.#refused };
   }
 }

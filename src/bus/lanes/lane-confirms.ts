@@ -11,11 +11,13 @@ export class LaneConfirms {
   readonly #written = new PendingConfirms();
   readonly #delivered = new PendingConfirms();
   readonly #handled = new PendingConfirms();
+  readonly #plainCopy: EventCopy;
   /** The last number reported as refused. */
   #refusedTo = 0;
 
   constructor(node: string) {
     this.#node = node;
+    this.#plainCopy = { node, won: [] };
   }
 
   get size(): number {
@@ -100,14 +102,12 @@ export class LaneConfirms {
   }
 
   #copy(won: readonly string[] | undefined): EventCopy {
-    return { node: this.#node, won: won ?? noGroups };
+    return won === undefined ? this.#plainCopy : { node: this.#node, won };
   }
 }
 
 /** Most open confirmations of one lane; each ends by its deadline at the latest. */
 const confirmsMax = 65_536;
-
-const noGroups: readonly string[] = [];
 
 /** Settles all up to `number`. Confirmations added meanwhile have larger numbers. */
 function settle(pending: PendingConfirms, number: number, outcome: ConfirmOutcome): void {

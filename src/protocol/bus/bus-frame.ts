@@ -119,9 +119,9 @@ export function writePlainHead(writer: ByteWriter, topicId: number, topic: strin
 
 /** Writes the head of an event; the value follows. */
 export function writeEventHead(writer: ByteWriter, head: EventHead): void {
-  const headers = head.headers === undefined ? noEntries : Object.entries(head.headers);
+  const names = head.headers === undefined ? noNames : Object.keys(head.headers);
   const flags =
-    (headers.length > 0 ? flagHeaders : 0) +
+    (names.length > 0 ? flagHeaders : 0) +
     (head.key === undefined ? 0 : flagKey) +
     (head.ttlMs === undefined ? 0 : flagTtl) +
     (head.broadcast ? flagBroadcast : 0) +
@@ -129,11 +129,11 @@ export function writeEventHead(writer: ByteWriter, head: EventHead): void {
   writer.u8(flags);
   writer.varint(head.topicId);
   if (head.topicId === 0) writer.text(head.topic);
-  if (headers.length > 0) {
-    writer.varint(headers.length);
-    for (const [name, text] of headers) {
+  if (names.length > 0) {
+    writer.varint(names.length);
+    for (const name of names) {
       writer.text(name);
-      writer.text(text);
+      writer.text(head.headers?.[name] ?? '');
     }
   }
   if (head.key !== undefined) writer.text(head.key);
@@ -156,15 +156,17 @@ export function readEventHead(reader: ByteReader): EventHead | undefined {
 /** Reads headers. If they are malformed, the reader is no longer `ok`. */
 export function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
   const count = reader.varint();
-  const headers: [string, string][] = [];
+  const headers: Record<string, string> = {};
   if (count > headersMax) reader.fail();
   for (let index = 0; index < count && reader.ok; index += 1) {
-    headers.push([reader.text(headersBytesMax), reader.text(headersBytesMax)]);
+    const name = reader.text(headersBytesMax);
+    const text = reader.text(headersBytesMax);
+    if (name !== '__proto__') headers[name] = text;
   }
-  return Object.fromEntries(headers.filter(([name]) => name !== '__proto__'));
+  return headers;
 }
 
-const noEntries: readonly (readonly [string, string])[] = [];
+const noNames: readonly string[] = [];
 
 const flagHeaders = 1;
 const flagKey = 2;
