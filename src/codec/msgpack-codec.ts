@@ -1,6 +1,6 @@
 import { Packr } from 'msgpackr';
 import { hasMap } from '../core/data.js';
-import type { LaneCodec, LaneDecoder, LaneEncoder } from '../spi/codec.js';
+import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from '../spi/codec.js';
 import { malformed, toEncodable } from './data-codec.js';
 import { canGenerate } from './generate.js';
 import { type ByteRange, common, inlineByte, type MsgpackForms, pack, plainByte, unpack } from './msgpack-forms.js';
@@ -24,6 +24,11 @@ export function createMsgpackCodec(options: MsgpackOptions = {}): LaneCodec {
   return new MsgpackCodec(isGenerating, options.compiledShapes !== false);
 }
 
+/** The same format. Bytes in a decoded value are views of the input, so neither may change. */
+export function createViewingCodec(): Codec {
+  return new MsgpackCodec(false, false, false);
+}
+
 /** Peers with this capability read values of compiled shapes. They need no generated code for it. */
 export const shapesCapability = 'shapes-1';
 
@@ -37,11 +42,12 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   readonly capabilities: readonly string[] = [shapesCapability];
   readonly #isGenerating: boolean;
   readonly #hasShapes: boolean;
-  readonly #plain = new Packr({ ...common, useRecords: false, mapsAsObjects: true });
+  readonly #plain: Packr;
   readonly #inline = new Packr({ ...common, useRecords: true, mapsAsObjects: false });
   readonly #scanner = new MsgpackScanner();
 
-  constructor(isGenerating: boolean, hasShapes: boolean) {
+  constructor(isGenerating: boolean, hasShapes: boolean, copyBuffers = true) {
+    this.#plain = new Packr({ ...common, useRecords: false, mapsAsObjects: true, copyBuffers });
     this.#isGenerating = isGenerating;
     this.#hasShapes = hasShapes;
   }

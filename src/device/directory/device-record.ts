@@ -1,3 +1,4 @@
+import { BytePool } from '../../core/byte-pool.js';
 import { ClusterError } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
 import { type Claim, mergeClaims } from '../../protocol/presence/presence.js';
@@ -98,8 +99,13 @@ function readWord(bytes: Uint8Array, at: number): number {
 /** Converts records and the messages between members. Members trust each other, so their shape is not checked. */
 export class DirectoryWire {
   readonly #codec: Codec;
+  readonly #viewing: Codec;
+  /** While V8 collects garbage, each new buffer makes it work for milliseconds. So no record gets a buffer of its own. */
+  readonly #pool = new BytePool();
 
-  constructor(codec: Codec) {
+  /** `viewing` reads the format of `codec` without copying bytes. */
+  constructor(codec: Codec, viewing: Codec) {
+    this.#viewing = viewing;
     this.#codec = codec;
   }
 
@@ -108,33 +114,34 @@ export class DirectoryWire {
   }
 
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller knows what a member has encoded
-  decode<T>(bytes: Uint8Array): T;
-  decode(bytes: Uint8Array): unknown {
-    return this.#codec.decode(bytes);
+  decode<T>(bytes: Uint8Array, codec?: Codec): T;
+  decode(bytes: Uint8Array, codec: Codec = this.#codec): unknown {
+    return codec.decode(bytes);
   }
 
   writeRecord(name: string, record: DeviceRecord): Uint8Array {
     const { claim, kept = [], entry, revision } = record;
     const body = this.encode(record);
-    const bytes = new Uint8Array(headBytes + body.length);
-    const head = new DataView(bytes.buffer);
-    bytes.set([
-      format,
+    const writer = this.#pool.begin(headBytes + body.length);
+    writer.u8(format);
+    writer.u8(
       (kept.length > 0 ? 1 : 0) +
         (entry === undefined ? 0 : 2) +
         4 * states.indexOf(claim?.state ?? (entry && 'unknown')),
-    ]);
-    head.setUint32(2, claim?.session === undefined ? 0 : hashHolder(claim.node, claim.epoch));
-    head.setUint32(6, hashVersion(name, claim?.version ?? 0));
-    head.setUint32(10, hashVersion(name, revision));
-    head.setUint32(14, revision / 1e6);
-    bytes.set(body, headBytes);
-    return bytes;
+    );
+    writer.u32(claim?.session === undefined ? 0 : hashHolder(claim.node, claim.epoch));
+    writer.u32(hashVersion(name, claim?.version ?? 0));
+    writer.u32(hashVersion(name, revision));
+    writer.u32(Math.floor(revision / 1e6));
+    writer.bytes(body);
+    return this.#pool.end();
   }
 
   readRecord(bytes: Uint8Array | undefined): DeviceRecord {
     if (bytes === undefined) return noRecord;
-    if (bytes[0] === format) return this.decode(bytes.subarray(headBytes));
+    // The input of a kept command goes to the code of a protocol, which may change it.
+    const codec = readHead(bytes).hasKept ? this.#codec : this.#viewing;
+    if (bytes[0] === format) return this.decode(bytes.subarray(headBytes), codec);
     throw new ClusterError('incompatible', `a device record has format ${bytes[0]}: update this node`);
   }
 

@@ -1,3 +1,5 @@
+import { hashText } from '../../core/hash.js';
+import { SplitMap } from '../../core/split-map.js';
 import { after } from '../../core/clock.js';
 import { isData } from '../../core/data.js';
 import { readField } from '../../core/errors.js';
@@ -41,7 +43,7 @@ export class NewsOutbox {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #evict: (eviction: Eviction) => void;
-  readonly #unsent = new Map<string, Unsent>();
+  readonly #unsent = new SplitMap<string, Unsent>(hashText);
   /** The names to send, for each slot that is being sent to. */
   readonly #due = new Map<number, Set<string>>();
   readonly #leaving: DelayedNames;

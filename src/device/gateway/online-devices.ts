@@ -1,3 +1,5 @@
+import { hashText } from '../../core/hash.js';
+import { SplitMap } from '../../core/split-map.js';
 import { reportTopic } from '../../core/device-topic.js';
 import type {
   ClientEnd,
@@ -29,14 +31,14 @@ export interface OnlineDevice {
   readonly attached: AttachedDevice;
 }
 
-/** Shared by all gateways, because an MQTT client may report for a device that another gateway of the node carries. */
-const allStates = new WeakMap<DeviceSession, OnlineDevice>();
+/** Shared by all gateways, because an MQTT client may report for a device that another gateway of the node carries. Many small maps grow without a pause. */
+const allStates = Array.from({ length: 64 }, () => new WeakMap<DeviceSession, OnlineDevice>());
 
 /** The devices that a gateway's clients carry. It keeps the session table and the node's device host in step. */
 export class OnlineDevices {
   readonly #deps: OnlineDevicesDeps;
-  readonly #clients = new Set<DeviceClient>();
-  readonly #states = new Map<DeviceSession, OnlineDevice>();
+  readonly #clients = new SplitMap<DeviceClient, true>(({ clientId }) => hashText(clientId));
+  readonly #states = new SplitMap<DeviceSession, OnlineDevice>(({ epoch }) => epoch);
   /** `product/id` of the device that a client has logged in as by its protocol. */
   readonly #logins = new WeakMap<DeviceClient, string>();
   readonly #releases: (() => void)[] = [];
@@ -59,13 +61,13 @@ export class OnlineDevices {
 
   /** Ends the sessions of clients that a component has left connected, because other gateways of the node may use the same table. */
   stop(): void {
-    for (const client of this.#clients) this.remove(client, 'stopping');
+    for (const client of this.#clients.keys()) this.remove(client, 'stopping');
     for (const release of this.#releases.splice(0)) release();
   }
 
   /** A client has connected. */
   add(client: DeviceClient): void {
-    this.#clients.add(client);
+    this.#clients.set(client, true);
   }
 
   /** A client has logged in as a device. It is disconnected when that device is kicked, whatever else it carries. */
@@ -104,7 +106,7 @@ export class OnlineDevices {
 
   /** What is kept for a device, whichever gateway of this node carries it. */
   find(session: DeviceSession): OnlineDevice | undefined {
-    return this.#states.get(session) ?? allStates.get(session);
+    return this.#states.get(session) ?? allStates[session.epoch % allStates.length]?.get(session);
   }
 
   #onSession(event: SessionEvent): void {
@@ -134,7 +136,7 @@ export class OnlineDevices {
     if (this.#deps.sessions.find(device) !== session) return attached.close('lost');
     const state = { attached, via, reportTopic: reportTopic(device), orderKey: orderKeyOf(device) };
     this.#states.set(session, state);
-    allStates.set(session, state);
+    allStates[session.epoch % allStates.length]?.set(session, state);
   }
 
   #close(session: DeviceSession, reason: string): void {

@@ -1,3 +1,5 @@
+import { hashText } from '../../core/hash.js';
+import { SplitMap } from '../../core/split-map.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import type { DeviceClient, DeviceRef, DeviceSession, SessionEvent, Sessions } from '../../spi/device.js';
 
@@ -13,8 +15,8 @@ export interface SessionTableOptions {
 export class SessionTable implements Sessions {
   readonly #sessionsMax: number;
   readonly #perClientMax: number;
-  readonly #byDevice = new Map<string, DeviceSession>();
-  readonly #byClient = new Map<DeviceClient, Set<DeviceSession>>();
+  readonly #byDevice = new SplitMap<string, DeviceSession>(hashText);
+  readonly #byClient = new SplitMap<DeviceClient, Set<DeviceSession>>(({ clientId }) => hashText(clientId));
   readonly #listeners = new Listeners<SessionEvent>();
   #lastEpoch = 0;
 

@@ -32,7 +32,12 @@ export class Followings {
     // What was lost on the way is noticed here. The owner starts again, because no `held` comes.
     if (incoming?.number !== number || !addPiece(this.#context, slot, incoming, message)) return;
     if (history === undefined || (keep && !history.equals(slot.contents.history))) return;
-    this.#context.replace(slot, new SlotContents(keep ? slot.contents.records : incoming.records, history));
+    this.#context.replace(
+      slot,
+      keep
+        ? new SlotContents(slot.contents.records, history, slot.contents.bytes)
+        : new SlotContents(incoming.records, history),
+    );
     following.incoming = undefined;
     following.isLive = true;
     this.#sayHeld(slot, following);

@@ -7,19 +7,21 @@ import type { Term } from './term.js';
 export class SlotContents {
   readonly records: Map<string, PackedRecord>;
   /** The length of all values. */
-  bytes: number = 0;
+  bytes: number;
   /** The term of the last change. */
   readonly #term: Term | undefined;
   #number = 0;
   /** The history when it was last asked for. */
   #history: History;
 
-  constructor(records: Map<string, PackedRecord> = new Map(), history: History = noHistory) {
+  /** `bytes` is the length of all values, if the caller knows it. */
+  constructor(records: Map<string, PackedRecord> = new Map(), history: History = noHistory, bytes?: number) {
     this.records = records;
     this.#history = history;
     this.#term = history.newest?.term;
     this.#number = history.newest?.last ?? 0;
-    for (const { length } of records.values()) this.bytes += length;
+    this.bytes = bytes ?? 0;
+    if (bytes === undefined) for (const { length } of records.values()) this.bytes += length;
   }
 
   get history(): History {

@@ -253,10 +253,10 @@ export class Takeovers {
 
   #start(slot: SlotState, { term, promises, collection }: Question, entry: LedgerEntry | undefined): void {
     const { effects, settings, memory, now } = this.#context;
-    const { records, history } = slot.contents;
+    const { records, history, bytes } = slot.contents;
     const isPartial = entry === undefined && this.#isPartial(slot, [history, ...promises.values()]);
     const contents = collection?.union.finish(term, settings.merge, memory);
-    this.#context.replace(slot, contents ?? new SlotContents(records, history.with(term, 0)));
+    this.#context.replace(slot, contents ?? new SlotContents(records, history.with(term, 0), bytes));
     slot.question = undefined;
     slot.isOffered = false;
     slot.wasPassedOn = false;

@@ -1,4 +1,4 @@
-import { createMsgpackCodec } from '../../codec/msgpack-codec.js';
+import { createMsgpackCodec, createViewingCodec } from '../../codec/msgpack-codec.js';
 import { must } from '../../core/assert.js';
 import { DirectoryWire } from '../../device/directory/device-record.js';
 import { NodeDevices } from '../../device/directory/node-devices.js';
@@ -37,7 +37,7 @@ export async function startDevices(
       placement,
       slots,
       secrets,
-      wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false })),
+      wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
       holders: createHolders(node),
       history: {
         streams,

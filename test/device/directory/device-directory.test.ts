@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
-import { createMsgpackCodec } from '../../../src/codec/msgpack-codec.js';
+import { createMsgpackCodec, createViewingCodec } from '../../../src/codec/msgpack-codec.js';
 import { textToBytes } from '../../../src/core/text.js';
 import { nameToRef, refToName } from '../../../src/device/directory/device-name.js';
 import { DirectoryWire, hashHolder, readHead } from '../../../src/device/directory/device-record.js';
@@ -194,7 +194,7 @@ describe('the device directory', () => {
     const { record: hex } = JSON.parse(readFileSync('test/device/directory/format-1.json', 'utf8')) as {
       record: string;
     };
-    const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }));
+    const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
     const bytes = Buffer.from(hex, 'hex');
     const record = wire.readRecord(bytes);
     assert.deepEqual(

@@ -18,7 +18,10 @@ class Reader {
   wants(topic: string): boolean {
     return [...this.told.values()].some(({ row, hash }) => {
       if (!('pattern' in row)) return hash === hashText(topic);
-      return matches(row.pattern, topic) && (row.kind !== 'indexed' || hash === hashText(topicToSegments(topic)[row.index] ?? ''));
+      return (
+        matches(row.pattern, topic) &&
+        (row.kind !== 'indexed' || hash === hashText(topicToSegments(topic)[row.index] ?? ''))
+      );
     });
   }
 }
@@ -41,7 +44,11 @@ describe('a summary of patterns', () => {
         reader.summary.add(pattern);
         if (step % 2 === 0) reader.summary.delete(patterns.shift() ?? '');
         const topic = level() + level() + level('') + level('');
-        assert.equal(reader.wants(topic), patterns.some((one) => matches(one, topic)), `seed ${seed}: ${topic}`);
+        assert.equal(
+          reader.wants(topic),
+          patterns.some((one) => matches(one, topic)),
+          `seed ${seed}: ${topic}`,
+        );
       }
       reader.summary.clear();
       assert.equal(reader.told.size, 0);

@@ -1,0 +1,60 @@
+/**
+ * A map that grows in small steps. A `Map` copies all its entries when it grows, which takes many milliseconds at 100,000. The first
+ * few thousand entries are in one map and need no hash; only they keep their order.
+ */
+export class SplitMap<Key, Value extends object | true> {
+  readonly #hashOf: (key: Key) => number;
+  readonly #first = new Map<Key, Value>();
+  /** Empty until the first map is full. */
+  readonly #parts: Map<Key, Value>[] = [];
+  #size = 0;
+
+  /** The hash of a key MUST NOT change. */
+  constructor(hashOf: (key: Key) => number) {
+    this.#hashOf = hashOf;
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get(key: Key): Value | undefined {
+    return this.#first.get(key) ?? this.#findPart(key)?.get(key);
+  }
+
+  has(key: Key): boolean {
+    return this.get(key) !== undefined;
+  }
+
+  set(key: Key, value: Value): void {
+    if (this.#first.size >= firstMax) while (this.#parts.length < partCount) this.#parts.push(new Map());
+    const map = this.#mapOf(key);
+    const before = map.size;
+    this.#size += map.set(key, value).size - before;
+  }
+
+  delete(key: Key): boolean {
+    const wasThere = this.#mapOf(key).delete(key);
+    if (wasThere) this.#size -= 1;
+    return wasThere;
+  }
+
+  *keys(): Generator<Key, void> {
+    for (const map of [this.#first, ...this.#parts]) yield* map.keys();
+  }
+
+  *values(): Generator<Value, void> {
+    for (const map of [this.#first, ...this.#parts]) yield* map.values();
+  }
+
+  #mapOf(key: Key): Map<Key, Value> {
+    return this.#first.has(key) ? this.#first : (this.#findPart(key) ?? this.#first);
+  }
+
+  #findPart(key: Key): Map<Key, Value> | undefined {
+    return this.#parts.length === 0 ? undefined : this.#parts[(this.#hashOf(key) >>> 0) % partCount];
+  }
+}
+
+const firstMax = 4096;
+const partCount = 64;
