@@ -8,6 +8,7 @@ import { ConsumerHome } from './consumer-home.js';
 import type { LocalStreamsParts, StreamState } from './stream-context.js';
 import { createFilter, findStart, LogSource } from './log-source.js';
 import type { StartPoint } from './start-point.js';
+import type { EarlyFeed } from './recorder-feed.js';
 import { reheadRecord } from './rehead-record.js';
 import { Origins } from './origins.js';
 import type { ChunkSource, ConsumerRequest, NewRecord, ReadRequest, Transfer } from './stream-host.js';
@@ -39,12 +40,12 @@ export class HostedStream implements MeteredStream {
   #usedOrigins: Origins | undefined;
   #endError: ClusterError | undefined;
   #usedConsumers: Map<string, ConsumerHome> | undefined;
-  readonly #recorder: StreamRecorder | undefined;
+  readonly recorder: StreamRecorder | undefined;
   readonly #counts = new StreamCounts();
   /** What the stream had when this node opened it. */
   readonly #openedAt: number;
 
-  constructor(home: StreamHome, parts: LocalStreamsParts, bury: BuryIn) {
+  constructor(home: StreamHome, parts: LocalStreamsParts, bury: BuryIn, early?: EarlyFeed) {
     this.home = home;
     this.#openedAt = home.log.next;
     this.#parts = parts;
@@ -54,8 +55,8 @@ export class HostedStream implements MeteredStream {
     const origins = this.#state.table(`origins/${home.name}`);
     if (origins.size > 0) this.#usedOrigins = new Origins(home, origins);
     const { topics } = home.definition;
-    this.#recorder =
-      topics === undefined ? undefined : new StreamRecorder(home, topics, { ...parts, counts: this.#counts });
+    this.recorder =
+      topics === undefined ? undefined : new StreamRecorder(home, topics, { ...parts, counts: this.#counts }, early);
     for (const [name] of this.#settings.entries()) this.#start(name, home.log.first);
     this.#trim();
   }
@@ -79,12 +80,12 @@ export class HostedStream implements MeteredStream {
 
   /** Resolves when every node knows that this one records. */
   async ready(): Promise<void> {
-    await this.#recorder?.ready();
+    await this.recorder?.ready();
   }
 
   /** The home was away since then, so events may be missing. */
   missedSince(sinceMs: number): void {
-    this.#recorder?.missedSince(sinceMs);
+    this.recorder?.missedSince(sinceMs);
   }
 
   async read(request: ReadRequest): Promise<ChunkSource> {
@@ -214,7 +215,7 @@ export class HostedStream implements MeteredStream {
   retire(error: ClusterError): void {
     if (this.#endError !== undefined) return;
     this.#endError = error;
-    this.#recorder?.stop();
+    this.recorder?.stop();
     for (const consumer of this.#consumers.values()) consumer.stop(error);
     this.home.refuse(error);
   }

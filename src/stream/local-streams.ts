@@ -99,10 +99,11 @@ export class LocalStreams implements StreamHost {
     const home = new StreamHome(name, definition, storage, this.#parts.logger);
     await home.open();
     const sinceMs = await findLastTime(storage.ownLog);
-    const stream = new HostedStream(home, this.#parts, this.#bury);
+    const early = storage.findEarlyFeed();
+    const stream = new HostedStream(home, this.#parts, this.#bury, early);
     this.#streams.set(name, stream);
     const missedMs = sinceMs ?? this.#parts.directory.find(name)?.createdMs;
-    if (missedMs !== undefined) stream.missedSince(missedMs);
+    if (missedMs !== undefined && early?.isComplete !== true) stream.missedSince(missedMs);
     return stream;
   }
 

@@ -7,6 +7,7 @@ import type { Metrics } from '../spi/metrics.js';
 import type { StateStore } from '../spi/state-store.js';
 import type { StreamDefinition } from '../spi/streams.js';
 import type { ValueDecoder } from './event-reader.js';
+import type { EarlyFeed } from './recorder-feed.js';
 import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
@@ -61,6 +62,8 @@ export interface CopiedStorage {
   readonly copies: () => number;
   /** The node with the complete copy. */
   readonly copy: () => string | undefined;
+  /** What the last home has left to this node for recording. */
+  readonly findEarlyFeed: () => EarlyFeed | undefined;
 }
 
 /** Keeps the files of streams with copies, and decides when this node is their home. */

@@ -1,7 +1,8 @@
 import type { Clock } from '../core/clock.js';
 import type { Logger } from '../core/logger.js';
-import type { BusApi, BusEvent, BusSubscription } from '../spi/bus.js';
+import type { BusApi, BusEvent } from '../spi/bus.js';
 import type { Codec } from '../spi/codec.js';
+import { type EarlyFeed, type FeedSink, RecorderFeed } from './recorder-feed.js';
 import type { StreamCounts } from './stream-counts.js';
 import type { StreamHome } from './stream-home.js';
 
@@ -15,31 +16,24 @@ export interface RecorderParts {
   readonly counts: StreamCounts;
 }
 
-/** Events that wait for the disk. More are dropped and become a gap. */
-const queueMax = 65_536;
-
 /**
  * Appends what the bus delivers to a stream. It never slows a publisher: what it cannot take becomes a record that names the time in which events
  * are missing. A publisher that waits for `handled` knows that the event is stored.
  */
 export class StreamRecorder {
+  readonly feed: RecorderFeed;
   readonly #home: StreamHome;
   readonly #parts: RecorderParts;
-  readonly #subscription: BusSubscription;
   /** Set while events are missing that no record names yet. */
   #missedSinceMs: number | undefined;
   #stored: Promise<void> | undefined;
 
-  constructor(home: StreamHome, topics: readonly string[], parts: RecorderParts) {
+  constructor(home: StreamHome, topics: readonly string[], parts: RecorderParts, early?: EarlyFeed) {
     this.#home = home;
     this.#parts = parts;
-    this.#subscription = parts.bus.subscribe(topics, (event) => this.#record(event), {
-      id: `stream ${home.name}`,
-      concurrencyMax: queueMax,
-      queueMax,
-      onDropped: () => this.#miss(),
-      onGap: () => this.#miss(),
-    });
+    const sink: FeedSink = { record: (event) => this.#record(event), miss: (sinceMs) => this.#miss(sinceMs) };
+    this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, home.name, topics, sink);
+    this.#tryWriteMissed();
   }
 
   /** Says that events before now may be missing, for example because this node was away. */
@@ -49,12 +43,20 @@ export class StreamRecorder {
   }
 
   ready(): Promise<void> {
-    return this.#subscription.ready({ scope: 'cluster' });
+    return this.feed.subscription.ready({ scope: 'cluster' });
   }
 
   stop(): void {
-    this.#subscription.stop();
+    this.feed.subscription.stop();
     this.#tryWriteMissed();
+  }
+
+  /** Stops, and resolves when all events and gaps up to now are stored. */
+  async finish(): Promise<void> {
+    this.feed.subscription.stop();
+    await this.#home.stored();
+    this.#writeMissed();
+    await this.#home.stored();
   }
 
   #record({ topic, value, headers, source }: BusEvent): Promise<void> {

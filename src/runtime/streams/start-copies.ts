@@ -4,6 +4,7 @@ import { findAddress } from '../../core/address.js';
 import { bytesToHex } from '../../protocol/log/log-id.js';
 import type { Membership } from '../../spi/membership.js';
 import type { Secrets } from '../../spi/secrets.js';
+import { traceTopicHeader } from '../../spi/tracing.js';
 import { CopiedStreams } from '../../stream/copies/copied-streams.js';
 import type { CopyParts } from '../../stream/copies/copy-context.js';
 import type {
@@ -13,11 +14,17 @@ import type {
   CopyUpdate,
   HolderStatus,
   MergeOffer,
+  RecordingEnd,
+  StandbyRequest,
   StreamIdentity,
 } from '../../stream/copies/copy-peer.js';
+import { markerWaitMs } from '../../stream/copies/recording-handover.js';
 
 /** What streams with copies take from their node. */
-export interface CopiesDeps extends Omit<CopyParts, 'dataNodes' | 'isOnThisHost' | 'peer' | 'newId'> {
+export interface CopiesDeps extends Omit<
+  CopyParts,
+  'dataNodes' | 'isOnThisHost' | 'peer' | 'newId' | 'publishMarkers'
+> {
   readonly rpc: RpcManager;
   readonly membership: Membership;
   readonly secrets: Secrets;
@@ -30,6 +37,8 @@ const copyContract = defineService('scalebus.stream-copies', {
     open: call<CopyRequest, CopyStart>(),
     update: call<CopyUpdate>(),
     merge: call<MergeOffer>(),
+    standBy: call<StandbyRequest>(),
+    endRecording: call<RecordingEnd>(),
     drop: call<StreamIdentity>(),
   },
 });
@@ -49,6 +58,8 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
       open: (request) => client.open(request, options),
       update: (update) => client.update(update, options),
       merge: (offer) => client.merge(offer, { node, timeoutMs: mergeMs }),
+      standBy: (request) => client.standBy(request, options),
+      endRecording: (end) => client.endRecording(end, options),
       drop: (identity) => client.drop(identity, options),
     };
   };
@@ -56,6 +67,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
   const copies = new CopiedStreams({
     ...parts,
     peer,
+    publishMarkers: (topic) => publishMarkers(rpc, topic, parts.clock.wallMs()),
     dataNodes: () => parts.directory.dataNodes(),
     isOnThisHost: (node) => findAddress(membership.findMember(node)?.address ?? '')?.host === host,
     newId: () => bytesToHex(secrets.randomBytes(16), 0, 16),
@@ -66,9 +78,22 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
     open: (request) => copies.open(request),
     update: (update) => copies.update(update),
     merge: (offer) => copies.merge(offer),
+    standBy: (request) => copies.standBy(request),
+    endRecording: (end) => copies.endRecording(end),
     drop: (identity) => copies.drop(identity),
   };
   rpc.register(copyContract, handlers, { id: 'node' });
   await copies.start();
   return copies;
+}
+
+/** Nodes of every release serve this call. A member that does not answer may still have published its marker. */
+async function publishMarkers(rpc: RpcManager, topic: string, timeMs: number): Promise<readonly string[]> {
+  const value = { level: 'debug', text: 'a stream changes its home', timeMs };
+  const message = { topic, value, headers: { [traceTopicHeader]: '' } };
+  const members = rpc.instances('scalebus.node').map(({ node }) => node);
+  await Promise.allSettled(
+    members.map((node) => rpc.invoke('scalebus.node', 'publish', message, { node, timeoutMs: markerWaitMs })),
+  );
+  return members;
 }

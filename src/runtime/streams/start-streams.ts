@@ -87,7 +87,16 @@ export async function startStreams(deps: StreamsDeps): Promise<RunningStreams> {
   if (local !== undefined) parts.rpc.register(streamContract, streamHandlers(local), { id: 'node' });
   followAccounts(deps, () => serveEdges(deps, { streams, paths, offers }));
   const { clock, logger, secrets } = environment;
-  const shared = { self, directory, clock, logger, secrets, rpc: parts.rpc, membership: parts.membership };
+  const shared = {
+    self,
+    directory,
+    clock,
+    logger,
+    secrets,
+    bus: parts.bus,
+    rpc: parts.rpc,
+    membership: parts.membership,
+  };
   const copies =
     local === undefined || storage === undefined
       ? undefined

@@ -10,6 +10,7 @@ import { type CopyParts, updateBytes } from './copy-context.js';
 import type { MergeOffer } from './copy-peer.js';
 import { CopySender } from './copy-sender.js';
 import type { HeldStream } from './held-stream.js';
+import { handOverRecording, type Standby } from './recording-handover.js';
 import { StreamMerger } from './stream-merger.js';
 import type { StrictEntry } from './strict-entry.js';
 
@@ -54,7 +55,7 @@ export class CopiedHome {
   }
 
   /** Serves the stream at once. Receipts and readers wait for the first confirmation. */
-  async start(): Promise<void> {
+  async start(standby: Standby | undefined): Promise<void> {
     const { row, log } = this.#held;
     const { confirmations } = this;
     this.#hosted = await this.#parts.local.host(row.stream, row.definition, {
@@ -63,6 +64,7 @@ export class CopiedHome {
       state: this.#state,
       copies: () => confirmations.copies,
       copy: () => this.copy,
+      findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),
     });
     this.#claim();
     this.#wake();
@@ -74,6 +76,18 @@ export class CopiedHome {
     if (this.#sender !== undefined && !this.#isPresent(this.#sender.node)) this.#loseCopy(undefined);
     if (this.#parts.clock.now() - this.#mergedAt > mergerIdleMs) this.#useMerger(undefined);
     this.#wake();
+  }
+
+  /** Lets the copy record the topics of the stream from now on. Never rejects. */
+  async handOverRecording(): Promise<void> {
+    const { copy } = this;
+    if (this.#hosted === undefined || copy === undefined) return;
+    try {
+      await handOverRecording(this.#hosted, copy, this.#parts);
+    } catch (error) {
+      const text = 'the copy of a stream has not taken over the recording, so the stream will show a gap';
+      this.#parts.logger.warn(text, { stream: this.#held.row.stream, error });
+    }
   }
 
   /** Takes nothing new, and resolves when the rest is confirmed. */

@@ -14,6 +14,8 @@ import type {
   CopyUpdate,
   HolderStatus,
   MergeOffer,
+  RecordingEnd,
+  StandbyRequest,
   StreamFacts,
   StreamIdentity,
 } from './copy-peer.js';
@@ -107,6 +109,14 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const { home } = this.#find(offer.stream);
     if (home === undefined) throw new ClusterError('unavailable', `stream ${offer.stream} has changed its home`);
     await home.merge(offer);
+  }
+
+  async standBy(request: StandbyRequest): Promise<void> {
+    await this.#find(request.stream).standBy(request);
+  }
+
+  async endRecording(end: RecordingEnd): Promise<void> {
+    await this.#find(end.stream).endRecording(end);
   }
 
   async drop({ stream, id }: StreamIdentity): Promise<void> {

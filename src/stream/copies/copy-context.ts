@@ -7,13 +7,15 @@ import type { CopyPeer } from './copy-peer.js';
 /** What streams with copies are built on. */
 export interface CopyParts extends Pick<
   LocalStreamsParts,
-  'self' | 'logs' | 'store' | 'directory' | 'clock' | 'logger'
+  'self' | 'bus' | 'logs' | 'store' | 'directory' | 'clock' | 'logger'
 > {
   readonly local: LocalStreams;
   /** The other members with a data folder, suspect ones included. */
   readonly dataNodes: () => readonly NodeId[];
   readonly isOnThisHost: (node: string) => boolean;
   readonly peer: (node: string) => CopyPeer;
+  /** Lets each member publish an event on this topic. Resolves with their names. */
+  readonly publishMarkers: (topic: string) => Promise<readonly string[]>;
   /** Only strict streams use it. */
   readonly registry: Pick<Registry, 'get' | 'put' | 'delete'>;
   /** Returns 32 random hexadecimal digits. */

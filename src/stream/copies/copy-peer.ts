@@ -67,6 +67,18 @@ export interface MergeOffer {
   readonly batches: readonly LogBatch[];
 }
 
+/** A home that stops asks its copy to record the topics of the stream. */
+export interface StandbyRequest {
+  readonly stream: string;
+  /** The topic of the markers. Each handover has its own. */
+  readonly marker: string;
+}
+
+/** The members whose markers the home has seen. */
+export interface RecordingEnd extends StandbyRequest {
+  readonly members: readonly string[];
+}
+
 /** What nodes with a data folder ask of each other for streams with copies. */
 export interface CopyPeer {
   status(identity: StreamIdentity): Promise<HolderStatus>;
@@ -76,6 +88,10 @@ export interface CopyPeer {
   update(update: CopyUpdate): Promise<void>;
   /** Resolves when the sender may delete the records. */
   merge(offer: MergeOffer): Promise<void>;
+  /** Resolves when all members know the subscription of the copy. */
+  standBy(request: StandbyRequest): Promise<void>;
+  /** The copy has all events before the markers as records. */
+  endRecording(end: RecordingEnd): Promise<void>;
   /** The stream was removed. */
   drop(identity: StreamIdentity): Promise<void>;
 }

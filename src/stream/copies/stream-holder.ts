@@ -4,8 +4,17 @@ import type { StreamDefinition } from '../../spi/streams.js';
 import { textOf } from '../definition.js';
 import { CopiedHome } from './copied-home.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
-import type { CopyRequest, CopyStart, CopyUpdate, HolderStatus, HomeStatus } from './copy-peer.js';
+import type {
+  CopyRequest,
+  CopyStart,
+  CopyUpdate,
+  HolderStatus,
+  HomeStatus,
+  RecordingEnd,
+  StandbyRequest,
+} from './copy-peer.js';
 import { type HeldRow, HeldStream } from './held-stream.js';
+import { Standby } from './recording-handover.js';
 import { StrictEntry } from './strict-entry.js';
 
 /** How long a node that may lack records waits for the other node of its last term, before it takes over. */
@@ -29,6 +38,7 @@ export class StreamHolder {
   readonly #onDeleted: (isRemoved: boolean) => void;
   #home: CopiedHome | undefined;
   #session: Session | undefined;
+  #standby: Standby | undefined;
   #steps: Promise<unknown> = Promise.resolve();
   /** Until then this node does not take over while its partner is away. 0 while it has everything. */
   #waitsUntilMs: number;
@@ -108,6 +118,7 @@ export class StreamHolder {
         await this.#held.save({ definition: facts.definition });
         await this.#held.reopen();
       }
+      this.#standby?.stop();
       this.#session = { id: session, home, isNew: true };
       return { next: this.#held.log.next, holder: this.row.holder };
     });
@@ -124,6 +135,21 @@ export class StreamHolder {
       const isComplete = last?.copy === this.#parts.self && last.first <= this.#held.log.next;
       this.#waitsUntilMs = isComplete ? 0 : this.#parts.clock.now() + partnerWaitMs;
     });
+  }
+
+  /** See `CopyPeer.standBy`. */
+  async standBy(request: StandbyRequest): Promise<void> {
+    const { topics } = this.row.definition;
+    if (this.#isEnded || this.#session === undefined || topics === undefined) throw this.#refusal();
+    this.#standby?.stop();
+    this.#standby = new Standby(request, topics, this.#parts);
+    await this.#standby.ready();
+  }
+
+  /** See `CopyPeer.endRecording`. */
+  async endRecording(end: RecordingEnd): Promise<void> {
+    if (this.#standby?.isEnded !== false) throw this.#refusal();
+    await this.#standby.complete(end);
   }
 
   /** Opens the stream with another definition. The others do not see the home leave, so nobody takes over. */
@@ -155,6 +181,7 @@ export class StreamHolder {
   /** The copy takes over at once. */
   async stop(): Promise<void> {
     const error = new ClusterError('unavailable', `node ${this.#parts.self}, the home of this stream, stops`);
+    await this.#home?.handOverRecording();
     await this.#home?.drain(error);
     this.#isEnded = true;
     await this.#steps;
@@ -228,7 +255,7 @@ export class StreamHolder {
     const term = { id, number, first: held.log.next, home: self };
     await held.save({ terms: addTerm(this.row.terms, term, held.log.first) });
     this.#home = new CopiedHome(held, term, this.#strict, this.#parts);
-    await this.#home.start();
+    await this.#home.start(this.#standby);
     logger.info('this node is the home of a stream now', { stream: this.row.stream, term: number });
   }
 
@@ -242,6 +269,7 @@ export class StreamHolder {
   #leave(error: ClusterError): void {
     const home = this.#home;
     this.#home = undefined;
+    this.#standby?.stop();
     home?.stop(error);
     if (home !== undefined) this.#parts.directory.withdraw(this.row.stream);
   }
