@@ -227,7 +227,13 @@ class AssembledNode implements ClusterNode {
       this.#parts = parts;
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
       this.#meter = serveGuests(parts, this.#streams, this.#environment);
-      serveOperations({ node: this, parts, storage: this.#storage, roles: () => this.#placement?.placement.info() });
+      serveOperations({
+        node: this,
+        parts,
+        storage: this.#storage,
+        roles: () => this.#placement?.placement.info(),
+        voters: () => this.#registry.voters,
+      });
       // The first module stops last: the others may hold locks.
       this.#modules.add('registry', () => this.#registry.stop());
       await whenSettled(parts, clock, this.#stopAsked);

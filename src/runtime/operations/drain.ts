@@ -2,7 +2,7 @@ import { ClusterError, withoutCode } from '../../core/errors.js';
 import { checkInteger } from '../../core/option-checks.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { after } from '../../core/clock.js';
-import { type DrainRequest, operate, operationsContract } from './operations-contract.js';
+import { type DrainRequest, type NodeCondition, operate, operationsContract } from './operations-contract.js';
 
 const drained = new WeakSet<ClusterNode>();
 /** The drains of a node that have found no reason to wait. */
@@ -65,16 +65,26 @@ async function awaitTurn(
 async function askNodes(node: ClusterNode): Promise<Record<'unsettled' | 'rivals', readonly string[]>> {
   const unsettled = node.members().flatMap(({ name, status }) => (status === 'alive' ? [] : [`${name} is ${status}`]));
   const rivals: string[] = [];
+  const votes = new Map<string, NodeCondition['voters']>();
   const ask = async (name: string): Promise<void> => {
     try {
       const condition = await operate(node.rpc, { node: name, timeoutMs: 3000 }, 'condition', undefined);
       unsettled.push(...condition.unsettled.map((text) => `on ${name} ${text}`));
       if (name !== node.name && condition.isNextToStop) rivals.push(name);
-      if (name === node.name && condition.isVoteNeeded) unsettled.push('the registry would lose its majority');
+      votes.set(name, condition.voters);
     } catch (error) {
       unsettled.push(`${name} does not answer: ${withoutCode(ClusterError.from(error, 'internal').message)}`);
     }
   };
   await Promise.all(node.rpc.instances(operationsContract.name).map(({ node: name }) => ask(name)));
+  if (isVoteNeeded(votes.get(node.name) ?? [], [...votes.values()])) {
+    unsettled.push('the registry would lose its majority');
+  }
   return { unsettled, rivals };
+}
+
+/** A removed voter may not have learned of its removal, but its list differs. With fewer than three voters, waiting would not help. */
+function isVoteNeeded(own: readonly string[], lists: readonly NodeCondition['voters'][]): boolean {
+  const present = lists.filter((list = own) => list.join() === own.join());
+  return own.length >= 3 && present.length === Math.floor(own.length / 2) + 1;
 }

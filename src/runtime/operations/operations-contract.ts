@@ -18,8 +18,8 @@ export interface NodeCondition {
   readonly unsettled: readonly string[];
   /** It is being drained, and other nodes have to wait. */
   readonly isNextToStop: boolean;
-  /** Other voters are away, and the rest are no majority without this one. */
-  readonly isVoteNeeded: boolean;
+  /** The addresses of all voters, if this node is one. Earlier builds leave it out. */
+  readonly voters?: readonly string[];
 }
 
 /** How a node is drained. */

@@ -1,6 +1,5 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
-import { bytesToText } from '../../core/text.js';
 import type { RoleInfo } from '../../spi/placement.js';
 import type { RunningParts } from '../assemble.js';
 import type { ClusterNode } from '../cluster-node.js';
@@ -15,6 +14,7 @@ export interface OperationsDeps {
   readonly parts: RunningParts;
   readonly storage: OpenStorage | undefined;
   readonly roles: () => readonly RoleInfo[] | undefined;
+  readonly voters: () => readonly string[];
 }
 
 /** Registers the service behind `scalebus drain`, `backup`, `doctor` and `bench`. */
@@ -43,7 +43,7 @@ export function serveOperations(deps: OperationsDeps): void {
   parts.rpc.register(operationsContract, handlers, { id: 'node' });
 }
 
-async function readCondition({ node, parts, storage, roles }: OperationsDeps): Promise<NodeCondition> {
+async function readCondition({ node, storage, roles, voters }: OperationsDeps): Promise<NodeCondition> {
   const placed = roles() ?? [];
   const isRunning = node.state === 'running';
   const streams = storage === undefined || !isRunning ? [] : await node.streams.list();
@@ -66,19 +66,6 @@ async function readCondition({ node, parts, storage, roles }: OperationsDeps): P
     slots,
     unsettled,
     isNextToStop: isNextToStop(node),
-    isVoteNeeded: isVoteNeeded(parts),
+    voters: voters(),
   };
-}
-
-/** Each voter has a row with the addresses of all voters. With fewer than three, waiting would not help. */
-function isVoteNeeded({ registryTable: table, rpc }: RunningParts): boolean {
-  // This node has never written a row.
-  if (table.revision === 0) return false;
-  // A node that stops withdraws its services long before its rows.
-  const serving = new Set(rpc.instances('scalebus.node').map(({ node }) => node));
-  const others = table
-    .nodes()
-    .flatMap((other) => (serving.has(other.name) ? Array.from(table.rowsOf(other).values()) : []));
-  const count = Math.max(0, ...others.map((row) => bytesToText(row).split(' ').length));
-  return count >= 3 && others.length === Math.floor(count / 2);
 }

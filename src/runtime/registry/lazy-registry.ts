@@ -14,6 +14,8 @@ export interface RunningRegistry {
   readonly registry: Registry;
   /** Takes the channels of voters and clients. A node with another back end has none. */
   readonly accept: StreamAcceptor | undefined;
+  /** The addresses of all voters, if this node is one. Otherwise none. */
+  readonly voters: () => readonly string[];
   stop(): Promise<void>;
 }
 
@@ -48,6 +50,11 @@ export class LazyRegistry implements Registry {
 
   get state(): RegistryState {
     return this.#running?.registry.state ?? 'connecting';
+  }
+
+  /** See `RunningRegistry.voters`. */
+  get voters(): readonly string[] {
+    return this.#running?.voters() ?? [];
   }
 
   /** Calls the listener once, as soon as the options name a registry or a member announces voters. */

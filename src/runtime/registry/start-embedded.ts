@@ -34,6 +34,8 @@ export interface EmbeddedDeps {
 /** The embedded registry on a running node. */
 export interface RunningEmbedded extends RegistryProvider {
   readonly accept: StreamAcceptor;
+  /** See `RunningRegistry.voters`. */
+  readonly voters: () => readonly string[];
   stop(): Promise<void>;
 }
 
@@ -72,6 +74,10 @@ export async function startEmbedded({ parts, options, storage, environment }: Em
     connect: ({ timeoutMs }) =>
       new EmbeddedBackend({ clock, dial: server.dial, voters, client: createId(), timeoutMs }),
     accept: (incoming) => acceptOverLink(clock, incoming, (channel) => server.accept(channel)),
+    voters: () => {
+      const status = server.voter?.status;
+      return status === undefined || status.role === 'standby' ? [] : status.voters;
+    },
     stop: () => server.stop().finally(() => metrics.stop()),
   };
 }

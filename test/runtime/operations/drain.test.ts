@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { operate } from '../../../src/runtime/operations/operations-contract.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { startVoters } from '../../registry/embedded/voter-cluster.js';
 import { BusyCluster } from './busy-cluster.js';
 
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 2);
@@ -39,6 +40,20 @@ describe('drain', () => {
     assert.deepEqual([a.state, b.state].toSorted(), ['running', 'stopped']);
     assert.match(String(results.find((one) => one.status === 'rejected')?.reason), /registry would lose its majority/);
     await cluster.settle(c.registry.put('/still', 'works'));
+  });
+
+  it('does not count a removed voter that still runs', async () => {
+    const { cluster, voters, guest } = await startVoters(5);
+    const backend = guest.createBackend(voters, 10_000);
+    for (const address of ['v3:7700', 'v4:7700']) await cluster.settle(backend.changeVoters('remove', address));
+    await cluster.settle(cluster.stop('v2'));
+    const drain = (node: string): Promise<void> =>
+      cluster.settle(operate(cluster.node('v0').rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 3000 }));
+    for (const removed of ['v3', 'v4']) {
+      await assert.rejects(drain('v1'), /registry would lose its majority/);
+      await drain(removed);
+      await cluster.until(() => cluster.node(removed).state === 'stopped');
+    }
   });
 
   it('of all nodes at the same moment ends', async () => {
