@@ -26,7 +26,7 @@ import {
   tapEvents,
   textToValue,
 } from './guest-commands.js';
-import { readVariable, resolveNodeConfig, type NodeFlags } from './node-config.js';
+import { findGuestSecurity, readVariable, resolveNodeConfig, type NodeFlags } from './node-config.js';
 import { addOperationsCommands } from './operations/add-operations-commands.js';
 import { addProtocolCommands } from './protocols/protocol-commands.js';
 import { readPairs } from './read-pairs.js';
@@ -132,6 +132,9 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     .option('--advertise <HOST:PORT>', 'address that other nodes use for this node')
     .option('--seed <HOST:PORT>', 'address of a node to join; can be repeated', gather)
     .option('--key <KEY>', 'secret of the cluster; needed beyond loopback; SCALEBUS_KEY is safer')
+    .option('--tls-cert <FILE>', 'certificate for TLS on links, with the name of the node')
+    .option('--tls-key <FILE>', 'private key of --tls-cert')
+    .option('--tls-ca <FILE>', 'authorities of the certificates of all nodes and operators')
     .option('--label <LABEL>', 'name of the cluster; nodes with other labels are ignored')
     .option('--data <DIR>', 'folder for what must survive a restart')
     .option('--processes <N>', 'run N nodes that share the MQTT and HTTP ports; auto: one for each core')
@@ -284,7 +287,11 @@ async function withGuest(
 ): Promise<void> {
   const timeoutMs = countOf(flags.timeout, 'timeout');
   const key = keyOf(flags.key, terminal.env);
-  const guest = await connect({ ...addressesOf(flags.node), ...(key === undefined ? {} : { key }) });
+  const guest = await connect({
+    ...addressesOf(flags.node),
+    ...findGuestSecurity(terminal.env),
+    ...(key === undefined ? {} : { key }),
+  });
   // An interrupt closes the link, which ends a call that still waits.
   const leave = (): void => void guest.stop();
   terminal.signal.addEventListener('abort', leave, { once: true });

@@ -23,15 +23,17 @@ import { type Terminal } from './terminal.js';
 import { withoutUndefined } from '../core/option-checks.js';
 
 /** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */
-export async function runNode(given: NodeConfig, terminal: Terminal, json: boolean): Promise<void> {
+export async function runNode(given: NodeConfig, shared: Terminal, json: boolean): Promise<void> {
+  const terminal = isSupervised() && !json ? withProcessNumber(shared) : shared;
   const config = await withRegistryFile(given, terminal);
   const options = { ...toNodeOptions(config), logger: terminalLogger(terminal, json) };
   if (config.processes !== undefined && !isSupervised()) {
     const { supervise } = await import('../runtime/processes/supervise.js');
     return supervise(config.processes, options, terminal.signal);
   }
+  const own = isSupervised() ? { process: Number(terminal.env['SCALEBUS_PROCESS']) } : {};
   const say: Say = (kind, fields) =>
-    terminal.line(escapeControls(json ? toJson({ kind, ...fields }) : `${kind} ${describe(fields)}`));
+    terminal.line(escapeControls(json ? toJson({ kind, ...fields, ...own }) : `${kind} ${describe(fields)}`));
   const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
   const resources = withoutUndefined({
@@ -44,6 +46,12 @@ export async function runNode(given: NodeConfig, terminal: Terminal, json: boole
   if (!isSupervised()) return runUntilStopped(createNode({ ...options, resources }), run);
   const { runSupervised } = await import('../runtime/processes/supervised-process.js');
   return runSupervised({ ...options, resources }, (node, progress) => runUntilStopped(node, run, progress));
+}
+
+/** All processes write their warnings to one terminal. */
+function withProcessNumber(terminal: Terminal): Terminal {
+  const prefix = `[${terminal.env['SCALEBUS_PROCESS']}] `;
+  return { ...terminal, note: (text) => terminal.note(prefix + text) };
 }
 
 interface NodeRun {
@@ -146,7 +154,11 @@ function toNodeOptions(config: NodeConfig): NodeOptions {
     ...(isLocal ? {} : { profile: lan() }),
     ...(advertise === undefined ? {} : { advertise }),
     ...(seeds === undefined ? {} : { seeds }),
-    ...withoutUndefined({ key, acceptedKeys: config.acceptedKey === undefined ? undefined : [config.acceptedKey] }),
+    ...withoutUndefined({
+      key,
+      tls: config.tls,
+      acceptedKeys: config.acceptedKey === undefined ? undefined : [config.acceptedKey],
+    }),
     ...(label === undefined ? {} : { label }),
     ...(data === undefined ? {} : { data }),
     ...(config.registry === undefined ? {} : { registry: config.registry }),

@@ -4,6 +4,9 @@ import { withoutUndefined } from '../core/option-checks.js';
 import type { ConsoleOptions } from '../runtime/console/console-options.js';
 import type { RegistryOptions } from '../runtime/options/registry-options.js';
 import { ConfigFile, type TextKey, type TextTree } from './config-file.js';
+import type { TlsOptions } from '../runtime/options/node-options.js';
+import type { GuestOptions } from '../runtime/connect-guest.js';
+import { toLinkTls } from './link-tls.js';
 import { readPairs, readSecretPairs } from './read-pairs.js';
 import { resolveMqttConfig } from './mqtt-config.js';
 import type { MqttBrokerOptions } from '../runtime/broker/mqtt-broker-options.js';
@@ -21,6 +24,8 @@ export interface NodeConfig {
   readonly data: string | undefined;
   readonly processes?: number | 'auto';
   readonly acceptedKey?: string;
+  /** Certificates for the links. */
+  readonly tls?: TlsOptions;
   readonly tags: Readonly<Record<string, string>>;
   /** Accounts of edges with their keys and rights, and the roles of accounts. `createNode` checks them. */
   readonly accounts: TextTree;
@@ -68,6 +73,9 @@ export interface NodeFlags {
   readonly data?: string;
   readonly processes?: string;
   readonly acceptedKey?: string;
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+  readonly tlsCa?: string;
   readonly tag?: readonly string[];
   readonly account?: readonly string[];
   readonly registry?: string | true;
@@ -120,11 +128,27 @@ export function resolveNodeConfig(flags: NodeFlags, env: Environment): NodeConfi
     http: toAddress(find('http')),
     ...findHttpOptions({ flags, env, file }),
     ...withoutUndefined({ processes: toProcesses(find('processes')), acceptedKey: checkKey(find('acceptedKey')) }),
+    ...withoutUndefined({ tls: findLinkTls({ flags, env, file }) }),
     ...findRegistry({ flags, env, file }),
     ...findDevices({ flags, env, file }),
     ...resolveLists(flags, env, file),
     ...resolveAccounts(flags, env, file),
   };
+}
+
+/** What a command takes from the variables of a node, besides the key, to connect to it. */
+export function findGuestSecurity(env: Environment): Pick<GuestOptions, 'acceptedKeys' | 'tls'> {
+  const sources = { flags: {}, env, file: undefined };
+  const accepted = checkKey(findText('acceptedKey', sources));
+  return withoutUndefined({ acceptedKeys: accepted === undefined ? undefined : [accepted], tls: findLinkTls(sources) });
+}
+
+function findLinkTls({ flags, env, file }: Sources): TlsOptions | undefined {
+  return toLinkTls(
+    flags.tlsCert ?? readVariable(env, 'SCALEBUS_TLS_CERT') ?? file?.findFile('tlsCert'),
+    flags.tlsKey ?? readVariable(env, 'SCALEBUS_TLS_KEY') ?? file?.findFile('tlsKey'),
+    flags.tlsCa ?? readVariable(env, 'SCALEBUS_TLS_CA') ?? file?.findFile('tlsCa'),
+  );
 }
 
 function resolveAccounts(

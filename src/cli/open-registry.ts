@@ -4,7 +4,7 @@ import { NodeClock } from '../runtime/nodejs/node-clock.js';
 import type { RegistryGuest } from '../runtime/registry/connect-registry.js';
 import { readRegistryConfig } from '../runtime/registry/registry-config.js';
 import type { GuestFlags } from './guest-commands.js';
-import { readVariable } from './node-config.js';
+import { findGuestSecurity, readVariable } from './node-config.js';
 import { type RegistryFlags, toWhole } from './registry-commands.js';
 import type { Terminal } from './terminal.js';
 
@@ -31,7 +31,12 @@ export async function withRegistry(
   const guest =
     'file' in place
       ? await connectStore({ ...times, ...(await readRegistryConfig(place.file, env)) })
-      : await connectRegistry({ ...place, ...times, key: flags.key ?? readVariable(env, 'SCALEBUS_KEY') });
+      : await connectRegistry({
+          ...place,
+          ...times,
+          ...findGuestSecurity(env),
+          key: flags.key ?? readVariable(env, 'SCALEBUS_KEY'),
+        });
   try {
     await use(guest);
   } finally {

@@ -4,7 +4,7 @@ import { isSupervised } from '../transport/socket-listening.js';
 import { exitCodes } from './exit-code.js';
 import type { Terminal } from './terminal.js';
 
-/** The terminal of this process. Its signal aborts at SIGINT and SIGTERM. */
+/** The terminal of this process. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
 export function createProcessTerminal(): Terminal {
   const abort = new AbortController();
   const update = createLogUpdate(process.stdout);
@@ -15,6 +15,10 @@ export function createProcessTerminal(): Terminal {
   };
   process.on('SIGINT', stop);
   process.on('SIGTERM', stop);
+  // Node would end the process as in a crash.
+  process.on('SIGHUP', () => {
+    if (process.listenerCount('SIGHUP') === 1 && !isSupervised()) abort.abort();
+  });
   // In `scalebus sub | head -1` the reader ends first. Then nothing is left to do.
   process.stdout.on('error', () => process.exit(exitCodes.done));
   return {

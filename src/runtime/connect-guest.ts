@@ -1,4 +1,5 @@
 import { GuestLinks } from '../cluster/link/guest-links.js';
+import { guestNamePrefix } from '../cluster/link/hello-message.js';
 import { capabilitiesOf, createOwnEngine } from '../cluster/link/link-engine.js';
 import { resolveLinkOptions } from '../cluster/link/link-options.js';
 import { traceCapability } from '../cluster/rpc/call-metadata.js';
@@ -8,16 +9,17 @@ import { createMsgpackCodec } from '../codec/msgpack-codec.js';
 import { findAddress } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import { waitMaxMs } from '../core/limits.js';
-import { checkNumber, checkOptionNames, optionError } from '../core/option-checks.js';
+import { checkNumber, checkOptionNames, optionError, withoutUndefined } from '../core/option-checks.js';
 import type { Link } from '../spi/links.js';
 import type { NodeEnvironment } from './environment.js';
 import { ForwardedItems } from './forwarded-items.js';
 import { guestContract, type GuestMethods } from './guest-contract.js';
 import { GuestContext } from './guest-context.js';
 import type { GuestCallOptions, GuestNode, GuestSendOptions, GuestSubscribeOptions } from './guest-node.js';
-import { createNodeEnvironment, createOptionSources } from './nodejs/node-environment.js';
+import { createGuestEnvironment } from './nodejs/guest-environment.js';
+import { createOptionSources } from './nodejs/node-environment.js';
 import { checkTexts } from './options/option-kinds.js';
-import { resolveNodeOptions } from './options/node-options.js';
+import { resolveNodeOptions, type TlsOptions } from './options/node-options.js';
 import { local } from './options/node-profiles.js';
 
 /** Options of `connectGuest`. */
@@ -26,6 +28,10 @@ export interface GuestOptions {
   readonly addresses?: readonly string[];
   /** The key of the cluster. Needed when its nodes have one. */
   readonly key?: string | Uint8Array | undefined;
+  /** Further keys that the node may use, while the key of the cluster changes. @defaultValue none */
+  readonly acceptedKeys?: readonly (string | Uint8Array)[];
+  /** For nodes with `tls`: PEM texts or paths. The certificate may have any name. @defaultValue no TLS */
+  readonly tls?: Omit<TlsOptions, 'mutual'>;
   /** Time for one address to answer, in milliseconds. 500 to 10000 is sensible. @defaultValue 2000 */
   readonly timeoutMs?: number;
 }
@@ -33,8 +39,13 @@ export interface GuestOptions {
 /** Connects to a running node as a guest. Rejects with `unavailable` and the addresses it tried, `unauthorized`, or `invalid-options`. */
 export async function connectGuest(options: GuestOptions = {}): Promise<GuestNode> {
   checkGuestOptions(options);
-  const resolved = resolveNodeOptions({ name: 'guest', key: options.key }, createOptionSources());
-  return connectGuestIn(createNodeEnvironment({}, resolved), resolved.key, options);
+  const { key, acceptedKeys, tls } = options;
+  const resolved = resolveNodeOptions(
+    { name: 'guest', ...withoutUndefined({ key, acceptedKeys, tls }) },
+    createOptionSources(),
+  );
+  const environment = await createGuestEnvironment(resolved);
+  return connectGuestIn(environment, resolved.key, options, resolved.acceptedKeys);
 }
 
 function checkGuestOptions(options: GuestOptions): void {
@@ -48,23 +59,30 @@ function checkGuestOptions(options: GuestOptions): void {
   }
 }
 
-const guestNames: ReadonlySet<string> = new Set<keyof GuestOptions>(['addresses', 'key', 'timeoutMs']);
+const guestNames: ReadonlySet<string> = new Set<keyof GuestOptions>([
+  'addresses',
+  'key',
+  'acceptedKeys',
+  'tls',
+  'timeoutMs',
+]);
 
 /** Connects in a given environment, as the simulator does. */
 export async function connectGuestIn(
   environment: NodeEnvironment,
   key: Uint8Array | undefined,
   options: GuestOptions,
+  acceptedKeys: readonly Uint8Array[] = [],
 ): Promise<GuestNode> {
   const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
-  const self = { name: `guest-${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
+  const self = { name: `${guestNamePrefix}${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
   const timeoutMs = options.timeoutMs ?? 2000;
   const codec = createMsgpackCodec();
   const links = new GuestLinks(
     { self, clock, secrets, connections, logger, metrics },
     resolveLinkOptions({
       helloTimeoutMs: timeoutMs,
-      keys: key === undefined ? [] : [key],
+      keys: key === undefined ? [] : [key, ...acceptedKeys],
       capabilities: [...codec.capabilities, ...capabilitiesOf(createOwnEngine), traceCapability],
     }),
   );
@@ -107,9 +125,9 @@ async function dialFirst(links: GuestLinks, addresses: readonly string[], timeou
 const faultTexts: Readonly<Record<string, string>> = {
   refused: ' (nothing listens there)',
   silent: ' (no answer)',
-  'no-node': ' (what listens there is no scalebus node)',
-  reset: ' (what listens there is no scalebus node, or one that is full or stopping)',
-  failed: ' (the host name is unknown, or there is no route to it)',
+  'no-node': ' (what listens there is no scalebus node, or needs TLS)',
+  reset: ' (what listens there is no scalebus node, or one that is full, stops or needs another TLS certificate)',
+  failed: ' (the host name is unknown, there is no route to it, or TLS has failed)',
 };
 
 class AttachedGuest implements GuestNode {

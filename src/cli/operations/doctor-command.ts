@@ -1,4 +1,5 @@
 import pc from 'picocolors';
+import { withoutUndefined } from '../../core/option-checks.js';
 import { toJson } from '../../core/plain-json.js';
 import { resolveBrokerSettings } from '../../runtime/broker/broker-settings.js';
 import { connectGuest } from '../../runtime/connect-guest.js';
@@ -8,6 +9,7 @@ import type { Finding } from '../../runtime/operations/finding.js';
 import { checkDataFolder, judgeMachine, readMachineFacts } from '../../runtime/operations/machine-checks.js';
 import { checkPort, checkSeeds, type NetworkDeps } from '../../runtime/operations/network-checks.js';
 import { resolveNodeOptions } from '../../runtime/options/node-options.js';
+import { countProcesses } from '../../runtime/processes/supervise.js';
 import { type NodeConfig, type NodeFlags, resolveNodeConfig } from '../node-config.js';
 import type { Terminal } from '../terminal.js';
 
@@ -25,19 +27,23 @@ export async function examine(flags: NodeFlags, terminal: Terminal, json: boolea
   return !hasFailed;
 }
 
-async function* runChecks({ listen, http, mqtt, data, key, seeds = [] }: NodeConfig): AsyncGenerator<Finding> {
+async function* runChecks(config: NodeConfig): AsyncGenerator<Finding> {
+  const { listen, http, mqtt, data, key, acceptedKey, tls, processes = 1, seeds = [] } = config;
+  const security = withoutUndefined({ key, tls, acceptedKeys: acceptedKey === undefined ? undefined : [acceptedKey] });
   const environment = createNodeEnvironment({ logger: false }, resolveNodeOptions({}, createOptionSources()));
   const deps: NetworkDeps = {
     ...environment,
     clock: holdProcess(new NodeClock()),
-    connect: (address) => connectGuest({ addresses: [address], key, timeoutMs: 5000 }),
+    connect: (address) => connectGuest({ addresses: [address], ...security, timeoutMs: 5000 }),
   };
   yield* judgeMachine(await readMachineFacts());
   if (data !== undefined) yield* await checkDataFolder(data);
-  if (listen !== undefined) yield await checkPort(deps, 'UDP', listen);
+  const length = listen?.port === 0 ? 1 : countProcesses(processes);
+  const links = listen === undefined ? [] : Array.from({ length }, (_, at) => ({ ...listen, port: listen.port + at }));
+  for (const address of links) yield await checkPort(deps, 'UDP', address);
   const brokers =
     mqtt === undefined ? [] : resolveBrokerSettings(mqtt).listeners.filter(({ scheme }) => scheme !== 'unix');
-  for (const address of [listen, http, ...brokers.map((listener) => listener.address)]) {
+  for (const address of [...links, http, ...brokers.map((listener) => listener.address)]) {
     if (address !== undefined) yield await checkPort(deps, 'TCP', address);
   }
   yield* await checkSeeds(deps, seeds);

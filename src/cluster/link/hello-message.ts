@@ -182,3 +182,6 @@ const proofBytes = 32;
 const proofFieldBytes: number = proofBytes + 2;
 const fieldBytesMax = 1024;
 const capabilitiesMax = 64;
+
+/** The random name of a guest begins with this. */
+export const guestNamePrefix = 'guest-';

@@ -6,6 +6,7 @@ import type { Setup, SetupRefusal } from '../../protocol/rsocket/setup.js';
 import { ForeignSetup } from './foreign-setup.js';
 import { HelloAcceptor, type ProvedHello } from './hello-acceptor.js';
 import { type HelloDeps, isCertifiedAs } from './hello-dialer.js';
+import { guestNamePrefix } from './hello-message.js';
 import type { LinkFaults } from './link-faults.js';
 import { type LinkHub, refuse } from './link-hub.js';
 import type { LinkOptions } from './link-options.js';
@@ -101,7 +102,9 @@ export class LinkAcceptor {
   #onProved(link: RsocketLink, hello: ProvedHello): void {
     const { message, peer } = hello;
     const { faults } = this.#deps;
-    if (!isCertifiedAs(link, peer.name, this.#options)) {
+    // No certificate can have the random name of a guest. TLS has checked its authority.
+    const isNameless = message.role === 'guest' && peer.account === undefined && peer.name.startsWith(guestNamePrefix);
+    if (!isNameless && !isCertifiedAs(link, peer.name, this.#options)) {
       faults.report('wrong-certificate', peer.name, { certificate: link.connection.certificate?.names });
       hello.refuse('unauthorized');
     } else if (message.name === this.#deps.hello.self.name) {

@@ -35,8 +35,7 @@ export class WatchedFiles {
   async watchPem(given: readonly string[], use: (...texts: string[]) => void): Promise<void> {
     const paths = given.filter((value) => !isPem(value));
     await this.watch(paths, (...texts) => {
-      // For an empty list of authorities, Node would trust all public ones.
-      if (!texts.every(isPem)) throw new TypeError('expected PEM text, which begins with -----BEGIN');
+      for (const text of texts) checkPem(text);
       use(...given.map((value) => texts[paths.indexOf(value)] ?? value));
     });
   }
@@ -102,6 +101,17 @@ async function readText(path: string): Promise<string> {
   const file = decodeTextFile(await readFile(path));
   if (file.kind === 'text') return file.text;
   throw new ClusterError('invalid-options', `line ${file.line}: expected ${file.expected}`);
+}
+
+/** Reads a certificate or key once, unless it is given as a PEM text. Rejects with `invalid-options`. */
+export async function readPem(given: string): Promise<string> {
+  return isPem(given) ? given : load([given], checkPem);
+}
+
+/** For an empty list of authorities, Node would trust all public ones. */
+function checkPem(text: string): string {
+  if (isPem(text)) return text;
+  throw new TypeError('expected PEM text, which begins with -----BEGIN');
 }
 
 /** Says whether an option holds a certificate or key itself, and not the path of its file. */

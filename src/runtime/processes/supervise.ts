@@ -15,8 +15,7 @@ import { Supervisor } from './supervisor.js';
 
 /** Runs this program again in several processes, until the signal aborts. Rejects if one of them fails before all are ready. */
 export async function supervise(processes: number | 'auto', options: NodeOptions, signal: AbortSignal): Promise<void> {
-  const count = processes === 'auto' ? Math.min(availableParallelism(), processesMax) : processes;
-  checkInteger('option processes', count, 1, processesMax);
+  const count = countProcesses(processes);
   const { name: group } = resolveNodeOptions(options, createOptionSources());
   const logger = chooseLogger(options.logger, group);
   checkOptions(options, count, logger);
@@ -63,6 +62,13 @@ export async function supervise(processes: number | 'auto', options: NodeOptions
 }
 
 const processesMax = 64;
+
+/** The number of processes on this machine. Throws `invalid-options`. */
+export function countProcesses(processes: number | 'auto'): number {
+  const count = processes === 'auto' ? Math.min(availableParallelism(), processesMax) : processes;
+  checkInteger('option processes', count, 1, processesMax);
+  return count;
+}
 
 function follow(worker: Worker, number: number, supervisor: Supervisor): void {
   let failure: ClusterError | undefined;

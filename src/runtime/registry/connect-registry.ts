@@ -1,4 +1,5 @@
 import { GuestLinks } from '../../cluster/link/guest-links.js';
+import { guestNamePrefix } from '../../cluster/link/hello-message.js';
 import { resolveLinkOptions } from '../../cluster/link/link-options.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
@@ -9,6 +10,8 @@ import { askStatus } from '../../registry/embedded/ask-status.js';
 import { EmbeddedBackend } from '../../registry/embedded/embedded-backend.js';
 import { dialOverLinks } from '../../registry/embedded/link-channel.js';
 import { noRegistryError } from '../../registry/embedded/voter-calls.js';
+import type { GuestOptions } from '../connect-guest.js';
+import { createGuestEnvironment } from '../nodejs/guest-environment.js';
 import type { NodeEnvironment } from '../environment.js';
 import { createNodeEnvironment, createOptionSources } from '../nodejs/node-environment.js';
 import { readProcessFacts } from '../nodejs/process-facts.js';
@@ -26,7 +29,7 @@ export interface RegistryGuest {
 }
 
 /** Where and how `connectRegistry` connects. */
-export interface RegistryGuestOptions {
+export interface RegistryGuestOptions extends Pick<GuestOptions, 'acceptedKeys' | 'tls'> {
   /** Any node. It says where the voters are. */
   readonly address: string;
   readonly key: string | undefined;
@@ -45,14 +48,15 @@ export class VoterLinks {
   constructor(
     environment: Pick<NodeEnvironment, 'clock' | 'secrets' | 'connections' | 'logger' | 'metrics'>,
     key?: Uint8Array,
+    acceptedKeys: readonly Uint8Array[] = [],
   ) {
-    this.name = `guest-${createRegistryId(environment.secrets)}`;
+    this.name = `${guestNamePrefix}${createRegistryId(environment.secrets)}`;
     this.clock = environment.clock;
     this.#secrets = environment.secrets;
     const self = { name: this.name, epoch: Math.floor(this.clock.wallMs()) };
     this.#links = new GuestLinks(
       { ...environment, self },
-      resolveLinkOptions({ keys: key === undefined ? [] : [key] }),
+      resolveLinkOptions({ keys: key === undefined ? [] : [key, ...acceptedKeys] }),
     );
     this.dial = dialOverLinks(this.clock, (address) => this.#links.direct.dial(address));
   }
@@ -76,14 +80,14 @@ export class VoterLinks {
 /** Rejects with `not-found` if the node knows no voters. */
 export async function connectRegistry({
   address,
-  key,
   timeoutMs,
   sessionMs,
+  ...security
 }: RegistryGuestOptions): Promise<RegistryGuest> {
-  const options = resolveNodeOptions({ key, registry: { sessionMs } }, createOptionSources());
-  const environment = createNodeEnvironment({}, options);
+  const options = resolveNodeOptions({ ...security, registry: { sessionMs } }, createOptionSources());
+  const environment = await createGuestEnvironment(options);
   const { clock, callClock = clock, logger } = environment;
-  const links = new VoterLinks(environment, options.key);
+  const links = new VoterLinks(environment, options.key, options.acceptedKeys);
   // The process must not end while it has no connection to any voter.
   const releaseProcess = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
   const first = await askStatus(links, address);
