@@ -131,6 +131,11 @@ export class ClusterOutlet implements Outlet {
     this.#notifyRoom();
   }
 
+  /** See `InterestWriter.leaveGroups`. */
+  leaveGroups(): void {
+    this.#interest.leaveGroups();
+  }
+
   /** Withdraws all interest of this node, so that peers send no more events. */
   withdraw(): void {
     this.#interest.withdraw();

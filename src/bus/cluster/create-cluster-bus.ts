@@ -29,11 +29,13 @@ export interface ClusterBusDeps extends EventBusDeps {
 }
 
 /**
- * A bus that reaches other nodes. To stop it in order, call `withdraw`, `finish`, `sayFinal`, `stop`. Each step MAY be
+ * A bus that reaches other nodes. To stop it in order, call `leaveGroups`, `withdraw`, `finish`, `sayFinal`, `stop`. Each step MAY be
  * left out; `stop` alone loses events like a crash.
  */
 export interface ClusterBus
   extends EventBus, Startable, Pick<BusCore, 'onPublished' | 'followers' | 'setTracing' | 'eachSubscription'> {
+  /** Lets peers choose other members of this node's groups. Resolves when no event waits for a member here, or after `timeoutMs`. */
+  leaveGroups(timeoutMs: number): Promise<void>;
   /**
    * Withdraws the interest of this node. Resolves when every peer knows, or after `timeoutMs`. Events of this node are
    * still delivered here.
@@ -77,6 +79,16 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
     async withdraw(timeoutMs: number): Promise<void> {
       outlet.withdraw();
       await within(clock, timeoutMs, (done) => outlet.whenKnown(done));
+    },
+    async leaveGroups(timeoutMs: number): Promise<void> {
+      const members = core.subscribers().filter(({ options }) => options.group !== undefined);
+      if (outlet === undefined || members.length === 0 || outlet.peers().length === 0) return;
+      const deadline = after(clock.now(), timeoutMs);
+      outlet.leaveGroups();
+      await within(clock, timeoutMs, (done) => outlet.whenKnown(done));
+      // Events leave a peer at the end of its turn, so they can follow its answer.
+      do await pause(clock, settleCheckMs);
+      while (members.some(({ queued }) => queued > 0) && clock.now() < deadline);
     },
     async finish(drainMs: number): Promise<void> {
       const deadline = after(clock.now(), drainMs);

@@ -56,6 +56,7 @@ export class InterestWriter {
   readonly #dirty = new Set<string>();
   #isHashed = false;
   #isWithdrawn = false;
+  #hasLeftGroups = false;
   #isFlushing = false;
 
   constructor(table: SharedTable, clock: Clock, exactRowsMax: number) {
@@ -105,6 +106,13 @@ export class InterestWriter {
     this.#summaries.get(part)?.clear();
     this.#summaries.delete(part);
     for (const claim of claims) this.#change(claim, part, -1);
+    this.#flushLater();
+  }
+
+  /** Peers no longer choose this node for the events of any group. */
+  leaveGroups(): void {
+    this.#hasLeftGroups = true;
+    for (const key of this.#groups.keys()) this.#dirty.add(key);
     this.#flushLater();
   }
 
@@ -227,13 +235,17 @@ export class InterestWriter {
     if (set !== undefined) return writeHashes(Array.from(set.keys(), (hash) => hash >>> 0));
     const row = findInterestKey(key);
     if (row?.kind === 'lane' || row?.kind === 'member') return this.#laneValueOf(row.lane);
-    const groups = this.#groups.get(key);
+    const groups = this.#findGroups(key, row);
     const isExact = row?.kind === 'events' && !this.#isHashed && this.#exact.has(row.pattern);
     const isPlain = isExact || this.#plain.has(key);
     if (groups !== undefined) {
       return writePatternInterest({ plain: isPlain ? 1 : 0, groups: Array.from(groups, toGroupInterest) });
     }
     return isPlain ? this.#onePlain : undefined;
+  }
+
+  #findGroups(key: string, row: InterestKey | undefined): ReadonlyMap<string, GroupClaims> | undefined {
+    return this.#hasLeftGroups && row?.kind === 'events' ? undefined : this.#groups.get(key);
   }
 
   #laneValueOf(lane: string): Uint8Array | undefined {

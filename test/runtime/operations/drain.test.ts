@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { operate } from '../../../src/runtime/operations/operations-contract.js';
+import { pause } from '../../../src/registry/client/waiting.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { startVoters } from '../../registry/embedded/voter-cluster.js';
 import { BusyCluster } from './busy-cluster.js';
@@ -54,6 +55,30 @@ describe('drain', () => {
       await drain(removed);
       await cluster.until(() => cluster.node(removed).state === 'stopped');
     }
+  });
+
+  it('lets a module in a group, such as a rule or a bridge, take the events on their way and in its queue', async () => {
+    const cluster = new SimCluster(1, ['a', 'b', 'c', 'p']);
+    await cluster.startAll({});
+    const taken: unknown[] = [];
+    for (const name of ['a', 'b', 'c']) {
+      const { bus, parts } = cluster.node(name);
+      const subscription = bus.subscribe('/n', ({ value }) => pause(parts.clock, 3).then(() => taken.push(value)), {
+        group: { name: 'rule', strategy: 'random' },
+        concurrencyMax: 1,
+      });
+      parts.onStop('rule', () => Promise.resolve(subscription.stop()));
+    }
+    await cluster.pass(2000);
+    const stops: Promise<void>[] = [];
+    for (let number = 0; number < 600; number += 1) {
+      cluster.node('p').bus.publish('/n', number);
+      if (number === 300 || number === 400) stops.push(cluster.stop(number === 300 ? 'a' : 'b'));
+      await cluster.pass(0.3);
+    }
+    await cluster.settle(Promise.all(stops));
+    await cluster.pass(3000);
+    assert.deepEqual([taken.length, new Set(taken).size], [600, 600]);
   });
 
   it('of all nodes at the same moment ends', async () => {
