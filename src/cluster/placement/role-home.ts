@@ -303,8 +303,9 @@ export class RoleHome implements PlacedRole {
   }
 
   #effects(): Parameters<PlacementMachine['createRole']>[1]['effects'] {
-    const { count, moved } = this.#deps;
+    const { clock, count, machine, moved } = this.#deps;
     return {
+      paused: () => void clock.setTimer(after(clock.now(), 0.5), () => machine.proceed(this.name, clock.now())),
       loaded: (slot) => {
         this.#rows.slotChanged(slot);
         this.#callbacks.loaded(slot);

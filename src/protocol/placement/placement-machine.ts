@@ -88,6 +88,12 @@ export class PlacementMachine {
     for (const role of this.roles.values()) role.tick(now);
   }
 
+  /** Goes on after the effect `paused` of a role, unless the role has ended. */
+  proceed(role: string, now: MonotonicMs): void {
+    this.#checkLease(now);
+    this.roles.get(role)?.proceed(now);
+  }
+
   receiveNode(from: string, message: NodeMessage, now: MonotonicMs): void {
     switch (message.kind) {
       case 'lease': {

@@ -29,6 +29,8 @@ export interface RoleEffects {
   replaced(slot: SlotState, old: SlotContents): void;
   /** Runs a function when all changes so far survive a power failure; at once where nothing is stored. */
   whenStored(run: () => void): void;
+  /** Work is left: call `proceed` after other events had their turn. */
+  paused(): void;
   count(event: PlacementEvent): void;
 }
 

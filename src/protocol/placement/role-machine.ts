@@ -9,6 +9,7 @@ import type { KeyChange, RecordsMessage, SlotMessage } from './placement-message
 import { type Candidate, Ranking } from './ranking.js';
 import type { RoleContext } from './role-context.js';
 import type { Ownership, SlotState, WaitingChange } from './slot-state.js';
+import { StepBudget, takeoverRecords } from './step-budget.js';
 import { Takeovers } from './takeovers.js';
 import { compareTerms, type Term } from './term.js';
 import { type TransferBudget, Transfers } from './transfers.js';
@@ -24,6 +25,7 @@ export class RoleMachine {
   readonly #copies: Copies;
   readonly #followings: Followings;
   readonly #handovers: Handovers;
+  readonly #step = new StepBudget(() => this.context.effects.paused());
   #directoryRevision = 0;
   #session: string | undefined;
 
@@ -34,7 +36,7 @@ export class RoleMachine {
       context.effects.loaded(slot.index);
       this.#care(slot);
     });
-    this.#transfers = new Transfers(context, budget);
+    this.#transfers = new Transfers(context, budget, this.#step);
     this.#copies = new Copies(context, this.#transfers);
     this.#followings = new Followings(context);
     this.#handovers = new Handovers(context);
@@ -53,6 +55,7 @@ export class RoleMachine {
   tick(now: MonotonicMs): void {
     const { context } = this;
     context.now = now;
+    this.#step.beginStep();
     this.#transfers.tick();
     this.#handovers.tick();
     const session = context.ledger?.session;
@@ -71,6 +74,17 @@ export class RoleMachine {
       if (mayWait && slot.ownership?.quietSince === undefined) starts += 1;
     }
     if (context.memory.compact(context.slots)) context.idleUntil = 0;
+  }
+
+  /** Goes on after the effect `paused`. Slots without an owner come first, because calls wait for them. */
+  proceed(now: MonotonicMs): void {
+    const { context } = this;
+    context.wake(now);
+    this.#step.beginStep();
+    for (const slot of context.slots) {
+      if ((slot.ownership ?? slot.question ?? context.directory.ownerOf(slot.index)) === undefined) this.#care(slot);
+    }
+    this.#transfers.tick();
   }
 
   /** This node had no lease for so long that others may own its slots. Promises from before are void too. */
@@ -290,12 +304,21 @@ export class RoleMachine {
     const owner = directory.ownerOf(slot.index);
     if (owner === undefined || slot.isOffered) {
       const isMine = slot.isOffered || ranking.firstOf(slot.index) === self;
-      if (isMine && now >= slot.askAt && this.context.mayOwn) this.#takeovers.begin(slot);
+      if (isMine && now >= slot.askAt && this.context.mayOwn) this.#takeOver(slot);
       return !isMine;
     }
     if (slot.contents.isEmpty && slot.following === undefined) return true;
     this.#followings.offer(slot, owner.node);
     return slot.following?.owner === owner.node;
+  }
+
+  /** Handovers have a limit of their own, and a node that is alone asks nobody. */
+  #takeOver(slot: SlotState): void {
+    if (!slot.isOffered && this.context.view.present.size > 0) {
+      if (!this.#step.mayWork()) return;
+      this.#step.spend(takeoverRecords);
+    }
+    this.#takeovers.begin(slot);
   }
 
   #lose(slot: SlotState, ownership: Ownership): void {

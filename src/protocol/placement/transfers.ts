@@ -3,6 +3,7 @@ import type { History } from './history.js';
 import type { StoredRecord } from './record-memory.js';
 import type { RoleContext } from './role-context.js';
 import type { SlotState, TransferOrder } from './slot-state.js';
+import type { StepBudget } from './step-budget.js';
 
 /** How many bytes of records a node may send, so that calls and events keep their speed while slots move. All roles of a node share it. */
 export class TransferBudget {
@@ -57,11 +58,13 @@ interface Route {
 export class Transfers {
   readonly #context: RoleContext;
   readonly #budget: TransferBudget;
+  readonly #step: StepBudget;
   readonly #routes = new Map<string, Route>();
 
-  constructor(context: RoleContext, budget: TransferBudget) {
+  constructor(context: RoleContext, budget: TransferBudget, step: StepBudget) {
     this.#context = context;
     this.#budget = budget;
+    this.#step = step;
   }
 
   add(order: TransferOrder, urgency: Urgency): void {
@@ -126,6 +129,7 @@ export class Transfers {
       let isOver = !order.isCurrent();
       while (!isOver) {
         if (route.openBytes >= limits.windowBytes || (urgency !== 'awaited' && !this.#budget.hasBytes(now))) return;
+        if (!this.#step.mayWork()) return;
         isOver = this.#sendPiece(route, order, progress);
       }
       queue.delete(order);
@@ -139,6 +143,7 @@ export class Transfers {
     const id = { slot: slot.index, attempt, index: progress.index };
     progress.index += 1;
     this.#budget.spend(bytes);
+    this.#step.spend(records.length + unchanged.length);
     route.open.push({ ...id, bytes, sentAt: this.#context.now });
     route.openBytes += bytes;
     const history = isLast ? slot.contents.history : undefined;

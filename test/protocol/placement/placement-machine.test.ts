@@ -11,6 +11,27 @@ describe('placement of keys', () => {
     );
   });
 
+  it('asks for many slots in small steps that follow each other at once', () => {
+    const net = new PlacementNet(1, 300);
+    const [a, b] = [net.start('a'), net.start('b')];
+    const asked = new Map<number, number>();
+    const receive = b.role.receive.bind(b.role);
+    b.role.receive = (from, message, now) => {
+      if (message.kind === 'ask') {
+        asked.set(
+          message.slot,
+          asked.get(message.slot) ?? a.role.context.slots[message.slot]?.question?.askedAt.get('b') ?? now,
+        );
+      }
+      receive(from, message, now);
+    };
+    assert.ok(net.until(() => net.isCalm));
+    const times = [...asked.values()];
+    assert.ok(times.length > 100);
+    assert.ok(times.every((time) => times.filter((other) => other === time).length <= 32));
+    assert.ok(Math.max(...times) - Math.min(...times) < 10);
+  });
+
   it('keeps confirmed changes when the owner fails', () => {
     const net = new PlacementNet(2);
     for (const name of ['a', 'b', 'c']) net.start(name);

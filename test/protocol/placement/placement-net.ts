@@ -14,12 +14,13 @@ export class PlacementNet {
   readonly random: Random;
   readonly nodes: Map<string, NetNode> = new Map();
   readonly counts: Record<string, number> = {};
-  readonly slots: number = 4;
+  readonly slots: number;
   /** Names of the nodes on each side of a partition. */
   #sides: readonly ReadonlySet<string>[] = [];
   #epochs = 0;
 
-  constructor(seed: number) {
+  constructor(seed: number, slots = 4) {
+    this.slots = slots;
     this.simulator = new Simulator({ seed });
     this.random = this.simulator.random.fork('net');
   }
@@ -207,6 +208,10 @@ export class NetNode {
           drain: (slot) =>
             simulator.setTimer(after(simulator.now(), 0.1), () =>
               this.run(() => this.role.drained(slot, simulator.now())),
+            ),
+          paused: () =>
+            simulator.setTimer(after(simulator.now(), 0.5), () =>
+              this.run(() => this.machine.proceed('test', simulator.now())),
             ),
           resume: () => undefined,
           changed: () => undefined,

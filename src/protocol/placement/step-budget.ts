@@ -1,0 +1,33 @@
+/** Splits the work after a failure into short steps, so that calls and events do not wait behind it. Work is counted in records. */
+export class StepBudget {
+  readonly #onPause: () => void;
+  #used = 0;
+  #isPaused = false;
+
+  /** `onPause` is called once in each step that leaves work for the next. */
+  constructor(onPause: () => void) {
+    this.#onPause = onPause;
+  }
+
+  /** Asked before each piece of work. */
+  mayWork(): boolean {
+    if (this.#used < stepRecords) return true;
+    if (!this.#isPaused) this.#onPause();
+    this.#isPaused = true;
+    return false;
+  }
+
+  spend(records: number): void {
+    this.#used += records;
+  }
+
+  beginStep(): void {
+    this.#used = 0;
+    this.#isPaused = false;
+  }
+}
+
+const stepRecords = 512;
+
+/** Taking a slot over costs as much as sending this many records. */
+export const takeoverRecords = 16;
