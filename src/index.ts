@@ -109,7 +109,7 @@ export type {
   BrokerRights,
 } from './broker/access.js';
 export type { DenyRule, DenyTarget } from './broker/access/deny-list.js';
-export type { DenyReport } from './runtime/broker/shared-deny-list.js';
+export type { DenyReport } from './runtime/broker/deny-contract.js';
 export type { MqttListener, MqttTls } from './runtime/broker/listener-options.js';
 export type { MqttLogin } from './runtime/broker/login-options.js';
 export type { BrokerCounters } from './broker/broker-counters.js';

@@ -1,15 +1,20 @@
 import type { Command } from 'commander';
 import pc from 'picocolors';
-import type { MethodInput, MethodOutput } from '../cluster/rpc/rpc-manager.js';
 import { ClusterError } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
 import { timeToText } from '../runtime/date-text.js';
-import { alarmsContract, type AlarmsMethods } from '../runtime/rules/alarms-contract.js';
+import { alarmsContract } from '../runtime/rules/alarms-contract.js';
 import type { Alarm, AlarmPage, AlarmQuery } from '../spi/rule-state.js';
 import { pause } from '../registry/client/waiting.js';
 import { holdProcess, NodeClock } from '../runtime/nodejs/node-clock.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import type { GuestFlags, GuestWork } from './guest-commands.js';
+import { createGuestClient } from './guest-client.js';
+
+const { ask } = createGuestClient(alarmsContract, async (guest) => {
+  if ((await guest.instances(alarmsContract.name)).length > 0) return undefined;
+  throw new ClusterError('not-found', 'no node runs a rule with an alarm; see scalebus rule ls');
+});
 
 interface Flags extends GuestFlags {
   readonly by?: string;
@@ -81,17 +86,4 @@ function print({ terminal, json }: GuestWork, alarm: Alarm): void {
 /** Devices choose keys, and must not control the terminal. */
 function toShown(text: string): string {
   return text.replaceAll(/\p{Cc}/gu, '?');
-}
-
-async function ask<Name extends keyof AlarmsMethods>(
-  { guest, timeoutMs }: GuestWork,
-  method: Name,
-  input: MethodInput<AlarmsMethods[Name]>,
-): Promise<MethodOutput<AlarmsMethods[Name]>> {
-  if ((await guest.instances(alarmsContract.name)).length === 0) {
-    throw new ClusterError('not-found', 'no node runs a rule with an alarm; see scalebus rule ls');
-  }
-  const answer = await guest.invoke(alarmsContract.name, method, input, { timeoutMs });
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the node serves this contract
-  return answer as MethodOutput<AlarmsMethods[Name]>;
 }

@@ -1,12 +1,14 @@
 import type { Command } from 'commander';
 import pc from 'picocolors';
-import type { MethodInput, MethodOutput } from '../cluster/rpc/rpc-manager.js';
 import { ClusterError } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
-import { bridgesContract, type BridgesMethods } from '../runtime/bridges/bridges-contract.js';
+import { bridgesContract } from '../runtime/bridges/bridges-contract.js';
 import type { BridgeInfo, BridgeServerInfo } from '../spi/bridges.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import type { GuestFlags, GuestWork } from './guest-commands.js';
+import { createGuestClient } from './guest-client.js';
+
+const { ask } = createGuestClient(bridgesContract);
 
 /** Adds `scalebus bridge …`. */
 export function addBridgeCommands(
@@ -92,13 +94,4 @@ function bridgeToLines(info: BridgeInfo): readonly string[] {
 /** The error may be the text of a server. */
 function serverToLine({ url, state, error }: BridgeServerInfo): string {
   return `  ${url} ${state}${error === undefined ? '' : `: ${error.replaceAll(/\p{Cc}/gu, ' ')}`}`;
-}
-
-function ask<Name extends keyof BridgesMethods>(
-  work: GuestWork,
-  method: Name,
-  input: MethodInput<BridgesMethods[Name]>,
-): Promise<MethodOutput<BridgesMethods[Name]>>;
-function ask({ guest, timeoutMs }: GuestWork, method: string, input: unknown): Promise<unknown> {
-  return guest.invoke(bridgesContract.name, method, input, { timeoutMs });
 }

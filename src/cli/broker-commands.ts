@@ -2,13 +2,14 @@ import type { Command } from 'commander';
 import { ClusterError } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
 import { bytesToText } from '../core/text.js';
-import type { ShownClient, ShownRetained } from '../runtime/broker/broker-service.js';
+import { brokerContract, type ShownClient } from '../runtime/broker/broker-service.js';
 import { timeToText } from '../runtime/date-text.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import { addDenyCommands } from './deny-commands.js';
 import type { GuestFlags, GuestWork } from './guest-commands.js';
+import { createGuestClient } from './guest-client.js';
 
-const service = 'scalebus.mqtt';
+const { ask, follow } = createGuestClient(brokerContract);
 
 /** Adds `scalebus client …` and `scalebus retained …`. */
 export function addBrokerCommands(
@@ -39,7 +40,7 @@ export function addBrokerCommands(
 
 async function listClients(work: GuestWork): Promise<void> {
   let count = 0;
-  for await (const client of ask<ShownClient>(work, 'clients', '')) {
+  for await (const client of read(work, follow(work, 'clients', ''))) {
     work.terminal.line(work.json ? toJson(client) : clientToLine(client));
     count += 1;
   }
@@ -47,7 +48,7 @@ async function listClients(work: GuestWork): Promise<void> {
 }
 
 async function showClient(work: GuestWork, id: string): Promise<void> {
-  for await (const client of ask<ShownClient>(work, 'clients', id)) {
+  for await (const client of read(work, follow(work, 'clients', id))) {
     if (client.clientId !== id) break;
     const { remote, version, connectedAt, user, subscriptions } = client;
     const lines = [
@@ -61,14 +62,14 @@ async function showClient(work: GuestWork, id: string): Promise<void> {
   throw noSessionError(id);
 }
 
-async function kickClient({ guest, terminal, timeoutMs }: GuestWork, id: string, endsSession: boolean): Promise<void> {
-  const isKnown = await guest.invoke(service, endsSession ? 'endSession' : 'kick', id, { timeoutMs }).catch(explain);
-  if (isKnown !== true) throw noSessionError(id);
-  terminal.note(`client ${id} is disconnected${endsSession ? ', and its session is deleted' : ''}`);
+async function kickClient(work: GuestWork, id: string, endsSession: boolean): Promise<void> {
+  const isKnown = await ask(work, endsSession ? 'endSession' : 'kick', id).catch(explain);
+  if (!isKnown) throw noSessionError(id);
+  work.terminal.note(`client ${id} is disconnected${endsSession ? ', and its session is deleted' : ''}`);
 }
 
 async function listRetained(work: GuestWork, filter: string): Promise<void> {
-  for await (const message of ask<ShownRetained>(work, 'retained', filter)) {
+  for await (const message of read(work, follow(work, 'retained', filter))) {
     const { topic, qos, payload } = message;
     const start = `${printable(bytesToText(payload.subarray(0, shownBytesMax)))}${payload.length > shownBytesMax ? '…' : ''}`;
     work.terminal.line(work.json ? toJson(message) : `${printable(topic)}  QoS ${qos}  ${payload.length} B  ${start}`);
@@ -77,14 +78,13 @@ async function listRetained(work: GuestWork, filter: string): Promise<void> {
 
 async function removeRetained(work: GuestWork, filter: string): Promise<void> {
   let removed = 0;
-  for await (const count of ask<number>(work, 'removeRetained', filter)) removed += count;
+  for await (const count of read(work, follow(work, 'removeRetained', filter))) removed += count;
   work.terminal.line(work.json ? toJson({ removed }) : `retained messages deleted: ${removed}`);
 }
 
-async function* ask<Item>({ guest, terminal }: GuestWork, method: string, input: string): AsyncGenerator<Item, void> {
+async function* read<Item>({ terminal }: GuestWork, items: AsyncIterable<Item>): AsyncGenerator<Item, void> {
   try {
-    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- a guest calls by name; the contract says what comes
-    for await (const item of guest.invokeStream(service, method, input) as AsyncIterable<Item>) {
+    for await (const item of items) {
       if (terminal.signal.aborted) return;
       yield item;
     }

@@ -1,11 +1,18 @@
 import type { Command } from 'commander';
-import type { DenyTarget } from '../broker/access/deny-list.js';
-import { ClusterError, readField } from '../core/errors.js';
+import type { DenyRule, DenyTarget } from '../broker/access/deny-list.js';
+import { ClusterError } from '../core/errors.js';
 import { withoutUndefined } from '../core/option-checks.js';
 import { toJson } from '../core/plain-json.js';
 import { textToTime, timeFromNow, timeToText } from '../runtime/date-text.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import type { GuestFlags, GuestWork } from './guest-commands.js';
+import { denyContract } from '../runtime/broker/deny-contract.js';
+import { createGuestClient } from './guest-client.js';
+
+const { ask } = createGuestClient(denyContract, async (guest) => {
+  if ((await guest.instances(denyContract.name)).length > 0) return undefined;
+  throw new ClusterError('unavailable', 'no node of the cluster runs an MQTT broker; start one with --mqtt HOST:PORT');
+});
 
 interface DenyFlags extends GuestFlags {
   readonly by: DenyTarget['by'];
@@ -46,7 +53,7 @@ function findEnd({ for: time, until }: DenyFlags): number | undefined {
 }
 
 async function change(work: GuestWork, method: 'deny' | 'allow', target: DenyTarget): Promise<void> {
-  const missing = [readField(await ask(work, method, target), 'missing')].flat().map(String);
+  const { missing } = await ask(work, method, target);
   const { terminal, json } = work;
   terminal.line(
     json ? toJson({ ...target, missing }) : `${method === 'deny' ? 'denied' : 'allowed'} ${describe(target)}`,
@@ -57,19 +64,12 @@ async function change(work: GuestWork, method: 'deny' | 'allow', target: DenyTar
 }
 
 async function list(work: GuestWork): Promise<void> {
-  const rules = [await ask(work, 'list', undefined)].flat();
+  const rules = await ask(work, 'list', undefined);
   if (rules.length === 0 && !work.json) work.terminal.note('the deny list is empty');
   for (const rule of rules) work.terminal.line(work.json ? toJson(rule) : describe(rule));
 }
 
-function describe(rule: unknown): string {
-  const [by, value, untilMs, reason] = ['by', 'value', 'untilMs', 'reason'].map((name) => readField(rule, name));
-  const end = typeof untilMs === 'number' ? ` until ${timeToText(untilMs)}` : '';
-  return `${String(by)} ${toJson(value)}${end}${typeof reason === 'string' ? `: ${reason}` : ''}`;
-}
-
-async function ask({ guest, timeoutMs }: GuestWork, method: string, input: unknown): Promise<unknown> {
-  const service = 'scalebus.mqtt-deny';
-  if ((await guest.instances(service)).length > 0) return guest.invoke(service, method, input, { timeoutMs });
-  throw new ClusterError('unavailable', 'no node of the cluster runs an MQTT broker; start one with --mqtt HOST:PORT');
+function describe({ by, value, untilMs, reason }: DenyRule): string {
+  const end = untilMs === undefined ? '' : ` until ${timeToText(untilMs)}`;
+  return `${by} ${toJson(value)}${end}${reason === undefined ? '' : `: ${reason}`}`;
 }

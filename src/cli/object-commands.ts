@@ -1,17 +1,14 @@
 import type { Command } from 'commander';
 import pc from 'picocolors';
-import type { MethodInput, MethodOutput } from '../cluster/rpc/rpc-manager.js';
 import { ClusterError, errorText } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
 import { timeToText } from '../runtime/date-text.js';
-import {
-  type ObjectInfo,
-  objectsContract,
-  type ObjectsMethods,
-  type TypeInfo,
-} from '../runtime/objects/objects-contract.js';
+import { type ObjectInfo, objectsContract, type TypeInfo } from '../runtime/objects/objects-contract.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import { type GuestFlags, type GuestWork, textToValue } from './guest-commands.js';
+import { createGuestClient } from './guest-client.js';
+
+const { ask } = createGuestClient(objectsContract);
 
 type TypeRow = TypeInfo & { readonly node: string };
 
@@ -38,7 +35,7 @@ export function addObjectCommands(
       const input = text === undefined ? undefined : textToValue(text, (note) => work.terminal.note(note));
       const nodes = await findNodes(work);
       const node = nodes.find((name) => name === work.guest.host.name) ?? (await rowsOfType(work, type))[0].node;
-      work.terminal.line(toJson((await ask(work, node, 'call', { type, key, method, input })) ?? null));
+      work.terminal.line(toJson((await ask({ ...work, node }, 'call', { type, key, method, input })) ?? null));
     }),
   );
 }
@@ -50,7 +47,7 @@ async function findNodes({ guest }: GuestWork): Promise<readonly string[]> {
 /** A node that does not answer is named, and the others are still shown. */
 async function readRows(work: GuestWork): Promise<readonly TypeRow[]> {
   const nodes = await findNodes(work);
-  const answers = await Promise.allSettled(nodes.map((node) => ask(work, node, 'types', undefined)));
+  const answers = await Promise.allSettled(nodes.map((node) => ask({ ...work, node }, 'types', undefined)));
   const rows: TypeRow[] = [];
   for (const [index, answer] of answers.entries()) {
     const node = nodes[index] ?? '';
@@ -90,9 +87,11 @@ function rowToLine({
 }
 
 async function showObject(work: GuestWork, { node, type }: TypeRow, key: string): Promise<void> {
-  const seen = await ask(work, node, 'info', { type, key });
+  const seen = await ask({ ...work, node }, 'info', { type, key });
   const info =
-    seen.owner === undefined || seen.owner === node ? seen : await ask(work, seen.owner, 'info', { type, key });
+    seen.owner === undefined || seen.owner === node
+      ? seen
+      : await ask({ ...work, node: seen.owner }, 'info', { type, key });
   const lines = work.json ? [toJson({ type, key, ...info })] : objectToLines(info);
   for (const line of lines) work.terminal.line(line);
 }
@@ -115,14 +114,4 @@ function objectToLines({ slot, owner, copy, ranked, state, stored }: ObjectInfo)
         `reminder  ${name} at ${timeToText(atMs)}${failures > 0 ? `, failures: ${failures}` : ''}`,
     ),
   ];
-}
-
-function ask<Name extends keyof ObjectsMethods>(
-  work: GuestWork,
-  node: string,
-  method: Name,
-  input: MethodInput<ObjectsMethods[Name]>,
-): Promise<MethodOutput<ObjectsMethods[Name]>>;
-function ask({ guest, timeoutMs }: GuestWork, node: string, method: string, input: unknown): Promise<unknown> {
-  return guest.invoke(objectsContract.name, method, input, { node, timeoutMs });
 }

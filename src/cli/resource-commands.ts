@@ -1,11 +1,10 @@
 import type { Command } from 'commander';
-import type { MethodInput, MethodOutput } from '../cluster/rpc/rpc-manager.js';
 import { ClusterError } from '../core/errors.js';
 import { withoutUndefined } from '../core/option-checks.js';
 import { toJson } from '../core/plain-json.js';
 import { readSources, refuseFaults } from '../registry/resources/read-sources.js';
 import { noRegistryError } from '../runtime/resources/lazy-resources.js';
-import { resourceContract, type ResourceMethods } from '../runtime/resources/resource-contract.js';
+import { resourceContract } from '../runtime/resources/resource-contract.js';
 import { pause } from '../registry/client/waiting.js';
 import { holdProcess, NodeClock } from '../runtime/nodejs/node-clock.js';
 import { readResourceFiles } from '../runtime/resources/resource-files.js';
@@ -14,6 +13,13 @@ import type { StreamCommandParts } from './add-stream-commands.js';
 import type { GuestFlags, GuestWork } from './guest-commands.js';
 import { readVariable } from './node-config.js';
 import { commitToLines, differenceToLines, reportToLines, resourceToLine, revisionToLine } from './resource-lines.js';
+import { createGuestClient } from './guest-client.js';
+
+const { ask } = createGuestClient(resourceContract, async (guest) => {
+  const nodes = await findServingNodes(guest);
+  if (nodes.length === 0) throw noRegistryError();
+  return nodes.includes(guest.host.name) ? guest.host.name : nodes[0];
+});
 
 interface Flags extends GuestFlags {
   readonly file?: readonly string[];
@@ -66,19 +72,6 @@ export function addResourceCommands(
     (flags: Flags) =>
       run(flags, async (work) => showReports(work, await ask(work, 'status', {}), 'not all nodes are ready')),
   );
-}
-
-async function ask<Name extends keyof ResourceMethods>(
-  { guest, timeoutMs }: GuestWork,
-  method: Name,
-  input: MethodInput<ResourceMethods[Name]>,
-): Promise<MethodOutput<ResourceMethods[Name]>> {
-  const nodes = await findServingNodes(guest);
-  const node = nodes.includes(guest.host.name) ? guest.host.name : nodes[0];
-  if (node === undefined) throw noRegistryError();
-  const answer = await guest.invoke(resourceContract.name, method, input, { node, timeoutMs });
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the node serves this contract
-  return answer as MethodOutput<ResourceMethods[Name]>;
 }
 
 /** A node that has just started is still loading the service. */

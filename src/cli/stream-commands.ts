@@ -1,20 +1,20 @@
 import pc from 'picocolors';
 import { ClusterError } from '../core/errors.js';
 import type { ConsumerInfo, StreamInfo, StreamSource, UpstreamInfo } from '../spi/streams.js';
-import type { MethodDefinition } from '../cluster/rpc/contract.js';
 import { textToTime, timeToText } from '../runtime/date-text.js';
-import type {
-  AppendRequest,
-  ConsumerReset,
-  StreamAccessMethods,
-  StreamItem,
-  StreamQuery,
+import {
+  type AppendRequest,
+  type ConsumerReset,
+  streamAccessContract,
+  type StreamItem,
+  type StreamQuery,
 } from '../runtime/streams/stream-access.js';
 import type { GuestWork } from './guest-commands.js';
 import { toJson } from '../core/plain-json.js';
 import { eventToLine } from './terminal.js';
+import { createGuestClient } from './guest-client.js';
 
-const service = 'scalebus.stream-access';
+const { ask, follow } = createGuestClient(streamAccessContract, ({ host }) => host.name);
 
 /** Flags of `stream define`. */
 export interface DefineFlags {
@@ -72,11 +72,9 @@ export async function appendToStream(work: GuestWork, request: AppendRequest): P
 
 /** `scalebus stream read NAME`. */
 export async function readStream(work: GuestWork, query: StreamQuery, countMax: number): Promise<void> {
-  const { guest, terminal } = work;
+  const { terminal } = work;
   let count = 0;
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the contract says what comes
-  const items = guest.invokeStream(service, 'read', query) as AsyncIterable<StreamItem>;
-  for await (const item of items) {
+  for await (const item of follow(work, 'read', query)) {
     terminal.line(work.json ? toJson(item) : itemToLine(item));
     count += 'event' in item ? 1 : 0;
     if (count >= countMax || terminal.signal.aborted) return;
@@ -109,20 +107,6 @@ export function toStart(text: string): NonNullable<StreamQuery['from']> {
     'invalid-options',
     `--from is ${JSON.stringify(text)}; expected start, new, a sequence or a date`,
   );
-}
-
-/** What a method of the service returns. */
-type Answer<Name extends keyof StreamAccessMethods> =
-  StreamAccessMethods[Name] extends MethodDefinition<'call', unknown, infer Out> ? Out : never;
-
-async function ask<Name extends keyof StreamAccessMethods>(
-  { guest, timeoutMs }: GuestWork,
-  method: Name,
-  input: unknown,
-): Promise<Answer<Name>> {
-  const answer = await guest.invoke(service, method, input, { timeoutMs, node: guest.host.name });
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- a guest calls by name; the contract says what comes back
-  return answer as Answer<Name>;
 }
 
 /** The node checks what the words mean. */

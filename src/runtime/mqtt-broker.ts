@@ -5,7 +5,7 @@ import { ClusterError } from '../core/errors.js';
 import { type BrokerSettings, resolveBrokerSettings } from './broker/broker-settings.js';
 import type { MqttBrokerOptions } from './broker/mqtt-broker-options.js';
 import type { OpenBroker } from './broker/open-broker.js';
-import type { DenyReport } from './broker/shared-deny-list.js';
+import type { DenyReport } from './broker/deny-contract.js';
 import type { ClusterNode } from './cluster-node.js';
 import { loadDevices } from './devices/lazy-devices.js';
 import { checkRunning } from './running-node.js';

@@ -18,20 +18,23 @@ export class BrokerAdmin {
     this.#retained = retained;
   }
 
-  /** All sessions, or the one of a client id. */
-  async *clients(clientId?: string): AsyncGenerator<ClientSummary, void> {
+  /** All sessions, or the one of a client id. They are ordered by slot and then by id, so a list can go on after an id. */
+  async *clients(clientId?: string, after = ''): AsyncGenerator<ClientSummary, void> {
     const cluster = this.#cluster;
-    for (const slot of clientId === undefined ? cluster.allSlots : [cluster.slotOf(clientId)]) {
+    const first = after === '' ? 0 : cluster.slotOf(after);
+    for (const slot of clientId === undefined ? cluster.allSlots.slice(first) : [cluster.slotOf(clientId)]) {
       const answer = await cluster.outbox.ask([slot], { kind: 'list', clientId });
       if (answer.kind !== 'clients') throw unansweredError();
-      yield* answer.clients.filter(({ isStored }) => isStored);
+      const rest = answer.clients.filter((one) => slot !== first || one.clientId > after);
+      const found = [rest.filter(({ isStored }) => isStored)];
       // Only the node of its connection knows what a clean session contains.
-      const clean = answer.clients.filter(({ isStored }) => !isStored);
+      const clean = rest.filter(({ isStored }) => !isStored);
       for (const node of new Set(clean.map(({ connection }) => connection.node))) {
         const clients = clean.filter(({ connection }) => connection.node === node);
         const described = (await cluster.peers.ask(node, { kind: 'describe', clients }))?.answers[0];
-        yield* described?.kind === 'clients' ? described.clients : clients;
+        found.push(described?.kind === 'clients' ? [...described.clients] : clients);
       }
+      yield* found.flat().toSorted((left, right) => (left.clientId < right.clientId ? -1 : 1));
     }
   }
 
@@ -42,8 +45,9 @@ export class BrokerAdmin {
     return code === codes.success;
   }
 
-  async *retained(filter: string): AsyncGenerator<Message, void> {
-    for await (const page of this.#retained.read(checkFilter(filter), 'operator')) yield* page;
+  /** The messages of a filter, or those that follow the topic `after` in that list. */
+  async *retained(filter: string, after = ''): AsyncGenerator<Message, void> {
+    yield* this.#retained.readInOrder(checkFilter(filter), after);
   }
 
   /** Yields how many messages each step has removed. Subscribers get no message. */

@@ -57,6 +57,25 @@ export class RetainedReader {
     }
   }
 
+  /** Reads one page at a time, by slot and then by topic, so that a list can go on after its last topic. */
+  async *readInOrder(filter: string, last: string): AsyncGenerator<Message, void> {
+    if (filter.startsWith('$SYS/')) {
+      const messages = [...this.local.values()].filter(({ topic }) => topic > last && matchesFilter(filter, topic));
+      yield* messages.toSorted((left, right) => (left.topic < right.topic ? -1 : 1));
+      return;
+    }
+    const first = last === '' ? 0 : this.#cluster.slotOf(last);
+    const slots = (await this.#findSlots(filter)).filter((slot) => slot >= first);
+    for (const slot of slots.toSorted((left, right) => left - right)) {
+      for (let after: string | undefined = slot === first ? last : ''; after !== undefined;) {
+        const page: Answer = await this.#cluster.outbox.ask([slot], { kind: 'read', filter, after });
+        if (page.kind !== 'page') throw unansweredError();
+        yield* this.#current(page.messages, Number.POSITIVE_INFINITY);
+        after = page.next;
+      }
+    }
+  }
+
   async #findSlots(filter: string): Promise<readonly number[]> {
     const cluster = this.#cluster;
     if (!/[+#]/.test(filter)) return [cluster.slotOf(filter)];

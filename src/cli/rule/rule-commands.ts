@@ -1,14 +1,19 @@
 import type { Command } from 'commander';
-import type { MethodInput, MethodOutput } from '../../cluster/rpc/rpc-manager.js';
 import { ClusterError } from '../../core/errors.js';
 import { toJson } from '../../core/plain-json.js';
-import type { RuleActivity } from '../../rule/rule-view.js';
-import { ruleContract, type RuleMethods, type RulePage } from '../../runtime/rules/rule-contract.js';
+import { ruleContract, type RulePage } from '../../runtime/rules/rule-contract.js';
 import type { StreamCommandParts } from '../add-stream-commands.js';
 import type { GuestFlags, GuestWork } from '../guest-commands.js';
 import type { Terminal } from '../terminal.js';
 import { activityToLine, infoToLines, rowToLines, stateToLines } from './rule-lines.js';
 import type { TryFlags } from './try-command.js';
+import { createGuestClient } from '../guest-client.js';
+
+const { ask, follow } = createGuestClient(ruleContract, async (guest) => {
+  const instances = await guest.instances(ruleContract.name);
+  if (instances.length === 0) throw new ClusterError('not-found', noRules);
+  return instances.find(({ node }) => node === guest.host.name)?.node;
+});
 
 /** Adds `scalebus rule …`. */
 export function addRuleCommands(
@@ -85,7 +90,7 @@ async function tapRule(work: GuestWork, name: string, countMax: number): Promise
   terminal.note(`showing what ${name} does on ${nodes.join(', ')}; Ctrl-C ends it`);
   let count = 0;
   try {
-    for await (const activity of openTap(work, name, await chooseNode(work))) {
+    for await (const activity of follow(work, 'tap', { name })) {
       print(work, activity, [activityToLine(activity)]);
       count += 1;
       if (count >= countMax) return;
@@ -104,27 +109,4 @@ function print({ terminal, json }: GuestWork, value: unknown, lines: readonly st
 
 function noteMissing({ terminal }: GuestWork, missing: readonly string[]): void {
   if (missing.length > 0) terminal.note(`${missing.join(', ')} did not answer, so rules and counts may be missing`);
-}
-
-async function chooseNode({ guest }: GuestWork): Promise<{ readonly node?: string }> {
-  const instances = await guest.instances(ruleContract.name);
-  if (instances.length === 0) throw new ClusterError('not-found', noRules);
-  return instances.some(({ node }) => node === guest.host.name) ? { node: guest.host.name } : {};
-}
-
-function openTap(work: GuestWork, name: string, at: { readonly node?: string }): AsyncIterable<RuleActivity>;
-function openTap({ guest }: GuestWork, name: string, at: { readonly node?: string }): AsyncIterable<unknown> {
-  return guest.invokeStream(ruleContract.name, 'tap', { name }, at);
-}
-
-function ask<Name extends keyof RuleMethods>(
-  work: GuestWork,
-  method: Name,
-  input: MethodInput<RuleMethods[Name]>,
-): Promise<MethodOutput<RuleMethods[Name]>>;
-async function ask(work: GuestWork, method: string, input: unknown): Promise<unknown> {
-  return work.guest.invoke(ruleContract.name, method, input, {
-    ...(await chooseNode(work)),
-    timeoutMs: work.timeoutMs,
-  });
 }

@@ -32,7 +32,8 @@ export interface ShownRetained {
   readonly payload: Uint8Array;
 }
 
-type BrokerMethods = {
+/** What a broker offers to operators. */
+export type BrokerMethods = {
   readonly clients: MethodDefinition<'stream', unknown, ShownClient>;
   readonly kick: MethodDefinition<'call', unknown, boolean>;
   readonly endSession: MethodDefinition<'call', unknown, boolean>;
@@ -40,8 +41,8 @@ type BrokerMethods = {
   readonly removeRetained: MethodDefinition<'stream', unknown, number>;
 };
 
-/** Each method takes a client id or a topic filter. An empty client id lists all clients. */
-const brokerContract: ServiceContract<BrokerMethods> = defineService('scalebus.mqtt', {
+/** Each method takes a client id or a topic filter. An empty client id lists all clients. A list also takes `[text, after]`, for its next page. */
+export const brokerContract: ServiceContract<BrokerMethods> = defineService('scalebus.mqtt', {
   version: '1.0.0',
   methods: {
     clients: stream<unknown, ShownClient>(),
@@ -83,8 +84,10 @@ export function serveBroker(node: ClusterNode, broker: Broker): BrokerService {
 function createHandlers({ admin }: Broker): ServiceHandlers<BrokerMethods> {
   return {
     async *clients(input) {
+      const [clientId, after] = readListQuery(input);
       for await (const { connection, isConnected, isStored, ...session } of admin.clients(
-        checkText(input) || undefined,
+        clientId || undefined,
+        after,
       )) {
         const { user, remote, level, at } = connection;
         const facts = { node: connection.node, remote, version: versions[level] ?? '', connectedAt: at };
@@ -100,13 +103,20 @@ function createHandlers({ admin }: Broker): ServiceHandlers<BrokerMethods> {
     kick: (input) => admin.kick(checkText(input), false),
     endSession: (input) => admin.kick(checkText(input), true),
     async *retained(input) {
-      for await (const { topic, qos, payload } of admin.retained(checkText(input))) yield { topic, qos, payload };
+      for await (const { topic, qos, payload } of admin.retained(...readListQuery(input))) {
+        yield { topic, qos, payload };
+      }
     },
     removeRetained: (input) => admin.removeRetained(checkText(input)),
   };
 }
 
 const versions: Readonly<Record<number, string>> = { 3: '3.1', 4: '3.1.1', 5: '5' };
+
+function readListQuery(input: unknown): [text: string, after: string] {
+  const [text, after] = [input].flat();
+  return [checkText(text), typeof after === 'string' ? after : ''];
+}
 
 function checkText(input: unknown): string {
   if (typeof input === 'string' && input.length <= 1024) return input;

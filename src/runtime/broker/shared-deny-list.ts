@@ -6,29 +6,12 @@ import {
   type DenyTarget,
   readDenyRecord,
 } from '../../broker/access/deny-list.js';
-import { call, defineService } from '../../cluster/rpc/contract.js';
 import { after, type CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { StateTable } from '../../spi/state-store.js';
 import type { ClusterNode } from '../cluster-node.js';
-
-/** What became of a change of the deny list. */
-export interface DenyReport {
-  /** Nodes with a broker that did not confirm it. They get it when they can be reached again. */
-  readonly missing: readonly string[];
-}
-
-const contract = defineService('scalebus.mqtt-deny', {
-  version: '1.0.0',
-  methods: {
-    deny: call<DenyRule, DenyReport>(),
-    allow: call<DenyTarget, DenyReport>(),
-    list: call<void, readonly DenyRule[]>({ idempotent: true }),
-    merge: call<DenyRecord>({ idempotent: true }),
-    read: call<{ readonly digest: number; readonly from: number }, readonly DenyRecord[]>({ idempotent: true }),
-  },
-});
+import { denyContract as contract, type DenyReport } from './deny-contract.js';
 
 /** Keeps the deny lists of all brokers equal, and stores this one. Changes are sent at once; a comparison from time to time repairs what was lost. */
 export class SharedDenyList {
