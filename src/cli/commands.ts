@@ -84,7 +84,8 @@ function describeError(error: unknown, json: boolean): string {
     : `scalebus: ${known.message}`;
 }
 
-function buildCommands(context: CommandContext): Command {
+/** The tree of all commands. */
+export function buildCommands(context: CommandContext): Command {
   const { terminal } = context;
   const program = new Command('scalebus')
     .description('Run a node, or use a running one: publish, subscribe, request, call, inspect.')

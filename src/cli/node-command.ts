@@ -21,6 +21,7 @@ import { terminalLogger } from './terminal-logger.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from './terminal.js';
 import { withoutUndefined } from '../core/option-checks.js';
+import { auditOf } from '../runtime/console/node-audit.js';
 
 /** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */
 export async function runNode(given: NodeConfig, shared: Terminal, json: boolean): Promise<void> {
@@ -63,6 +64,7 @@ interface NodeRun {
 
 async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeProgress): Promise<void> {
   const { config, terminal, extensions, say } = run;
+  auditOf(node).listen((entry) => say('audit', { entry }));
   // A mistake in a file is reported before any other node sees this one.
   if (config.products !== undefined) await loadProducts(node, config.products);
   await checkRules(node, config.rules, extensions);
@@ -119,7 +121,6 @@ async function startModules(
   if (http !== undefined) {
     const users = Object.keys(httpUsers).length === 0 ? {} : { users: httpUsers };
     const httpConsole = createConsole(node, { listen: addressToText(http), ...users, ...httpOptions });
-    node.bus.subscribe('/audit/console', ({ value }) => say('audit', { entry: value }), { broker: false });
     await httpConsole.start();
     say('http', { url: httpConsole.url });
   }

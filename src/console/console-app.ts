@@ -15,6 +15,7 @@ import { describeRoutes } from './open-api.js';
 import { pageAnswer, type PageFile } from './page-answer.js';
 import { findRoute, type FoundRoute, type Route } from './route.js';
 import { RouteInput } from './route-input.js';
+import type { SchemaRounds } from './clients/schema-rounds.js';
 
 /** What the console is made from. */
 export interface ConsoleParts extends GuardParts {
@@ -23,6 +24,7 @@ export interface ConsoleParts extends GuardParts {
   readonly metrics: Metrics;
   /** The answer to `/metrics`. */
   readonly readMetrics: () => Promise<Uint8Array>;
+  readonly schemas: SchemaRounds;
   readonly routes: readonly Route[];
   /** The files of the page by name. */
   readonly page: () => Promise<ReadonlyMap<string, PageFile>>;
@@ -79,10 +81,10 @@ export class ConsoleApp {
   }
 
   async #answerApi(request: ConsoleRequest, caller: Caller): Promise<Answer> {
-    const { routes } = this.#parts;
+    const { node, routes, schemas } = this.#parts;
     const { method, path } = request;
     if (path === '/api/openapi.json') {
-      return jsonAnswer(describeRoutes(routes, await describeServices(this.#parts.node, caller)));
+      return jsonAnswer(describeRoutes(routes, describeServices(node, await schemas.read(), caller)));
     }
     const found = findRoute(routes, method, path);
     if ('methods' in found) {

@@ -16,12 +16,13 @@ export interface ConsoleNode {
   readonly startup: Pick<Startup, 'parts'>;
 }
 
-/** The service by which consoles share sessions and the audit log. */
+/** The service by which consoles share sessions. */
 export const consoleService = 'scalebus.console';
 
-/** The nodes that have a service, sorted. */
-export function nodesOf({ rpc }: ConsoleNode, service: string): readonly string[] {
-  return [...new Set(rpc.instances(service).map(({ node }) => node))].toSorted();
+/** The nodes that have a service, or one method of it, sorted. */
+export function nodesOf({ rpc }: ConsoleNode, service: string, method?: string): readonly string[] {
+  const instances = rpc.instances(service).filter((one) => method === undefined || method in one.service.methods);
+  return [...new Set(instances.map(({ node }) => node))].toSorted();
 }
 
 /** Throws `not-found` at once where a call would wait for the service to appear. */
@@ -64,8 +65,9 @@ export async function askEach<T>(
   input: unknown,
   options: InvokeOptions,
 ): Promise<NodeAnswers<T>> {
+  const [service = '', method] = target.split('/');
   const results = await Promise.all(
-    nodesOf(own, target.slice(0, target.indexOf('/'))).map((node) =>
+    nodesOf(own, service, method).map((node) =>
       askService<T>(own, target, input, { timeoutMs: 2000, ...options, node }).then(
         (answer) => ({ node, answer }),
         (error: unknown) => ({ node, error: errorText(error) }),

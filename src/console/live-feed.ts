@@ -14,6 +14,8 @@ export interface FeedRequest {
   readonly sample: boolean;
   /** Most events a second; the others are counted. */
   readonly eventsPerSecond: number;
+  /** Only events whose JSON contains this text are sent. */
+  readonly search: string;
   readonly caller: Caller;
 }
 
@@ -74,8 +76,10 @@ export class LiveFeed {
     if (this.#events < this.#request.eventsPerSecond && this.#bytes < bytesPerSecond) {
       const { topic, value, headers, source } = event;
       const text = toMessage('event', { atMs: this.#parts.clock.wallMs(), topic, value, headers, source });
-      this.#events += 1;
+      // An event that the search rejects has cost as much.
       this.#bytes += text.length;
+      if (!text.includes(this.#request.search)) return;
+      this.#events += 1;
       if (this.#send(text)) return;
     }
     this.#leftOut += 1;

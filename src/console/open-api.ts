@@ -2,6 +2,7 @@ import { packageVersion } from '../core/version.js';
 import type { ServicePaths } from './clients/service-paths.js';
 import type { Route } from './route.js';
 import type { Field } from './route-input.js';
+import { answerSchemas, namedSchemas } from './answer-schemas.js';
 
 /** Describes the routes as an OpenAPI 3.1 document. */
 export function describeRoutes(routes: readonly Route[], services: ServicePaths): unknown {
@@ -17,13 +18,13 @@ export function describeRoutes(routes: readonly Route[], services: ServicePaths)
     security: [{ password: [] }, {}],
     paths,
     components: {
-      schemas: { ...services.schemas, Error: errorSchema },
+      schemas: { ...namedSchemas, ...services.schemas, Error: errorSchema },
       securitySchemes: { password: { type: 'http', scheme: 'basic' } },
     },
   };
 }
 
-function describeRoute({ method, path, summary, area, query = {}, body }: Route): unknown {
+function describeRoute({ method, path, summary, area, events, query = {}, body }: Route): unknown {
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name);
   const inPath = names.map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } }));
   const inQuery = Object.entries(query).map(([name, { kind, description, isRequired }]) => ({
@@ -34,7 +35,9 @@ function describeRoute({ method, path, summary, area, query = {}, body }: Route)
     schema: schemas[kind],
   }));
   const error = { description: 'What went wrong', content: jsonOf({ $ref: '#/components/schemas/Error' }) };
-  const content = path.endsWith('/live') ? { 'text/event-stream': {} } : jsonOf({});
+  const content = {
+    [events === undefined ? 'application/json' : 'text/event-stream']: { schema: answerSchemas[path] },
+  };
   return {
     operationId:
       method.toLowerCase() +
@@ -45,7 +48,7 @@ function describeRoute({ method, path, summary, area, query = {}, body }: Route)
       : { tags: [area], description: `Needs the right \`${method === 'GET' ? 'view' : 'manage'}: [${area}]\`.` }),
     parameters: [...inPath, ...inQuery],
     ...(method === 'POST' ? { requestBody: { content: jsonOf(bodySchema(body)) } } : {}),
-    responses: { 200: { description: 'Done', content }, default: error },
+    responses: { 200: { description: events ?? 'Done', content }, default: error },
   };
 }
 

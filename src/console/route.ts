@@ -13,6 +13,8 @@ export interface Route {
   readonly area: AdminArea | 'own';
   /** A POST that only tries something. It is not in the audit log. */
   readonly isTrial?: boolean;
+  /** It answers with server-sent events. The text names them. */
+  readonly events?: string;
   /** What may follow the question mark. */
   readonly query?: Fields;
   /** The fields of the JSON body. Without it the body is any value, or none. */

@@ -21,6 +21,7 @@ import { createOptionSources } from './nodejs/node-environment.js';
 import { checkTexts } from './options/option-kinds.js';
 import { resolveNodeOptions, type TlsOptions } from './options/node-options.js';
 import { local } from './options/node-profiles.js';
+import { readUserName } from './nodejs/process-facts.js';
 
 /** Options of `connectGuest`. */
 export interface GuestOptions {
@@ -166,7 +167,10 @@ class AttachedGuest implements GuestNode {
   }
 
   invoke(service: string, method: string, input: unknown, options: GuestCallOptions = {}): Promise<unknown> {
-    return this.#client.invoke({ service, method, input, ...options }, callOptions(options.timeoutMs));
+    return this.#client.invoke(
+      { service, method, input, user: readUserName(), ...options },
+      callOptions(options.timeoutMs),
+    );
   }
 
   invokeStream(
@@ -175,7 +179,7 @@ class AttachedGuest implements GuestNode {
     input: unknown,
     options: GuestCallOptions = {},
   ): AsyncIterable<unknown> {
-    return this.#client.invokeStream({ service, method, input, ...options });
+    return this.#client.invokeStream({ service, method, input, user: readUserName(), ...options });
   }
 
   instances(service?: string): ReturnType<GuestNode['instances']> {

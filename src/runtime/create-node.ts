@@ -46,6 +46,7 @@ import type { TopicMeter } from './topic-meter.js';
 import { whenSettled } from './when-settled.js';
 import { type ClusterConfig, LazyResources } from './resources/lazy-resources.js';
 import { NodeStartup } from './resources/node-startup.js';
+import { auditOf } from './console/node-audit.js';
 
 /** Creates a node. Throws `invalid-options` or `insecure-address`. No port is opened before `start()`. */
 export function createNode(options: NodeOptions = {}): ClusterNode {
@@ -226,13 +227,13 @@ class AssembledNode implements ClusterNode {
       const parts = await startParts(this.#environment, this.#options, this.#stopAsked);
       this.#parts = parts;
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
-      this.#meter = serveGuests(parts, this.#streams, this.#environment);
+      this.#meter = serveGuests(parts, this.#streams, this.#environment, auditOf(this));
       serveOperations({
         node: this,
         parts,
         storage: this.#storage,
         roles: () => this.#placement?.placement.info(),
-        voters: () => this.#registry.voters,
+        registry: this.#registry,
       });
       // The first module stops last: the others may hold locks.
       this.#modules.add('registry', () => this.#registry.stop());

@@ -28,6 +28,8 @@ export interface GuestCall {
   readonly method: string;
   readonly input: unknown;
   readonly node?: string;
+  /** Who runs the guest, by its own word. It is only for the audit log. */
+  readonly user?: string | undefined;
   readonly timeoutMs?: number;
 }
 

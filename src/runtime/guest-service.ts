@@ -25,29 +25,47 @@ import type { MemberView } from './guest-node.js';
 import { TaggedMembers } from './member-tags.js';
 import { readStats } from './node-stats.js';
 import { TopicMeter } from './topic-meter.js';
+import type { AuditEntry, AuditLog } from '../console/access/audit-log.js';
+import { GuestAudit } from './console/guest-audit.js';
 
 /**
  * Registers the built-in service through which guests use this node; see docs/decisions/0005-guests.md. The returned meter must stop before
  * the bus.
  */
-export function serveGuests(parts: RunningParts, streams: Streams, environment: NodeEnvironment): TopicMeter {
+export function serveGuests(
+  parts: RunningParts,
+  streams: Streams,
+  environment: NodeEnvironment,
+  log: AuditLog,
+): TopicMeter {
   const meter = new TopicMeter({ bus: parts.bus, clock: environment.clock });
-  const handlers = { ...guestHandlers(parts, meter, environment), schemas: () => readSchemas(parts) };
+  const handlers = {
+    ...guestHandlers(parts, meter, environment, new GuestAudit(log, parts.links)),
+    schemas: () => readSchemas(parts),
+    audit: ({ search, limit }: AuditQuery) => log.read(search, limit),
+  };
   parts.rpc.register(servedContract, handlers, { id: 'node' });
   parts.rpc.register(streamAccessContract, streamAccessHandlers(streams), { id: 'node' });
   return meter;
 }
 
-/** Only consoles ask for schemas. The contract of guests lacks the method, so that it also fits older nodes. */
+type AuditQuery = { readonly search: string; readonly limit: number };
+
+/** Only consoles ask for schemas and the audit log. The contract of guests lacks these methods, so that it also fits older nodes. */
 const servedContract = defineService(guestContract.name, {
   version: guestContract.version,
-  methods: { ...guestContract.methods, schemas: call<void, unknown>({ idempotent: true }) },
+  methods: {
+    ...guestContract.methods,
+    schemas: call<void, unknown>({ idempotent: true }),
+    audit: call<AuditQuery, readonly AuditEntry[]>({ idempotent: true }),
+  },
 });
 
 function guestHandlers(
   parts: RunningParts,
   meter: TopicMeter,
   environment: NodeEnvironment,
+  audit: GuestAudit,
 ): ServiceHandlers<GuestMethods> {
   const { bus, rpc, membership } = parts;
   const sources = { parts, meter, environment };
@@ -64,9 +82,13 @@ function guestHandlers(
         map: toPlain,
       }),
     invoke: (asked: GuestCall, context) =>
-      rpc.invoke(asked.service, asked.method, asked.input, invokeOptions(asked, context)),
+      audit.call(asked, context, () =>
+        rpc.invoke(asked.service, asked.method, asked.input, invokeOptions(asked, context)),
+      ),
     invokeStream: (asked: GuestCall, context) =>
-      rpc.invokeStream(asked.service, asked.method, asked.input, invokeOptions(asked, context)),
+      audit.stream(asked, context, () =>
+        rpc.invokeStream(asked.service, asked.method, asked.input, invokeOptions(asked, context)),
+      ),
     instances: ({ service }) => rpc.instances(service),
     explain: ({ topic, similar }) => (similar === true ? explainWithSimilar(sources, topic) : bus.explain(topic)),
     tap: ({ pattern, sample }) =>

@@ -128,7 +128,8 @@ export class LinkAcceptor {
       hello.refuse('full');
     } else {
       hello.welcome();
-      this.#bringUp(link, hello.peer, true);
+      // A guest listens nowhere, so the log and the audit log show where it comes from.
+      this.#bringUp(link, { ...hello.peer, address: hello.peer.address || link.connection.remote }, true);
     }
   }
 

@@ -1,6 +1,8 @@
 import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { ConsoleNode } from '../console-node.js';
+import { readField } from '../../core/errors.js';
+import { Listeners, type Unlisten } from '../../core/listeners.js';
 
 /** A change or a login that somebody has tried. It never holds values or passwords. */
 export interface AuditEntry {
@@ -25,6 +27,7 @@ export class AuditLog {
   readonly #node: ConsoleNode;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #listeners = new Listeners<AuditEntry>();
   /** Kept apart, so that a busy publisher or wrong passwords do not push out the changes of administrators. */
   readonly #entries: Readonly<Record<'administration' | 'other', AuditEntry[]>> = { administration: [], other: [] };
 
@@ -35,11 +38,27 @@ export class AuditLog {
   }
 
   record(given: Omit<AuditEntry, 'atMs' | 'node'>, kind: 'administration' | 'other' = 'other'): void {
-    const fields = { ...given, user: cut(given.user), action: cut(given.action), subject: cut(given.subject) };
+    const fields = {
+      ...given,
+      user: cut(given.user),
+      action: cut(given.action),
+      subject: cut(given.subject),
+      result: cut(given.result),
+    };
     const entry = { atMs: this.#clock.wallMs(), node: this.#node.name, ...fields };
     if (this.#entries[kind].push(entry) > entriesMax) this.#entries[kind].shift();
     this.#logger.info('audit', fields);
-    if (this.#node.state === 'running') this.#node.bus.publish('/audit/console', entry);
+    this.#listeners.tell(entry);
+    try {
+      this.#node.bus.publish('/audit/console', entry);
+    } catch (error) {
+      // A node that stops can publish for a while, such as the entry of its own drain. Later the logger alone has the entry.
+      if (this.#node.state === 'running') throw error;
+    }
+  }
+
+  listen(listener: (entry: AuditEntry) => void): Unlisten {
+    return this.#listeners.add(listener);
   }
 
   /** The newest entries that contain a text, the newest first. */
@@ -54,7 +73,17 @@ export class AuditLog {
   }
 }
 
+/** Says which resources a commit has changed. */
+export function commitToSubject(commit: unknown): string {
+  const changes = [readField(commit, 'changes')].flat().map((one) => `${read(one, 'action')} ${read(one, 'id')}`);
+  return `revision ${read(commit, 'revision')}: ${changes.join(', ') || 'no change'}`;
+}
+
 /** The copy does not keep a long text in memory, as a slice would. */
 function cut(text: string): string {
   return text.length > charactersMax ? [...text.slice(0, charactersMax).split(''), '…'].join('') : text;
+}
+
+function read(from: unknown, field: string): string {
+  return String(readField(from, field));
 }

@@ -1,11 +1,10 @@
 import { packageVersion } from '../../core/version.js';
 import type { Caller } from '../access/caller.js';
-import { askEach, type ConsoleNode } from '../console-node.js';
+import type { NodeAnswers } from '../console-node.js';
 import { addSchema, type NodeSchemas, takeName } from './node-schemas.js';
 
 /** Describes the defined events of all nodes as an AsyncAPI 3.0 document. The cluster sends what the caller may subscribe to. */
-export async function describeEvents(node: ConsoleNode, caller: Caller): Promise<unknown> {
-  const { answers, missing } = await askEach<NodeSchemas>(node, 'scalebus.node/schemas', undefined, {});
+export function describeEvents({ answers, missing }: NodeAnswers<NodeSchemas>, caller: Caller): unknown {
   const events = new Map(answers.flatMap(({ answer }) => answer.events).map((event) => [event.topic, event]));
   const channels: Record<string, unknown> = {};
   const operations: Record<string, unknown> = {};

@@ -1,13 +1,13 @@
 import { base64ToBytes } from '../../core/base64.js';
 import type { CancelToken } from '../../core/cancel.js';
-import { after, type Clock } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { InvokeOptions } from '../../spi/rpc.js';
 import type { Caller } from '../access/caller.js';
 import type { ConsoleNode } from '../console-node.js';
-import { errorToBody, jsonAnswer } from '../error-answer.js';
+import { jsonAnswer } from '../error-answer.js';
 import type { Answer } from '../http-message.js';
-import { toMessage } from '../live-feed.js';
+import { itemsAnswer } from '../items-answer.js';
 
 /** A call of a client without Node. */
 export interface ServiceCall {
@@ -68,23 +68,5 @@ function toBytes(input: unknown): Uint8Array {
 
 /** A call as an HTTP answer. A stream becomes the server-sent events `item`, and then `end` or `failed`. */
 export async function callToAnswer(call: AllowedCall, clock: Clock): Promise<Answer> {
-  if (!call.isStream) return jsonAnswer(await call.once());
-  return {
-    run: async (send, end) => {
-      const write = async (name: string, data: unknown): Promise<void> => {
-        const text = toMessage(name, data);
-        while (!end.cancelled && !send(text)) {
-          await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), slowClientPauseMs), resolve));
-        }
-      };
-      try {
-        for await (const item of call.items(end)) await write('item', item);
-        await write('end', null);
-      } catch (error) {
-        await write('failed', errorToBody(error));
-      }
-    },
-  };
+  return call.isStream ? itemsAnswer(clock, (cancel) => call.items(cancel)) : jsonAnswer(await call.once());
 }
-
-const slowClientPauseMs = 20;

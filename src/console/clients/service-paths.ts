@@ -1,6 +1,6 @@
 import type { MethodDescription, ServiceDescription } from '../../spi/rpc.js';
 import type { Caller } from '../access/caller.js';
-import { askEach, type ConsoleNode } from '../console-node.js';
+import type { ConsoleNode, NodeAnswers } from '../console-node.js';
 import { addSchema, type NodeSchemas, takeName } from './node-schemas.js';
 import { mayCall } from './service-calls.js';
 
@@ -11,14 +11,17 @@ export interface ServicePaths {
 }
 
 /** Describes each method that the caller may call, in the newest version of its service. */
-export async function describeServices(node: ConsoleNode, caller: Caller): Promise<ServicePaths> {
+export function describeServices(
+  node: ConsoleNode,
+  { answers }: NodeAnswers<NodeSchemas>,
+  caller: Caller,
+): ServicePaths {
   const services = newestOf(
     node.rpc
       .instances()
       .map(({ service }) => service)
       .filter(({ name }) => mayCall(caller, name)),
   );
-  const { answers } = await askEach<NodeSchemas>(node, 'scalebus.node/schemas', undefined, {});
   const known = new Map(
     answers.flatMap(({ answer }) => answer.methods).map((one) => [`${one.service} ${one.version} ${one.method}`, one]),
   );

@@ -4,8 +4,9 @@ import { bridgeRoutes } from './bridge-routes.js';
 import { busRoutes } from './bus-routes.js';
 import { clientRoutes, denyRoutes } from './client-routes.js';
 import { auditRoutes, clusterRoutes } from './cluster-routes.js';
-import { deviceRoutes } from './device-routes.js';
+import { deviceRoutes, fleetRoutes } from './device-routes.js';
 import { objectRoutes } from './object-routes.js';
+import { operationRoutes, voterRoutes } from './operation-routes.js';
 import { registryRoutes } from './registry-routes.js';
 import { resourceRoutes } from './resource-routes.js';
 import type { RouteParts } from './route-parts.js';
@@ -17,7 +18,9 @@ export function allRoutes(parts: RouteParts): readonly Route[] {
   return [
     clusterRoutes,
     busRoutes,
+    operationRoutes,
     deviceRoutes,
+    fleetRoutes,
     alarmRoutes,
     ruleRoutes,
     ruleChangeRoutes,
@@ -27,6 +30,7 @@ export function allRoutes(parts: RouteParts): readonly Route[] {
     streamRoutes,
     objectRoutes,
     registryRoutes,
+    voterRoutes,
     resourceRoutes,
     auditRoutes,
   ].flatMap((create) => create(parts));

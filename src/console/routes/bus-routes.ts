@@ -8,6 +8,7 @@ import { LiveFeed } from '../live-feed.js';
 import type { Route, RouteCall } from '../route.js';
 import { callOptions, optional, readJson, required } from '../route-input.js';
 import type { RouteParts } from './route-parts.js';
+import { itemEvents, itemsAnswer } from '../items-answer.js';
 
 const event = { topic: required('name', 'a topic without wildcards'), value: optional('value', 'any value') };
 const timeoutMs = optional('count', 'milliseconds until it fails; 10000 unless given');
@@ -21,8 +22,10 @@ export function busRoutes(parts: RouteParts): readonly Route[] {
       path: '/api/live',
       area: 'own',
       summary: 'Events as they are published, and the state of all nodes, as server-sent events',
+      events: 'The events `event`, `sample`, `left-out` and `failed`',
       query: {
         topic: optional('names', 'patterns of topics'),
+        search: optional('text', 'only events whose JSON contains this text'),
         sample: optional('flag', 'also the state of all nodes, about once a second'),
         limit: optional('count', 'most events a second; the others are counted'),
       },
@@ -44,18 +47,7 @@ export function busRoutes(parts: RouteParts): readonly Route[] {
         return jsonAnswer(node.bus.publish(String(topic), value, options));
       },
     },
-    {
-      method: 'POST',
-      path: '/api/request',
-      area: 'own',
-      summary: 'Sends a request, and returns the first answer',
-      body: { ...event, timeoutMs },
-      run: async ({ request, input, caller }) => {
-        caller.require('request', normalizeTopic(input.text('topic')));
-        const options = { timeoutMs: (input.count('timeoutMs') ?? 10_000) + 1000, ...callOptions(request, node.name) };
-        return jsonAnswer(await node.rpc.invoke('scalebus.node', 'request', input.all, options));
-      },
-    },
+    ...requestRoutes(parts),
     {
       method: 'POST',
       path: '/api/services/{service}/{method}',
@@ -78,7 +70,7 @@ export function busRoutes(parts: RouteParts): readonly Route[] {
       path: '/api/asyncapi.json',
       area: 'own',
       summary: 'The events that programs have defined, as an AsyncAPI document',
-      run: async ({ caller }) => jsonAnswer(await describeEvents(node, caller)),
+      run: async ({ caller }) => jsonAnswer(describeEvents(await parts.schemas.read(), caller)),
     },
   ];
 }
@@ -87,6 +79,7 @@ function openFeed({ node, clock, sample }: RouteParts, { input, caller }: RouteC
   const topics = input.names('topic');
   const wanted = {
     topics,
+    search: input.text('search'),
     sample: input.all['sample'] === true,
     eventsPerSecond: input.count('limit') ?? Number.POSITIVE_INFINITY,
     caller,
@@ -99,4 +92,35 @@ function openFeed({ node, clock, sample }: RouteParts, { input, caller }: RouteC
     if (!/[*{,]/.test(pattern) || !caller.hasAny('subscribe')) caller.require('subscribe', pattern);
   }
   return { run: (send, end) => new LiveFeed({ bus: node.bus, clock, sample }, wanted, send).run(end) };
+}
+
+function requestRoutes({ node, clock }: RouteParts): readonly Route[] {
+  return [
+    {
+      method: 'POST',
+      path: '/api/request',
+      area: 'own',
+      summary: 'Sends a request, and returns the first answer',
+      body: { ...event, timeoutMs },
+      run: async ({ request, input, caller }) => {
+        caller.require('request', normalizeTopic(input.text('topic')));
+        const options = { timeoutMs: (input.count('timeoutMs') ?? 10_000) + 1000, ...callOptions(request, node.name) };
+        return jsonAnswer(await node.rpc.invoke('scalebus.node', 'request', input.all, options));
+      },
+    },
+    {
+      method: 'POST',
+      path: '/api/request-all',
+      area: 'own',
+      summary: 'Sends a request, and gives every answer',
+      events: itemEvents,
+      body: { ...event, timeoutMs },
+      run: ({ input, caller }) => {
+        caller.require('request', normalizeTopic(input.text('topic')));
+        return itemsAnswer(clock, (cancel) =>
+          node.rpc.invokeStream('scalebus.node', 'requestMany', input.all, { node: node.name, cancel }),
+        );
+      },
+    },
+  ];
 }

@@ -18,16 +18,24 @@ const clientIdOf = ({ input }: RouteCall): string => input.text('clientId');
 
 /** The addresses of MQTT sessions and retained messages. */
 export function clientRoutes({ node }: RouteParts): readonly Route[] {
-  const read = (method: string, text: string, { request }: RouteCall): AsyncIterable<unknown> => {
+  const read = (method: string, text: string, { request, input }: RouteCall): AsyncIterable<unknown> => {
     requireService(node, service);
-    return node.rpc.invokeStream(service, method, text, { timeoutMs: 30_000, ...callOptions(request) });
+    const after = input.text('after');
+    return node.rpc.invokeStream(service, method, after === '' ? text : [text, after], {
+      timeoutMs: 30_000,
+      ...callOptions(request),
+    });
   };
   return [
     {
       ...view,
       path: '/api/clients',
       summary: 'MQTT sessions',
-      query: { clientId: optional('name', 'only this client'), limit: limitField },
+      query: {
+        clientId: optional('name', 'only this client'),
+        after: optional('name', 'the last client id of the page before'),
+        limit: limitField,
+      },
       run: async (call) => jsonAnswer(await takeRows(read('clients', clientIdOf(call), call), call.input.limit)),
     },
     {
@@ -48,7 +56,11 @@ export function clientRoutes({ node }: RouteParts): readonly Route[] {
       ...view,
       path: '/api/retained',
       summary: 'Retained messages',
-      query: { filter: optional('name', 'an MQTT filter; # unless given'), limit: limitField },
+      query: {
+        filter: optional('name', 'an MQTT filter; # unless given'),
+        after: optional('name', 'the last topic of the page before'),
+        limit: limitField,
+      },
       run: async (call) =>
         jsonAnswer(
           await takeRows(

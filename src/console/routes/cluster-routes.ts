@@ -1,5 +1,5 @@
 import type { AuditEntry } from '../access/audit-log.js';
-import { askEach, askService, consoleService } from '../console-node.js';
+import { askEach, askService } from '../console-node.js';
 import { jsonAnswer } from '../error-answer.js';
 import { explainReceivers } from '../explain-receivers.js';
 import type { Route } from '../route.js';
@@ -80,14 +80,14 @@ export function auditRoutes({ node }: RouteParts): readonly Route[] {
       method: 'GET',
       path: '/api/audit',
       area: 'audit',
-      summary: 'The newest changes and logins at all consoles',
+      summary: 'The newest changes and logins at all nodes',
       query: { search: optional('text', 'a part of user, action, subject or result'), limit: limitField },
       run: async ({ request, input }) => {
         const { limit } = input;
         const query = { search: input.text('search'), limit: limit + 1 };
         const { answers, missing } = await askEach<readonly AuditEntry[]>(
           node,
-          `${consoleService}/audit`,
+          'scalebus.node/audit',
           query,
           callOptions(request),
         );

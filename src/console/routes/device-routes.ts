@@ -1,10 +1,12 @@
-import { readField } from '../../core/errors.js';
-import { askService, type ConsoleNode } from '../console-node.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { askService, type ConsoleNode, requireService } from '../console-node.js';
 import { errorToBody, jsonAnswer } from '../error-answer.js';
-import type { PlainAnswer } from '../http-message.js';
+import type { LiveAnswer, PlainAnswer } from '../http-message.js';
 import type { Route, RouteCall } from '../route.js';
 import { callOptions, limitField, optional, required } from '../route-input.js';
 import { forward, type RouteParts } from './route-parts.js';
+import { itemEvents, itemsAnswer } from '../items-answer.js';
 
 const view = { method: 'GET', area: 'devices' } as const;
 const change = { method: 'POST', area: 'devices' } as const;
@@ -26,9 +28,10 @@ const historyQuery = {
   from: optional('text', 'an ISO time, or a duration before now such as 2h'),
   to: optional('text', 'the same; now unless given'),
   every: optional('text', 'one point for each period, such as 5m'),
+  stream: optional('name', 'the stream to read; needs the right follow for it'),
+  bridge: optional('name', 'the bridge whose database is read; needs the right view for bridges'),
 };
 const command = {
-  ...one,
   name: required('name', 'the command'),
   input: optional('value', 'its input'),
   timeoutMs: optional('count', 'longest wait for the device'),
@@ -58,6 +61,8 @@ export function deviceRoutes({ node }: RouteParts): readonly Route[] {
       summary: 'Earlier reports of a device. If nothing records them, hint says what to do',
       query: historyQuery,
       run: async (call) => {
+        if (call.input.text('stream') !== '') call.caller.require('follow', call.input.text('stream'));
+        if (call.input.text('bridge') !== '') call.caller.require('view', 'bridges');
         try {
           return jsonAnswer({
             points: await askService(node, 'scalebus.devices/history', inScope(call), callOptions(call.request)),
@@ -73,7 +78,7 @@ export function deviceRoutes({ node }: RouteParts): readonly Route[] {
       ...change,
       path: '/api/devices/command',
       summary: 'Sends a command to a device',
-      body: command,
+      body: { ...one, ...command },
       run: async (call) => {
         // The wait for the device ends first, because its error says more.
         const timeoutMs = (call.input.count('timeoutMs') ?? 10_000) + 5000;
@@ -92,6 +97,45 @@ export function deviceRoutes({ node }: RouteParts): readonly Route[] {
   ];
 }
 
+/** The addresses that answer with one item for each of many devices. */
+export function fleetRoutes({ node, clock }: RouteParts): readonly Route[] {
+  const follow = (method: string, given: unknown, { caller }: RouteCall): LiveAnswer => {
+    requireService(node, 'scalebus.devices');
+    const scope = String(caller.deviceScope);
+    return itemsAnswer(clock, async function* read(cancel) {
+      for await (const item of node.rpc.invokeStream('scalebus.devices', method, given, { cancel })) {
+        caller.require(method === 'watch' ? 'view' : 'manage', 'devices');
+        if (String(caller.deviceScope) !== scope) {
+          throw new ClusterError('unauthorized', 'the right devices has changed: ask again');
+        }
+        yield item;
+      }
+    });
+  };
+  return [
+    {
+      ...view,
+      path: '/api/devices/live',
+      summary: 'The states of devices, and then each change',
+      events: itemEvents,
+      query: filter,
+      run: (call) => follow('watch', inScope(call), call),
+    },
+    {
+      ...change,
+      path: '/api/devices/command-all',
+      summary: 'Sends a command to all devices that match. It ends when the client goes away',
+      events: itemEvents,
+      body: { ...filter, product: required('name', 'a product, or * for all'), ...command },
+      run: (call) => {
+        const { product, parent, labels, ...rest } = inScope(call);
+        const chosen = withoutUndefined({ product: product === '*' ? undefined : product, parent, labels });
+        return follow('commandAll', { ...rest, filter: chosen }, call);
+      },
+    },
+  ];
+}
+
 /** Commands travel through the parent, so it must be one of the caller's devices too. */
 async function putDevice(node: ConsoleNode, call: RouteCall): Promise<PlainAnswer> {
   const [parent, scope] = [readField(call.input.all['entry'], 'parent') ?? '', call.caller.deviceScope];
@@ -102,7 +146,7 @@ async function putDevice(node: ConsoleNode, call: RouteCall): Promise<PlainAnswe
   return jsonAnswer(await askService(node, 'scalebus.devices/put', inScope(call), options));
 }
 
-function inScope({ input, caller }: RouteCall): unknown {
+function inScope({ input, caller }: RouteCall): Readonly<Record<string, unknown>> {
   const { label, ...rest } = input.all;
   const pairs = input.names('label').map((pair) => pair.split(/=(.*)/s, 2));
   return { ...rest, ...(label === undefined ? {} : { labels: Object.fromEntries(pairs) }), scope: caller.deviceScope };

@@ -1,10 +1,13 @@
 import { ClusterError } from '../../core/errors.js';
 import type { RegistryEntry } from '../../spi/registry-backend.js';
-import type { RegistryWriteOptions } from '../../spi/registry.js';
+import type { Registry, RegistryEvent, RegistryWriteOptions } from '../../spi/registry.js';
 import { jsonAnswer } from '../error-answer.js';
-import type { Route } from '../route.js';
+import type { Route, RouteCall } from '../route.js';
 import { limitField, optional, required, type RouteInput } from '../route-input.js';
 import { type RouteParts, takeRows } from './route-parts.js';
+import { itemEvents, itemsAnswer } from '../items-answer.js';
+import type { CancelToken } from '../../core/cancel.js';
+import { PushQueue } from '../../core/push-queue.js';
 
 const key = {
   path: required('name', 'the key'),
@@ -12,7 +15,7 @@ const key = {
 };
 
 /** The addresses of the keys in the registry. */
-export function registryRoutes({ node }: RouteParts): readonly Route[] {
+export function registryRoutes({ node, clock }: RouteParts): readonly Route[] {
   return [
     {
       method: 'GET',
@@ -35,6 +38,18 @@ export function registryRoutes({ node }: RouteParts): readonly Route[] {
       },
     },
     {
+      method: 'GET',
+      area: 'registry',
+      path: '/api/registry/live',
+      summary: 'The changes of a key and of the keys below it, without those of resources',
+      events: itemEvents,
+      query: {
+        path: optional('name', '/ unless given'),
+        afterRevision: required('count', 'the revision that /api/registry has given'),
+      },
+      run: (call) => itemsAnswer(clock, (cancel) => watchKeys(node.registry, call, cancel)),
+    },
+    {
       method: 'POST',
       area: 'registry',
       path: '/api/registry/put',
@@ -52,6 +67,39 @@ export function registryRoutes({ node }: RouteParts): readonly Route[] {
       run: async ({ input }) => jsonAnswer(await node.registry.delete(pathOf(input), conditionOf(input))),
     },
   ];
+}
+
+const waitingChangesMax = 1000;
+
+async function* watchKeys(
+  registry: Registry,
+  { input, caller }: RouteCall,
+  cancel: CancelToken,
+): AsyncIterable<RegistryEvent> {
+  const queue = new PushQueue<RegistryEvent>();
+  const watch = registry
+    .watch(input.text('path') || '/', { afterRevision: input.count('afterRevision') ?? 0 })
+    .subscribe({
+      next: (event) =>
+        queue.size < waitingChangesMax
+          ? queue.push(event)
+          : queue.fail(new ClusterError('overflow', 'the client is too slow: ask again with its last revision')),
+      error: (error: unknown) => queue.fail(ClusterError.from(error, 'internal')),
+      complete: () => queue.end(),
+    });
+  cancel.listen(() => queue.end());
+  try {
+    for await (const event of queue) {
+      caller.require('view', 'registry');
+      if (event.type === 'snapshot') {
+        throw new ClusterError('compacted', 'changes are missing: read /api/registry again');
+      }
+      const changes = event.changes.filter(({ path }) => !isResource(path));
+      if (changes.length > 0) yield { ...event, changes };
+    }
+  } finally {
+    watch.unsubscribe();
+  }
 }
 
 /** These keys hold the passwords of accounts and bridges. */

@@ -5,6 +5,7 @@ import type { PlainAnswer } from '../http-message.js';
 import type { Route, RouteCall } from '../route.js';
 import { callOptions, limitField, optional, required } from '../route-input.js';
 import { forward, type RouteParts, takeRows } from './route-parts.js';
+import { commitToSubject } from '../access/audit-log.js';
 
 const view = { method: 'GET', area: 'resources' } as const;
 const change = { method: 'POST', area: 'resources' } as const;
@@ -92,7 +93,6 @@ export async function commit(
 ): Promise<PlainAnswer> {
   // It is not cancelled with its request, so that the audit log gets the result.
   const done = await askService<ResourceCommit>(node, `scalebus.resources/${method}`, given, { timeoutMs: 30_000 });
-  const changes = done.changes.map(({ id, action }) => `${action} ${id}`).join(', ');
-  input.subjects.splice(0, input.subjects.length, `revision ${done.revision}: ${changes || 'no change'}`);
+  input.subjects.splice(0, input.subjects.length, commitToSubject(done));
   return jsonAnswer(done);
 }

@@ -5,12 +5,14 @@ import { askService, type ConsoleNode } from '../console-node.js';
 import { jsonAnswer } from '../error-answer.js';
 import type { Route, RouteCall } from '../route.js';
 import { callOptions } from '../route-input.js';
+import type { SchemaRounds } from '../clients/schema-rounds.js';
 
 /** What the routes are made from. */
 export interface RouteParts {
   readonly node: ConsoleNode;
   readonly clock: Clock;
   readonly sample: ClusterSample;
+  readonly schemas: SchemaRounds;
 }
 
 /** A part of a long list. */

@@ -50,6 +50,7 @@ export function ruleRoutes({ node }: RouteParts): readonly Route[] {
       ...view,
       path: '/api/rules/live',
       summary: 'What a rule does, as server-sent events. Needs the right manage',
+      events: 'The events `activity`, `left-out` and `failed`',
       query: { name },
       run: (call) => followRule(node, call),
     },

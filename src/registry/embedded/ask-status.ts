@@ -42,3 +42,19 @@ export function askStatus(
     attempt();
   });
 }
+
+/** Asks all voters. The list of the voter with the longest log counts. */
+export async function askVoters(
+  links: Parameters<typeof askStatus>[0],
+  known: readonly string[],
+): Promise<ReadonlyMap<string, VoterStatus | ClusterError>> {
+  const answers = new Map<string, VoterStatus | ClusterError>();
+  const ask = async (address: string): Promise<readonly [string, VoterStatus | ClusterError]> => {
+    const answer = answers.get(address) ?? (await askStatus(links, address));
+    answers.set(address, answer);
+    return [address, answer];
+  };
+  const statuses = (await Promise.all(known.map(ask))).flatMap(([, one]) => (one instanceof ClusterError ? [] : one));
+  const [newest] = statuses.toSorted((left, right) => right.index - left.index);
+  return new Map(await Promise.all((newest?.voters ?? known).toSorted().map(ask)));
+}

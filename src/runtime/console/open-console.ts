@@ -18,6 +18,8 @@ import { type ConsoleOptions, hasLogin } from './console-options.js';
 import { readGroupMetrics } from '../processes/group-metrics.js';
 import { serveConsole } from './console-service.js';
 import { readPackedPage } from './packed-page.js';
+import { auditOf } from './node-audit.js';
+import { productRoutes } from './product-routes.js';
 
 /** A console that can answer requests. */
 export interface OpenConsole {
@@ -39,7 +41,8 @@ let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
 export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenConsole {
   const { clock, logger, metrics, access } = node.parts;
   const { users = {}, login, authenticate } = options;
-  const { sessions, audit, sample } = serveConsole(node);
+  const { sessions, sample, schemas } = serveConsole(node);
+  const audit = auditOf(node);
   const secrets = new NodeSecrets();
   const logins = new Logins({
     users: login === undefined ? users : {},
@@ -62,7 +65,8 @@ export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenCon
     authenticate,
     needsLogin: () => needsLogin,
     cookies: new SessionCookies({ node, secrets, logins, sessions }),
-    routes: allRoutes({ node, clock, sample }),
+    routes: [...allRoutes({ node, clock, sample, schemas }), ...productRoutes],
+    schemas,
     readMetrics: () => readGroupMetrics(node),
     page: () => (page ??= loadPage()),
   });

@@ -15,3 +15,9 @@ export function readProcessFacts(host: string): ProcessFacts {
     startedAtMs: Math.round(performance.timeOrigin),
   };
 }
+
+/** The login name of the person who has started this process, if its environment has one. */
+export function readUserName(): string | undefined {
+  const { env } = process;
+  return env['SUDO_USER'] ?? env['USER'] ?? env['USERNAME'];
+}

@@ -1,12 +1,12 @@
 import { SeedFinder } from '../../cluster/membership/seeds.js';
 import { type Address, addressToText } from '../../core/address.js';
-import { after } from '../../core/clock.js';
+import { after, type Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
 import type { NodeEnvironment } from '../environment.js';
 import type { GuestNode } from '../guest-node.js';
 import { defaultPort } from '../options/node-profiles.js';
 import { failure, type Finding, warnUnless } from './finding.js';
-import { operate, operationsContract } from './operations-contract.js';
+import { operate, type OperationsCaller, operationsContract, type OperationsTarget } from './operations-contract.js';
 
 /** The machine that is checked, and how it reaches a node. */
 export interface NetworkDeps extends Pick<
@@ -65,7 +65,13 @@ async function checkSeed(deps: NetworkDeps, address: string): Promise<readonly F
       `node ${name} accepts this machine`,
       'its release cannot check clock and UDP: upgrade it',
     );
-    return isNew ? [reached, await checkClock(deps, guest), await checkUdp(deps, guest, address)] : [reached];
+    return isNew
+      ? [
+          reached,
+          await checkClock(deps.clock, guest, { node: guest.host.name, timeoutMs: 10_000 }),
+          await checkUdp(deps, guest, address),
+        ]
+      : [reached];
   } catch (error) {
     const isKey = readField(error, 'code') === 'unauthorized';
     return [
@@ -82,10 +88,11 @@ async function checkSeed(deps: NetworkDeps, address: string): Promise<readonly F
   }
 }
 
-async function checkClock({ clock }: NetworkDeps, guest: GuestNode): Promise<Finding> {
-  const node = guest.host.name;
+/** Compares the clock of a node with this one. */
+export async function checkClock(clock: Clock, caller: OperationsCaller, target: OperationsTarget): Promise<Finding> {
+  const { node } = target;
   const before = clock.wallMs();
-  const { wallMs } = await operate(guest, { node, timeoutMs: 10_000 }, 'condition', undefined);
+  const { wallMs } = await operate(caller, target, 'condition', undefined);
   // Its clock was read at some moment of the call.
   const apartMs = Math.round(Math.max(0, before - wallMs, wallMs - clock.wallMs()));
   const text = apartMs === 0 ? 'agrees with this one' : `differs by at least ${apartMs} ms`;

@@ -6,6 +6,8 @@ import {
   stream,
 } from '../../cluster/rpc/contract.js';
 import type { FamilyLines, ProcessShare } from '../console/metrics-page.js';
+import type { Finding } from './finding.js';
+import type { VoterRow } from './node-voters.js';
 
 /** What an operator needs to know about a node before a change. */
 export interface NodeCondition {
@@ -61,6 +63,12 @@ export interface LoadResult {
 export type OperationsMethods = {
   readonly condition: MethodDefinition<'call', void, NodeCondition>;
   readonly metricLines: MethodDefinition<'call', ProcessShare, readonly FamilyLines[]>;
+  readonly examine: MethodDefinition<'call', void, readonly Finding[]>;
+  readonly voters: MethodDefinition<'call', void, readonly VoterRow[]>;
+  /** Takes the name of a member. */
+  readonly addVoter: MethodDefinition<'call', string, readonly VoterRow[]>;
+  /** Takes the address of a voter. */
+  readonly removeVoter: MethodDefinition<'call', string, readonly VoterRow[]>;
   /** Answers when the node begins to stop. */
   readonly drain: MethodDefinition<'call', DrainRequest, void>;
   readonly beginBackup: MethodDefinition<'call', string, readonly BackupFile[]>;
@@ -81,6 +89,10 @@ export const operationsContract: ServiceContract<OperationsMethods> = defineServ
   methods: {
     condition: call<void, NodeCondition>({ idempotent: true }),
     metricLines: call<ProcessShare, readonly FamilyLines[]>({ idempotent: true }),
+    examine: call<void, readonly Finding[]>({ idempotent: true }),
+    voters: call<void, readonly VoterRow[]>({ idempotent: true }),
+    addVoter: call<string, readonly VoterRow[]>(),
+    removeVoter: call<string, readonly VoterRow[]>(),
     drain: call<DrainRequest>(),
     beginBackup: call<string, readonly BackupFile[]>(),
     resumeWrites: call<string>(),
@@ -98,7 +110,8 @@ export interface OperationsCaller {
   invoke(service: string, method: string, input: unknown, options: OperationsTarget): Promise<unknown>;
 }
 
-interface OperationsTarget {
+/** The node that is called. */
+export interface OperationsTarget {
   readonly node: string;
   readonly timeoutMs: number;
 }

@@ -7,14 +7,16 @@ import type { OpenStorage } from '../environment.js';
 import { BackupSource } from './backup-source.js';
 import { drain, isNextToStop } from './drain.js';
 import { type NodeCondition, operationsContract, type OperationsMethods } from './operations-contract.js';
+import type { LazyRegistry } from '../registry/lazy-registry.js';
+import { NodeVoters } from './node-voters.js';
 
 /** What the service takes from its node. */
 export interface OperationsDeps {
   readonly node: ClusterNode;
   readonly parts: RunningParts;
   readonly storage: OpenStorage | undefined;
+  readonly registry: LazyRegistry;
   readonly roles: () => readonly RoleInfo[] | undefined;
-  readonly voters: () => readonly string[];
 }
 
 /** Registers the service behind `scalebus drain`, `backup`, `doctor` and `bench`. */
@@ -22,9 +24,14 @@ export function serveOperations(deps: OperationsDeps): void {
   const { node, parts, storage } = deps;
   const backups = new BackupSource(node.parts);
   if (storage !== undefined) node.parts.onStop('backups', () => backups.stop());
+  const voters = new NodeVoters(node, deps.registry);
   const handlers: ServiceHandlers<OperationsMethods> = {
     condition: () => readCondition(deps),
     metricLines: async (share) => (await import('../console/metrics-page.js')).readMetricLines(node.parts, share),
+    examine: async () => (await import('./examine-node.js')).examineNode(node, await readCondition(deps)),
+    voters: () => voters.list(),
+    addVoter: (name) => voters.add(name),
+    removeVoter: (address) => voters.remove(address),
     drain: (request, { signal }) => drain(node, request, signal),
     beginBackup: (id) => {
       if (storage?.pause === undefined) throw new ClusterError('not-found', `${node.name} has no data folder`);
@@ -43,7 +50,7 @@ export function serveOperations(deps: OperationsDeps): void {
   parts.rpc.register(operationsContract, handlers, { id: 'node' });
 }
 
-async function readCondition({ node, storage, roles, voters }: OperationsDeps): Promise<NodeCondition> {
+async function readCondition({ node, storage, roles, registry }: OperationsDeps): Promise<NodeCondition> {
   const placed = roles() ?? [];
   const isRunning = node.state === 'running';
   const streams = storage === undefined || !isRunning ? [] : await node.streams.list();
@@ -66,6 +73,6 @@ async function readCondition({ node, storage, roles, voters }: OperationsDeps): 
     slots,
     unsettled,
     isNextToStop: isNextToStop(node),
-    voters: voters(),
+    voters: registry.voters,
   };
 }

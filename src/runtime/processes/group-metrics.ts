@@ -1,11 +1,16 @@
 import type { ClusterNode } from '../cluster-node.js';
 import { mergeMetricLines, readMetricLines } from '../console/metrics-page.js';
 import { operate, operationsContract } from '../operations/operations-contract.js';
+import { textToBytes } from '../../core/text.js';
+import { ProcessMetrics } from '../nodejs/process-metrics.js';
 
 /** The metrics of all processes that share the HTTP port of this node, each with the label `process`. A process that does not answer is left out. */
-export async function readGroupMetrics({ name, rpc, parts }: ClusterNode): Promise<Uint8Array> {
+export async function readGroupMetrics(own: ClusterNode): Promise<Uint8Array> {
+  const { name, rpc, parts } = own;
   const all = rpc.instances(operationsContract.name);
   const group = all.find(({ node }) => node === name)?.tags['process.group'];
+  // The program keeps its metrics itself, or the node comes from a second copy of this package.
+  if (group === undefined && !(parts.metrics instanceof ProcessMetrics)) return textToBytes(own.metricsText());
   if (group === undefined) return mergeMetricLines(parts.clock, await readMetricLines(parts, { processes: 1 }));
   const members = all.filter(({ tags }) => tags['process.group'] === group);
   const answers = await Promise.allSettled(

@@ -4,9 +4,8 @@ import { resolveLinkOptions } from '../../cluster/link/link-options.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { waitMaxMs } from '../../core/limits.js';
-import type { VoterStatus } from '../../protocol/registry/answers.js';
 import { RegistryClient, type RegistryClientOptions } from '../../registry/client/registry-client.js';
-import { askStatus } from '../../registry/embedded/ask-status.js';
+import { askStatus, askVoters } from '../../registry/embedded/ask-status.js';
 import { EmbeddedBackend } from '../../registry/embedded/embedded-backend.js';
 import { dialOverLinks } from '../../registry/embedded/link-channel.js';
 import { noRegistryError } from '../../registry/embedded/voter-calls.js';
@@ -18,13 +17,11 @@ import { readProcessFacts } from '../nodejs/process-facts.js';
 import { resolveNodeOptions } from '../options/node-options.js';
 import type { RegistryOptions } from '../options/registry-options.js';
 import { createRegistryId } from './start-embedded.js';
+import type { Voters } from './lazy-registry.js';
 
 /** The embedded registry for a process that is no member, such as the command line. */
-export interface RegistryGuest {
+export interface RegistryGuest extends Voters {
   readonly registry: RegistryClient;
-  /** What each voter says about itself, by address. It needs no majority. */
-  voters(): Promise<ReadonlyMap<string, VoterStatus | ClusterError>>;
-  changeVoters(change: 'add' | 'remove', address: string): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -138,17 +135,4 @@ function describeGuest(): Pick<RegistryClientOptions, 'nodeName' | 'describe'> {
   const facts = readProcessFacts('');
   const nodeName = `${facts.hostName}-${facts.pid}`;
   return { nodeName, describe: () => ({ ...facts, node: nodeName, host: '', port: 0 }) };
-}
-
-/** The list of the voter with the longest log counts. */
-async function askVoters(links: VoterLinks, known: readonly string[]): ReturnType<RegistryGuest['voters']> {
-  const answers = new Map<string, VoterStatus | ClusterError>();
-  const ask = async (address: string): Promise<readonly [string, VoterStatus | ClusterError]> => {
-    const answer = answers.get(address) ?? (await askStatus(links, address));
-    answers.set(address, answer);
-    return [address, answer];
-  };
-  const statuses = (await Promise.all(known.map(ask))).flatMap(([, one]) => (one instanceof ClusterError ? [] : one));
-  const [newest] = statuses.toSorted((left, right) => right.index - left.index);
-  return new Map(await Promise.all((newest?.voters ?? known).toSorted().map(ask)));
 }

@@ -8,6 +8,14 @@ import { ignoringSink } from '../../spi/ignoring-sink.js';
 import { type Links, type StreamAcceptor, streamErrorCodes } from '../../spi/links.js';
 import type { SharedTable } from '../../spi/tables.js';
 import type { Registry, RegistryState } from '../../spi/registry.js';
+import type { VoterStatus } from '../../protocol/registry/answers.js';
+
+/** The voters of the embedded registry. */
+export interface Voters {
+  /** What each voter says about itself, by address. It needs no majority. */
+  voters(): Promise<ReadonlyMap<string, VoterStatus | ClusterError>>;
+  changeVoters(change: 'add' | 'remove', address: string): Promise<void>;
+}
 
 /** The registry of a running node. */
 export interface RunningRegistry {
@@ -16,6 +24,8 @@ export interface RunningRegistry {
   readonly accept: StreamAcceptor | undefined;
   /** The addresses of all voters, if this node is one. Otherwise none. */
   readonly voters: () => readonly string[];
+  /** A node with another back end has none. */
+  readonly admin: Voters | undefined;
   stop(): Promise<void>;
 }
 

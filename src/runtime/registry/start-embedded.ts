@@ -5,6 +5,7 @@ import type { Random } from '../../core/random.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { votersMax } from '../../protocol/raft/raft-entry.js';
 import type { VoterStatus } from '../../protocol/registry/answers.js';
+import { askVoters } from '../../registry/embedded/ask-status.js';
 import { EmbeddedBackend } from '../../registry/embedded/embedded-backend.js';
 import { acceptOverLink, dialOverLinks } from '../../registry/embedded/link-channel.js';
 import { RegistryServer } from '../../registry/embedded/registry-server.js';
@@ -16,6 +17,7 @@ import type { NodeStorage } from '../../spi/storage.js';
 import type { SharedTable } from '../../spi/tables.js';
 import { CounterMetrics, type CounterReading } from '../counter-metrics.js';
 import type { ResolvedNodeOptions } from '../options/node-options.js';
+import type { Voters } from './lazy-registry.js';
 
 /** What the embedded registry takes from its node. */
 export interface EmbeddedDeps {
@@ -33,6 +35,7 @@ export interface EmbeddedDeps {
 
 /** The embedded registry on a running node. */
 export interface RunningEmbedded extends RegistryProvider {
+  readonly admin: Voters;
   readonly accept: StreamAcceptor;
   /** See `RunningRegistry.voters`. */
   readonly voters: () => readonly string[];
@@ -70,9 +73,22 @@ export async function startEmbedded({ parts, options, storage, environment }: Em
   await server.start();
   const metrics = new CounterMetrics(environment, () => readMetrics(server));
   const voters = (): readonly string[] => server.status.voters;
+  const connect = ({ timeoutMs }: { readonly timeoutMs: number }): EmbeddedBackend =>
+    new EmbeddedBackend({ clock, dial: server.dial, voters, client: createId(), timeoutMs });
   return {
-    connect: ({ timeoutMs }) =>
-      new EmbeddedBackend({ clock, dial: server.dial, voters, client: createId(), timeoutMs }),
+    connect,
+    admin: {
+      voters: () => askVoters({ clock, dial: server.dial }, voters()),
+      changeVoters: async (change, address) => {
+        // A new voter first copies the whole log.
+        const backend = connect({ timeoutMs: 25_000 });
+        try {
+          await backend.changeVoters(change, address);
+        } finally {
+          await backend.close();
+        }
+      },
+    },
     accept: (incoming) => acceptOverLink(clock, incoming, (channel) => server.accept(channel)),
     voters: () => {
       const status = server.voter?.status;

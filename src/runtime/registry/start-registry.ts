@@ -41,7 +41,7 @@ export async function startRegistry(deps: RegistryDeps): Promise<RunningRegistry
       await embedded?.stop();
     }
   };
-  return { registry, accept: embedded?.accept, voters: () => embedded?.voters() ?? [], stop };
+  return { registry, accept: embedded?.accept, voters: () => embedded?.voters() ?? [], admin: embedded?.admin, stop };
 }
 
 function describeNode({ parts, options, environment }: RegistryDeps): OwnFacts {

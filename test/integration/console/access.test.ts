@@ -7,7 +7,7 @@ interface Schema {
   readonly type?: string;
 }
 interface Operation {
-  readonly parameters: readonly { name: string; required: boolean }[];
+  readonly parameters: readonly { name: string; required: boolean; schema: Schema }[];
   readonly requestBody?: {
     content: Record<string, { schema: { required?: string[]; properties: Record<string, Schema> } }>;
   };
@@ -31,7 +31,7 @@ describe('accounts and roles in the console', function access() {
       for (const { parameters, requestBody } of Object.values(operations)) {
         const query = parameters
           .filter(({ name, required }) => required || name === 'topic')
-          .map(({ name }) => `${name}=/a`);
+          .map(({ name, schema }) => `${name}=${schema.type === 'integer' ? 1 : '/a'}`);
         const address = `${path.slice('/api/'.length).replaceAll(/[{}]/g, '')}?${query.join('&')}`;
         const schema = requestBody?.content['application/json']?.schema;
         const body =

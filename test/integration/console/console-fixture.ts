@@ -47,6 +47,21 @@ export class Client {
     return text;
   }
 
+  /** The data of the first server-sent event. `cause` runs until it has come. */
+  async first(path: string, body?: unknown, cause?: () => unknown): Promise<{ name: string; data: unknown }> {
+    const response = await this.send(path, body);
+    assert.equal(response.status, 200, path);
+    const timer = setInterval(() => void cause?.(), 20).unref();
+    let text = '';
+    for await (const part of response.body?.pipeThrough(new TextDecoderStream()) ?? []) {
+      text += part;
+      if (/^data: .*\n/m.test(text)) break;
+    }
+    clearInterval(timer);
+    const [, name = '', data = ''] = /^event: (.*)\ndata: (.*)/m.exec(text) ?? [];
+    return { name, data: JSON.parse(data) };
+  }
+
   async json<T>(path: string, body?: unknown): Promise<T> {
     return JSON.parse(await this.text(path, body)) as T;
   }
@@ -63,12 +78,17 @@ export class Consoles {
     return path;
   }
 
-  /** The node joins the first one. */
-  async start(options: NodeOptions = {}, own: ConsoleOptions = {}): Promise<{ node: ClusterNode; client: Client }> {
+  /** A node without a console. It joins the first one. */
+  async startNode(options: NodeOptions = {}): Promise<ClusterNode> {
     const seeds = this.#nodes.slice(0, 1).map(({ address }) => address);
     const node = createNode({ name: `n${this.#nodes.length}`, port: 0, seeds, logger: false, ...options });
     this.#nodes.push(node);
     await node.start();
+    return node;
+  }
+
+  async start(options: NodeOptions = {}, own: ConsoleOptions = {}): Promise<{ node: ClusterNode; client: Client }> {
+    const node = await this.startNode(options);
     const opened = createConsole(node, { listen: '127.0.0.1:0', ...own });
     await opened.start();
     return { node, client: new Client(opened.url) };

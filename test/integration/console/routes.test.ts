@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import mqtt from 'mqtt';
 import type { Receivers } from '../../../src/console/explain-receivers.js';
+import type { Rows } from '../../../src/console/routes/route-parts.js';
 import { createConsole, createMqttBroker } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
 import { Consoles, key } from './console-fixture.js';
@@ -154,6 +157,9 @@ describe('the addresses of the console', function routes() {
     assert.deepEqual((await ben.text('devices')).match(/pump\/\w+/g), ['pump/north']);
     assert.deepEqual((await anna.text('devices?label=site=south')).match(/pump\/\w+/g), ['pump/south']);
     assert.equal(await ben.status('devices/put', { device: 'pump/north', entry: { parent: 'pump/south' } }), 403);
+    const all = await ben.text('devices/command-all', { product: '*', name: 'stop' });
+    assert.deepEqual(all.match(/"device":"[^"]*/g), ['"device":"pump/north']);
+    assert.equal(await ben.status('devices/history?device=pump/north&stream=other'), 403);
     assert.equal(await ben.status('devices/read?device=pump/south'), 403);
     assert.equal(await ben.status('devices/command', { device: 'pump/south', name: 'stop' }), 403);
     assert.match(
@@ -161,6 +167,51 @@ describe('the addresses of the console', function routes() {
       /"kept"/,
     );
     assert.match(await ben.text('devices/history?device=pump/north'), /"hint"/);
+  });
+
+  it('gives each session and each retained message once, in pages', async () => {
+    const { node, client } = await consoles.start();
+    const broker = createMqttBroker(node, { listen: '127.0.0.1:0' });
+    await broker.start();
+    const ids = Array.from({ length: 520 }, (_, index) => `c${index}`).toSorted();
+    for (const clientId of ids) {
+      const clean = clientId.endsWith('7');
+      const one = await mqtt.connectAsync(broker.urls[0] ?? '', { clientId, clean, reconnectPeriod: 0 });
+      await one.publishAsync(clientId, 'x', { retain: true, qos: 1 });
+      if (!clean) await one.endAsync(true);
+    }
+    for (const [path, field] of Object.entries({ clients: 'clientId', retained: 'topic' })) {
+      const seen: string[] = [];
+      for (let hasMore = true; hasMore;) {
+        const page = await client.json<Rows<Record<string, string>>>(`${path}?limit=23&after=${seen.at(-1) ?? ''}`);
+        seen.push(...page.rows.map((row) => row[field] ?? ''));
+        hasMore = page.hasMore;
+      }
+      assert.deepEqual(seen.toSorted(), ids);
+    }
+  });
+
+  it('finds a rare event among many in a tap', async () => {
+    const { node, client } = await consoles.start();
+    const { data } = await client.first('live?topic=/a&limit=1&search=rare', undefined, () => {
+      for (const value of ['usual', 'usual', 'rare']) node.bus.publish('/a', value);
+    });
+    assert.match(JSON.stringify(data), /"value":"rare"/);
+  });
+
+  it('takes no address and no path where the command line would', async () => {
+    const { node, client } = await consoles.start({ registry: true, data: consoles.folder() });
+    const address = new URL(client.url).host;
+    assert.equal(await client.status('registry/voters/add', { node: address }), 404);
+    assert.equal(await client.status('registry/voters/remove', { address }), 404);
+    assert.equal(await client.status('bench', { kind: 'calls', to: address }), 404);
+    assert.equal(await client.status('drain', { node: '' }), 404);
+    const file = join(consoles.folder(), 'name.txt');
+    writeFileSync(file, 'properties: { hidden: number }');
+    for (const text of [`name: !file ${file}`, `properties: { a: { type: number, unit: !file ${file} } }`, '']) {
+      assert.doesNotMatch(await (await client.send('products/check', { name: file, text })).text(), /hidden/);
+    }
+    assert.equal(node.state, 'running');
   });
 
   it('shows the text of a rule and what it does only to those who manage rules', async () => {

@@ -1,0 +1,31 @@
+import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { askEach, type ConsoleNode, type NodeAnswers } from '../console-node.js';
+import type { NodeSchemas } from './node-schemas.js';
+
+const periodMs = 1000;
+
+/** Asks all nodes for their schemas, at most once a second. Requests wait for the next round together, so none gets an old answer. */
+export class SchemaRounds {
+  readonly #node: ConsoleNode;
+  readonly #clock: Clock;
+  #nextAt: MonotonicMs;
+  #next: Promise<NodeAnswers<NodeSchemas>> | undefined;
+
+  constructor(node: ConsoleNode, clock: Clock) {
+    this.#node = node;
+    this.#clock = clock;
+    this.#nextAt = clock.now();
+  }
+
+  read(): Promise<NodeAnswers<NodeSchemas>> {
+    this.#next ??= this.#ask();
+    return this.#next;
+  }
+
+  async #ask(): Promise<NodeAnswers<NodeSchemas>> {
+    await new Promise<void>((resolve) => void this.#clock.setTimer(this.#nextAt, resolve));
+    this.#next = undefined;
+    this.#nextAt = after(this.#clock.now(), periodMs);
+    return askEach(this.#node, 'scalebus.node/schemas', undefined, {});
+  }
+}

@@ -1,0 +1,163 @@
+import assert from 'node:assert/strict';
+import { Ajv2020 } from 'ajv/dist/2020.js';
+import mqtt from 'mqtt';
+import { call, type ClusterNode, createMqttBroker, defineService } from '../../../src/index.js';
+import { eventually } from '../process-fixture.js';
+import { type Client, Consoles } from './console-fixture.js';
+
+interface Operation {
+  readonly responses: { readonly 200: { readonly content: Record<string, { readonly schema: object }> } };
+}
+
+const rule = 'kind: rule\nname: warm\nnodes: [n0]\nfrom: /heat/{room}\neach: room\nalarm:\n  raise: value > 40\n';
+
+/** Real answers must have no field that the document lacks. */
+function closeObjects(_key: string, value: { type?: unknown } | null): unknown {
+  return value?.type === 'object' ? { additionalProperties: false, ...value } : value;
+}
+
+describe('the OpenAPI document', function document() {
+  this.timeout(180_000);
+  const consoles = new Consoles();
+  const ajv = new Ajv2020({ strict: false, allErrors: true });
+  const asked = new Set<string>();
+  const faults: string[] = [];
+  let paths: Record<string, Record<string, Operation>>;
+  let node: ClusterNode;
+  let client: Client;
+  after(() => consoles.stop());
+
+  /** A parameter of the path gets its own name as its value. `expected` keeps an empty list from passing. */
+  async function check(address: string, body?: object, expected = /./, cause?: () => unknown): Promise<void> {
+    const [path, plain] = [`/api/${address.split('?')[0]}`, address.replaceAll(/[{}]/g, '')];
+    const content = paths[path]?.[body === undefined ? 'get' : 'post']?.responses[200].content ?? {};
+    const [type, { schema }] = Object.entries(content)[0] ?? assert.fail(`${path} is not described`);
+    const answer =
+      type === 'application/json' ? await client.json(plain, body) : (await client.first(plain, body, cause)).data;
+    const text = JSON.stringify(answer);
+    assert.match(text, expected, `${path}: ${text}`);
+    if (!ajv.validate(JSON.parse(JSON.stringify(schema).replaceAll('"#/', '"api#/')), answer)) {
+      faults.push(`${path}: ${JSON.stringify(ajv.errors)}`);
+    }
+    asked.add(path);
+  }
+
+  const until = (path: string, text: string): Promise<unknown> =>
+    eventually(`${path} has ${text}`, async () => (await (await client.send(path)).text()).includes(text));
+
+  async function checkBus(): Promise<void> {
+    node.bus.respond('/ask', () => 1);
+    node.bus.subscribe('/a', () => undefined);
+    node.rpc.register(defineService('service', { version: '1.0.0', methods: { method: call<unknown, number>() } }), {
+      method: () => 7,
+    });
+    for (const path of ['publish', 'request', 'request-all']) await check(path, { topic: '/ask', value: 1 });
+    await check('services/{service}/{method}', {});
+    await check('live?topic=/a', undefined, /"n0"/, () => node.bus.publish('/a', 1));
+    await node.objects.define('type', { state: { count: 0 }, methods: { method: ({ state }) => (state.count += 1) } });
+    await check('objects/{type}/{method}', { key: 'a' });
+    for (const path of ['objects', 'objects/{type}?key=a', 'explain?topic=/a', 'receivers?topic=/a']) await check(path);
+  }
+
+  async function checkResources(): Promise<void> {
+    const bridge = `kind: bridge\nname: hook\nnodes: [n0]\nserver: ${client.url}livez\nforwards: [{ from: /a }]`;
+    for (const path of ['check', 'diff', 'apply']) await check(`rules/${path}`, { text: rule }, /warm/);
+    await check('rules/check', { text: 'name: a' }, /expected/);
+    await check('rules/try', { text: rule, events: [{ topic: '/heat/a', value: 50 }] }, /"event"/);
+    for (const path of ['diff', 'apply']) await check(`resources/${path}`, { text: bridge }, /hook/);
+    await until('rules', 'warm');
+    await check('rules/live?name=warm', undefined, /warm/, () => node.bus.publish('/heat/a', 50));
+    await until('alarms', 'warm');
+    for (const path of [
+      'alarms',
+      'rules',
+      'rules/info?name=warm&key=a',
+      'resources',
+      'resources/status',
+      'resources/history',
+    ]) {
+      await check(path, undefined, /warm/);
+    }
+    for (const path of ['acknowledge', 'clear']) {
+      await check(`alarms/${path}`, { rule: 'warm', key: 'a', note: 'seen' });
+    }
+    await check('rules/pause', { name: 'warm', paused: true });
+    await until('bridges', 'livez');
+    for (const path of ['bridges', 'bridges/info?name=hook']) await check(path);
+    for (const path of ['pause', 'resume', 'replay']) await check(`bridges/${path}`, { name: 'hook' });
+    await check('resources/delete', { ids: ['rule/warm'] });
+    await check('resources/rollback', {});
+    await check('registry/put', { path: '/tariff', value: 'night' });
+    await check('registry', undefined, /night/);
+    await check('registry/live?afterRevision=1', undefined, /^(?!.*\/resources)/);
+    await check('registry/delete', { path: '/tariff' });
+  }
+
+  async function checkDevices(): Promise<void> {
+    const broker = createMqttBroker(node, { listen: '127.0.0.1:0', devices: true });
+    await broker.start();
+    await check('streams/{stream}/define', { definition: { topics: ['/device/**'] } });
+    const device = 'room/r1';
+    await check('devices/put', { device, entry: { labels: { site: 'north' } } });
+    const connection = await mqtt.connectAsync(broker.urls[0] ?? '', { clientId: 'r1', reconnectPeriod: 0 });
+    await connection.publishAsync('room/r1/report', '{"heat":1}', { qos: 1 });
+    await connection.publishAsync('door/r1', 'open', { qos: 1, retain: true });
+    await until(`devices/history?device=${device}`, 'heat');
+    for (const path of ['get', 'read', 'log', 'history', 'count']) await check(`devices/${path}?device=${device}`);
+    for (const path of ['devices', 'devices/live', 'clients', 'retained']) await check(path, undefined, /r1/);
+    await check('devices/kick', { device });
+    await until('devices', 'offline');
+    await check('devices/command', { device, name: 'stop', ifOffline: 'keep' });
+    await check('devices/command-all', { product: 'room', name: 'stop' }, /r1/);
+    await check('devices/remove', { device });
+    for (const path of ['kick', 'end-session']) await check(`clients/${path}`, { clientId: 'r1' });
+    await check('retained/remove', { filter: '#' });
+    await check('clients/deny', { by: 'client', value: 'r1' });
+    await check('clients/denied', undefined, /r1/);
+    await check('clients/allow', { by: 'client', value: 'r1' });
+    await check('profiles', undefined, /tasmota/);
+    await check('products/check', { name: 'boiler', text: 'properties: { heat: number }' }, /boiler.*heat/);
+  }
+
+  async function checkStreams(): Promise<void> {
+    await check('streams/{stream}/append', { value: 1 });
+    for await (const first of (await node.streams.open('stream')).consumer('mail')) {
+      await first.done();
+      break;
+    }
+    await check('streams/{stream}/reset', { consumer: 'mail', from: 'start' });
+    for (const path of ['streams', 'streams/{stream}', 'streams/{stream}/events']) {
+      await check(path, undefined, /device/);
+    }
+    await check('streams/{stream}/remove', {});
+  }
+
+  async function checkNodes(): Promise<void> {
+    const other = await consoles.startNode({ data: consoles.folder() });
+    await eventually('both know each other', () =>
+      [node, other].every(({ rpc }) => rpc.instances('scalebus.operations').length === 2),
+    );
+    await check('bench', { kind: 'events', to: 'n1', durationMs: 20, inFlight: 2 });
+    await check('registry/voters/add', { node: 'n1' }, /"n1"/);
+    for (const path of ['overview', 'members', 'stats', 'services', 'doctor', 'audit', 'registry/voters']) {
+      await check(path, undefined, /n1/);
+    }
+    await check('asyncapi.json');
+    await check('registry/voters/remove', { address: other.address }, /^(?!.*"n1")/);
+    await check('drain', { node: 'n1' });
+    await eventually('the node stops', () => other.state === 'stopped');
+  }
+
+  it('describes a real answer of every address', async () => {
+    ({ node, client } = await consoles.start({ registry: true, data: consoles.folder() }));
+    const whole = JSON.parse(await client.text('openapi.json'), closeObjects) as {
+      paths: typeof paths;
+      components: object;
+    };
+    paths = whole.paths;
+    ajv.addSchema({ components: whole.components }, 'api');
+    for (const step of [checkBus, checkResources, checkDevices, checkStreams, checkNodes]) await step();
+    assert.deepEqual(faults, []);
+    assert.deepEqual([...asked].toSorted(), Object.keys(paths).toSorted());
+  });
+});

@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createProgram } from '../../../src/cli/commands.js';
+import { type AuditEntry, createMqttBroker } from '../../../src/index.js';
+import { auditOf } from '../../../src/runtime/console/node-audit.js';
+import { KeptTerminal } from '../../cli/cli-fixture.js';
+import { eventually } from '../process-fixture.js';
+import { Consoles } from './console-fixture.js';
+
+describe('the audit log and the command line', function audit() {
+  this.timeout(120_000);
+  const consoles = new Consoles();
+  afterEach(() => consoles.stop());
+
+  it('has each change once, also from a node without a console, and no value or password', async () => {
+    const { node, client } = await consoles.start({ registry: true, data: consoles.folder() });
+    await createMqttBroker(node, { listen: '127.0.0.1:0', devices: true }).start();
+    const plain = await consoles.startNode({ data: consoles.folder() });
+    await eventually('the services are known', () =>
+      ['devices', 'mqtt', 'resources'].every((name) => plain.rpc.instances(`scalebus.${name}`).length > 0),
+    );
+    const file = join(consoles.folder(), 'people.yaml');
+    writeFileSync(file, 'kind: account\nname: ben\nkey: a private key of some length');
+    const run = (...words: string[]): Promise<number> =>
+      createProgram(new KeptTerminal()).run([...words, '--node', plain.address]);
+    await run('apply', '-f', file);
+    const commands = {
+      'device put pump/1 --secret password=private': 'devices/put pump/1: done',
+      'device ls': undefined,
+      'pub /a private': undefined,
+      'device command pump/* stop private': 'devices/command-all {"product":"pump","labels":{}} stop: done',
+      'registry put /a private': 'registry/put /a: done',
+      'registry put /a private --if-revision 0': 'registry/put /a: conflict',
+      'stream define log': 'streams/log/define : done',
+      'stream append log private': 'streams/log/append : done',
+      'client deny c1': 'clients/deny client c1: done',
+      'retained rm a/#': 'retained/remove a/#: done',
+      'retained rm a/#/b': 'retained/remove a/#/b: invalid-topic',
+      'rule pause none': 'rules/pause none paused: not-found',
+    };
+    for (const command of Object.keys(commands)) await run(...command.split(' '));
+    await client.text('devices/remove', { device: 'pump/1' });
+    const [own, ...rows] = (await client.json<{ rows: AuditEntry[] }>('audit')).rows;
+    assert.deepEqual([own?.node, own?.user, own?.action], ['n0', 'local', 'devices/remove']);
+    const [applied = '', ...lines] = rows
+      .map(({ action, subject, result }) => `${action} ${subject}: ${result}`)
+      .toReversed();
+    assert.match(applied, /^resources\/apply revision \d+: created account\/ben: done$/);
+    assert.deepEqual(lines, Object.values(commands).filter(Boolean));
+    for (const row of rows) assert.match(`${row.node} ${row.from} ${row.user}`, /^n1 127\.0\.0\.1 .*guest/);
+
+    await run('drain', 'n1', '--force');
+    assert.deepEqual(
+      auditOf(plain)
+        .read('drain', 9)
+        .map(({ subject, result }) => [subject, result]),
+      [['n1', 'done']],
+    );
+  });
+});
