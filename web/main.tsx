@@ -4,6 +4,7 @@ import { post, refresh, useApi } from './data/api.js';
 import { Brand, Shell } from './shell.js';
 import { Notice } from './ui/basics.js';
 import { onSubmit, useWork } from './ui/forms.js';
+import { restoreTheme } from './ui/theme.js';
 
 function App(): VNode {
   const { data: session, error } = useApi<SessionInfo | null>('session', 4000);
@@ -44,5 +45,5 @@ function Login(): VNode {
   );
 }
 
-document.documentElement.style.colorScheme = localStorage.getItem('scalebus-theme') ?? '';
+restoreTheme();
 render(<App />, document.body);

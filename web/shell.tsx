@@ -8,12 +8,13 @@ import { linkTo, viewName } from './data/place.js';
 import { Notice, Text } from './ui/basics.js';
 import { useWork } from './ui/forms.js';
 import { type View, views } from './view-list.js';
+import { switchTheme } from './ui/theme.js';
 
 /** The navigation with the chosen view. */
 export function Shell({ session }: { session: SessionInfo }): VNode {
   const [place, setPlace] = useState(location.hash);
   const heading = useRef<HTMLHeadingElement>(null);
-  const cluster = useCluster(session.view.includes('cluster'));
+  const cluster = useCluster(session);
   const allowed = views.filter(({ area }) => (area === undefined ? session.maySubscribe : session.view.includes(area)));
   const view = allowed.find(({ name }) => name === viewName() || viewName() === '');
   const title = view?.title ?? 'Not available';
@@ -145,12 +146,4 @@ function Navigation({
       </div>
     </header>
   );
-}
-
-/** Changes between the theme of the system and the other one. */
-function switchTheme(): void {
-  const { style } = document.documentElement;
-  const other = matchMedia('(prefers-color-scheme: dark)').matches ? 'light' : 'dark';
-  style.colorScheme = style.colorScheme === other ? '' : other;
-  localStorage.setItem('scalebus-theme', style.colorScheme);
 }

@@ -199,7 +199,7 @@ export const views: readonly View[] = [
     name: 'audit',
     title: 'Audit log',
     area: 'audit',
-    about: 'Who has changed what through a console.',
+    about: 'Who has changed what in a console or on the command line.',
     icon: 'M12 3l8 3v6c0 5-4 8-8 9-4-1-8-4-8-9V6zM9 12l2 2 4-4',
     Content: Audit,
   },

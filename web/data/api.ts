@@ -95,7 +95,7 @@ export interface Loaded<T> {
   readonly error?: string;
 }
 
-/** Reads an address again and again. A slow answer makes the pause longer. With 0 it reads only after changes. */
+/** Reads an address again and again. A slow answer makes the pause longer. With 0 it reads only after changes and errors. */
 export function useApi<T>(path: string | undefined, everyMs = 3000): Loaded<T> {
   const [state, setState] = useState<Loaded<T> & { readonly path?: string }>({});
   const newest = useRef(0);
@@ -112,9 +112,8 @@ export function useApi<T>(path: string | undefined, everyMs = 3000): Loaded<T> {
       );
       if (own !== newest.current || reading.signal.aborted) return;
       setState((before) => ({ path, data: before.path === path ? before.data : undefined, ...result }));
-      if (everyMs > 0) {
-        timer = window.setTimeout(read, pauseAfter('error' in result ? 0 : performance.now() - startMs, everyMs));
-      }
+      if ('error' in result) timer = window.setTimeout(read, everyMs || 10_000);
+      else if (everyMs > 0) timer = window.setTimeout(read, pauseAfter(performance.now() - startMs, everyMs));
     };
     const read = (): void => void load();
     readers.set(read, path);

@@ -4,6 +4,7 @@ import type { ClusterSampleData, SampledNode } from '../../src/console/cluster-s
 import type { NodeSummary } from '../../src/spi/node-summary.js';
 import { type Loaded, useApi } from './api.js';
 import { bytesToText, sumOf } from './format.js';
+import { useModuleProblems } from './module-problems.js';
 
 /** A value at a time. */
 export type Point = readonly [atMs: number, value: number];
@@ -47,8 +48,9 @@ export const slowBytes: number = 1024 * 1024;
 const historyMs = 300_000;
 
 /** Follows the overview. The page keeps the history, so the nodes keep none. */
-export function useCluster(isAllowed: boolean): Loaded<Cluster> {
-  const loaded = useApi<ClusterSampleData>(isAllowed ? 'overview' : undefined, 900);
+export function useCluster(session: SessionInfo): Loaded<Cluster> {
+  const loaded = useApi<ClusterSampleData>(session.view.includes('cluster') ? 'overview' : undefined, 900);
+  const others = useModuleProblems(session);
   const recent = useRef<readonly Cluster[]>([]);
   const data = useMemo(() => {
     if (loaded.data === undefined) return undefined;
@@ -56,7 +58,10 @@ export function useCluster(isAllowed: boolean): Loaded<Cluster> {
     recent.current = [...recent.current.slice(-4), next];
     return next;
   }, [loaded.data]);
-  return { ...loaded, data };
+  const problems = [...(data?.problems ?? []), ...others].toSorted((left, right) =>
+    left.tone.localeCompare(right.tone),
+  );
+  return { ...loaded, data: data && { ...data, problems } };
 }
 
 function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], last: Cluster | undefined): Cluster {
@@ -67,7 +72,7 @@ function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], l
   const add = (points: readonly Point[] | undefined, value: number): readonly Point[] =>
     points === undefined || !hasRates
       ? (points ?? [])
-      : [...points.filter(([ms]) => atMs - ms < historyMs), [atMs, value]];
+      : [...points.filter(([ms]) => atMs - ms < historyMs), [atMs, Math.round(10 * value) / 10]];
   return {
     ...sample,
     rate,
@@ -84,8 +89,18 @@ function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], l
         .filter(({ status }) => status === 'failed')
         .map(({ name }): Problem => ({ tone: 'bad', text: `${name} has failed and is no longer a member.` })),
       ...nodes.flatMap((node) => findProblems(node, sample.by, rate(node, lostOf) ?? 0)),
-    ].toSorted((left, right) => left.tone.localeCompare(right.tone)),
+      ...findRegistryProblems(nodes),
+    ],
   };
+}
+
+function findRegistryProblems(nodes: readonly SampledNode[]): readonly Problem[] {
+  const voters = nodes.flatMap(({ stats }) => metricOf(stats, 'registry_leader') ?? []);
+  // A node that is yet to answer may be the leader.
+  const isKnown = nodes.every(({ stats, error }) => (stats ?? error) !== undefined);
+  return isKnown && voters.length > 0 && !voters.includes(1)
+    ? [{ tone: 'bad', text: 'No voter of the registry leads.', view: 'registry' }]
+    : [];
 }
 
 function createRate(earlier: readonly SampledNode[]): Cluster['rate'] {

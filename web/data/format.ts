@@ -1,10 +1,16 @@
 const plain = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+const exact = new Intl.NumberFormat('en', { maximumSignificantDigits: 7 });
 const small = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 });
 
 /** A number for people. */
 export function numberToText(value: number | undefined): string {
   if (value === undefined) return '–';
   return (Math.abs(value) < 1 ? small : plain).format(value);
+}
+
+/** A measured value. One decimal would hide the changes of a voltage or a position. */
+export function readingToText(value: number | undefined): string {
+  return value === undefined ? '–' : (Math.abs(value) < 1e6 ? exact : plain).format(value);
 }
 
 /** Events a second. */

@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { follow, messageOf, useVisible } from './api.js';
+import { follow, messageOf, useVisible, withQuery } from './api.js';
 
 /** An event as the console sends it. `id` counts the events of this page. */
 export interface LiveEvent {
@@ -23,11 +23,11 @@ const eventsMax = 200;
 let lastId = 0;
 
 /** The newest events of some patterns. They stay during a pause, and a lost connection is opened again. */
-export function useLiveEvents(patterns: readonly string[], isWanted: boolean): Feed {
+export function useLiveEvents(patterns: readonly string[], isWanted: boolean, search = ''): Feed {
   const [feed, setFeed] = useState<Feed>({ events: [], leftOut: 0, state: 'connecting' });
   const [attempt, setAttempt] = useState(0);
   const isOn = useVisible() && isWanted;
-  const path = `live?limit=${eventsMax}&${new URLSearchParams(patterns.map((one) => ['topic', one])).toString()}`;
+  const path = `${withQuery('live', { limit: eventsMax, search })}&${new URLSearchParams(patterns.map((one) => ['topic', one])).toString()}`;
   useEffect(() => {
     if (!isOn) return undefined;
     const abort = new AbortController();

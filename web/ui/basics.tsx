@@ -27,10 +27,11 @@ export function Link({ of, href }: { of: string; href: string }): VNode {
   );
 }
 
-/** Any value as one line, which opens if it is long. */
-export function Value({ of }: { of: unknown }): VNode {
+/** Any value as one line, which opens if it is long. With `isText`, a text has no quotes. */
+export function Value({ of, isText = false }: { of: unknown; isText?: boolean }): VNode {
   const [isOpen, setOpen] = useState(false);
-  const line = of === undefined ? '' : JSON.stringify(of);
+  const write = (indent: number): string => (isText ? String(of) : JSON.stringify(of, undefined, indent));
+  const line = of === undefined ? '' : write(0);
   if (line.length <= 60) return <Code of={line} />;
   // The report of a device begins with what its topic says already.
   const isReport = typeof of === 'object' && of !== null && 'device' in of && 'properties' in of;
@@ -39,13 +40,13 @@ export function Value({ of }: { of: unknown }): VNode {
       <summary>
         <Code of={isReport ? `… ${JSON.stringify(of.properties)}` : line} />
       </summary>
-      {isOpen && <pre>{toVisible(JSON.stringify(of, undefined, 2), 20_000)}</pre>}
+      {isOpen && <pre>{toVisible(write(2), 20_000)}</pre>}
     </details>
   );
 }
 
 const tones: Readonly<Record<string, RegExp>> = {
-  good: /^(alive|online|connected|ready|done|yes|leader|active|running|up|available|out|created)$/,
+  good: /^(ok|alive|online|connected|ready|done|yes|leader|active|running|up|available|out|created)$/,
   warn: /^(suspect|silent|maybe|paused|starting|connecting|recovering|backup|slow|minor|warning|retried|changed|unreadable)$/,
   bad: /^(failed|no answer|missing|down|away|unreachable|critical|major|unauthorized|refused|deleted|disabled)$/,
 };
@@ -88,7 +89,7 @@ export function Card({
     <section class="card">
       <header>
         <div>
-          <h2>
+          <h2 tabIndex={-1}>
             <Text of={title} />
           </h2>
           {note !== undefined && <p>{note}</p>}

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Point } from '../data/cluster.js';
-import { numberToText, timeToText, toVisible } from '../data/format.js';
+import { readingToText, timeToText, toVisible } from '../data/format.js';
 import { Card } from './basics.js';
 import { Table } from './table.js';
 
@@ -34,7 +34,7 @@ export function Chart(props: ChartProps): VNode {
             rows={points.toReversed()}
             columns={[
               ['Time', ([ms]) => timeToText(ms)],
-              ['Value', ([, value]) => value, 'right'],
+              ['Value', ([, value]) => readingToText(value), 'right'],
             ]}
           />
         ) : (
@@ -52,12 +52,14 @@ function Line({ title, points, isFromZero = false }: ChartProps): VNode {
   const [low = 0, high = 1, first = 0, last = 1] = [ticks[0], ticks.at(-1), points[0]?.[0], points.at(-1)?.[0]];
   const toX = (ms: number): number => (100 * (ms - first)) / (last - first || 1);
   const toY = (value: number): number => (100 * (high - value)) / (high - low);
-  const path = points.map(([ms, value]) => `${toX(ms).toFixed(2)} ${toY(value).toFixed(2)}`).join('L');
+  const toPath = (run: readonly Point[]): string =>
+    run.map(([ms, value]) => `${toX(ms).toFixed(2)} ${toY(value).toFixed(2)}`).join('L');
+  const runs = splitAtGaps(points);
   const near = pointer === undefined ? undefined : points.find(([ms]) => toX(ms) >= pointer);
   return (
     <svg
       role="img"
-      aria-label={`${toVisible(title)}: last value ${numberToText(values.at(-1))}`}
+      aria-label={`${toVisible(title)}: last value ${readingToText(values.at(-1))}`}
       onPointerLeave={() => setPointer(undefined)}
       onPointerMove={({ clientX, currentTarget }) =>
         setPointer((100 * (clientX - currentTarget.getBoundingClientRect().left)) / currentTarget.clientWidth)
@@ -72,8 +74,8 @@ function Line({ title, points, isFromZero = false }: ChartProps): VNode {
         </g>
       ))}
       <svg viewBox="0 0 100 100" preserveAspectRatio="none">
-        <path class="area" d={`M0 100L${path}V100Z`} />
-        <path class="line" d={`M${path}`} />
+        <path class="area" d={runs.map((run) => `M${toPath(run)}V100H${toX(run[0]?.[0] ?? 0).toFixed(2)}Z`).join('')} />
+        <path class="line" d={runs.map((run) => `M${toPath(run)}h0`).join('')} />
       </svg>
       <text y="100%" dy="20">
         {timeToText(first)}
@@ -85,12 +87,20 @@ function Line({ title, points, isFromZero = false }: ChartProps): VNode {
         <>
           <circle cx={`${toX(near[0])}%`} cy={`${toY(near[1])}%`} r="4" />
           <text class="reading" x="50%" y="100%" dy="20" text-anchor="middle">
-            {numberToText(near[1])} at {timeToText(near[0])}
+            {readingToText(near[1])} at {timeToText(near[0])}
           </text>
         </>
       )}
     </svg>
   );
+}
+
+/** A line across a time without values would invent them. */
+function splitAtGaps(points: readonly Point[]): readonly (readonly Point[])[] {
+  const steps = points.map(([ms], index) => ms - (points[index - 1]?.[0] ?? ms));
+  const usualMs = steps.toSorted((left, right) => left - right)[steps.length >> 1] ?? 0;
+  const starts = steps.flatMap((ms, index) => (index === 0 || ms > 5 * usualMs ? index : []));
+  return starts.map((start, index) => points.slice(start, starts[index + 1]));
 }
 
 /** Round values from below `low` to above `high`. */

@@ -3,6 +3,7 @@ import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { messageOf, refresh } from '../data/api.js';
 import { linkWith, parameter } from '../data/place.js';
 import { Notice, Text } from './basics.js';
+import { toVisible } from '../data/format.js';
 
 /** An input of a form. */
 export interface FieldProps {
@@ -63,7 +64,7 @@ export function onSubmit(
 }
 
 function applyFilter(values: FormValues): void {
-  location.hash = linkWith({ ...values, after: '' });
+  location.hash = linkWith({ ...values, after: '', afterTopic: '' });
   refresh();
 }
 
@@ -123,9 +124,11 @@ export function Dialog({
   useLayoutEffect(() => dialog.current?.showModal(), []);
   const submit = (values: FormValues): void =>
     start(async () => {
+      const place = location.hash;
       await run(values);
       dialog.current?.close();
-      refresh();
+      // Another view reads its own data, and what this one has shown may be gone.
+      if (location.hash === place) refresh();
     });
   return (
     <dialog ref={dialog} onClose={onClose} aria-label={label}>
@@ -155,9 +158,23 @@ export function Dialog({
 /** A button that opens a `Dialog`. The dialog keeps what the user saw at the click, also if newer data arrive. */
 export function Action(props: ActionProps): VNode {
   const [asked, setAsked] = useState<ActionProps>();
+  const button = useRef<HTMLButtonElement>(null);
+  useLayoutEffect(() => {
+    const own = button.current;
+    // A change often removes its button. The keyboard then stays in this card.
+    return () => {
+      if (own === document.activeElement) own?.closest('section')?.querySelector('h2')?.focus({ preventScroll: true });
+    };
+  }, []);
   return (
     <>
-      <button type="button" aria-haspopup="dialog" onClick={() => setAsked(props)}>
+      <button
+        type="button"
+        ref={button}
+        aria-haspopup="dialog"
+        title={toVisible(props.question)}
+        onClick={() => setAsked(props)}
+      >
         {props.label}
       </button>
       {asked !== undefined && <Dialog {...asked} onClose={() => setAsked(undefined)} />}

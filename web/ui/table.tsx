@@ -53,18 +53,18 @@ function toCell(value: ComponentChildren): ComponentChildren {
   return typeof value === 'number' ? numberToText(value) : value;
 }
 
-/** Leads through a list by the parameter `after`. */
-export function Pages({ next }: { next: string | undefined }): VNode | null {
-  if (next === undefined && parameter('after') === '') return null;
+/** Leads through a list by a parameter of the address. */
+export function Pages({ next, by = 'after' }: { next: string | undefined; by?: string }): VNode | null {
+  if (next === undefined && parameter(by) === '') return null;
   return (
     <footer class="row">
-      {parameter('after') !== '' && (
-        <a class="button" href={linkWith({ after: '' })}>
+      {parameter(by) !== '' && (
+        <a class="button" href={linkWith({ [by]: '' })}>
           First page
         </a>
       )}
       {next !== undefined && (
-        <a class="button" href={linkWith({ after: next })}>
+        <a class="button" href={linkWith({ [by]: next })}>
           Next page
         </a>
       )}

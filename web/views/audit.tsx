@@ -9,7 +9,7 @@ import { Badge, Card, Code, Missing, Show } from '../ui/basics.js';
 import { Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
-/** The newest changes and logins at all consoles. */
+/** The newest changes and logins at all nodes. */
 export function Audit(): VNode {
   const loaded = useApi<Rows<AuditEntry> & { missing: readonly MissingNode[] }>(
     withQuery('audit', { search: parameter('search') }),
@@ -19,7 +19,7 @@ export function Audit(): VNode {
     <Card title="Newest entries" note="Nodes keep them until they stop. A stream on /audit/** keeps them for longer.">
       <Filter fields={[{ name: 'search', label: 'Entry contains' }]} />
       <Show of={loaded}>
-        {({ rows, missing }) => (
+        {({ rows, hasMore, missing }) => (
           <>
             <Missing nodes={missing.map(({ node }) => node)} />
             <Table
@@ -35,6 +35,7 @@ export function Audit(): VNode {
                 ['Node', ({ node }) => node],
               ]}
             />
+            {hasMore && <footer class="muted">There are older entries. Search to find them.</footer>}
           </>
         )}
       </Show>

@@ -7,7 +7,7 @@ import { readValue, timeToText } from '../data/format.js';
 import { linkWith, parameter } from '../data/place.js';
 import { Badge, Card, Notice, Show, Text, Value } from '../ui/basics.js';
 import { Chart } from '../ui/chart.js';
-import { Action } from '../ui/forms.js';
+import { Action, Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
 /** One device with its latest values, history and log. */
@@ -39,7 +39,7 @@ export function Device({ device, mayChange }: { device: string; mayChange: boole
   );
   return (
     <>
-      <a href={linkWith({ device: '', range: '' })}>← All devices</a>
+      <a href={linkWith({ device: '', range: '', property: '' })}>← All devices</a>
       <Card title={device} tools={mayChange && actions}>
         <Notice tone="info" text={answer} />
         <Show of={info}>
@@ -48,7 +48,7 @@ export function Device({ device, mayChange }: { device: string; mayChange: boole
               name="State"
               rows={[data]}
               columns={[
-                ['State', ({ state }) => <Badge of={state} />],
+                ['State', ({ state, disabled }) => <Badge of={disabled === true ? 'disabled' : state} />],
                 ['Since', ({ sinceMs }) => timeToText(sinceMs)],
                 ['Reason', ({ reason }) => reason],
                 ['Node', ({ node }) => node],
@@ -140,8 +140,8 @@ function History({ device }: { device: string }): VNode {
       </div>
       <Show of={loaded}>
         {({ points, hint }) => {
-          const series = [...toSeries(points)].slice(0, chartsMax);
-          if (series.length === 0) {
+          const series = [...toSeries(points)].filter(([name]) => name.includes(parameter('property')));
+          if (series.length === 0 && parameter('property') === '') {
             return (
               <p class="card empty">
                 <Text of={hint ?? 'The device has reported no numbers in this time.'} max={500} />
@@ -149,11 +149,18 @@ function History({ device }: { device: string }): VNode {
             );
           }
           return (
-            <div class="columns">
-              {series.map(([name, own]) => (
-                <Chart key={name} title={name} points={own} />
-              ))}
-            </div>
+            <>
+              {(series.length > chartsMax || parameter('property') !== '') && (
+                <Filter
+                  fields={[{ name: 'property', label: `Property contains (the first ${chartsMax} are drawn)` }]}
+                />
+              )}
+              <div class="columns">
+                {series.slice(0, chartsMax).map(([name, own]) => (
+                  <Chart key={name} title={name} points={own} />
+                ))}
+              </div>
+            </>
           );
         }}
       </Show>

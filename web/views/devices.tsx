@@ -20,9 +20,12 @@ export function Devices({ session }: ViewProps): VNode {
 }
 
 function List(): VNode {
-  const [search, product, state, after] = ['search', 'product', 'state', 'after'].map(parameter);
-  const page = useApi<DevicePage>(withQuery('devices', { search, product, state, after }), 5000);
-  const { data: counts, error } = useApi<Record<DeviceState, number>>(withQuery('devices/count', { product }), 10_000);
+  const [search, product, state, label, after] = ['search', 'product', 'state', 'label', 'after'].map(parameter);
+  const page = useApi<DevicePage>(withQuery('devices', { search, product, state, label, after }), 5000);
+  const { data: counts, error } = useApi<Record<DeviceState, number>>(
+    withQuery('devices/count', { product, label }),
+    10_000,
+  );
   return (
     <>
       <Notice text={error === page.error ? '' : error} />
@@ -39,6 +42,7 @@ function List(): VNode {
           fields={[
             { name: 'search', label: 'Name contains' },
             { name: 'product', label: 'Product' },
+            { name: 'label', label: 'Label', hint: 'site=north' },
             { name: 'state', label: 'State', hint: 'any', choices: ['', 'online', 'offline', 'silent', 'unknown'] },
           ]}
         />

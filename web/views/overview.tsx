@@ -2,24 +2,31 @@ import type { VNode } from 'preact';
 import type { SampledNode } from '../../src/console/cluster-sample.js';
 import { lostOf, type Cluster, type ViewProps } from '../data/cluster.js';
 import { bytesToText, durationToText, rateToText, sumOf } from '../data/format.js';
-import { linkTo } from '../data/place.js';
-import { Badge, Bar, Card, Code, Figures, Losses, Show, Text } from '../ui/basics.js';
+import { linkTo, parameter } from '../data/place.js';
+import { Badge, Bar, Card, Code, Figures, Link, Losses, Show, Text } from '../ui/basics.js';
 import { Chart } from '../ui/chart.js';
 import { Table, type Column } from '../ui/table.js';
+import { NodeChecks } from './node.js';
+
+const problemsMax = 8;
 
 /** The nodes, their load, and what needs a look. */
-export function Overview({ cluster }: ViewProps): VNode {
+export function Overview({ cluster, session }: ViewProps): VNode {
+  if (parameter('node') !== '') return <NodeChecks node={parameter('node')} session={session} />;
   return (
     <Show of={cluster}>
       {(data) => (
         <>
           {data.problems.length > 0 && (
             <ul class="problems" aria-label="Problems">
-              {data.problems.slice(0, 8).map(({ tone, text, view }) => (
+              {data.problems.slice(0, problemsMax).map(({ tone, text, view }) => (
                 <li key={text} class={`notice ${tone}`}>
                   <Text of={text} /> {view !== undefined && <a href={linkTo(view)}>Show {view}</a>}
                 </li>
               ))}
+              {data.problems.length > problemsMax && (
+                <li class="muted">And {data.problems.length - problemsMax} more.</li>
+              )}
             </ul>
           )}
           <Figures
@@ -60,8 +67,13 @@ function Nodes({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VNode 
       <Table<SampledNode>
         name="Nodes"
         rows={[...gone, ...nodes]}
+        keyOf={({ name }) => name}
         columns={[
-          ['Node', ({ name }) => <b>{name}</b>],
+          [
+            'Node',
+            ({ name, stats }) =>
+              stats === undefined ? name : <Link of={name} href={linkTo('overview', { node: name })} />,
+          ],
           ['State', ({ status, error }) => <Badge of={error === undefined ? status : 'no answer'} />],
           ['Address', ({ address }) => <Code of={address} />],
           ['Version', ({ stats }) => stats?.totals?.version],

@@ -1,46 +1,21 @@
 import type { VNode } from 'preact';
-import type { SampledNode } from '../../src/console/cluster-sample.js';
 import type { Rows } from '../../src/console/routes/route-parts.js';
 import type { RegistryEntry } from '../../src/spi/registry-backend.js';
 import { post, useApi, withQuery } from '../data/api.js';
-import { metricOf, type ViewProps } from '../data/cluster.js';
-import { bytesToText } from '../data/format.js';
+import type { ViewProps } from '../data/cluster.js';
 import { linkTo, parameter } from '../data/place.js';
-import { Badge, Card, Code, Notice, Show } from '../ui/basics.js';
+import { Card, Code, Show, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
-import { Pages, Table, type Column } from '../ui/table.js';
+import { Pages, Table } from '../ui/table.js';
+import { Voters } from './voters.js';
 
 const places = { All: '', Locks: '/locks', Elections: '/elections', Directory: '/services', Jobs: '/jobs' };
-const leads = ({ stats }: SampledNode): boolean => metricOf(stats, 'registry_leader') === 1;
-const figure = (title: string, name: string): Column<SampledNode> => [
-  title,
-  ({ stats }) => metricOf(stats, `registry_${name}`) ?? 0,
-  'right',
-];
 
 /** The voters and the keys of the registry. */
 export function Registry({ session, cluster }: ViewProps): VNode {
-  const voters = cluster.data?.nodes.filter(({ stats }) => metricOf(stats, 'registry_leader') !== undefined) ?? [];
   return (
     <>
-      {voters.length > 0 && (
-        <Card title="Voters that answer">
-          <Notice text={voters.some(leads) ? '' : 'No voter leads. Changes wait until a majority runs.'} />
-          <Table
-            name="Voters"
-            rows={voters}
-            columns={[
-              ['Node', ({ name }) => name],
-              ['Role', (node) => <Badge of={leads(node) ? 'leader' : 'follower'} />],
-              figure('Term', 'events_total:term'),
-              figure('Entry', 'events_total:entry'),
-              figure('Keys', 'keys'),
-              figure('Sessions', 'sessions'),
-              ['Size', ({ stats }) => bytesToText(metricOf(stats, 'registry_bytes')), 'right'],
-            ]}
-          />
-        </Card>
-      )}
+      <Voters session={session} cluster={cluster} />
       <Keys mayChange={session.manage.includes('registry')} />
     </>
   );
@@ -83,7 +58,7 @@ function Keys({ mayChange }: { mayChange: boolean }): VNode {
               keyOf={({ path }) => path}
               columns={[
                 ['Key', ({ path }) => <Code of={path} />],
-                ['Value', ({ value }) => <Code of={value} />, 'wide'],
+                ['Value', ({ value }) => <Value of={value} isText />, 'wide'],
                 ['Kind', ({ session }) => (session === undefined ? 'stored' : 'ephemeral')],
                 ['Revision', ({ revision }) => revision, 'right'],
                 mayChange && [

@@ -31,9 +31,13 @@ export function Resources({ session }: ViewProps): VNode {
         <List loaded={loaded} mayChange={mayChange} />
       ) : (
         <Show of={loaded}>
-          {({ rows }) => (
-            <Document key={id} id={id} stored={id === '' ? example : (rows[0]?.text ?? '')} mayChange={mayChange} />
-          )}
+          {({ rows }) =>
+            id !== '' && rows.length === 0 ? (
+              <p class="card empty">There is no such resource. If it was deleted, the history can restore it.</p>
+            ) : (
+              <Document key={id} id={id} stored={id === '' ? example : (rows[0]?.text ?? '')} mayChange={mayChange} />
+            )
+          }
         </Show>
       )}
       <Nodes />

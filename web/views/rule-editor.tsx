@@ -49,8 +49,8 @@ export function RuleEditor({ name, stored, file, from = [], session }: RuleEdito
     <>
       <div class="columns">
         <Card title="Flow" note="Choose a step to go to its line.">
-          {rules.slice(0, 1).map(({ flow }) => (
-            <Flow key="flow" flow={flow} />
+          {rules.slice(0, 10).map(({ flow }, index) => (
+            <Flow key={index} flow={flow} />
           ))}
         </Card>
         <Card title="Text" note={text === stored ? 'The flow follows as you type.' : 'Changed, and not applied yet.'}>

@@ -138,10 +138,13 @@ function toRows(
 }
 
 function linesToEvents(lines: string): readonly unknown[] {
-  const events = lines
-    .split('\n')
-    .filter((line) => line.trim() !== '')
-    .map(readValue);
+  const events = lines.split('\n').flatMap((line, index) => {
+    try {
+      return line.trim() === '' ? [] : [readValue(line)];
+    } catch (cause) {
+      throw new Error(`Line ${index + 1} of the events is not JSON.`, { cause });
+    }
+  });
   if (events.length === 0) throw new Error('Record, load or type some events first.');
   return events;
 }

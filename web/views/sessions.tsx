@@ -5,9 +5,9 @@ import { post, useApi, withQuery } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { timeToText } from '../data/format.js';
 import { parameter } from '../data/place.js';
-import { Badge, Card, Code, Show } from '../ui/basics.js';
+import { Badge, Card, Code, Show, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
-import { Table } from '../ui/table.js';
+import { Pages, Table } from '../ui/table.js';
 
 /** What the MQTT broker keeps. */
 export function Sessions({ session }: ViewProps): VNode {
@@ -22,12 +22,12 @@ export function Sessions({ session }: ViewProps): VNode {
 }
 
 function Clients({ mayChange }: { mayChange: boolean }): VNode {
-  const loaded = useApi<Rows<ShownClient>>(withQuery('clients', { clientId: parameter('clientId') }), 10_000);
+  const loaded = useApi<Rows<ShownClient>>(
+    withQuery('clients', { clientId: parameter('clientId'), after: parameter('after'), limit: 50 }),
+    10_000,
+  );
   return (
-    <Card
-      title="Sessions"
-      note={loaded.data?.hasMore === true ? 'There are more sessions. Find one by its client id.' : undefined}
-    >
+    <Card title="Sessions">
       <Filter fields={[{ name: 'clientId', label: 'Client id' }]} />
       <Show of={loaded}>
         {({ rows }) => (
@@ -69,20 +69,18 @@ function Clients({ mayChange }: { mayChange: boolean }): VNode {
           />
         )}
       </Show>
+      <Pages next={findLast(loaded.data)?.clientId} />
     </Card>
   );
 }
 
 function Retained({ mayChange }: { mayChange: boolean }): VNode {
   const loaded = useApi<Rows<{ topic: string; qos: number; payload?: { base64: string } }>>(
-    withQuery('retained', { filter: parameter('filter') }),
+    withQuery('retained', { filter: parameter('filter'), after: parameter('afterTopic'), limit: 50 }),
     0,
   );
   return (
-    <Card
-      title="Retained messages"
-      note={loaded.data?.hasMore === true ? 'There are more messages. Give a narrower filter.' : undefined}
-    >
+    <Card title="Retained messages">
       <Filter fields={[{ name: 'filter', label: 'MQTT filter', hint: '#' }]} />
       <Show of={loaded}>
         {({ rows }) => (
@@ -99,7 +97,8 @@ function Retained({ mayChange }: { mayChange: boolean }): VNode {
                   payload === undefined ? (
                     'You may not read this topic.'
                   ) : (
-                    <Code
+                    <Value
+                      isText
                       of={new TextDecoder().decode(Uint8Array.from(atob(payload.base64), (one) => one.charCodeAt(0)))}
                     />
                   ),
@@ -121,6 +120,7 @@ function Retained({ mayChange }: { mayChange: boolean }): VNode {
           />
         )}
       </Show>
+      <Pages by="afterTopic" next={findLast(loaded.data)?.topic} />
     </Card>
   );
 }
@@ -177,4 +177,9 @@ function Denied({ mayChange }: { mayChange: boolean }): VNode {
       </Show>
     </Card>
   );
+}
+
+/** The row after which the next page begins. */
+function findLast<T>(page: Rows<T> | undefined): T | undefined {
+  return page?.hasMore === true ? page.rows.at(-1) : undefined;
 }

@@ -3,7 +3,7 @@ import type { StreamInfo } from '../../src/spi/streams.js';
 import { post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { bytesToText, durationToText, numberToText, sumOf, timeToText } from '../data/format.js';
-import { linkTo, parameter } from '../data/place.js';
+import { linkTo, linkWith, parameter } from '../data/place.js';
 import { streamPath, type StreamRows } from '../data/stream-events.js';
 import { Badge, Bar, Card, Code, Link, Losses, Show, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
@@ -24,7 +24,11 @@ export function Streams({ session }: ViewProps): VNode {
               <Table
                 name="Streams"
                 rows={streams}
-                empty="There is no stream. Add a resource of the kind stream."
+                empty={
+                  name === ''
+                    ? 'There is no stream. Add a resource of the kind stream.'
+                    : 'There is no stream of this name.'
+                }
                 columns={[
                   ['Stream', (one) => <Link of={one.name} href={linkTo('streams', { name: one.name })} />],
                   ['State', ({ available }) => <Badge of={available ? 'available' : 'away'} />],
@@ -47,7 +51,7 @@ export function Streams({ session }: ViewProps): VNode {
               />
             </Card>
             <Consumers streams={streams} mayChange={session.manage.includes('streams')} />
-            {name !== '' && <Records stream={name} />}
+            {name !== '' && streams.map((one) => <Records key={name} info={one} />)}
           </>
         );
       }}
@@ -97,11 +101,27 @@ function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; may
   );
 }
 
-function Records({ stream }: { stream: string }): VNode {
+function Records({ info: { name: stream, first = 1, next = 1 } }: { info: StreamInfo }): VNode {
   const from = parameter('from');
   const loaded = useApi<StreamRows>(streamPath(stream, 'events', { from, last: from === '', limit: 50 }), 0);
+  const shown = loaded.data?.rows.flatMap(({ event }) => event?.sequence ?? []) ?? [];
+  const [low = first, high = next] = [shown[0], shown.at(-1)];
+  const tools = (
+    <>
+      {low > first && (
+        <a class="button" href={linkWith({ from: Math.max(first, low - 50) })}>
+          Older
+        </a>
+      )}
+      {high + 1 < next && (
+        <a class="button" href={linkWith({ from: high + 1 })}>
+          Newer
+        </a>
+      )}
+    </>
+  );
   return (
-    <Card title="Records">
+    <Card title="Records" tools={tools}>
       <Filter button="Read" fields={[{ name: 'from', label: 'From sequence', hint: 'the newest 50' }]} />
       <Show of={loaded}>
         {({ rows }) => (

@@ -25,7 +25,7 @@ export function Tap({ session }: ViewProps): VNode {
       {topic === '' ? (
         <p class="card empty">Choose a pattern. * stands for one segment, and ** for any number of them.</p>
       ) : (
-        <Events key={topic} pattern={topic} session={session} />
+        <Events key={`${topic} ${parameter('search')}`} pattern={topic} session={session} />
       )}
     </>
   );
@@ -33,9 +33,7 @@ export function Tap({ session }: ViewProps): VNode {
 
 function Events({ pattern, session }: { pattern: string; session: SessionInfo }): VNode {
   const [isPaused, setPaused] = useState(false);
-  const { events, leftOut, state, error } = useLiveEvents([pattern], !isPaused);
-  const search = parameter('search');
-  const rows = search === '' ? events : events.filter((event) => JSON.stringify(event).includes(search));
+  const { events: rows, leftOut, state, error } = useLiveEvents([pattern], !isPaused, parameter('search'));
   const save = (): void => {
     const href = URL.createObjectURL(new Blob([eventsToLines(rows.toReversed())]));
     Object.assign(document.createElement('a'), { href, download: 'events.jsonl' }).click();

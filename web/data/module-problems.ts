@@ -1,0 +1,25 @@
+import type { SessionInfo } from '../../src/console/access/session-answers.js';
+import type { BridgeInfo } from '../../src/spi/bridges.js';
+import type { NodeReport } from '../../src/spi/resources.js';
+import { useApi } from './api.js';
+import type { Problem } from './cluster.js';
+
+const everyMs = 10_000;
+
+/** What is wrong although all nodes answer: resources that have failed, and bridges without a server. */
+export function useModuleProblems({ view, modules }: SessionInfo): readonly Problem[] {
+  const has = (area: 'resources' | 'bridges'): boolean =>
+    view.includes('cluster') && view.includes(area) && modules.includes(area);
+  const reports = useApi<readonly NodeReport[]>(has('resources') ? 'resources/status?revision=0' : undefined, everyMs);
+  const bridges = useApi<readonly BridgeInfo[]>(has('bridges') ? 'bridges' : undefined, everyMs);
+  return [
+    ...(reports.data ?? []).flatMap(({ node, resources }) =>
+      resources
+        .filter(({ state }) => state === 'failed')
+        .map(({ id }): Problem => ({ tone: 'bad', text: `${id} has failed on ${node}.`, view: 'resources' })),
+    ),
+    ...(bridges.data ?? [])
+      .filter(({ state }) => state === 'away' || state === 'connecting')
+      .map(({ name }): Problem => ({ tone: 'warn', text: `The bridge ${name} is not connected.`, view: 'bridges' })),
+  ];
+}

@@ -1,0 +1,53 @@
+import type { VNode } from 'preact';
+import type { Finding } from '../../src/runtime/operations/finding.js';
+import { post, refresh, useApi, withQuery } from '../data/api.js';
+import { linkTo } from '../data/place.js';
+import { Badge, Card, Show } from '../ui/basics.js';
+import { Action } from '../ui/forms.js';
+import { Table } from '../ui/table.js';
+import type { SessionInfo } from '../../src/console/access/session-answers.js';
+
+/** The checks of one node, and the way to drain it. */
+export function NodeChecks({ node, session }: { node: string; session: SessionInfo }): VNode {
+  const path = withQuery('doctor', { node });
+  const loaded = useApi<readonly Finding[]>(path, 0);
+  const own = node === session.node ? ' This console runs on it, and stops too.' : '';
+  const drain = async (): Promise<void> => {
+    await post('drain', { node });
+    location.hash = linkTo('overview');
+  };
+  const tools = (
+    <>
+      <button onClick={() => refresh(path)}>Check again</button>
+      {session.manage.includes('cluster') && (
+        <Action
+          label="Drain"
+          isDangerous
+          question={`${node} waits up to 30 s for complete copies, hands over its work, and stops. The console cannot start it again.${own}`}
+          run={drain}
+        />
+      )}
+    </>
+  );
+  return (
+    <>
+      <a href={linkTo('overview')}>← All nodes</a>
+      <Card title={node} note="Does its machine suit a node?" tools={tools}>
+        <Show of={loaded}>
+          {(findings) => (
+            <Table
+              name="Checks"
+              rows={findings}
+              columns={[
+                ['Result', ({ result }) => <Badge of={result} />],
+                ['Check', ({ check }) => check],
+                ['Found', ({ text }) => text],
+                ['What to do', ({ advice }) => advice, 'wide'],
+              ]}
+            />
+          )}
+        </Show>
+      </Card>
+    </>
+  );
+}

@@ -1,0 +1,71 @@
+import type { VNode } from 'preact';
+import type { VoterRow } from '../../src/runtime/operations/node-voters.js';
+import { post, useApi } from '../data/api.js';
+import { metricOf, type ViewProps } from '../data/cluster.js';
+import { bytesToText, numberToText } from '../data/format.js';
+import { Badge, Card, Code, Notice, Show } from '../ui/basics.js';
+import { Action } from '../ui/forms.js';
+import { Table } from '../ui/table.js';
+
+/** The voters of the embedded registry, also those that are down. Another registry has none. */
+export function Voters({ session, cluster }: ViewProps): VNode | null {
+  const loaded = useApi<readonly VoterRow[]>('registry/voters');
+  if (loaded.data?.length === 0) return null;
+  const mayChange = session.manage.includes('registry');
+  const stats = cluster.data?.nodes.find((one) => metricOf(one.stats, 'registry_leader') === 1)?.stats;
+  const [keys, bytes, sessions] = ['keys', 'bytes', 'sessions'].map((name) => metricOf(stats, `registry_${name}`));
+  const add = (
+    <Action
+      label="Add a voter"
+      question="The node needs a data folder. Use 1, 3 or 5 voters: an even number survives no more failures."
+      fields={[{ name: 'node', label: 'Name of the node', isRequired: true }]}
+      run={(values) => post('registry/voters/add', values)}
+    />
+  );
+  return (
+    <Card
+      title="Voters"
+      note={stats && `Keys: ${numberToText(keys)}. Size: ${bytesToText(bytes)}. Sessions: ${numberToText(sessions)}.`}
+      tools={mayChange && add}
+    >
+      <Show of={loaded}>
+        {(voters) => (
+          <>
+            <Notice
+              text={
+                voters.some(({ role }) => role === 'leader')
+                  ? ''
+                  : 'No voter leads. Changes wait until a majority runs.'
+              }
+            />
+            <Table
+              name="Voters"
+              rows={voters}
+              keyOf={({ address }) => address}
+              columns={[
+                ['Address', ({ address }) => <Code of={address} />],
+                ['Role', ({ role }) => <Badge of={role} />],
+                ['Node', (one) => (one.role === 'down' ? one.error : one.node), 'wide'],
+                ['Term', (one) => (one.role === 'down' ? '' : one.term), 'right'],
+                ['Entry', (one) => (one.role === 'down' ? '' : one.index), 'right'],
+                mayChange &&
+                  voters.length > 1 && [
+                    'Actions',
+                    ({ address }) => (
+                      <Action
+                        label="Remove"
+                        isDangerous
+                        question={`${address} no longer votes. Its node keeps running.`}
+                        run={() => post('registry/voters/remove', { address })}
+                      />
+                    ),
+                    'right',
+                  ],
+              ]}
+            />
+          </>
+        )}
+      </Show>
+    </Card>
+  );
+}
