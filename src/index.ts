@@ -330,6 +330,7 @@ export type {
   DeviceLogin,
   DeviceOrigin,
   DeviceSignal,
+  HostState,
   EncodedCommand,
   DeviceClient,
   DeviceCommand,

@@ -164,6 +164,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
   'registry/jobs': [...rxjs, { name: /^croner$/ }],
   'registry/client': [...rxjs],
   'registry/resources': [{ name: /^yaml$/ }],
+  'device/protocols': [{ name: /^node:zlib$/ }],
   'device/profiles': [{ name: /^@marcbachmann\/cel-js$/ }],
   bus: [...rxjs],
   stream: [...rxjs],

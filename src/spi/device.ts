@@ -204,12 +204,14 @@ export interface DeviceLogin {
  * What a protocol tells the gateway besides messages. `online` and `offline`: the availability of a device; `online` also takes the device
  * over. `login`: the connection identifies itself; later items wait for the check, and a refusal sends `refusal` and closes the connection.
  * `send`: an answer to the client, such as an acknowledgement. It is sent only if the items before it were accepted.
+ * `more`: the rest of a large message. `read` is called in a later callback, before the client's next message. It needs its own copy of the payload.
  */
 export type DeviceSignal =
   | (DeviceOrigin & { readonly kind: 'online' })
   | (DeviceOrigin & { readonly kind: 'offline' })
   | (DeviceLogin & { readonly kind: 'login'; readonly refusal?: TransportMessage | undefined })
-  | { readonly kind: 'send'; readonly message: TransportMessage };
+  | { readonly kind: 'send'; readonly message: TransportMessage }
+  | { readonly kind: 'more'; readonly read: () => Decoded };
 
 /** One thing that a frame says. */
 export type DecodedItem = DeviceMessage | DeviceSignal;
@@ -272,6 +274,10 @@ export interface DeviceProtocol {
   readonly frame?: Framing | undefined;
   /** The first item of each connection must be a `login`. */
   readonly needsLogin?: boolean | undefined;
+  /** It reads a message with what earlier ones have said, so a shared subscription cannot divide them. */
+  readonly needsAllMessages?: boolean | undefined;
+  /** For devices that send only while their host is online. */
+  readonly hostState?: HostState | undefined;
   /** Reads a message. `client` is for transports on which the connection, not the topic, identifies the device. */
   decode(message: TransportMessage, client: DeviceClient): Decoded;
   /** The device whose commands match this topic filter, or `undefined` if the filter is for something else. */
@@ -282,6 +288,18 @@ export interface DeviceProtocol {
   claimsFilter?(filter: string): boolean;
   /** Writes a command as a message for the client that carries the device. Returns a fault if it cannot carry the name or input. */
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault;
+}
+
+/**
+ * An MQTT message that says whether the receiver of the devices is there. Our own listeners send it to each client that subscribes. At another
+ * broker it is retained, and is the will of the connection. Its functions MUST NOT throw.
+ */
+export interface HostState {
+  readonly topic: string;
+  isInFilter(filter: string): boolean;
+  /** `sinceMs` is the same for both states of one connection. */
+  write(isOnline: boolean, sinceMs: number): Uint8Array;
+  saysOffline(payload: Uint8Array): boolean;
 }
 
 /** A device that is connected to this node, with the client that carries it. */

@@ -74,7 +74,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 class Trial {
   hasFailed = false;
-  readonly #protocol: DeviceProtocol;
+  readonly #protocol: GuardedProtocol;
   readonly #products: readonly Product[];
   readonly #print: (fields: Fields) => void;
   readonly #framer: Framer | undefined;
@@ -144,6 +144,10 @@ class Trial {
 
   #show(item: DecodedItem): void {
     if (item.kind === 'send') return this.#send(item.message);
+    if (item.kind === 'more') {
+      const rest = this.#protocol.readMore(item.read, this.#client);
+      return 'fault' in rest ? this.#fail('refused', rest.why) : [rest].flat().forEach((next) => this.#show(next));
+    }
     this.#heard.push(item);
     if (item.kind === 'login') return this.#print({ kind: item.kind, device: toName(item.device) });
     const { kind, device, via, timeMs, onlineForMs, ...content } = item;

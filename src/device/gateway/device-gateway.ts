@@ -115,6 +115,7 @@ export class DeviceGateway implements Startable {
     });
     this.#inboxes = {
       protocol,
+      pause: () => new Promise((resolve) => void clock.setTimer(clock.now(), resolve)),
       needsLogin: deps.protocol.needsLogin === true,
       isShared: deps.component.isShared === true,
       sessions,
@@ -176,12 +177,30 @@ export class DeviceGateway implements Startable {
 
   #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
-    if (device === undefined && this.#protocol.grantsFilter(filter, client)) return 'granted';
+    if (device === undefined && this.#protocol.grantsFilter(filter, client)) {
+      this.#sendHostState(client, filter);
+      return 'granted';
+    }
     if (device === undefined || !inbox.allows({ device })) {
       if (device !== undefined || this.#deps.component.isShared !== true) this.#counters.filtersRefused += 1;
       return 'not-authorized';
     }
     return inbox.takeOver(device);
+  }
+
+  /** A client that has reached this gateway has reached the host, so no state is stored. The filter counts only after this call. */
+  #sendHostState(client: DeviceClient, filter: string): void {
+    const {
+      clock,
+      protocol: { hostState },
+    } = this.#deps;
+    if (hostState?.isInFilter(filter) !== true || client.isPooled === true) return;
+    clock.afterTurn(() => {
+      const payload = hostState.write(true, clock.wallMs());
+      client.send({ topic: hostState.topic, payload, qos: 1, retain: true, headers: {} }).catch(() => {
+        this.#counters.answersFailed += 1;
+      });
+    });
   }
 
   #refuse(client: DeviceClient, topic: string, outcome: MessageOutcome, why: string): MessageOutcome {

@@ -7,7 +7,6 @@ import type {
   DeviceFault,
   DeviceLogin,
   DeviceOrigin,
-  DeviceProtocol,
   DeviceRef,
   DeviceSession,
   MessageOutcome,
@@ -20,6 +19,7 @@ import type { Products } from '../../spi/product.js';
 import type { DeviceCommands } from './device-commands.js';
 import { checkByModel, type DevicePublisher } from './device-publisher.js';
 import type { GatewayCounters } from './gateway-counters.js';
+import type { GuardedProtocol } from './guarded-protocol.js';
 import type { OnlineDevices } from './online-devices.js';
 
 /** Checks a client's claim to be a device, within a limited time. Resolves with the reason of a refusal, or `undefined`. */
@@ -27,7 +27,9 @@ export type CheckLogin = (login: DeviceLogin, client: DeviceClient) => Promise<s
 
 /** What the inboxes of a gateway share. */
 export interface InboxDeps {
-  readonly protocol: DeviceProtocol;
+  readonly protocol: GuardedProtocol;
+  /** Resolves in a callback of its own, after the node has read its sockets. */
+  readonly pause: () => Promise<void>;
   readonly needsLogin: boolean;
   readonly isShared: boolean;
   readonly host: DeviceHost;
@@ -42,7 +44,7 @@ export interface InboxDeps {
   readonly refuse: (client: DeviceClient, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
 }
 
-type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' }>;
+type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'more' }>;
 type Outcome = MessageOutcome | Promise<MessageOutcome>;
 
 /** Handles the messages of one client, in order. */
@@ -57,6 +59,8 @@ export class DeviceInbox {
   #tail: Promise<MessageOutcome> | undefined;
   #waiting = 0;
   #waitingBytes = 0;
+  /** Bytes that were queued since the last pause. */
+  #bytesSincePause = 0;
   /** How often the directory was asked. */
   #admissions = 0;
   #isClosed = false;
@@ -130,9 +134,14 @@ export class DeviceInbox {
     if (this.#waiting >= waitingMax && this.#waitingBytes >= waitingBytesMax) {
       return this.#refuse(message, 'overloaded', 'too many of its messages wait');
     }
-    const kept = { ...message, payload: Uint8Array.from(message.payload) };
+    const kept = { ...message, payload: new Uint8Array(message.payload) };
+    // Without pauses, all messages that have waited would be read in one callback.
+    this.#bytesSincePause += kept.payload.length;
+    const pauses = this.#bytesSincePause > bytesPerCallbackMax;
+    if (pauses) this.#bytesSincePause = 0;
+    const turn: Promise<unknown> = pauses ? tail.then(this.#deps.pause) : tail;
     return this.#hold(
-      tail.then(() => this.#read(kept)),
+      turn.then(() => this.#read(kept)),
       kept.topic.length + kept.payload.length + waitingCostBytes,
     );
   }
@@ -167,7 +176,7 @@ export class DeviceInbox {
         decoded.fault === 'topic-invalid' && (this.#deps.isShared || this.#client.hasOtherTopics === true);
       return isOtherTopic ? decoded.fault : this.#refuse(message, decoded.fault, decoded.why);
     }
-    const isPlain = 'kind' in decoded && decoded.kind !== 'login';
+    const isPlain = 'kind' in decoded && decoded.kind !== 'login' && decoded.kind !== 'more';
     const admissions = this.#admissions;
     const outcome = isPlain
       ? this.#onItem(decoded, message)
@@ -192,7 +201,7 @@ export class DeviceInbox {
     let result = before;
     for (let index = from; index < items.length; index += 1) {
       const item = items[index];
-      if (item === undefined || (item.kind === 'send' && result !== 'taken')) continue;
+      if (item === undefined || isSkippedAfter(result, item)) continue;
       const outcome = this.#onItem(item, message);
       if (typeof outcome === 'string') result = combine(result, outcome);
       else {
@@ -206,6 +215,7 @@ export class DeviceInbox {
   #onItem(item: DecodedItem, message: TransportMessage): Outcome {
     if (this.#isClosed) return this.#refuse(message, 'retry', 'the connection ended before the message was handled');
     if (item.kind === 'send') return this.#send(item.message, message);
+    if (item.kind === 'more') return this.#readMore(item.read, message);
     if (item.kind === 'login') return this.#logIn(item, message);
     const { sessions, devices } = this.#deps;
     if (item.kind === 'offline') {
@@ -219,6 +229,13 @@ export class DeviceInbox {
       return 'taken';
     }
     return this.#onVerdict(this.#admit(item), item, message);
+  }
+
+  async #readMore(read: () => Decoded, message: TransportMessage): Promise<MessageOutcome> {
+    await this.#deps.pause();
+    const decoded = this.#deps.protocol.readMore(read, this.#client);
+    if ('fault' in decoded) return this.#refuse(message, decoded.fault, decoded.why);
+    return this.#onItems([decoded].flat(), message, 0, 'taken');
   }
 
   #onAdmitted(item: DeviceItem, message: TransportMessage): Outcome {
@@ -357,6 +374,12 @@ const waitingMax = 128;
 const waitingBytesMax = 1_048_576;
 /** About the memory of a waiting message without its topic and payload. */
 const waitingCostBytes = 1024;
+
+const bytesPerCallbackMax = 16_384;
+
+function isSkippedAfter(outcome: MessageOutcome, { kind }: DecodedItem): boolean {
+  return kind === 'send' ? outcome !== 'taken' : kind === 'more' && outcome === 'not-authorized';
+}
 
 function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
   return before !== 'taken' || next === 'no-subscribers' ? before : next;

@@ -29,9 +29,18 @@ export class GuardedProtocol implements DeviceProtocol {
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     try {
-      const decoded = this.#protocol.decode(message, client);
-      if (Array.isArray(decoded) ? decoded.every(isItem) : isItem(decoded) || isFault(decoded)) return decoded;
-      return this.#fail('decode', 'it returned neither a device message nor a fault', client);
+      return this.#check(this.#protocol.decode(message, client), client);
+    } catch (error) {
+      return this.#fail('decode', errorText(error), client);
+    }
+  }
+
+  /** Runs the function of an item `more`. A login must be in the first part, where the listener checks it. */
+  readMore(read: () => Decoded, client: DeviceClient): Decoded {
+    try {
+      const decoded = this.#check(read(), client);
+      const hasLogin = [decoded].flat().some((item) => 'kind' in item && item.kind === 'login');
+      return hasLogin ? this.#fail('decode', 'a login cannot come from an item more', client) : decoded;
     } catch (error) {
       return this.#fail('decode', errorText(error), client);
     }
@@ -67,6 +76,11 @@ export class GuardedProtocol implements DeviceProtocol {
     }
   }
 
+  #check(decoded: Decoded, client: DeviceClient): Decoded {
+    if (Array.isArray(decoded) ? decoded.every(isItem) : isItem(decoded) || isFault(decoded)) return decoded;
+    return this.#fail('decode', 'it returned neither a device message nor a fault', client);
+  }
+
   #fail(method: string, why: string, client?: DeviceClient): DeviceFault {
     const { name } = this;
     this.#logger.error('a device protocol failed', { protocol: name, method, clientId: client?.clientId, why });
@@ -93,6 +107,7 @@ function isName(value: unknown): boolean {
 function isItem(value: unknown): boolean {
   if (!isObject(value) || !('kind' in value)) return false;
   if (value.kind === 'send') return 'message' in value && isTransportMessage(value.message);
+  if (value.kind === 'more') return true;
   if (!('device' in value) || !isDevice(value.device)) return false;
   if ('via' in value && value.via !== undefined && !isDevice(value.via)) return false;
   return hasFieldsOfKind(value);

@@ -1,11 +1,13 @@
 import type {
   Decoded,
+  DecodedItem,
   DeviceClient,
   DeviceCommand,
   DeviceFault,
   DeviceProtocol,
   DeviceRef,
   EncodedCommand,
+  HostState,
   TransportMessage,
 } from '../../spi/device.js';
 import { ClientMemory } from './client-memory.js';
@@ -16,6 +18,8 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly name: string;
   readonly filters: readonly string[];
   readonly needsLogin: boolean;
+  readonly needsAllMessages: boolean;
+  readonly hostState: HostState | undefined;
   readonly #protocols: readonly DeviceProtocol[];
   readonly #unknownTopic: DeviceFault;
   /** Most clients speak one protocol, and need no entry for each device. */
@@ -26,6 +30,8 @@ export class CombinedProtocol implements DeviceProtocol {
     this.name = [...new Set(protocols.map(({ name }) => name))].join('+');
     this.filters = widestFilters(protocols.flatMap(({ filters = [] }) => filters));
     this.needsLogin = protocols.some(({ needsLogin }) => needsLogin === true);
+    this.needsAllMessages = protocols.some(({ needsAllMessages }) => needsAllMessages === true);
+    this.hostState = protocols.find(({ hostState }) => hostState !== undefined)?.hostState;
     this.#protocols = protocols;
     this.#unknownTopic = { fault: 'topic-invalid', why: `it is no topic of ${this.name}` };
   }
@@ -33,15 +39,9 @@ export class CombinedProtocol implements DeviceProtocol {
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     for (const protocol of this.#protocols) {
       const decoded = protocol.decode(message, client);
-      if ('fault' in decoded) {
-        if (decoded.fault === 'topic-invalid') continue;
-      } else if (this.#usual.get(client) !== protocol) {
-        for (const item of [decoded].flat()) {
-          if ('device' in item) this.#remember(client, item.device, protocol);
-          if ('via' in item && item.via !== undefined) this.#remember(client, item.via, protocol);
-        }
+      if (!('fault' in decoded) || decoded.fault !== 'topic-invalid') {
+        return this.#rememberAll(client, decoded, protocol);
       }
-      return decoded;
     }
     return this.#unknownTopic;
   }
@@ -71,6 +71,17 @@ export class CombinedProtocol implements DeviceProtocol {
         why: 'the device has sent no message that shows its protocol',
       }
     );
+  }
+
+  #rememberAll(client: DeviceClient, decoded: Decoded, protocol: DeviceProtocol): Decoded {
+    if ('fault' in decoded || this.#usual.get(client) === protocol) return decoded;
+    const remember = (item: DecodedItem): DecodedItem => {
+      if (item.kind === 'more') return { kind: 'more', read: () => this.#rememberAll(client, item.read(), protocol) };
+      if ('device' in item) this.#remember(client, item.device, protocol);
+      if ('via' in item && item.via !== undefined) this.#remember(client, item.via, protocol);
+      return item;
+    };
+    return 'kind' in decoded ? remember(decoded) : decoded.map(remember);
   }
 
   #remember(client: DeviceClient, { product, id }: DeviceRef, protocol: DeviceProtocol): void {

@@ -1,12 +1,13 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, errorText } from '../../core/errors.js';
 import { ClientMachine } from '../../protocol/mqtt/client/client-machine.js';
 import { type ClientLogin, serverCodeToText } from '../../protocol/mqtt/client/client-packets.js';
-import type { PublishPacket } from '../../protocol/mqtt/packets.js';
+import type { PublishPacket, WillFields } from '../../protocol/mqtt/packets.js';
 import type { Connection } from '../../spi/connections.js';
 import type {
   ClientEnd,
   DeviceClient,
   DeviceClientHandlers,
+  HostState,
   MessageOutcome,
   TransportMessage,
 } from '../../spi/device.js';
@@ -19,6 +20,7 @@ import { noHeaders } from '../framing/topic-line.js';
 export interface BrokerClientOptions {
   readonly login: ClientLogin;
   readonly filters: readonly string[];
+  readonly hostState: HostState | undefined;
   /** Called when the broker has accepted the login. */
   readonly accept: Accept;
   /** Puts something between the client and the gateway. */
@@ -49,6 +51,7 @@ export class BrokerClient implements DeviceClient {
   readonly #handling: { readonly arrival: Arrival; isDone: boolean }[] = [];
   /** The rest of the last read, while `#handling` is full. */
   readonly #backlog: Arrival[] = [];
+  readonly #sinceMs: number;
   #handlers: DeviceClientHandlers | undefined;
   #isEnded = false;
   #isFlushPlanned = false;
@@ -60,8 +63,10 @@ export class BrokerClient implements DeviceClient {
     this.#context = context;
     this.#connection = connection;
     this.#options = options;
+    this.#sinceMs = clock.wallMs();
+    const login = { ...options.login, will: this.#findState(false) };
     const limits = { answerMs: settings.connectTimeoutMs, inFlightMax: 1024, packetBytesMax: settings.messageBytesMax };
-    this.#machine = new ClientMachine(clock.now(), options.login, limits, {
+    this.#machine = new ClientMachine(clock.now(), login, limits, {
       connected: () => this.#onConnected(),
       message: (packet) => this.#onArrival(packet),
       skipped: ({ topic, qos, packetId }) => {
@@ -78,6 +83,7 @@ export class BrokerClient implements DeviceClient {
     });
     connection.listen({
       onBytes: (bytes) => {
+        if (this.#isEnded) return;
         this.#machine.receive(clock.now(), bytes);
         this.#flush();
       },
@@ -135,6 +141,28 @@ export class BrokerClient implements DeviceClient {
     if (refused.length === this.#options.filters.length) return this.#end('not-authorized', why);
     if (refused.length > 0) this.#context.report('requestsFailed', this.remote, why);
     this.#context.counters.clients = 1;
+    this.#sayOnline();
+  }
+
+  #findState(isOnline: boolean): WillFields | undefined {
+    const { hostState } = this.#options;
+    return (
+      hostState && {
+        topic: hostState.topic,
+        payload: hostState.write(isOnline, this.#sinceMs),
+        qos: 1,
+        retain: true,
+        properties: {},
+      }
+    );
+  }
+
+  #sayOnline(): void {
+    const state = this.#findState(true);
+    if (state === undefined) return;
+    this.send({ ...state, headers: noHeaders }).catch((error: unknown) => {
+      if (!this.#isEnded) this.#context.report('requestsFailed', this.remote, errorText(error));
+    });
   }
 
   #onPublished(command: WaitingCommand, code: number): void {
@@ -148,12 +176,18 @@ export class BrokerClient implements DeviceClient {
 
   #onArrival(arrival: Arrival): void {
     this.#context.counters.received += 1;
+    const { hostState } = this.#options;
+    // The will of an earlier connection can come after this one has said that it is online.
+    if (arrival.topic === hostState?.topic && arrival.payload !== undefined && hostState.saysOffline(arrival.payload)) {
+      this.#sayOnline();
+    }
     if (this.#handling.length < handlingMax && this.#backlog.length === 0) this.#handle(arrival);
     else this.#backlog.push({ ...arrival, payload: arrival.payload && Uint8Array.from(arrival.payload) });
   }
 
   #handle(arrival: Arrival): void {
     const { topic, payload, qos } = arrival;
+    if (this.#isEnded) return;
     const outcome =
       payload === undefined
         ? 'payload-invalid'
@@ -218,7 +252,8 @@ export class BrokerClient implements DeviceClient {
     const { counters } = this.#context;
     this.#isEnded = true;
     this.#timer.stop();
-    this.#machine.disconnect();
+    // Without DISCONNECT the broker publishes the will.
+    if (this.#options.hostState === undefined) this.#machine.disconnect();
     this.#write();
     this.#connection.resume();
     this.#connection.end();

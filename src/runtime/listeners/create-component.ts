@@ -98,5 +98,7 @@ function converseWithBroker({ node, context, plan, protocol }: ComponentDeps, fi
   const guarded = new GuardedProtocol(protocol, node.parts.logger);
   const route: BrokerClientOptions['route'] = (client, handlers) =>
     share === undefined ? handlers : createSharedRoute({ bus: node.bus, protocol: guarded, share }, client, handlers);
-  return (connection, accept, onEnd) => new BrokerClient(context, connection, { login, filters, route, accept, onEnd });
+  const { hostState } = plan.protocol;
+  return (connection, accept, onEnd) =>
+    new BrokerClient(context, connection, { login, hostState, filters, route, accept, onEnd });
 }

@@ -127,7 +127,19 @@ function planTransport(
     if (filters.length === 0) {
       throw optionError('option filters', "give the topics to subscribe to, such as ['meters/#']", options.filters);
     }
-    if (share === undefined) return { kind, filters };
+    if (protocol.hostState !== undefined && options.clientId !== undefined) {
+      throw new ClusterError(
+        'invalid-options',
+        'option clientId: remove it, because a primary host must not have a stored session',
+      );
+    }
+    if (share === undefined) return { kind, filters: withHostState(filters, protocol) };
+    if (protocol.needsAllMessages === true) {
+      throw new ClusterError(
+        'invalid-options',
+        `option share: remove it, because ${protocol.name} needs all messages on one node`,
+      );
+    }
     if (!/^[\w.-]{1,64}$/.test(share)) throw optionError('option share', 'give a name of letters and digits', share);
     return { kind, filters: filters.map((filter) => `$share/${share}/${filter}`) };
   }
@@ -135,6 +147,12 @@ function planTransport(
   const framing = options.frame ?? protocol.frame ?? (protocol.filters === undefined ? {} : { delimiter: '\n' });
   checkFraming('option frame', framing);
   return { kind, framing };
+}
+
+function withHostState(filters: readonly string[], { hostState }: DeviceProtocol): readonly string[] {
+  return hostState === undefined || filters.some((filter) => hostState.isInFilter(filter))
+    ? filters
+    : [...filters, hostState.topic];
 }
 
 function planModbus(options: DeviceListenerOptions): Pick<ListenerPlan, 'protocol' | 'transport'> {

@@ -65,7 +65,7 @@ const changeable: ReadonlySet<string> = new Set([
 function fixedPart({ options, transport, protocol }: ListenerPlan): unknown {
   const { ca, crl, mutual } = options.tls ?? {};
   const rest = Object.fromEntries(Object.entries(options).filter(([name]) => !changeable.has(name)));
-  return [rest, transport, ca, crl, mutual, protocol.needsLogin === true];
+  return [rest, transport, ca, crl, mutual, protocol.needsLogin === true, protocol.hostState?.topic];
 }
 
 function toSettings(node: ClusterNode, { options, protocol, transport }: ListenerPlan): ComponentSettings {

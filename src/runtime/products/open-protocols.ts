@@ -24,6 +24,8 @@ const inCode = new Map<string, (clock: WallClock) => DeviceProtocol>([
   ['json', () => new JsonProtocol()],
 ]);
 const names = [...readyProfiles.keys(), ...inCode.keys()];
+/** The id of the primary host follows. */
+const sparkplugHost = 'sparkplug:';
 
 /** These have topics that may begin with anything, so they are asked last. */
 const lastNames: readonly Source[] = ['shelly', 'json', 'homeassistant'];
@@ -52,7 +54,7 @@ export function openProtocolField(
     if (typeof value !== 'string') return readPlaced(source, base, () => toProtocol(value));
     const file = String(typed[index]);
     if (files.has(file)) return { file: `protocol ${file}`, text: value };
-    if (names.includes(value)) return value;
+    if (names.includes(value) || value.startsWith(sparkplugHost)) return value;
     throw optionError(
       'protocol',
       `give ${names.join(', ')}, or a file such as !file meter.yaml or !file meter.js`,
@@ -69,6 +71,7 @@ async function open(source: Source, clock: WallClock): Promise<readonly DevicePr
     }
     return 'decode' in source ? [source] : readDocuments(source, toProtocol);
   }
+  if (source.startsWith(sparkplugHost)) return [new SparkplugProtocol(clock, source.slice(sparkplugHost.length))];
   const [create, text] = [inCode.get(source), readyProfiles.get(source)];
   if (create !== undefined) return [create(clock)];
   if (text !== undefined) return readDocuments({ file: source, text }, toProtocol);

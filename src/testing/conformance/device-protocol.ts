@@ -89,7 +89,7 @@ const cases: Readonly<Record<string, (fixture: DeviceProtocolFixture) => void>> 
       const decoded = protocol.decode({ ...sample, topic: round % 2 === 0 ? topic : sample.topic, payload }, client);
       if ('fault' in decoded) continue;
       for (const item of [decoded].flat()) {
-        assert.ok(item.kind === 'send' || (item.device.id !== '' && item.device.product !== ''));
+        assert.ok(!('device' in item) || (item.device.id !== '' && item.device.product !== ''));
       }
     }
   },

@@ -1,7 +1,9 @@
-import { deepEqual, match, ok } from 'node:assert/strict';
+import { deepEqual, match, ok, throws } from 'node:assert/strict';
+import { deflateSync, gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
 import { readMetricValue, writeMetricValue } from '../../../src/device/protocols/sparkplug/metric-values.js';
 import { WireMessage, writeField } from '../../../src/device/protocols/sparkplug/protobuf.js';
+import { compressed, largeBirth } from './sparkplug-payloads.js';
 import { speak } from './speaker.js';
 
 /** Our own values, encoded by sparkplug-payload 1.0.3 of Eclipse Tahu. */
@@ -26,6 +28,12 @@ async function born() {
     ...speaker.hear('spBv1.0/g/DBIRTH/n/d', tahu.dbirth),
   ];
   return { ...speaker, births };
+}
+
+/** A template `M` whose member `r` is -5 in 32 bits. */
+function motor(type: readonly number[]): string {
+  const member = writeField(2, [...writeField(1, Buffer.from('r')), ...type, ...writeField(10, 2n ** 32n - 5n)]);
+  return Buffer.from(writeField(2, [...writeField(1, Buffer.from('M')), ...writeField(18, member)])).toString('hex');
 }
 
 describe('Sparkplug B', () => {
@@ -75,14 +83,16 @@ describe('Sparkplug B', () => {
     const { command } = await born();
     deepEqual(command('g/n/d', 'write', { Level: -5, Mode: 'full' }), ['spBv1.0/g/DCMD/n/d', tahu.write, 'none']);
     deepEqual(command('g/n/d', 'Level', 40_000), ['40000 does not fit the data type of Level']);
+    match(command('g/n', 'Volts', 1e39).join(), /does not fit/);
     match(command('g/n/d', 'Other', 1).join(), /has no metric/);
   });
 
   it('reads arrays, and every 64-bit integer that it writes', () => {
     const read = (bytes: number[] | undefined, type: number) =>
-      readMetricValue(new WireMessage(Uint8Array.from(bytes ?? [])), type);
+      readMetricValue(new WireMessage(Uint8Array.from(bytes ?? [])), { type });
     deepEqual(read(writeField(16, [0xff, 0xff, 2, 0]), 23), [-1, 2]);
     deepEqual(read(writeField(16, [3, 0, 0, 0, 0xa0]), 32), [true, false, true]);
+    throws(() => read(writeField(16, [0, 0, 1, 0, ...new Uint8Array(8192)]), 32), /more than 50000/);
     deepEqual(read(writeField(16, [97, 0, 98, 0]), 33), ['a', 'b']);
     fc.assert(
       fc.property(
@@ -91,6 +101,38 @@ describe('Sparkplug B', () => {
       ),
       { seed: 1 },
     );
+  });
+
+  it('reads the members of a template with the types of the birth', async () => {
+    const { hear } = await speak('sparkplug', 'hex');
+    hear('spBv1.0/g/NBIRTH/n', motor(writeField(4, 3n)));
+    deepEqual(hear('spBv1.0/g/NDATA/n', motor([])), [['report', 'g/n', { M: { r: -5 } }]]);
+  });
+
+  it('reads a large birth in parts, also compressed and among other protocols', async () => {
+    const birth = largeBirth(1200);
+    for (const payload of [birth, compressed(gzipSync(birth)), compressed(deflateSync(birth))]) {
+      const { hear, command } = await speak(['json', 'sparkplug'], 'hex');
+      const [online, ...reports] = hear('spBv1.0/g/NBIRTH/n', payload.toString('hex'));
+      const parts = reports.map(([, , properties]) => Object.values(properties as object));
+      deepEqual(
+        [online, parts.map(({ length }) => length)],
+        [
+          ['online', 'g/n'],
+          [500, 500, 200],
+        ],
+      );
+      ok(parts.flat().every((value, index) => value === index));
+      deepEqual(command('g/n', 'm1199', 1)[0], 'spBv1.0/g/NCMD/n');
+    }
+  });
+
+  it('refuses a compressed payload that is damaged or grows too much', async () => {
+    const { hear } = await born();
+    const send = (body: Uint8Array) => hear('spBv1.0/g/NDATA/n', compressed(body).toString('hex')).join();
+    match(send(gzipSync(Buffer.alloc(1_000_000))), /100 times/);
+    match(send(gzipSync(Buffer.concat([largeBirth(5000), Buffer.alloc(2 ** 21)]))), /2 MiB/);
+    match(send(gzipSync(largeBirth(9)).subarray(0, 30)), /damaged/);
   });
 
   it('answers a cut or changed payload with messages or a fault', async () => {

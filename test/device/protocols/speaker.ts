@@ -1,5 +1,5 @@
 import { loadDeviceProtocol, type ProtocolSource } from '../../../src/runtime/products/load-protocol.js';
-import type { DecodedItem, DeviceClient, DeviceProtocol, DeviceRef } from '../../../src/spi/device.js';
+import type { Decoded, DecodedItem, DeviceClient, DeviceProtocol, DeviceRef } from '../../../src/spi/device.js';
 
 interface Speaker {
   readonly protocol: DeviceProtocol;
@@ -19,16 +19,21 @@ export async function speak(
   const client = { clientId: 'd1', allows: ({ id }: DeviceRef) => id !== 'forbidden' } as DeviceClient;
   const show = (item: DecodedItem): unknown[] => {
     if (item.kind === 'send') return ['send', item.message.topic, Buffer.from(item.message.payload).toString(encoding)];
-    if (item.kind === 'login') return ['login'];
+    if (item.kind === 'login' || item.kind === 'more') return [item.kind];
     const head = [item.kind, `${item.device.product}/${item.device.id}${item.via ? ` via ${item.via.id}` : ''}`];
     if (item.kind === 'report') return [...head, item.properties, ...(item.timeMs === undefined ? [] : [item.timeMs])];
     if (item.kind === 'event') return [...head, item.event, item.data];
     return item.kind === 'reply' ? [...head, item.commandId, item.success, item.output] : head;
   };
+  const showAll = (decoded: Decoded): unknown[][] =>
+    'fault' in decoded
+      ? [[decoded.fault, decoded.why]]
+      : [decoded].flat().flatMap((item) => (item.kind === 'more' ? showAll(item.read()) : [show(item)]));
   const hear = (topic: string, value: unknown): unknown[][] => {
     const payload = Buffer.from(typeof value === 'string' ? value : JSON.stringify(value), encoding);
     const decoded = protocol.decode({ topic, payload, qos: 0, headers: {} }, client);
-    return 'fault' in decoded ? [[decoded.fault, decoded.why]] : [decoded].flat().map(show);
+    payload.fill(0);
+    return showAll(decoded);
   };
   const command = (device: string, name: string, input?: unknown, via?: DeviceRef): string[] => {
     const [product = '', ...id] = device.split('/');

@@ -12,6 +12,7 @@ import {
   type MqttBrokerOptions,
 } from '../../../src/index.js';
 import { isJetLinksSignature } from '../../../src/runtime/products/jetlinks-login.js';
+import { largeBirth } from '../../device/protocols/sparkplug-payloads.js';
 import { eventually } from '../process-fixture.js';
 
 describe('existing devices on a broker', function suite() {
@@ -99,6 +100,35 @@ describe('existing devices on a broker', function suite() {
     equal(await ask('things-stack/d', 'push', { frm_payload: 'AQ==' }), 'queued');
     await eventually('the rebirth', () => topics.includes('spBv1.0/g/NCMD/n'));
   });
+
+  for (const isOwn of [true, false]) {
+    it(`is the primary host of Sparkplug at ${isOwn ? 'its own' : 'another'} broker, and keeps the order behind a large birth`, async () => {
+      await listen(['json', 'sparkplug:plant'], isOwn ? {} : { devices: false });
+      const options = { connect: url, protocol: await loadDeviceProtocol('sparkplug:plant') };
+      const listener = isOwn ? undefined : await startListener(node, options);
+      const sizes: number[] = [];
+      node.bus.subscribe('/device/g/*/message/**', ({ value }) =>
+        sizes.push(Object.keys((value as { properties: object }).properties).length),
+      );
+      const states: { online: boolean; timestamp: number }[] = [];
+      const edge = (await join()).on('message', (_topic, payload) => states.push(JSON.parse(String(payload))));
+      await edge.subscribeAsync('spBv1.0/STATE/plant', { qos: 1 });
+      await eventually('the host is online', () => states[0]?.online === true);
+      edge.publish('spBv1.0/g/NBIRTH/n', largeBirth(1200));
+      const counts = Array.from({ length: 200 }, (_, index) => 1 + (index % 30));
+      for (const [index, count] of counts.entries()) edge.publish(`spBv1.0/g/DBIRTH/n/d${index}`, largeBirth(count));
+      await eventually('all reports', () => sizes.length === 203);
+      deepEqual(sizes, [500, 500, 200, ...counts]);
+      if (listener === undefined) return;
+      await rejects(listener.update({ ...options, share: 's' }), /needs all messages/);
+      const [first] = states.splice(0);
+      edge.publish('spBv1.0/STATE/plant', '{"online":false,"timestamp":1}');
+      await eventually('the host contradicts an old will', () => states.length === 2);
+      await listener.stop();
+      await eventually('its will', () => states.length === 3);
+      deepEqual(states.slice(1), [first, { ...first, online: false }]);
+    });
+  }
 
   it('logs a device of JetLinks in, and commands it although it has not subscribed', async () => {
     const secrets = { secureId: 'test', secureKey: 'secret' };

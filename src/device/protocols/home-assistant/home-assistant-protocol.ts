@@ -18,6 +18,7 @@ import { type Binding, type Discovery, readDiscovery } from './discovery.js';
 /** Devices that announce their topics by the MQTT discovery of Home Assistant. Each entity is a property, and a command if it can be set. */
 export class HomeAssistantProtocol implements DeviceProtocol {
   readonly name: string = product;
+  readonly needsAllMessages = true;
   /** A device can announce any topic. */
   readonly filters: readonly string[] = ['#'];
   /** By discovery topic. They outlive connections, because many devices announce themselves only once. */

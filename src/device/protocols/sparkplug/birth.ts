@@ -3,58 +3,69 @@ import { textToBytes } from '../../../core/text.js';
 import type { DeviceMessage, DeviceOrigin } from '../../../spi/device.js';
 import {
   findMetricName,
-  isDefinition,
+  findMembers,
+  type MetricShape,
+  readType,
   metricFields,
   payloadFields,
   readMetricValue,
   writeMetricValue,
 } from './metric-values.js';
-import { type WireMessage, writeField } from './protobuf.js';
+import { type WireInteger, type WireMessage, writeField } from './protobuf.js';
 
 /** What a birth message says about a metric. */
-export interface KnownMetric {
+export interface KnownMetric extends MetricShape {
   readonly name: string;
-  readonly type: number;
-  readonly alias?: bigint | undefined;
+  readonly alias?: WireInteger | undefined;
 }
 
 /** The metrics that an edge node or a device has announced. Later messages have only aliases, and no types. */
 export class Birth {
   /** An estimate of its memory. */
-  readonly bytes: number = 500;
-  readonly #metrics = new Map<string | bigint | undefined, KnownMetric>();
+  bytes = 500;
+  readonly #byName = new Map<string, KnownMetric>();
+  readonly #byAlias = new Map<WireInteger | undefined, KnownMetric>();
 
-  constructor(payload: WireMessage) {
-    for (const metric of payload.messages(payloadFields.metrics)) {
+  /** Takes a part of the birth message. */
+  add(metrics: readonly WireMessage[]): void {
+    const count = (name: string): void => {
+      this.bytes += 150 + name.length;
+    };
+    for (const metric of metrics) {
       const name = findMetricName(metric);
       if (name === undefined || name.length > 1024) {
         throw new ClusterError('protocol', 'each metric of a birth needs a name of up to 1024 characters');
       }
       const known = {
         name,
-        type: Number(metric.integer(metricFields.type) ?? 0),
+        type: readType(metric),
         alias: metric.integer(metricFields.alias),
+        members: findMembers(metric, count),
       };
-      this.#metrics.set(name, known);
-      if (known.alias !== undefined) this.#metrics.set(known.alias, known);
-      this.bytes += 150 + name.length;
+      this.#byName.set(name, known);
+      if (known.alias !== undefined) this.#byAlias.set(known.alias, known);
+      count(name);
     }
   }
 
   find(name: string): KnownMetric | undefined {
-    return this.#metrics.get(name);
+    return this.#byName.get(name);
   }
 
   /** One report, and a further one for each stored or repeated value. `unknown` counts aliases that the birth did not have. */
-  read(payload: WireMessage, origin: DeviceOrigin): { readonly reports: DeviceMessage[]; readonly unknown: number } {
+  read(
+    metrics: readonly WireMessage[],
+    origin: DeviceOrigin,
+    sentAt: WireInteger,
+  ): { readonly reports: DeviceMessage[]; readonly unknown: number } {
     const groups: Group[] = [];
-    const sentAt = payload.integer(payloadFields.timestamp) ?? 0n;
     let unknown = 0;
-    for (const metric of payload.messages(payloadFields.metrics)) {
+    for (const metric of metrics) {
       const known = this.#identify(metric);
       if (known === undefined) unknown += 1;
-      else if (known.name !== 'bdSeq' && !isDefinition(metric)) {
-        groupFor(groups, metric, known.name, sentAt).values.set(known.name, readMetricValue(metric, known.type));
+      else if (known.name !== 'bdSeq') {
+        const value = readMetricValue(metric, known);
+        if (value !== undefined) groupFor(groups, metric, known.name, sentAt).values.set(known.name, value);
       }
     }
     const toReport = ({ time, values }: Group): DeviceMessage => ({
@@ -68,9 +79,8 @@ export class Birth {
 
   #identify(metric: WireMessage): KnownMetric | undefined {
     const name = findMetricName(metric);
-    const known = this.#metrics.get(name ?? metric.integer(metricFields.alias));
-    const type = metric.integer(metricFields.type);
-    return known ?? (name === undefined || type === undefined ? undefined : { name, type: Number(type) });
+    if (name === undefined) return this.#byAlias.get(metric.integer(metricFields.alias));
+    return this.#byName.get(name) ?? (readType(metric) === 0 ? undefined : { name, type: readType(metric) });
   }
 }
 
@@ -80,9 +90,9 @@ interface Group {
   readonly values: Map<string, unknown>;
 }
 
-function groupFor(groups: Group[], metric: WireMessage, name: string, sentAt: bigint): Group {
+function groupFor(groups: Group[], metric: WireMessage, name: string, sentAt: WireInteger): Group {
   const time = Number(metric.integer(metricFields.timestamp) ?? sentAt);
-  const isStored = metric.integer(metricFields.isHistorical) === 1n;
+  const isStored = metric.integer(metricFields.isHistorical) === 1;
   const last = groups.at(-1);
   if (last?.isStored === isStored && !last.values.has(name) && (!isStored || last.time === time)) {
     last.time = Math.max(last.time, time);
@@ -99,7 +109,7 @@ export function writeMetric({ name, type, alias }: KnownMetric, value: unknown):
   if (written === undefined) return undefined;
   return writeField(payloadFields.metrics, [
     ...writeField(metricFields.name, textToBytes(name)),
-    ...(alias === undefined ? [] : writeField(metricFields.alias, alias)),
+    ...(alias === undefined ? [] : writeField(metricFields.alias, BigInt(alias))),
     ...writeField(metricFields.type, BigInt(type)),
     ...written,
   ]);

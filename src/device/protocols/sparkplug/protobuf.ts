@@ -1,85 +1,129 @@
 import { ClusterError } from '../../../core/errors.js';
+import { sliceToText } from '../../../core/text.js';
 
-/** One field of a Protocol Buffers message: a variable-length integer, or the bytes of any other wire type. */
-export type WireValue = bigint | Uint8Array;
+/** A variable-length integer. It is a `bigint` only if a number cannot hold it. */
+export type WireInteger = number | bigint;
 
-/** The fields of one message, by number. It shares memory with its bytes. Throws `protocol` for damaged bytes. */
+/** The fields of one Protocol Buffers message, by number. It shares memory with its bytes. Throws `protocol` for damaged bytes. */
 export class WireMessage {
-  readonly #numbers: number[] = [];
-  readonly #values: WireValue[] = [];
+  /** In bytes. */
+  readonly size: number;
+  /** Two numbers for each field: its key, and where its value begins. Values are read when they are asked for. */
+  readonly #fields: number[] = [];
   readonly #bytes: Uint8Array;
-  #at = 0;
-  /** A birth is read three times. */
-  #last: { readonly field: number; readonly messages: readonly WireMessage[] } | undefined;
+  #at: number;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, start = 0, end: number = bytes.length) {
+    this.size = end - start;
     this.#bytes = bytes;
-    while (this.#at < bytes.length) {
-      const tag = Number(this.#readInteger());
-      this.#values.push(this.#readValue(tag & 7));
-      if (this.#numbers.push(tag >>> 3) > fieldsMax) {
-        throw new ClusterError('too-large', `it has more than ${fieldsMax} metrics or rows`);
-      }
+    this.#at = start;
+    while (this.#at < end) {
+      const key = this.#readNumber();
+      if (this.#fields.push(key, this.#at) > 2 * fieldsMax) throw tooMany();
+      if ((key & 7) === wireTypes.integer) this.#readNumber();
+      else this.#at = this.#readEnd(key & 7);
+    }
+    if (this.#at > end) throw damaged();
+  }
+
+  integer(field: number): WireInteger | undefined {
+    return this.#seek(field, wireTypes.integer) ? this.#readInteger() : undefined;
+  }
+
+  bytes(field: number, wireType: number = wireTypes.bytes): Uint8Array | undefined {
+    if (!this.#seek(field, wireType)) return undefined;
+    const end = this.#readEnd(wireType);
+    return this.#bytes.subarray(this.#at, end);
+  }
+
+  text(field: number): string | undefined {
+    return this.#seek(field, wireTypes.bytes) ? this.#readText() : undefined;
+  }
+
+  message(field: number): WireMessage | undefined {
+    return this.#seek(field, wireTypes.bytes) ? this.#readMessage() : undefined;
+  }
+
+  messages(field: number): Iterable<WireMessage> {
+    return this.#readEach(field * 8 + wireTypes.bytes, () => this.#readMessage());
+  }
+
+  texts(field: number): Iterable<string> {
+    return this.#readEach(field * 8 + wireTypes.bytes, () => this.#readText());
+  }
+
+  /** A repeated field of numbers below 128, packed or not. */
+  smallNumbers(field: number): ArrayLike<number> {
+    return this.bytes(field) ?? [...this.#readEach(field * 8 + wireTypes.integer, () => this.#readNumber())];
+  }
+
+  *#readEach<T>(key: number, read: () => T): Iterable<T> {
+    for (let index = 0; index < this.#fields.length; index += 2) {
+      if (this.#fields[index] !== key) continue;
+      this.#at = this.#fields[index + 1] ?? 0;
+      yield read();
     }
   }
 
-  all(field: number): readonly WireValue[] {
-    return this.#values.filter((_value, index) => this.#numbers[index] === field);
-  }
-
-  integer(field: number): bigint | undefined {
-    const value = this.#find(field);
-    return typeof value === 'bigint' ? value : undefined;
-  }
-
-  bytes(field: number): Uint8Array | undefined {
-    const value = this.#find(field);
-    return typeof value === 'bigint' ? undefined : value;
-  }
-
-  messages(field: number): readonly WireMessage[] {
-    if (!this.#numbers.includes(field)) return [];
-    if (this.#last?.field !== field) {
-      const messages = this.all(field)
-        .filter((value) => typeof value !== 'bigint')
-        .map((bytes) => new WireMessage(bytes));
-      this.#last = { field, messages };
+  /** Goes to the last value of a field, if there is one. */
+  #seek(field: number, wireType: number): boolean {
+    const fields = this.#fields;
+    const key = field * 8 + wireType;
+    for (let index = fields.length - 2; index >= 0; index -= 2) {
+      if (fields[index] !== key) continue;
+      this.#at = fields[index + 1] ?? 0;
+      return true;
     }
-    return this.#last.messages;
+    return false;
   }
 
-  #find(field: number): WireValue | undefined {
-    for (let index = this.#numbers.length - 1; index >= 0; index -= 1) {
-      if (this.#numbers[index] === field) return this.#values[index];
-    }
-    return undefined;
+  #readText(): string {
+    const end = this.#readEnd(wireTypes.bytes);
+    return sliceToText(this.#bytes, this.#at, end);
   }
 
-  #readValue(wireType: number): WireValue {
-    if (wireType === 0) return BigInt(this.#readInteger());
-    const length = wireType === 2 ? Number(this.#readInteger()) : fixedLengths[wireType];
-    if (length === undefined || length > this.#bytes.length - this.#at) throw damaged();
-    this.#at += length;
-    return this.#bytes.subarray(this.#at - length, this.#at);
+  #readMessage(): WireMessage {
+    const end = this.#readEnd(wireTypes.bytes);
+    return new WireMessage(this.#bytes, this.#at, end);
   }
 
-  /** Up to seven bytes fit into a number, which is faster. */
-  #readInteger(): number | bigint {
+  /** Goes to the content of a value, and returns where it ends. */
+  #readEnd(wireType: number): number {
+    const length = wireType === wireTypes.bytes ? this.#readNumber() : fixedLengths[wireType];
+    if (length === undefined) throw damaged();
+    return this.#at + length;
+  }
+
+  #readInteger(): WireInteger {
     const start = this.#at;
+    const value = this.#readNumber();
+    if (value <= Number.MAX_SAFE_INTEGER) return value;
+    return this.#bytes.subarray(start, this.#at).reduceRight((sum, one) => (sum << 7n) | BigInt(one & 0x7f), 0n);
+  }
+
+  /** Rounds above 2^53. */
+  #readNumber(): number {
     let value = 0;
-    for (let factor = 1; this.#at - start < 10; factor *= 128) {
+    for (let count = 0, factor = 1; count < 10; count += 1, factor *= 128) {
       const byte = this.#bytes[this.#at++];
       if (byte === undefined) break;
+      if (byte < 0x80) return count === 0 ? byte : value + byte * factor;
       value += (byte & 0x7f) * factor;
-      if (byte >= 0x80) continue;
-      if (this.#at - start <= 7) return value;
-      return this.#bytes.subarray(start, this.#at).reduceRight((sum, one) => (sum << 7n) | BigInt(one & 0x7f), 0n);
     }
     throw damaged();
   }
 }
 
-const fieldsMax = 50_000;
+/** How a value is written. */
+export const wireTypes = { integer: 0, double: 1, bytes: 2, float: 5 } as const;
+
+/** The error for more than `fieldsMax` of something. */
+export function tooMany(): ClusterError {
+  return new ClusterError('too-large', `it has more than ${fieldsMax} metrics, rows or items`);
+}
+
+/** Most fields of a message, and items of an array. */
+export const fieldsMax = 50_000;
 const fixedLengths: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
 
 /** The error for bytes that do not follow the format. */

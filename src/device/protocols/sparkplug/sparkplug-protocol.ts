@@ -1,6 +1,5 @@
-import { ClusterError, withoutCode } from '../../../core/errors.js';
+import { ClusterError } from '../../../core/errors.js';
 import { describeGiven } from '../../../core/option-checks.js';
-import { bytesToText } from '../../../core/text.js';
 import type {
   Decoded,
   DecodedItem,
@@ -11,13 +10,16 @@ import type {
   DeviceProtocol,
   DeviceRef,
   EncodedCommand,
+  HostState,
   TransportMessage,
 } from '../../../spi/device.js';
 import { isRecord } from '../../models/document-field.js';
 import { isName, payloadFault } from '../payloads.js';
 import { Birth, writeMetric } from './birth.js';
+import { createHostState } from './host-state.js';
 import { dataTypes, findMetricName, payloadFields, readMetricValue } from './metric-values.js';
-import { WireMessage, writeField } from './protobuf.js';
+import { openPayload, readInParts, runSteps, type Steps } from './payload-parts.js';
+import { type WireInteger, type WireMessage, writeField } from './protobuf.js';
 
 /** The edge nodes of one connection, by `group/node`. */
 interface Edges {
@@ -31,7 +33,7 @@ interface Edge {
   readonly births: Map<string, Birth>;
   /** Pairs a death with its birth. */
   bdSeq?: unknown;
-  seq?: bigint | undefined;
+  seq?: WireInteger | undefined;
   askedAtMs: number;
 }
 
@@ -39,30 +41,20 @@ interface Edge {
 export class SparkplugProtocol implements DeviceProtocol {
   readonly name = 'sparkplug';
   readonly filters: readonly string[] = ['spBv1.0/#'];
+  readonly needsAllMessages = true;
+  readonly hostState: HostState | undefined;
   readonly #clock: { wallMs(): number };
   readonly #clients = new WeakMap<DeviceClient, Edges>();
 
-  constructor(clock: { wallMs(): number }) {
+  constructor(clock: { wallMs(): number }, hostId?: string) {
+    this.hostState = hostId === undefined ? undefined : createHostState(hostId);
     this.#clock = clock;
   }
 
   decode({ topic, payload }: TransportMessage, client: DeviceClient): Decoded {
     if (/^spBv1\.0\/(?:STATE|[^/]+\/[ND]CMD)\//.test(topic)) return [];
     const place = findPlace(topic);
-    if (place === undefined) return unknownTopic;
-    const { origin, type } = place;
-    try {
-      const message = new WireMessage(payload);
-      const uuid = message.bytes(payloadFields.uuid);
-      if (uuid !== undefined && bytesToText(uuid) === 'SPBV1.0_COMPRESSED') {
-        return payloadFault('the payload is compressed; switch compression off at the edge node');
-      }
-      const edge = this.#edgeOf(client, origin.via ?? origin.device);
-      return type === 'NDEATH' ? readDeath(edge, origin, message) : this.#read(edge, place, message);
-    } catch (error) {
-      if (error instanceof ClusterError) return payloadFault(withoutCode(error.message));
-      throw error;
-    }
+    return place === undefined ? unknownTopic : runSteps(this.#read(client, place, payload));
   }
 
   /** Only a birth brings a device online. */
@@ -95,22 +87,46 @@ export class SparkplugProtocol implements DeviceProtocol {
     return this.#command(device, metrics.flat());
   }
 
-  #read(edge: Edge, { type, origin }: Place, message: WireMessage): Decoded {
+  *#read(client: DeviceClient, place: Place, payload: Uint8Array): Steps<Decoded> {
+    const { type, origin } = place;
     const node = origin.via ?? origin.device;
+    const message = yield* openPayload(payload);
+    const { birth, bdSeq } = type.endsWith('DATA') ? {} : yield* readAnnouncement(type, message);
+    const edge = this.#edgeOf(client, node);
+    if (type === 'NDEATH') return readDeath(edge, origin, bdSeq);
     const seq = message.integer(payloadFields.seq);
     const hasGap = type !== 'NBIRTH' && isGap(edge.seq, seq);
     edge.seq = seq;
-    const items = changeBirths(edge, { type, origin }, message);
-    const read =
-      type === 'DDEATH' ? { reports: [], unknown: 0 } : edge.births.get(origin.device.id)?.read(message, origin);
-    const all = [...items, ...(read?.reports ?? [])];
-    if (!hasGap && read?.unknown === 0 && edge.births.has(node.id)) return all;
+    if (type === 'NBIRTH') edge.bdSeq = bdSeq;
+    const changes = changeBirths(edge, place, birth);
+    const first = hasGap || !edge.births.has(node.id) ? [...this.#askForRebirth(edge, node), ...changes] : changes;
+    return type === 'DDEATH' ? first : yield* this.#readValues(edge, origin, message, [...first]);
+  }
+
+  /** `waiting` goes before the first report. */
+  *#readValues(edge: Edge, origin: DeviceOrigin, message: WireMessage, waiting: DecodedItem[]): Steps<Decoded> {
+    const birth = edge.births.get(origin.device.id);
+    const sentAt = message.integer(payloadFields.timestamp) ?? 0;
+    const ask = (): readonly DecodedItem[] => this.#askForRebirth(edge, origin.via ?? origin.device);
+    let isKnown = birth !== undefined;
+    const last =
+      birth === undefined
+        ? [...ask(), ...waiting]
+        : yield* readInParts(message, (metrics) => {
+            const { reports, unknown } = birth.read(metrics, origin, sentAt);
+            isKnown = unknown === 0;
+            return [...(isKnown ? [] : ask()), ...waiting.splice(0), ...reports];
+          });
+    return isKnown || last.length > 0
+      ? last
+      : payloadFault('its birth is not known; the edge node was asked for a rebirth');
+  }
+
+  #askForRebirth(edge: Edge, node: DeviceRef): readonly DecodedItem[] {
     const nowMs = this.#clock.wallMs();
-    if (Math.abs(nowMs - edge.askedAtMs) < rebirthPauseMs) {
-      return all.length > 0 ? all : payloadFault('its birth is not known; the edge node was asked for a rebirth');
-    }
+    if (Math.abs(nowMs - edge.askedAtMs) < rebirthPauseMs) return [];
     edge.askedAtMs = nowMs;
-    return [{ kind: 'send', message: this.#rebirth(node) }, ...all];
+    return [{ kind: 'send', message: this.#rebirth(node) }];
   }
 
   #edgeOf(client: DeviceClient, { product, id }: DeviceRef): Edge {
@@ -118,7 +134,7 @@ export class SparkplugProtocol implements DeviceProtocol {
     this.#clients.set(client, all);
     let edge = all.byName.get(`${product}/${id}`);
     if (edge === undefined) {
-      reserve(all, 600);
+      reserve(all, edgeBytes);
       edge = { all, births: new Map(), askedAtMs: -Infinity };
       all.byName.set(`${product}/${id}`, edge);
     }
@@ -138,6 +154,7 @@ export class SparkplugProtocol implements DeviceProtocol {
 }
 
 const rebirthPauseMs = 5000;
+const edgeBytes = 600;
 const birthBytesMax = 64 * 1024 * 1024;
 const unknownTopic: DeviceFault = {
   fault: 'topic-invalid',
@@ -156,33 +173,41 @@ function findPlace(topic: string): Place | undefined {
   return { type, origin: { device: { product, id }, ...(id !== node && { via: { product, id: node } }) } };
 }
 
-function isGap(last: bigint | undefined, next: bigint | undefined): boolean {
-  return last !== undefined && next !== undefined && next % 256n !== (last + 1n) % 256n;
+function isGap(last: WireInteger | undefined, next: WireInteger | undefined): boolean {
+  return last !== undefined && next !== undefined && Number(next) % 256 !== (Number(last) + 1) % 256;
 }
 
-function changeBirths(edge: Edge, { type, origin }: Place, message: WireMessage): readonly DecodedItem[] {
+function changeBirths(edge: Edge, { type, origin }: Place, birth: Birth | undefined): readonly DecodedItem[] {
   if (type.endsWith('DATA')) return [];
   const { id } = origin.device;
-  const birth = type === 'DDEATH' ? undefined : new Birth(message);
   forget(edge, type === 'NBIRTH' ? edge.births.keys() : [id]);
   if (birth === undefined) return [{ kind: 'offline', ...origin }];
-  if (type === 'NBIRTH') edge.bdSeq = findBdSeq(message);
   reserve(edge.all, birth.bytes);
   edge.births.set(id, birth);
   return [{ kind: 'online', ...origin }];
 }
 
 /** The will of an earlier connection can come after the next birth. */
-function readDeath(edge: Edge, origin: DeviceOrigin, message: WireMessage): Decoded {
-  const bdSeq = findBdSeq(message);
+function readDeath(edge: Edge, origin: DeviceOrigin, bdSeq: unknown): Decoded {
   if (bdSeq !== undefined && edge.bdSeq !== undefined && bdSeq !== edge.bdSeq) return [];
   forget(edge, edge.births.keys());
+  edge.all.byName.delete(`${origin.device.product}/${origin.device.id}`);
+  edge.all.bytes -= edgeBytes;
   return { kind: 'offline', ...origin };
 }
 
-function findBdSeq(message: WireMessage): unknown {
-  const metric = message.messages(payloadFields.metrics).find((one) => findMetricName(one) === 'bdSeq');
-  return metric && readMetricValue(metric, 0);
+/** A birth is complete before its device is online, because a kept command then needs its types. */
+function* readAnnouncement(type: string, message: WireMessage): Steps<{ birth?: Birth | undefined; bdSeq?: unknown }> {
+  const birth = type.endsWith('BIRTH') ? new Birth() : undefined;
+  let bdSeq: unknown;
+  yield* readInParts(message, (metrics) => {
+    birth?.add(metrics);
+    const metric =
+      type.startsWith('N') && bdSeq === undefined ? metrics.find((one) => findMetricName(one) === 'bdSeq') : undefined;
+    if (metric !== undefined) bdSeq = readMetricValue(metric, { type: 0 });
+    return [];
+  });
+  return { birth, bdSeq };
 }
 
 function forget({ births, all }: Edge, ids: Iterable<string>): void {
