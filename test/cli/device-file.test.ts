@@ -1,17 +1,23 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { readDeviceFile } from '../../src/cli/devices/read-device-file.js';
+import { type DeviceRow, readDeviceFile } from '../../src/cli/devices/read-device-file.js';
+
+async function read(text: string | Buffer, given?: Parameters<typeof readDeviceFile>[1]): Promise<DeviceRow[]> {
+  const rows = [];
+  for await (const row of readDeviceFile(Buffer.from(text), given).rows) rows.push(row);
+  return rows;
+}
 
 describe('a file of devices', () => {
-  it('keeps every cell as text, with any delimiter, line end and encoding', () => {
+  it('keeps every cell as text, with any delimiter, line end and encoding', async () => {
     const cell = fc.string({ unit: fc.constantFrom('0', '7', ',', ';', '"', 'ä', '|'), minLength: 1 });
     const forms = [
       fc.constantFrom(',', ';', '\t', '|', '~'),
       fc.constantFrom('\n', '\r\n', '\r'),
       fc.constantFrom('utf8', 'utf16le'),
     ] as const;
-    fc.assert(
-      fc.property(cell, ...forms, (id, delimiter, end, encoding) => {
+    await fc.assert(
+      fc.asyncProperty(cell, ...forms, async (id, delimiter, end, encoding) => {
         const quoted = `"${id.replaceAll('"', '""')}"`;
         const lines = [
           ['Our devices'],
@@ -19,9 +25,7 @@ describe('a file of devices', () => {
           [],
           ['p', quoted, quoted, '01'],
         ];
-        const { rows } = readDeviceFile(
-          Buffer.from(`\ufeff${lines.map((line) => line.join(delimiter)).join(end)}`, encoding),
-        );
+        const rows = await read(Buffer.from(`\ufeff${lines.map((line) => line.join(delimiter)).join(end)}`, encoding));
         assert.deepEqual(rows, [
           { line: 4, device: `p/${id}`, entry: { labels: { Name: id }, settings: {}, secrets: { AppKey: '01' } } },
         ]);
@@ -29,9 +33,29 @@ describe('a file of devices', () => {
     );
   });
 
-  it('names each bad row with its line', () => {
+  it('reads what spreadsheets write, and keeps secrets out of ids and labels', async () => {
+    const text = 'Device\nID (required)\tModel\tPW\tAppKey (hex)\n="007"\tX200\t="0123"\t0a';
+    const entry = { labels: { Model: 'X200' }, settings: {}, secrets: { password: '0123', 'AppKey (hex)': '0a' } };
+    for (const delimiter of [undefined, String.raw`\t`]) {
+      assert.deepEqual(await read(text, { product: 'p', delimiter }), [{ line: 3, device: 'p/007', entry }]);
+    }
+    assert.equal((await read('id\ndevice/1\ndevice/2')).length, 2);
+  });
+
+  it('refuses rows that were damaged on the way', async () => {
+    const rows = await read('id,password,parent\na,1.2E+15\nb,x,8.6E+14\nc,"x\nd,y"\np/e', { product: 'p' });
+    assert.match(JSON.stringify(rows), /rounded the secret password:.*rounded the parent.*over 2 lines.*product twice/);
+  });
+
+  it('counts lines and finds repeated devices through a long file', async () => {
+    const lines = Array.from({ length: 4000 }, (_, index) => `p/${index},"ä\n温"`);
+    const rows = await read(['id,note', ...lines, ...lines, 'p/3000,x'].join('\r\n'));
+    assert.deepEqual(rows.slice(4000), [{ line: 16_002, fault: 'p/3000 is also in line 6002, with other values' }]);
+  });
+
+  it('names each bad row with its line', async () => {
     const text = 'id,note,enabled\na,"two\nlines"\n,x\na,other\n8.6E+14\nb,x,perhaps\nc,x,no,y\nd\ne,"open\nf';
-    const { rows } = readDeviceFile(Buffer.from(text), { product: 'p' });
+    const rows = await read(Buffer.from(text), { product: 'p' });
     assert.deepEqual(
       rows.map((row) => ('fault' in row ? row.line : row.device)),
       ['p/a', 4, 5, 6, 7, 8, 'p/d', 10],

@@ -35,9 +35,18 @@ const aliases: readonly (readonly [Column['field'], readonly string[]])[] = [
   ['enabled', ['enabled', 'active']],
 ];
 
+/** These name the product only if the command does not. */
+const vagueProducts: ReadonlySet<string> = new Set(['deviceprofile', 'devicetype', 'type', 'model']);
+
 const passwordTitles: ReadonlySet<string> = new Set([
   'password',
   'pwd',
+  'pw',
+  'pass',
+  'passwd',
+  'passwort',
+  'kennwort',
+  'devicepassword',
   'secret',
   'devicesecret',
   'token',
@@ -47,9 +56,10 @@ const passwordTitles: ReadonlySet<string> = new Set([
 ]);
 
 /** Says what each title means. An unknown one is a label, unless it sounds like a secret: every reader sees labels. */
-export function findColumns(titles: readonly string[]): readonly Column[] {
-  const words = titles.map((title) => title.toLowerCase().replaceAll(/[\s_.*#-]/g, ''));
-  const fields = new Map(aliases.map(([field, names]) => [names.find((name) => words.includes(name)), field]));
+export function findColumns(titles: readonly string[], hasProduct = false): readonly Column[] {
+  const words = titles.map((title) => title.toLowerCase().replaceAll(/\((?:required|optional)\)|[\s_.*#-]/g, ''));
+  const usable = hasProduct ? words.filter((word) => !vagueProducts.has(word)) : words;
+  const fields = new Map(aliases.map(([field, names]) => [names.find((name) => usable.includes(name)), field]));
   return titles.map((title, index): Column => {
     const word = words[index] ?? '';
     const field = fields.get(word);
@@ -58,6 +68,12 @@ export function findColumns(titles: readonly string[]): readonly Column[] {
     const named = (['label', 'setting', 'secret'] as const).find((kind) => kind === prefix.toLowerCase());
     if (named !== undefined) return { title, field: named, key };
     if (passwordTitles.has(word)) return { title, field: 'secret', key: 'password' };
-    return { title, field: /pass|secret|secure|token|psk|key$/.test(word) ? 'secret' : 'label', key };
+    return {
+      title,
+      field: /pass|pwd|secret|secure|token|psk|credential|^pin$|key(?:$|\(|\d)|密[码钥]/.test(word)
+        ? 'secret'
+        : 'label',
+      key,
+    };
   });
 }

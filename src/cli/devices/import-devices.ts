@@ -41,9 +41,11 @@ export async function importDevices(work: GuestWork, path: string, flags: Import
       terminal.note(text);
     }
   };
-  for (let first = 0; first < rows.length; first += rowsAtOnce) {
-    await Promise.all(rows.slice(first, first + rowsAtOnce).map(put));
+  const batch: DeviceRow[] = [];
+  for await (const row of rows) {
+    if (batch.push(row) === rowsAtOnce) await Promise.all(batch.splice(0).map(put));
   }
+  await Promise.all(batch.map(put));
   terminal.line(
     work.json
       ? toJson(counts)
