@@ -1,4 +1,4 @@
-/** The devices of the bench `gateway`. They send until their process ends. */
+/** The devices of the bench `gateway`. They send until they are told to hold. */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
@@ -16,15 +16,35 @@ export interface Meeting {
 }
 
 const host = '127.0.0.1';
+const served: Socket[] = [];
+/** The devices that wait while the other contender is measured. */
+let held: (() => void)[] | undefined;
+
+const verbs = {
+  hold: (): void => {
+    held = [];
+    for (const socket of served) socket.pause();
+  },
+  go: (): void => {
+    for (const send of held ?? []) send();
+    held = undefined;
+    for (const socket of served) socket.resume();
+  },
+};
+
+function unlessHeld(send: () => void): () => void {
+  return () => (held === undefined ? send() : void held.push(send));
+}
 
 /** With Modbus and MQTT this side listens. */
 export const roles: Roles = {
   devices: async (meeting: Meeting) => {
     const { transport, port } = meeting;
     if (transport === 'modbus' || transport === 'mqtt') {
-      await once(createServer(transport === 'mqtt' ? serveMqtt : serveModbus).listen(port, host), 'listening');
+      const server = createServer(transport === 'mqtt' ? serveMqtt : serveModbus);
+      await once(server.on('connection', (socket) => void served.push(socket)).listen(port, host), 'listening');
     } else for (let device = 0; device < deviceCount; device += 1) startDevice(meeting, device);
-    return { stop: () => undefined };
+    return { verbs, stop: () => undefined };
   },
 };
 
@@ -32,7 +52,7 @@ function startDevice({ transport, port, batch }: Meeting, device: number): void 
   const reports = Buffer.concat(Array.from({ length: batch }, (_, index) => binaryReport(device, index === batch - 1)));
   if (transport === 'ws') {
     const socket = new WebSocket(`ws://${host}:${port}`);
-    const send = (): void => socket.send(reports);
+    const send = unlessHeld(() => socket.send(reports));
     socket
       .on('open', send)
       .on('message', send)
@@ -40,12 +60,12 @@ function startDevice({ transport, port, batch }: Meeting, device: number): void 
   } else if (transport === 'udp' || transport === 'coap') {
     const socket = createSocket('udp4');
     const next = transport === 'udp' ? () => reports : coapRequests(device);
-    const send = (): void => socket.send(next(), port, host);
+    const send = unlessHeld(() => socket.send(next(), port, host));
     socket.on('message', send).bind(0, host, send);
   } else {
     const request = `POST /room/${device}/report HTTP/1.1\r\nHost: bench\r\nContent-Length: ${json.length}\r\n\r\n${json}`;
     const socket = connect({ port, host, noDelay: true });
-    const send = (): void => void socket.write(transport === 'http' ? request : reports);
+    const send = unlessHeld(() => void socket.write(transport === 'http' ? request : reports));
     socket
       .on('connect', send)
       .on('data', send)

@@ -60,11 +60,17 @@ function optionsOf(
   { defineDeviceProtocol }: typeof Scalebus,
 ): Scalebus.DeviceListenerOptions {
   const url = `${transport}://${host}:${port}`;
-  if (transport === 'mqtt') return { connect: url };
+  if (transport === 'mqtt') return { connect: url, connectTimeoutMs: 600_000 };
   if (transport === 'http' || transport === 'coap') return { listen: url };
   if (transport === 'modbus') {
     const units = Object.fromEntries(Array.from({ length: deviceCount }, (_, unit) => [unit, `room/${unit}`]));
-    return { connect: url, units, everyMs: 1, registers: { temperature: { holding: 0, scale: 0.1 } } };
+    return {
+      connect: url,
+      units,
+      everyMs: 1,
+      answerMs: 600_000,
+      registers: { temperature: { holding: 0, scale: 0.1 } },
+    };
   }
   const protocol = defineDeviceProtocol({
     frame: { length: { bytes: 1 } },
