@@ -115,7 +115,8 @@ export class DeviceGateway implements Startable {
     });
     this.#inboxes = {
       protocol,
-      pause: () => new Promise((resolve) => void clock.setTimer(clock.now(), resolve)),
+      // A timer alone can fire in the same turn, and `afterTurn` alone runs the work of all clients in one callback.
+      pause: () => new Promise((resolve) => clock.afterTurn(() => void clock.setTimer(clock.now(), resolve))),
       needsLogin: deps.protocol.needsLogin === true,
       isShared: deps.component.isShared === true,
       sessions,

@@ -234,7 +234,7 @@ export class DeviceInbox {
   async #readMore(read: () => Decoded, message: TransportMessage): Promise<MessageOutcome> {
     await this.#deps.pause();
     const decoded = this.#deps.protocol.readMore(read, this.#client);
-    if ('fault' in decoded) return this.#refuse(message, decoded.fault, decoded.why);
+    if ('fault' in decoded) return this.#onDecoded(decoded, message);
     return this.#onItems([decoded].flat(), message, 0, 'taken');
   }
 
@@ -246,7 +246,9 @@ export class DeviceInbox {
     if (item.kind === 'online') return 'taken';
     if (item.kind !== 'reply') {
       const checked = checkByModel(this.#deps.products?.find(item.device.product), item);
-      if (typeof checked === 'string') return this.#refuse(message, 'payload-invalid', checked);
+      if (typeof checked === 'string') {
+        return this.#onDecoded({ fault: 'payload-invalid', why: checked, sender: item.device }, message);
+      }
       return publisher.publish(session, devices.find(session), checked, message);
     }
     const match = commands.answer(session, item);

@@ -6,8 +6,11 @@ export class DocumentField {
   /** An empty value is `undefined`. */
   readonly value: unknown;
   readonly #path: readonly (string | number)[];
+  /** The same value with each scalar as it was typed, if that is known: `007`, not 7. */
+  readonly #typed: unknown;
 
-  constructor(value: unknown, path: readonly (string | number)[] = []) {
+  constructor(value: unknown, path: readonly (string | number)[] = [], typed?: unknown) {
+    this.#typed = typed;
     this.value = value ?? undefined;
     this.#path = path;
     if (path.length > depthMax) throw this.error(`it is nested deeper than ${depthMax}`);
@@ -19,8 +22,10 @@ export class DocumentField {
   }
 
   at(name: string): DocumentField {
-    const { value } = this;
-    return new DocumentField(isRecord(value) ? findOwn(value, name) : undefined, [...this.#path, name]);
+    const [value, typed] = [this.value, this.#typed].map((whole) =>
+      isRecord(whole) ? findOwn(whole, name) : undefined,
+    );
+    return new DocumentField(value, [...this.#path, name], typed);
   }
 
   /** Throws unless it is a map with no other fields than these. */
@@ -40,11 +45,12 @@ export class DocumentField {
   /** The items of a list. A single value counts as a list of one. */
   items(): readonly DocumentField[] {
     if (!Array.isArray(this.value)) return this.value === undefined ? [] : [this];
-    return this.value.map((item, index) => new DocumentField(item, [...this.#path, index]));
+    const typed: readonly unknown[] = Array.isArray(this.#typed) ? this.#typed : [];
+    return this.value.map((item, index) => new DocumentField(item, [...this.#path, index], typed[index]));
   }
 
   text(): string {
-    if (typeof this.value === 'number') return String(this.value);
+    if (typeof this.value === 'number') return typeof this.#typed === 'string' ? this.#typed : String(this.value);
     if (typeof this.value !== 'string' || this.value === '') throw this.expected('a text');
     return this.value;
   }

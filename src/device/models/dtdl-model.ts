@@ -19,6 +19,7 @@ class DtdlReader {
 
   readInterface(given: DocumentField, depth: number): Required<ThingModel> {
     const field = this.#resolve(given, depth);
+    if (!hasType(field, 'Interface')) throw field.at('@type').expected('Interface');
     const bases = field
       .at('extends')
       .items()
@@ -26,6 +27,7 @@ class DtdlReader {
     const properties = bases.flatMap((base) => Object.entries(base.properties));
     const commands = bases.flatMap((base) => Object.entries(base.commands));
     for (const content of field.at('contents').items()) {
+      this.#stepsLeft -= 1;
       const name = content.at('name').text();
       if (hasType(content, 'Command')) commands.push([name, this.#readCommand(content, depth)]);
       else if (hasType(content, 'Component')) {
@@ -73,6 +75,7 @@ class DtdlReader {
       .at('enumValues')
       .items()
       .map((item) => item.at('enumValue'));
+    this.#stepsLeft -= values.length;
     return field.at('valueSchema').word(['integer', 'string']) === 'integer'
       ? { type: 'integer', oneOf: values.map((value) => value.number()) }
       : { type: 'text', oneOf: values.map((value) => value.text()) };

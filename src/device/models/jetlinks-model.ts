@@ -58,7 +58,8 @@ const readers = new Map<unknown, (field: DocumentField) => ValueModel>([
 
 /** Files, positions and the types of plug-ins have several forms, and are not checked. */
 function readType(field: DocumentField): ValueModel {
-  return readers.get(field.at('type').value ?? field.value)?.(field) ?? { type: 'any' };
+  const type = field.at('type').value ?? field.value;
+  return readers.get(typeof type === 'string' ? type.trim().toLowerCase() : type)?.(field) ?? { type: 'any' };
 }
 
 function readNumber(field: DocumentField, type: 'number' | 'integer'): ValueModel {

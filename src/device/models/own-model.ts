@@ -46,9 +46,10 @@ function findValue(field: DocumentField): ValueModel | undefined {
 /** A type alone, a map with `type`, or the fields of an object. */
 function readValue(field: DocumentField): ValueModel {
   if (!isRecord(field.value)) return { type: field.word(types) };
-  if (typeof field.at('type').value !== 'string') return { type: 'object', fields: readNamed(field, readValue) ?? {} };
+  if (typeof field.at('type').value !== 'string') return readFields(field);
   const type = field.at('type').word(types);
   field.only(['type', 'title', 'unit', 'write', 'required', ...limitsOf[type]]);
+  if (field.at('oneOf').given?.items().length === 0) throw field.at('oneOf').error('give at least one choice');
   return withoutUndefined({
     type,
     title: field.at('title').given?.text(),
@@ -64,6 +65,15 @@ function readValue(field: DocumentField): ValueModel {
     write: field.at('write').given?.flag(),
     required: field.at('required').given?.flag(),
   });
+}
+
+function readFields(field: DocumentField): ValueModel {
+  const lacksType = ['unit', 'min', 'max', 'oneOf', 'write'].some((name) => {
+    const { value } = field.at(name);
+    return value !== undefined && !isRecord(value) && !types.some((type) => type === value);
+  });
+  if (lacksType) throw field.error(`give it a type, one of ${types.join(', ')}`);
+  return { type: 'object', fields: readNamed(field, readValue) ?? {} };
 }
 
 /** Reads `min` and `max`. */

@@ -10,8 +10,8 @@ import { readOwnModel } from './own-model.js';
 const policyNames = ['ifInvalid', 'ifUnknown', 'ifUnreachable', 'onlineForMs', 'silentAfterMs', 'login'];
 
 /** Reads a product, or the model of another platform. `defaultName` is for one that does not name itself. Throws `invalid-options`. */
-export function readProduct(document: unknown, defaultName: string): ProductModel {
-  const root = new DocumentField(document);
+export function readProduct(document: unknown, defaultName: string, typed?: unknown): ProductModel {
+  const root = new DocumentField(document, [], typed);
   const foreign = root.at('kind').given === undefined ? findForeignModel(root.items()) : undefined;
   if (foreign !== undefined) return { name: defaultName, ...foreign };
   root.at('kind').given?.word(['product']);
@@ -19,13 +19,19 @@ export function readProduct(document: unknown, defaultName: string): ProductMode
   const base = readModelField(root.at('model'));
   const own = readOwnModel(root);
   return withoutUndefined({
-    name: (root.at('name').given ?? root.at('product').given)?.text() ?? defaultName,
+    name: findName(root) ?? defaultName,
     title: root.at('title').given?.text(),
     ...readPolicy(root),
     properties: merge(base.properties, own.properties),
     events: merge(base.events, own.events),
     commands: merge(base.commands, own.commands),
   });
+}
+
+function findName(root: DocumentField): string | undefined {
+  const field = root.at('name').given ?? root.at('product').given;
+  if (field?.text().includes('/') === true) throw field.expected('a name without /');
+  return field?.text();
 }
 
 function merge<T extends object>(base: T | undefined, own: T | undefined): T | undefined {
@@ -61,7 +67,7 @@ function parsed(field: DocumentField): DocumentField {
 
 function findForeignModel([first, ...others]: readonly DocumentField[]): ThingModel | undefined {
   if (first === undefined) return undefined;
-  if (first.at('@type').given !== undefined) return readDtdlModel(first, others);
+  if ((first.at('@type').given ?? first.at('@id').given) !== undefined) return readDtdlModel(first, others);
   if (others.length > 0) return undefined;
   // The export of a whole JetLinks product has the model as text.
   const root = first.at('metadata').given === undefined ? first : parsed(first.at('metadata'));
@@ -70,5 +76,7 @@ function findForeignModel([first, ...others]: readonly DocumentField[]): ThingMo
     .filter(({ value }) => Array.isArray(value))
     .flatMap((list) => list.items());
   if (members.some((member) => member.at('identifier').given !== undefined)) return readAliyunModel(root);
+  // A new product of these platforms has only empty lists.
+  if (members.length === 0 && ['functions', 'services'].some((name) => Array.isArray(root.at(name).value))) return {};
   return members.some((member) => member.at('id').given !== undefined) ? readJetLinksModel(root) : undefined;
 }

@@ -23,6 +23,7 @@ export class ValueCheck {
   value(name: string | number, value: unknown, model: ValueModel): unknown {
     if ((value === null || value === undefined) && !this.#isCommand) return value;
     this.#path.push(name);
+    if (this.#isCommand && model.write === false) this.why ??= `${this.#path.join('.')} is read-only`;
     const result = this.#convert(value, model);
     if (model.oneOf?.some((choice) => choice === result) === false) {
       this.#fail(value, `not one of ${model.oneOf.slice(0, 20).join(', ')}`);
@@ -116,5 +117,7 @@ const flags = new Map<unknown, boolean>([
 
 function isTime(value: unknown): boolean {
   if (typeof value !== 'string') return isRecord(value) && isDate(value);
-  return /^\d{4}-[01]\d-[0-3]\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d(?::?\d\d)?)?)?$/.test(value);
+  return /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d(?::?\d\d)?)?)?$/.test(
+    value,
+  );
 }

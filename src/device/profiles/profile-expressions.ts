@@ -68,14 +68,19 @@ export class ProfileExpressions {
   }
 }
 
-/** Integers and times of CEL become numbers. Bytes are copied, because a payload is valid only while it is read. */
+/** Integers and times of CEL become numbers, and texts above 2^53. Bytes are copied, because a payload is valid only while it is read. */
 function toData(value: unknown): unknown {
-  if (typeof value === 'bigint') return Number(value);
+  if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map(toData);
   if (isBytes(value)) return Uint8Array.from(value);
   if (value instanceof Optional) return value.hasValue() ? toData(value.value()) : null;
   // `isDate` is slow for other objects.
-  if (!isPlainObject(value) && isDate(value)) return value.getTime();
+  if (!isPlainObject(value)) {
+    if (isDate(value)) return value.getTime();
+    // An unsigned integer or a duration.
+    const plain: unknown = value.valueOf();
+    if (plain !== value) return toData(plain);
+  }
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, toData(inner)]));
 }

@@ -42,11 +42,13 @@ export class ProfileProtocol implements DeviceProtocol {
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     let content: Scope | undefined;
+    let naming: Readonly<Record<string, string>> | undefined;
     try {
       for (const entry of this.#profile.topics) {
         const names = entry.topic.match(message.topic);
         if (names === undefined) continue;
         if (entry.isSkipped && entry.where === undefined) return [];
+        naming = entry.device === undefined ? names : undefined;
         content ??= readContent(message, client);
         const scope = { ...content };
         for (const name of entry.topic.names) scope[name] = names[name];
@@ -55,7 +57,9 @@ export class ProfileProtocol implements DeviceProtocol {
       return this.#unknownTopic;
     } catch (error) {
       // An empty message only removes a retained one.
-      return message.payload.length === 0 && error instanceof ClusterError ? [] : toFault(error);
+      return message.payload.length === 0 && error instanceof ClusterError
+        ? []
+        : { ...toFault(error), ...this.#findSender(naming) };
     }
   }
 
@@ -115,18 +119,26 @@ export class ProfileProtocol implements DeviceProtocol {
     });
   }
 
+  /** The names can come from different topics. */
+  #remember(client: DeviceClient, device: string, scope: Scope): void {
+    const known = this.#remembered.find(client, device) ?? {};
+    for (const name of this.#profile.remembered) if (isName(scope[name])) known[name] = scope[name];
+    this.#remembered.set(client, device, known);
+  }
+
+  #findSender({ product = this.#profile.product, device: id }: Readonly<Record<string, string>> = {}): Pick<
+    DeviceFault,
+    'sender'
+  > {
+    return isName(product) && isName(id) ? { sender: { product, id } } : {};
+  }
+
   #originOf(entry: TopicEntry, scope: Scope, client: DeviceClient): DeviceOrigin {
     const { onlineForMs, remembered } = this.#profile;
     const product = toName('product', scope['product'] ?? this.#profile.product);
     const id = toName('device', entry.device === undefined ? scope['device'] : entry.device(scope));
     const via = entry.via?.(scope) ?? scope['via'];
-    if (remembered.length > 0 && remembered.every((name) => isName(scope[name]))) {
-      this.#remembered.set(
-        client,
-        `${product}/${id}`,
-        Object.fromEntries(remembered.map((name) => [name, scope[name]])),
-      );
-    }
+    if (remembered.length > 0) this.#remember(client, `${product}/${id}`, scope);
     return {
       device: { product, id },
       via: via === undefined ? undefined : { product, id: toName('via', via) },

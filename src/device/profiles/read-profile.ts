@@ -54,8 +54,15 @@ export interface Profile {
 const commandNames = ['product', 'device', 'via', 'name', 'input', 'id'];
 
 /** Checks and compiles a profile. Throws `invalid-options`. */
-export function readProfile(document: unknown): Profile {
-  const root = new DocumentField(document).only(['product', 'onlineForMs', 'topics', 'command', 'commands', 'ignore']);
+export function readProfile(document: unknown, typed?: unknown): Profile {
+  const root = new DocumentField(document, [], typed).only([
+    'product',
+    'onlineForMs',
+    'topics',
+    'command',
+    'commands',
+    'ignore',
+  ]);
   const environment = createEnvironment();
   const product = root.at('product').given?.text();
   const fields = root.at('topics').items();
@@ -87,12 +94,11 @@ export function readProfile(document: unknown): Profile {
 
 function readTopic(field: DocumentField, environment: Environment, product: string | undefined): TopicEntry {
   field.only(['topic', ...expressionNames]);
-  for (const [, inner] of field.entries()) {
-    if (inner.given === undefined) throw inner.error('give a value, or remove the field');
-  }
+  checkFilled(field);
+  checkPartners(field);
   const topic = new TopicTemplate(field.at('topic'));
   const has = (name: string): boolean => field.at(name).given !== undefined;
-  const isSkipped = !['online', 'report', 'event', 'reply'].some(has);
+  const isSkipped = !meanings.some(has);
   if (!isSkipped && !has('device') && !topic.names.includes('device')) {
     throw field
       .at('topic')
@@ -114,9 +120,40 @@ function readTopic(field: DocumentField, environment: Environment, product: stri
     ...topic.names,
   ];
   const expressions = new ProfileExpressions(environment, names, field.at('topic'));
-  const compile = (name: string): Expression | undefined =>
-    name === 'reply' && field.at(name).value === 'next' ? () => undefined : expressions.find(field.at(name));
+  const compile = (name: string): Expression | undefined => {
+    const inner = field.at(name);
+    // The device `007` is not the device `7`.
+    if (typeof inner.value === 'number' && ['device', 'via', 'event'].includes(name)) return () => inner.text();
+    return name === 'reply' && inner.value === 'next' ? () => undefined : expressions.find(inner);
+  };
   return { ...Object.fromEntries(expressionNames.map((name) => [name, compile(name)])), topic, isSkipped };
+}
+
+function checkFilled(field: DocumentField): void {
+  for (const [, inner] of field.entries()) {
+    if (inner.given === undefined) throw inner.error(`give a value, or remove the field; an empty text is '""'`);
+  }
+}
+
+const meanings = ['online', 'report', 'event', 'reply'];
+const partners = {
+  data: ['event'],
+  output: ['reply'],
+  error: ['reply'],
+  payload: meanings,
+  each: meanings,
+  device: meanings,
+  via: meanings,
+  time: meanings,
+};
+
+/** Without its partner a field does nothing, and the messages would vanish. */
+function checkPartners(field: DocumentField): void {
+  for (const [name, others] of Object.entries(partners)) {
+    if (field.at(name).given !== undefined && others.every((other) => field.at(other).given === undefined)) {
+      throw field.at(name).error(`it has no effect without ${others.join(' or ')}`);
+    }
+  }
 }
 
 function readCommand(
@@ -126,6 +163,7 @@ function readCommand(
   replies: readonly ('id' | 'next')[],
 ): CommandEntry {
   field.only(['topic', 'where', 'payload', 'reply', 'qos', 'timeoutMs']);
+  checkFilled(field);
   const topic = new TopicTemplate(field.at('topic'));
   if (/[+#]/.test(field.at('topic').text()) || !topic.names.every((name) => known.has(name))) {
     throw field.at('topic').expected(`a topic without wildcards, with names from ${[...known].join(', ')}`);

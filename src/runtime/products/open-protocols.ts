@@ -51,7 +51,7 @@ export function openProtocolField(
   const typed = [texts['protocol']].flat();
   const sources = [fields['protocol']].flat().map((value, index): Source => {
     const base = Array.isArray(fields['protocol']) ? ['protocol', String(index)] : ['protocol'];
-    if (typeof value !== 'string') return readPlaced(source, base, () => toProtocol(value));
+    if (typeof value !== 'string') return readPlaced(source, base, () => toProtocol(value, typed[index]));
     const file = String(typed[index]);
     if (files.has(file)) return { file: `protocol ${file}`, text: value };
     if (names.includes(value) || value.startsWith(sparkplugHost)) return value;
@@ -81,6 +81,6 @@ async function open(source: Source, clock: WallClock): Promise<readonly DevicePr
   return (await readResourceFiles([source], undefined)).flatMap((file) => readDocuments(file, toProtocol));
 }
 
-function toProtocol(document: unknown): DeviceProtocol {
-  return new ProfileProtocol(readProfile(document));
+function toProtocol(document: unknown, typed: unknown): DeviceProtocol {
+  return new ProfileProtocol(readProfile(document, typed));
 }

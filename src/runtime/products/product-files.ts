@@ -16,8 +16,8 @@ export async function readProductFiles(
 ): Promise<readonly ProductModel[]> {
   const fileOf = new Map<string, string>();
   return (await readResourceFiles(sources, undefined)).flatMap((source) =>
-    readDocuments(source, (document) => {
-      const model = readProduct(document, basename(source.file).replace(/\..*/, ''));
+    readDocuments(source, (document, typed) => {
+      const model = readProduct(document, basename(source.file).replace(/\..*/, ''), typed);
       const other = fileOf.get(model.name);
       if (other !== undefined) throw new ClusterError('invalid-options', `product ${model.name} is also in ${other}`);
       fileOf.set(model.name, source.file);

@@ -25,6 +25,6 @@ export function createProductKind(node: ClusterNode): ResourceKind {
   };
 }
 
-function read({ name, fields, source }: ResourceDocument): ProductModel {
-  return readPlaced(source, [], () => readProduct({ ...fields, kind: 'product', name }, name));
+function read({ name, fields, texts, source }: ResourceDocument): ProductModel {
+  return readPlaced(source, [], () => readProduct({ ...fields, kind: 'product', name }, name, texts));
 }

@@ -7,7 +7,7 @@ import type { ResourceSource } from '../../spi/resources.js';
 /** Reads each document of a YAML or JSON file. Throws `invalid-options` with file, line and column. */
 export function readDocuments<T>(
   { file, text: given, files = {} }: ResourceSource,
-  read: (value: unknown) => T,
+  read: (value: unknown, typed: unknown) => T,
 ): readonly T[] {
   const text = repairYaml(given);
   const hint = /\.json$/i.test(file) ? 'JSON allows no comments' : 'a value with ": ", braces or ! needs quotes';
@@ -31,8 +31,11 @@ export function readDocuments<T>(
       );
     }
     try {
-      const value: unknown = readValues(keepNames(document), new Map(Object.entries(files))).fields;
-      return value === null ? [] : [read(value)];
+      const { fields, texts }: { fields: unknown; texts: unknown } = readValues(
+        document,
+        new Map(Object.entries(files)),
+      );
+      return fields === null ? [] : [read(fields, texts)];
     } catch (error) {
       throw refuse(offsetOf(document, error, []), error);
     }
@@ -53,15 +56,6 @@ export function readPlaced<T>(source: string, base: readonly string[], read: () 
     const message = withoutCode(errorText(cause));
     throw new ClusterError('invalid-options', message, { cause, details: [{ line, column: col, message }] });
   }
-}
-
-/** The product `007` is not the product `7`. */
-function keepNames(document: Document): Document {
-  for (const name of ['name', 'product']) {
-    const typed = readField(document.get(name, true), 'source');
-    if (typeof typed === 'string') document.set(name, typed);
-  }
-  return document;
 }
 
 function offsetOf(document: Document, error: unknown, base: readonly string[]): number {

@@ -45,6 +45,40 @@ describe('a product', () => {
     equal(strict.checkEvent('other', 1).isRefused, false);
   });
 
+  it('keeps texts as they were typed', async () => {
+    deepEqual(
+      await readProductFiles([
+        { file: 'p.yaml', text: 'name: 007\nproperties: { v: { type: text, oneOf: [01, 1.10] } }' },
+      ]),
+      [{ name: '007', properties: { v: { type: 'text', oneOf: ['01', '1.10'] } } }],
+    );
+  });
+
+  it('refuses a model that could never work, and takes an empty one of JetLinks', () => {
+    throws(() => open({ name: 'a/b' }), /without \//);
+    throws(() => open({ properties: { t: { unit: 'Cel' } } }), /properties.t: give it a type/);
+    throws(() => open({ properties: { t: { type: 'text', oneOf: [] } } }), /at least one choice/);
+    throws(() => open({ '@type': 'Telemetry', name: 't', schema: 'double' }), /give Interface/);
+    throws(() => open({ '@id': 'dtmi:a;1' }), /give Interface/);
+    equal(open({ properties: [{ id: 't', valueType: { type: 'Float' } }] }).model.properties?.['t']?.type, 'number');
+    deepEqual(open({ properties: [], functions: [], tags: [] }).model, { name: 'boiler' });
+  });
+
+  it('writes no read-only part of a component', () => {
+    const contents = [true, false].map((writable) => ({
+      '@type': 'Property',
+      name: writable ? 'goal' : 'peak',
+      schema: 'double',
+      writable,
+    }));
+    const product = open({
+      '@type': 'Interface',
+      contents: { '@type': 'Component', name: 'c', schema: { '@type': 'Interface', contents } },
+    });
+    equal(product.checkCommand('write', { c: { goal: 1 } }).why, undefined);
+    equal(product.checkCommand('write', { c: { peak: 1 } }).why, 'c.peak is read-only');
+  });
+
   it('checks commands, also read and write', () => {
     const product = open(boiler);
     const wrong: [string, unknown, RegExp][] = [

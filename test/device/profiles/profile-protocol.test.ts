@@ -90,9 +90,24 @@ describe('a profile', () => {
       ['a/{value}', /cannot use the name \{value\}/],
       ["a/{device}\ncommands: [{ topic: 'a/{room}' }]", /commands\[0\].topic/],
       ['a/{device}\ncommands: [{ topic: a, reply: id }]', /commands\[0\].reply: give one of none/],
+      ['a/{device}\n    data: value', /data: it has no effect without event/],
+      ["a/{device}\ncommands: [{ topic: a, payload: '' }]", /an empty text is/],
     ];
     for (const [text, error] of mistakes) await rejects(speak(profile(`\n  - topic: ${text}`)), error);
     await rejects(speak('tasmotta'), /give tasmota, zigbee2mqtt/);
+  });
+
+  it('keeps the digits of ids and of large integers', async () => {
+    const { hear } = await speak(profile(' [{ topic: a, device: 007, report: { large: int(text), small: uint(5) } }]'));
+    deepEqual(hear('a', '9007199254740993'), [['report', 'p/007', { large: '9007199254740993', small: 5 }]]);
+  });
+
+  it('remembers names of different topics for its commands', async () => {
+    const topics = "[{ topic: 'a/{site}/{device}', online: true }, { topic: 'b/{line}/{device}', online: true }]";
+    const { hear, command } = await speak(profile(` ${topics}\ncommands: [{ topic: '{site}/{line}' }]`));
+    hear('a/north/d', '');
+    hear('b/two/d', '');
+    deepEqual(command('p/d', 'go')[0], 'north/two');
   });
 
   it('answers any payload with messages or a fault', async () => {

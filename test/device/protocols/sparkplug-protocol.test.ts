@@ -110,7 +110,7 @@ describe('Sparkplug B', () => {
   });
 
   it('reads a large birth in parts, also compressed and among other protocols', async () => {
-    const birth = largeBirth(1200);
+    const birth = largeBirth(700);
     for (const payload of [birth, compressed(gzipSync(birth)), compressed(deflateSync(birth))]) {
       const { hear, command } = await speak(['json', 'sparkplug'], 'hex');
       const [online, ...reports] = hear('spBv1.0/g/NBIRTH/n', payload.toString('hex'));
@@ -119,11 +119,11 @@ describe('Sparkplug B', () => {
         [online, parts.map(({ length }) => length)],
         [
           ['online', 'g/n'],
-          [500, 500, 200],
+          [250, 250, 200],
         ],
       );
       ok(parts.flat().every((value, index) => value === index));
-      deepEqual(command('g/n', 'm1199', 1)[0], 'spBv1.0/g/NCMD/n');
+      deepEqual(command('g/n', 'm699', 1)[0], 'spBv1.0/g/NCMD/n');
     }
   });
 

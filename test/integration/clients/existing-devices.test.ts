@@ -114,11 +114,11 @@ describe('existing devices on a broker', function suite() {
       const edge = (await join()).on('message', (_topic, payload) => states.push(JSON.parse(String(payload))));
       await edge.subscribeAsync('spBv1.0/STATE/plant', { qos: 1 });
       await eventually('the host is online', () => states[0]?.online === true);
-      edge.publish('spBv1.0/g/NBIRTH/n', largeBirth(1200));
+      edge.publish('spBv1.0/g/NBIRTH/n', largeBirth(700));
       const counts = Array.from({ length: 200 }, (_, index) => 1 + (index % 30));
       for (const [index, count] of counts.entries()) edge.publish(`spBv1.0/g/DBIRTH/n/d${index}`, largeBirth(count));
       await eventually('all reports', () => sizes.length === 203);
-      deepEqual(sizes, [500, 500, 200, ...counts]);
+      deepEqual(sizes, [250, 250, 200, ...counts]);
       if (listener === undefined) return;
       await rejects(listener.update({ ...options, share: 's' }), /needs all messages/);
       const [first] = states.splice(0);

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet, parser } from 'mqtt-packet';
 import { must } from '../../../src/core/assert.js';
+import { loadProducts } from '../../../src/runtime/products/load-products.js';
 import { loadDeviceProtocol } from '../../../src/runtime/products/load-protocol.js';
 import type { Connection } from '../../../src/spi/connections.js';
+import { largeBirth } from '../../device/protocols/sparkplug-payloads.js';
 import { replyTo, Site } from './site.js';
 
 /** A broker that gives messages to its clients in turn, as a shared subscription does. */
@@ -25,7 +27,7 @@ class TurnBroker {
     this.clients.push(connection);
   };
 
-  publish(topic: string, payload: string): void {
+  publish(topic: string, payload: string | Buffer): void {
     this.#count += 1;
     const client = must(this.clients[this.#count % this.clients.length], 'a client');
     client.write(
@@ -79,6 +81,36 @@ describe('devices of another MQTT broker', function suite() {
       await site.settle(listener.stop());
     }
     assert.deepEqual([broker.clientIds.size, new Set(broker.commands).size], [2, 2]);
+  });
+
+  it('have in their logs what their profile cannot read and their model refuses', async () => {
+    const [site, broker] = [await Site.open(), new TurnBroker()];
+    await site.serve(1883, broker.accept);
+    await site.load(
+      loadProducts(site.node('a'), [
+        { file: 'tasmota.yaml', text: '{ ifInvalid: refuse, properties: { t: number } }' },
+      ]),
+    );
+    await site.listen({ connect: 'mqtt://field', protocol: await loadDeviceProtocol('tasmota') });
+    for (const payload of ['{"t":"hot"}', 'cut']) broker.publish('tele/plug/SENSOR', payload);
+    await site.pass(3000);
+    const log = await site.settle(site.node('a').devices.log('tasmota/plug'));
+    assert.equal(log.filter(({ kind }) => kind === 'unreadable').length, 2);
+  });
+
+  it('give the node a pause in a large birth, and between the messages that have waited for it', async () => {
+    const [site, broker] = [await Site.open(), new TurnBroker()];
+    await site.serve(1883, broker.accept);
+    await site.listen({ connect: 'mqtt://field', protocol: await loadDeviceProtocol('sparkplug') });
+    let [before, reportsMax] = [0, 0];
+    site.simulator.mark = () => {
+      [before, reportsMax] = [site.reports.length, Math.max(reportsMax, site.reports.length - before)];
+    };
+    broker.publish('spBv1.0/g/NBIRTH/n', largeBirth(5000));
+    for (let count = 0; count < 20; count += 1) broker.publish('spBv1.0/g/NDATA/n', largeBirth(250));
+    await site.pass(2000);
+    assert.deepEqual([site.reports.length, broker.acknowledged.length], [40, 21]);
+    assert.ok(reportsMax > 0 && reportsMax <= 6, `${reportsMax} reports in one callback`);
   });
 
   it('follow a profile, and stay online while they are quiet', async () => {

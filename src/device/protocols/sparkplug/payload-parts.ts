@@ -1,6 +1,6 @@
 import { unzipSync } from 'node:zlib';
 import { ClusterError, readField, withoutCode } from '../../../core/errors.js';
-import type { Decoded, DecodedItem } from '../../../spi/device.js';
+import type { Decoded, DecodedItem, DeviceRef } from '../../../spi/device.js';
 import { payloadFault } from '../payloads.js';
 import { payloadFields } from './metric-values.js';
 import { WireMessage } from './protobuf.js';
@@ -8,17 +8,17 @@ import { WireMessage } from './protobuf.js';
 /** Work that may take several callbacks. Each `yield` gives what it has found, and lets the node do other things. */
 export type Steps<Result> = Generator<readonly DecodedItem[], Result, undefined>;
 
-const partMetricsMax = 500;
-const partBytesMax = 32_768;
+const partMetricsMax = 250;
+const partBytesMax = 16_384;
 const inflatedBytesMax = 2 * 1024 * 1024;
 
 /** Runs the next step, and leaves the others to the gateway. */
-export function runSteps(steps: Steps<Decoded>): Decoded {
+export function runSteps(steps: Steps<Decoded>, sender: DeviceRef): Decoded {
   try {
     const step = steps.next();
-    return step.done === true ? step.value : [...step.value, { kind: 'more', read: () => runSteps(steps) }];
+    return step.done === true ? step.value : [...step.value, { kind: 'more', read: () => runSteps(steps, sender) }];
   } catch (error) {
-    if (error instanceof ClusterError) return payloadFault(withoutCode(error.message));
+    if (error instanceof ClusterError) return { ...payloadFault(withoutCode(error.message)), sender };
     throw error;
   }
 }

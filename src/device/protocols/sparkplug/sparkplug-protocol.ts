@@ -54,7 +54,7 @@ export class SparkplugProtocol implements DeviceProtocol {
   decode({ topic, payload }: TransportMessage, client: DeviceClient): Decoded {
     if (/^spBv1\.0\/(?:STATE|[^/]+\/[ND]CMD)\//.test(topic)) return [];
     const place = findPlace(topic);
-    return place === undefined ? unknownTopic : runSteps(this.#read(client, place, payload));
+    return place === undefined ? unknownTopic : runSteps(this.#read(client, place, payload), place.origin.device);
   }
 
   /** Only a birth brings a device online. */
