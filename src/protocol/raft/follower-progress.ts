@@ -21,8 +21,8 @@ export class FollowerProgress {
   offset = 0;
   /** In mode `snapshot`: which one. */
   snapshotIndex = 0;
-  /** In mode `snapshot`: when a part was last sent again. */
-  repeatedAt: MonotonicMs;
+  /** In mode `snapshot`: the round in which the last part was sent. */
+  partRound = 0;
   /** The last entry of each message without an answer. */
   readonly flights: number[] = [];
 
@@ -30,7 +30,6 @@ export class FollowerProgress {
     this.id = id;
     this.next = next;
     this.heardAt = now;
-    this.repeatedAt = now;
   }
 
   /** Says whether entries may be sent before another answer comes. */

@@ -1,6 +1,6 @@
 import type { RaftEffects, RaftSnapshot } from './raft-effects.js';
 import type { RaftEntry } from './raft-entry.js';
-import { RaftLog } from './raft-log.js';
+import { entryBytes, RaftLog } from './raft-log.js';
 
 /** The log of one voter: what it contains, how much of it is on the disk, and how much is committed. */
 export class RaftJournal {
@@ -10,12 +10,14 @@ export class RaftJournal {
   readonly #writes: number[] = [];
   #stored: number;
   #commit: number;
+  #waitingBytes: number;
 
   constructor(effects: RaftEffects, snapshot: RaftSnapshot | undefined, entries: readonly RaftEntry[]) {
     this.#effects = effects;
     this.log = new RaftLog(snapshot ?? { index: 0, term: 0, voters: [] }, entries);
     this.#commit = this.log.start;
     this.#stored = this.log.last;
+    this.#waitingBytes = this.log.bytes;
   }
 
   /** The last entry that is on the disk. */
@@ -28,17 +30,18 @@ export class RaftJournal {
     return this.#commit;
   }
 
-  /** Bytes of the entries behind the last committed one: an estimate that is exact when nothing was compacted. */
+  /** Bytes of the entries behind the last committed one. */
   get waitingBytes(): number {
-    const waiting = this.log.last - this.#commit;
-    const all = this.log.last - this.log.start;
-    return all === 0 ? 0 : (this.log.bytes * waiting) / all;
+    return this.#waitingBytes;
   }
 
   /** Appends entries and stores them. */
   write(entries: readonly RaftEntry[]): void {
     const from = this.log.last + 1;
-    for (const entry of entries) this.log.append(entry);
+    for (const entry of entries) {
+      this.log.append(entry);
+      this.#waitingBytes += entryBytes(entry);
+    }
     this.#writes.push(this.log.last);
     this.#effects.write(from, entries);
   }
@@ -50,7 +53,9 @@ export class RaftJournal {
 
   /** Takes back the entries from an index on. The next write removes them from the disk. */
   cut(from: number): void {
+    const { bytes } = this.log;
     this.log.cut(from);
+    this.#waitingBytes -= bytes - this.log.bytes;
     this.#stored = Math.min(this.#stored, from - 1);
     this.#writes.forEach((last, place) => {
       this.#writes[place] = Math.min(last, from - 1);
@@ -60,7 +65,9 @@ export class RaftJournal {
   commitTo(index: number): void {
     while (this.#commit < index) {
       this.#commit += 1;
-      this.#effects.apply(this.#commit, this.log.entryAt(this.#commit));
+      const entry = this.log.entryAt(this.#commit);
+      this.#waitingBytes -= entryBytes(entry);
+      this.#effects.apply(this.#commit, entry);
     }
   }
 
@@ -68,6 +75,7 @@ export class RaftJournal {
   install(snapshot: RaftSnapshot): void {
     this.log.restart(snapshot);
     this.#stored = 0;
+    this.#waitingBytes = 0;
     this.#writes.fill(0);
     this.#writes.push(snapshot.index);
     this.#commit = snapshot.index;

@@ -142,7 +142,9 @@ export class RaftLeader {
 
   onSnapshotAnswer(from: string, answer: SnapshotAnswer, now: MonotonicMs): void {
     const peer = this.#hear(from, answer.round, now);
-    if (peer?.mode !== 'snapshot' || peer.snapshotIndex !== answer.lastIndex || answer.offset === peer.offset) return;
+    if (peer?.mode !== 'snapshot' || peer.snapshotIndex !== answer.lastIndex) return;
+    // If the answer to a later heartbeat still asks for the same part, that part was lost.
+    if (answer.offset === peer.offset && answer.round <= peer.partRound) return;
     peer.offset = answer.offset;
     this.#sendSnapshotPart(peer);
   }
@@ -200,12 +202,8 @@ export class RaftLeader {
     this.#heartbeatAt = after(now, this.#context.rules.heartbeatMs);
     this.#round += 1;
     for (const peer of this.#peers.values()) {
-      if (peer.mode !== 'snapshot') this.#sendEntries(peer, 0);
-      else if (now >= peer.repeatedAt + this.#context.rules.heartbeatMs) {
-        // Reads cause many heartbeats, and a part is large.
-        peer.repeatedAt = now;
-        this.#sendSnapshotPart(peer);
-      }
+      if (peer.mode === 'snapshot') this.#sendSnapshotPart(peer, 'heartbeat');
+      else this.#sendEntries(peer, 0);
     }
     this.#confirmReads();
   }
@@ -249,7 +247,8 @@ export class RaftLeader {
     this.#sendSnapshotPart(peer);
   }
 
-  #sendSnapshotPart(peer: FollowerProgress): void {
+  /** A heartbeat is the empty part at the end: the voter answers with the part that it needs. Repeated parts would pile up on a slow line. */
+  #sendSnapshotPart(peer: FollowerProgress, what: 'next' | 'heartbeat' = 'next'): void {
     const { snapshot, term, rules } = this.#context;
     if (snapshot === undefined) return;
     if (snapshot.index !== peer.snapshotIndex) {
@@ -257,7 +256,8 @@ export class RaftLeader {
       return;
     }
     const { index: lastIndex, term: lastTerm, voters, data } = snapshot;
-    const { offset } = peer;
+    if (what === 'next') peer.partRound = this.#round;
+    const offset = what === 'next' ? peer.offset : data.length;
     const bytes = data.subarray(offset, offset + rules.messageBytes);
     const shared = { lastIndex, lastTerm, voters, offset, totalBytes: data.length, round: this.#round };
     this.#context.send(peer.id, { kind: 'snapshot', term, ...shared, bytes });

@@ -129,6 +129,7 @@ export class RaftLog {
   }
 }
 
-function entryBytes(entry: RaftEntry | undefined): number {
+/** What an entry counts against the limits of bytes. */
+export function entryBytes(entry: RaftEntry | undefined): number {
   return (entry?.data.length ?? 0) + 16;
 }

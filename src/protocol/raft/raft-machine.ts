@@ -29,6 +29,9 @@ export interface RaftDeps {
   readonly effects: RaftEffects;
 }
 
+/** Messages that wait for the disk. At the limit the oldest one is dropped, as the network may do too. */
+const heldMax = 256;
+
 /**
  * One voter of a Raft group (Ongaro and Ousterhout, 2014), with pre-votes, a leader that steps down without a majority, reads that a majority
  * confirms, and changes of the voters one at a time.
@@ -409,8 +412,8 @@ export class RaftMachine {
   }
 
   #send(to: string, message: RaftMessage): void {
-    if (this.#unsavedVotes > 0) this.#held.push([to, message]);
-    else this.#deps.effects.send(to, message);
+    if (this.#unsavedVotes === 0) this.#deps.effects.send(to, message);
+    else if (this.#held.push([to, message]) > heldMax) this.#held.shift();
   }
 
   #isVoter(): boolean {

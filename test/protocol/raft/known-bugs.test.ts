@@ -47,7 +47,7 @@ function createVoter(entries: readonly RaftEntry[] = [], vote = { term: 1, vote:
     apply: ignore,
     changed: ignore,
   };
-  const snapshot = { index: 1, term: 1, voters: three, data: emptyBytes };
+  const snapshot = { index: 1, term: 1, voters: three, data: Uint8Array.of(1) };
   const machine = new RaftMachine(
     { self: 'a', rules: defaultRaftRules, random: new SeededRandom(1), effects },
     { vote, snapshot, entries },
@@ -184,6 +184,6 @@ describe('protocol/raft: known bugs', () => {
       machine.read(round);
       machine.flush(now);
     }
-    assert.equal(sent.filter(({ kind }) => kind === 'snapshot').length, 1);
+    assert.equal(sent.filter((one) => one.kind === 'snapshot' && one.bytes.length > 0).length, 1);
   });
 });

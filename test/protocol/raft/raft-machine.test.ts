@@ -152,6 +152,58 @@ describe('protocol/raft', () => {
     );
     assert.equal(results.at(-1), 'overloaded');
   });
+
+  it('keeps that limit when large proposals follow many small ones', () => {
+    const lab = createLab(3, { waitingBytesMax: 10_500 });
+    for (let count = 0; count < 500; count += 1) lab.propose('');
+    lab.run(2000);
+    const taken = Array.from({ length: 100 }, () => lab.propose('x'.repeat(1000)));
+    assert.equal(taken.filter((index) => index !== undefined).length, 10);
+    lab.run(500);
+    assert.notEqual(lab.propose('x'.repeat(10_500)), undefined);
+  });
+
+  it('repeats a part of a snapshot only when it is lost, not when it is slow', () => {
+    const lab = createLab(3, { messageBytes: 1000 });
+    const { leader, others } = split(lab);
+    const [late] = others;
+    assert.ok(late !== undefined);
+    lab.crash(late);
+    lab.propose('missed');
+    lab.run(500);
+    lab.compact(leader);
+    lab.run(100);
+    lab.weather.delayMaxMs = 0;
+    const offsets: number[] = [];
+    lab.filter = (_from, _to, message) => {
+      if (message.kind !== 'snapshot' || message.bytes.length === 0) return true;
+      lab.pause(late);
+      return offsets.push(message.offset) !== 3;
+    };
+    lab.start(late);
+    for (let step = 0; step < 10; step += 1) {
+      lab.run(900);
+      lab.resume(late);
+    }
+    assert.deepEqual(offsets, [0, 1000, 2000, 2000, 3000, 4000]);
+    assert.equal(late.machine?.commit, leader.machine?.commit);
+  });
+
+  it('holds a limited number of answers while its disk does not store a term', () => {
+    const lab = createLab(3);
+    const { leader, others } = split(lab);
+    const heartbeat = { kind: 'append', term: 9, previousIndex: 0, previousTerm: 0, commit: 0, entries: [] } as const;
+    for (let round = 1; round <= 5000; round += 1) {
+      others[0]?.machine?.receive(leader.id, { ...heartbeat, round }, lab.simulator.now());
+    }
+    let answers = 0;
+    lab.filter = (_from, _to, { term }) => {
+      if (term === 9) answers += 1;
+      return false;
+    };
+    lab.run(10);
+    assert.equal(answers, 256);
+  });
 });
 
 function createLab(count: number, rules: ConstructorParameters<typeof RaftLab>[2] = {}): RaftLab {
