@@ -195,7 +195,7 @@ export class RegistryServer {
   }
 
   async #beFirstVoter(): Promise<void> {
-    const { announced, logger } = this.#deps;
+    const { announced, logger, storage } = this.#deps;
     if (this.#firstVoters.length > 1) this.#checkStorage();
     else if (this.#voter === undefined && announced().length > 0) {
       logger.warn('the cluster has a registry already, so this node uses it and starts no second one', {
@@ -204,6 +204,8 @@ export class RegistryServer {
       return;
     }
     const voter = await this.#open();
+    // A voter that began alone and is empty after damage had other voters. They still have the registry.
+    if (this.#firstVoters.length === 1 && storage !== undefined && readMark(storage.state).generation > 0) return;
     if (this.#ownAddresses.has(this.#firstVoters[0] ?? '')) {
       void this.#found(voter, this.#deps.clock.now() + foundingQuietMs);
     }

@@ -18,6 +18,8 @@ import { commitRecord, entryRecord, type VoterData, voteRecord } from './voter-r
 const markMs = 1000;
 /** What an entry costs in memory beside its data. */
 const entryOverheadBytes = 256;
+/** With this many snapshots on their way to the disk, a voter ignores the others. Otherwise a disk that hangs would fill the memory. */
+const openCheckpointsMax = 3;
 const { heartbeatMs, electionMs } = defaultRaftRules;
 
 /** Runs Raft and the replicated state of one voter, with its disk, timers and channels. */
@@ -34,6 +36,7 @@ export class VoterDriver {
   #readId = 0;
   #majorityAt = 0;
   #grownBytes = 0;
+  #openCheckpoints = 0;
   #marked = { commit: 0, voters: 0, at: -Infinity };
   #voters: readonly Voter[] = [];
   #cancelTimer: CancelTimer | undefined;
@@ -83,7 +86,7 @@ export class VoterDriver {
     const decoded = decodePeerMessage(bytes);
     if (decoded === undefined) return false;
     const { group, envelope } = decoded;
-    if (this.#isStopped || envelope.to !== this.#own.id) return true;
+    if (this.#isStopped || envelope.to !== this.#own.id || this.#openCheckpoints >= openCheckpointsMax) return true;
     if (this.machine.log.last === 0 && envelope.message.term > this.machine.term) this.#own.group = group;
     if (group !== this.#own.group) return true;
     this.#peers.heard(envelope, channel);
@@ -146,7 +149,7 @@ export class VoterDriver {
       },
       install: (snapshot) => {
         this.state = ReplicatedState.fromSnapshot(snapshot.data);
-        this.#whenStored(this.#checkpoint(snapshot, []), written);
+        this.#checkpoint(snapshot, [], written);
       },
       send: (to, message) => {
         const voter = this.machine.log.voters.find(({ id }) => id === to);
@@ -248,14 +251,22 @@ export class VoterDriver {
     const term = must(log.termAt(index), 'the term of a committed entry');
     const snapshot = { index, term, voters: log.votersAt(index), data: this.state.toSnapshot() };
     const entries = Array.from({ length: log.last - index }, (_, place) => log.entryAt(index + 1 + place));
-    this.#whenStored(this.#checkpoint(snapshot, entries));
+    this.#checkpoint(snapshot, entries);
     // A quarter stays for voters that are a little behind.
     this.machine.compact(snapshot, Math.floor((index - log.start) / 4));
   }
 
-  #checkpoint(snapshot: RaftSnapshot, entries: RaftEntry[]): Promise<void> {
+  #checkpoint(snapshot: RaftSnapshot, entries: RaftEntry[], step?: () => void): void {
     this.#grownBytes = 0;
-    return this.#disk.checkpoint({ ...this.#own, snapshot, entries, commit: snapshot.index });
+    this.#openCheckpoints += 1;
+    if (this.#openCheckpoints === openCheckpointsMax) {
+      this.#deps.logger.warn('this node does not vote in the registry until its disk has caught up: check the disk');
+    }
+    const storing = this.#disk.checkpoint({ ...this.#own, snapshot, entries, commit: snapshot.index });
+    this.#whenStored(storing, () => {
+      this.#openCheckpoints -= 1;
+      step?.();
+    });
   }
 
   #endService(): void {

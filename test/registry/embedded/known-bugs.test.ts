@@ -26,6 +26,43 @@ describe('registry/embedded: known bugs', function knownBugs() {
     assert.match(lab.errors[0]?.message ?? '', /no longer votes/);
   });
 
+  it('collects no writes without limit at a leader whose disk hangs, and takes it back later', async () => {
+    const { lab, client, leader } = await startLab(3);
+    const { machine } = must(lab.leader, 'a leader');
+    const { faults } = lab.network.machine(leader).disk;
+    faults.delayMaxMs = 60_000;
+    for (let count = 0; count < 200; count += 1) {
+      // A write may fail during the election.
+      await lab.settle(Promise.allSettled([client.put('/k', 'value')]));
+    }
+    assert.ok(machine.log.last < 100, `${machine.log.last} entries wait for the disk`);
+    faults.delayMaxMs = 2;
+    await lab.until(() => lab.isSettled, 70_000);
+    await lab.settle(client.put('/k', 'last'));
+  });
+
+  it('begins no second registry when the first voter of a grown registry is damaged', async () => {
+    const { lab, fill } = await startLab(1);
+    for (const name of ['v1', 'v2']) {
+      await lab.settle(lab.start(name));
+      await lab.settle(lab.createBackend('operator').changeVoters('add', name));
+    }
+    await fill(3);
+    await lab.simulator.runAsync(1500);
+    lab.kill('v0', 'process');
+    assert.ok(lab.damage('v0', 700));
+    lab.network.faults.isolate('v0');
+    for (const start of ['first start', 'second start']) {
+      lab.kill('v0', 'process');
+      await lab.settle(lab.start('v0'));
+      await lab.simulator.runAsync(3000);
+      assert.equal(lab.servers.get('v0')?.status.role, 'standby', start);
+    }
+    lab.network.faults.heal();
+    await lab.until(() => lab.isSettled);
+    assert.equal(lab.servers.get('v0')?.voter?.state.store.keys, 3);
+  });
+
   it('applies each entry once after restarts between snapshots', async () => {
     const { lab, fill } = await startLab(3);
     for (let round = 1; round <= 6; round += 1) {
