@@ -3,6 +3,7 @@ import { call, defineService } from '../../src/cluster/rpc/contract.js';
 import type { EventStream, StreamDefinition } from '../../src/spi/streams.js';
 import { MemoryRegistry } from '../../src/testing/registry/memory-registry.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { soundDisk } from '../../src/testing/storage/sim-disk.js';
 import { copiesScenario } from '../../src/testing/stream/copies-scenario.js';
 
 const data = { data: 'data' };
@@ -30,6 +31,17 @@ function values(node: string): Promise<unknown[]> {
     for await (const { value } of stream.read({ untilNow: true })) seen.push(value);
     return seen;
   });
+}
+
+function logFiles(node: string): readonly string[] {
+  return cluster.disk(node).names.filePaths.filter((path) => /jobs.*\.segment$/.test(path));
+}
+
+/** Damage to the last batch looks like a torn write, so the log opens without it. */
+function damageEnd(node: string): void {
+  const file = cluster.disk(node).names.file(logFiles(node).toSorted().at(-1) ?? '');
+  file.write(new Uint8Array(16).fill(0xff), file.size - 16);
+  file.makeSafe(file.takeDirty());
 }
 
 describe('a stream with copies', () => {
@@ -176,6 +188,89 @@ describe('a stream with copies', () => {
     await cluster.pass(90_000);
     assert.deepEqual(await values('a'), ['before', 'majority']);
     assert.equal((await cluster.settle(all.info())).next, 3);
+  });
+
+  for (const strict of [false, true]) {
+    it(`gets back from the copy what the disk of the home has lost, with strict: ${strict}`, async () => {
+      const registry = await begin(['a', 'b'], { strict });
+      for (const id of ['one', 'two']) await append('a', id);
+      cluster.failPower('a', 'b');
+      damageEnd('a');
+      for (const name of ['a', 'b']) {
+        await cluster.settle(cluster.start(name, { ...data, registry }));
+        await cluster.pass(15_000);
+      }
+      assert.deepEqual(await values('a'), ['one', 'two']);
+    });
+
+    it(`lets the longer log take over after a restart of all nodes, with strict: ${strict}`, async () => {
+      const registry = await begin(['a', 'b'], { strict });
+      for (const id of ['one', 'two']) await append('a', id);
+      cluster.failPower('a', 'b');
+      damageEnd('b');
+      for (const name of ['b', 'a']) {
+        await cluster.settle(cluster.start(name, { ...data, registry }));
+        await cluster.pass(3000);
+      }
+      assert.deepEqual(await values('a'), ['one', 'two']);
+    });
+
+    it(`leaves a home whose disk fails, with strict: ${strict}`, async () => {
+      await begin(['a', 'b', 'c'], { strict });
+      await append('b', 'one');
+      cluster.disk('a').faults.syncFailPercent = 100;
+      await assert.rejects(append('b', 'two'), { code: 'disk-failed' });
+      await cluster.pass(2000);
+      assert.deepEqual(await append('b', 'two'), { sequence: 2, repeated: false, copies: 2 });
+      assert.deepEqual(await values('c'), ['one', 'two']);
+      cluster.kill('a', 'reset');
+    });
+  }
+
+  for (const fault of [{ syncFailPercent: 100 }, { totalBytes: 1 }]) {
+    it(`goes on alone while the disk of the only other node has ${JSON.stringify(fault)}`, async () => {
+      await begin(['a', 'b']);
+      await append('a', 'one');
+      Object.assign(cluster.disk('b').faults, fault);
+      assert.deepEqual(await append('a', 'two'), { sequence: 2, repeated: false, copies: 1 });
+      await cluster.pass(10_000);
+      cluster.kill('b', 'reset');
+      Object.assign(cluster.disk('b').faults, soundDisk());
+      await cluster.settle(cluster.start('b', data));
+      await cluster.pass(3000);
+      assert.equal((await append('a', 'three')).copies, 2);
+      await cluster.settle(cluster.stop('a'));
+      assert.deepEqual(await values('b'), ['one', 'two', 'three']);
+    });
+  }
+
+  it('lets no node take over a strict stream that crashed while it deleted its records', async () => {
+    const registry = await begin(['a', 'b'], { strict: true, retention: { eventsPerTopic: 5 } });
+    const start = (name: string) => cluster.start(name, { ...data, registry });
+    await append('a', 'one');
+    cluster.network.faults.isolate('a');
+    await assert.rejects(append('a', 'no receipt'));
+    await cluster.pass(20_000);
+    cluster.network.faults.heal();
+    await cluster.until(() => logFiles('a').length === 0);
+    for (const name of ['a', 'b']) cluster.kill(name, 'reset');
+    for (const name of ['a', 'b']) {
+      await cluster.settle(start(name));
+      await cluster.pass(15_000);
+    }
+    assert.deepEqual(await values('a'), ['one']);
+  });
+
+  it('goes on if it is strict, and its old home returns while the new one restarts', async () => {
+    const registry = await begin(['a', 'b'], { strict: true });
+    await append('a', 'one');
+    cluster.network.faults.isolate('a');
+    await cluster.pass(20_000);
+    cluster.kill('b', 'reset');
+    cluster.network.faults.heal();
+    await cluster.settle(cluster.start('b', { ...data, registry }));
+    await cluster.pass(15_000);
+    assert.deepEqual(await append('b', 'two'), { sequence: 2, repeated: false, copies: 2 });
   });
 
   it('refuses what it cannot promise', async () => {

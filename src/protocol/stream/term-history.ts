@@ -40,9 +40,21 @@ function endOf({ terms, next }: TermHistory, index: number): number {
 export function isTailUnconfirmed(own: TermHistory, home: TermHistory): boolean {
   const last = reachedTerms(own).at(-1);
   if (last?.copy === undefined) return false;
-  const index = home.terms.findIndex(({ id }) => id === last.id);
-  const successor = index === -1 ? undefined : home.terms[index + 1];
+  const successor = findSuccessor(home, last);
   return successor?.home === last.copy || successor?.home === last.home;
+}
+
+/** True if the disk of a home has lost records: it went on without records of its own term, which its copy got only after the home had stored them. */
+export function hasHomeLostTail(own: Candidate, home: TermHistory): boolean {
+  const last = reachedTerms(own).at(-1);
+  if (last?.copy !== own.node) return false;
+  const successor = findSuccessor(home, last);
+  return successor?.home === last.home && successor.first < own.next;
+}
+
+function findSuccessor({ terms }: TermHistory, term: Term): Term | undefined {
+  const index = terms.findIndex(({ id }) => id === term.id);
+  return index === -1 ? undefined : terms[index + 1];
 }
 
 /** A node that could become the home. */

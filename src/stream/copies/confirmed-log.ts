@@ -1,3 +1,4 @@
+import { readField } from '../../core/errors.js';
 import type { RecordChoice } from '../../protocol/log/remove-records.js';
 import type {
   CleanedRecords,
@@ -16,6 +17,8 @@ import type { Confirmations } from './confirmations.js';
 export class ConfirmedLog implements Log {
   /** The id of the stream, which is the same on every home. */
   readonly id: string;
+  /** The log takes no more records until it is opened again. */
+  hasFailed = false;
   readonly #log: Log;
   readonly #confirmations: Confirmations;
   #turn: { readonly local: Promise<void>; readonly confirmed: Promise<void> } | undefined;
@@ -105,7 +108,12 @@ export class ConfirmedLog implements Log {
   }
 
   async #confirm(local: Promise<void>): Promise<void> {
-    await local;
+    try {
+      await local;
+    } catch (error) {
+      this.hasFailed ||= readField(error, 'code') === 'disk-failed';
+      throw error;
+    }
     if (this.#turn?.local === local) this.#turn = undefined;
     await this.#confirmations.wait(this.#log.end, 0);
   }

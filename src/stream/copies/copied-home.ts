@@ -36,6 +36,7 @@ export class CopiedHome {
   #isWorking = false;
   #isResting = false;
   #hasWarned = false;
+  #log: ConfirmedLog | undefined;
   #hosted: HostedStream | undefined;
   #merger: StreamMerger | undefined;
   #mergedAt = 0;
@@ -54,12 +55,18 @@ export class CopiedHome {
     return this.#sender?.node.name;
   }
 
+  /** The disk here has failed, and the copy can go on. */
+  get mustHandOver(): boolean {
+    return this.#log?.hasFailed === true && this.#sender !== undefined;
+  }
+
   /** Serves the stream at once. Receipts and readers wait for the first confirmation. */
   async start(standby: Standby | undefined): Promise<void> {
     const { row, log } = this.#held;
     const { confirmations } = this;
+    this.#log = new ConfirmedLog(row.id, log, confirmations);
     this.#hosted = await this.#parts.local.host(row.stream, row.definition, {
-      log: new ConfirmedLog(row.id, log, confirmations),
+      log: this.#log,
       ownLog: log,
       state: this.#state,
       copies: () => confirmations.copies,
@@ -171,6 +178,7 @@ export class CopiedHome {
     } catch (error) {
       sender.close();
       this.#failed.add(node.name);
+      await this.#onRefusal(ClusterError.from(error, 'internal'));
       throw error;
     }
     this.#sender = sender;
@@ -179,6 +187,17 @@ export class CopiedHome {
     this.#confirm(sender.next, sender.revision, 2);
     this.#claim();
     this.#parts.logger.info('the copy of a stream is complete', { stream: this.#held.row.stream, copy: node.name });
+  }
+
+  /** Handles the refusals that would come again at each try. */
+  async #onRefusal({ code }: ClusterError): Promise<void> {
+    if (this.#strict !== undefined) {
+      // Nobody takes over while this node claims the stream, not even its successor after a restart.
+      if (code === 'conflict') this.isReplaced = await this.#strict.isReplaced(this.#firstTerm.id);
+      return;
+    }
+    const isLast = this.#parts.dataNodes().every(({ name }) => this.#failed.has(name));
+    if (isLast && (code === 'disk-failed' || code === 'disk-full')) await this.#goOnAlone();
   }
 
   /** Lets a node catch up, and begins a term in which each receipt needs it. */
@@ -208,7 +227,7 @@ export class CopiedHome {
     await this.#beginTerm(undefined);
     this.#isAlone = true;
     this.#claim();
-    const text = 'a stream goes on without its copy: no other node with a data folder is there';
+    const text = 'a stream goes on without its copy: no other node has a data folder that works';
     this.#parts.logger.warn(text, { stream: this.#held.row.stream });
     this.#wake();
   }

@@ -1,5 +1,11 @@
 import { ClusterError } from '../../core/errors.js';
-import { addTerm, findFork, isBetterHome, isTailUnconfirmed } from '../../protocol/stream/term-history.js';
+import {
+  addTerm,
+  findFork,
+  hasHomeLostTail,
+  isBetterHome,
+  isTailUnconfirmed,
+} from '../../protocol/stream/term-history.js';
 import type { StreamDefinition } from '../../spi/streams.js';
 import { textOf } from '../definition.js';
 import { CopiedHome } from './copied-home.js';
@@ -19,6 +25,12 @@ import { StrictEntry } from './strict-entry.js';
 
 /** How long a node that may lack records waits for the other node of its last term, before it takes over. */
 const partnerWaitMs = 10_000;
+
+const tailTexts = {
+  unconfirmed: 'records that never got a receipt were taken back',
+  forked: 'a stream had two homes; the records of this node were added with new sequences',
+  lost: 'the disk of the home of a stream had lost records; they were added again from this copy',
+} as const;
 
 /** The home whose updates this node takes. */
 interface Session {
@@ -42,6 +54,8 @@ export class StreamHolder {
   #steps: Promise<unknown> = Promise.resolve();
   /** Until then this node does not take over while its partner is away. 0 while it has everything. */
   #waitsUntilMs: number;
+  /** This node gave up being the home, and has stored nothing since. The copy must not wait for it. */
+  #hasDiskFailed = false;
   #isLooking = false;
   #isEnded = false;
   #lastFault = '';
@@ -64,7 +78,7 @@ export class StreamHolder {
   }
 
   status(): HolderStatus {
-    if (this.#isEnded) return { kind: 'none' };
+    if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none' };
     const { history } = this.#held;
     return this.#home === undefined
       ? { kind: 'holder', ...history }
@@ -131,6 +145,7 @@ export class StreamHolder {
       if (session?.id !== update.session) throw this.#refusal();
       await this.#held.apply(update, session.isNew);
       session.isNew = false;
+      this.#hasDiskFailed = false;
       const last = this.row.terms.at(-1);
       const isComplete = last?.copy === this.#parts.self && last.first <= this.#held.log.next;
       this.#waitsUntilMs = isComplete ? 0 : this.#parts.clock.now() + partnerWaitMs;
@@ -204,7 +219,7 @@ export class StreamHolder {
     const { self, directory } = this.#parts;
     const place = directory.find(this.row.stream);
     if (place?.present !== true) return false;
-    if (this.#home !== undefined) return place.home === self && !this.#home.isReplaced;
+    if (this.#home !== undefined) return place.home === self && !this.#home.isReplaced && !this.#home.mustHandOver;
     return place.home === this.#session?.home && (place.copy ?? self) === self;
   }
 
@@ -231,7 +246,10 @@ export class StreamHolder {
       return false;
     }
     if (answers.some(({ status }) => status.kind === 'home')) return false;
-    if (this.#strict !== undefined) return true;
+    const mayWait = clock.now() < this.#waitsUntilMs;
+    if (this.#hasDiskFailed && mayWait) return false;
+    // Damage may have shortened this log, so a better node goes first. That wait must end: the registry may not list that node.
+    if (this.#strict !== undefined && !mayWait) return true;
     const own = { node: self, ...this.#held.history };
     if (answers.some(({ node, status }) => status.kind === 'holder' && isBetterHome({ node, ...status }, own))) {
       return false;
@@ -239,7 +257,7 @@ export class StreamHolder {
     const last = this.row.terms.at(-1);
     const partner = last?.home === self ? last.copy : last?.home;
     if (partner === undefined || nodes.includes(partner) || this.#waitsUntilMs === 0) return true;
-    if (clock.now() < this.#waitsUntilMs) return false;
+    if (mayWait) return false;
     const text = 'a stream goes on without a node that may have more records; they are added when it is back';
     logger.warn(text, { stream: this.row.stream, node: partner });
     return true;
@@ -254,6 +272,7 @@ export class StreamHolder {
     await held.reopen();
     const term = { id, number, first: held.log.next, home: self };
     await held.save({ terms: addTerm(this.row.terms, term, held.log.first) });
+    this.#hasDiskFailed = false;
     this.#home = new CopiedHome(held, term, this.#strict, this.#parts);
     await this.#home.start(this.#standby);
     logger.info('this node is the home of a stream now', { stream: this.row.stream, term: number });
@@ -261,6 +280,11 @@ export class StreamHolder {
 
   async #stepDown(): Promise<void> {
     if (this.#home === undefined) return;
+    this.#hasDiskFailed = this.#home.mustHandOver;
+    if (this.#hasDiskFailed) {
+      const text = 'the disk has failed, so a stream moves to its copy: check the disk, and restart this node';
+      this.#parts.logger.error(text, { stream: this.row.stream });
+    }
     this.#leave(new ClusterError('unavailable', `stream ${this.row.stream} has changed its home`));
     this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
     await this.#held.reopen();
@@ -284,21 +308,27 @@ export class StreamHolder {
     const fork = findFork(history, status);
     if (fork >= history.next) return status;
     this.#session = undefined;
-    const isSynced = (this.row.definition.sync ?? 'always') === 'always';
-    const isUnconfirmed = this.#strict !== undefined || (isSynced && isTailUnconfirmed(history, status));
-    if (!isUnconfirmed) await this.#handIn(home, status, fork);
+    const tail = this.#judgeTail(status);
+    if (tail !== 'unconfirmed') await this.#handIn(home, status, fork);
     // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
-    if (isUnconfirmed && this.row.definition.retention?.eventsPerTopic !== undefined) {
+    if (tail === 'unconfirmed' && this.row.definition.retention?.eventsPerTopic !== undefined) {
+      // The registry may still list this holder. After a crash, a part of its files must not count as the whole stream.
+      await this.#held.save({ holder: this.#parts.newId() });
       await this.#delete(false);
       return undefined;
     }
     await this.#held.cut(fork);
     const fields = { stream: this.row.stream, home, from: fork, records: history.next - fork };
-    if (isUnconfirmed) this.#parts.logger.info('records that never got a receipt were taken back', fields);
-    else {
-      this.#parts.logger.warn('a stream had two homes; the records of this node were added with new sequences', fields);
-    }
+    this.#parts.logger[tail === 'unconfirmed' ? 'info' : 'warn'](tailTexts[tail], fields);
     return status;
+  }
+
+  /** Says why the home lacks the last records of this node. */
+  #judgeTail(home: HomeStatus): keyof typeof tailTexts {
+    const own = { node: this.#parts.self, ...this.#held.history };
+    if (hasHomeLostTail(own, home)) return 'lost';
+    const isSynced = (this.row.definition.sync ?? 'always') === 'always';
+    return this.#strict !== undefined || (isSynced && isTailUnconfirmed(own, home)) ? 'unconfirmed' : 'forked';
   }
 
   async #handIn(home: string, status: HomeStatus, fork: number): Promise<void> {

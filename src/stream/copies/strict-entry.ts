@@ -48,6 +48,12 @@ export class StrictEntry {
     return true;
   }
 
+  /** True if another node has taken over since this term. */
+  async isReplaced(term: string): Promise<boolean> {
+    const { entry } = await this.#read();
+    return entry !== undefined && entry.term !== term;
+  }
+
   /** Rejects unless a node with this history is the home. */
   async checkHome(home: string, terms: readonly Term[]): Promise<void> {
     const { entry } = await this.#read();
