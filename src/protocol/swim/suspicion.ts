@@ -39,6 +39,8 @@ export interface Suspicion {
   readonly accusers: string[];
   /** Members that saw its machine refuse a connection, at most two. */
   readonly refusers: string[];
+  /** Refusers that shorten the suspicion: two, or one if there is no other member. */
+  readonly refusersNeeded: number;
   /** True if this node's own probe failed too. */
   own: boolean;
   /** True if other nodes were not told: see `PrivateSuspicions`. */
@@ -89,6 +91,7 @@ export class Suspicions {
       startedAt: now,
       dueAt,
       extendableMs: usual.minMs * extensionMax,
+      refusersNeeded: about.members === 2 ? 1 : 2,
       extendedMs: 0,
       lastExtendedMs: 0,
     };
@@ -171,7 +174,9 @@ export class Suspicions {
   #recompute(suspicion: Suspicion): void {
     const { times, accusers } = suspicion;
     let lengthMs = suspicionMs(times, Math.min(times.confirmations, Math.max(0, accusers.length - 1)));
-    if (suspicion.refusers.length >= 2) lengthMs = Math.min(lengthMs, this.#options.suspicionRefusedMs);
+    if (suspicion.refusers.length >= suspicion.refusersNeeded) {
+      lengthMs = Math.min(lengthMs, this.#options.suspicionRefusedMs);
+    }
     const dueAt = after(suspicion.startedAt, lengthMs);
     if (dueAt < suspicion.dueAt) this.#moveTo(suspicion, dueAt);
   }

@@ -66,7 +66,7 @@ export interface SwimOptions {
    * @defaultValue 4200
    */
   readonly suspicionMinMs: number;
-  /** Minimum length of a suspicion after two members saw the machine refuse connections. @defaultValue 500 */
+  /** Minimum length of a suspicion after two members, or the only other one, saw the machine refuse connections. @defaultValue 500 */
   readonly suspicionRefusedMs: number;
 
   /**

@@ -8,7 +8,8 @@ import type { Suspicion } from './suspicion.js';
  */
 export function isConfirmed(now: MonotonicMs, suspicion: Suspicion, { options, table }: SwimParts): boolean {
   const waitedMs = now - suspicion.startedAt;
-  const refusedMs = suspicion.refusers.length >= 2 ? options.suspicionRefusedMs : Number.POSITIVE_INFINITY;
+  const refusedMs =
+    suspicion.refusers.length >= suspicion.refusersNeeded ? options.suspicionRefusedMs : Number.POSITIVE_INFINITY;
   const enoughMs = Math.min(suspicion.times.minMs, refusedMs) * confirmedShare;
   if (waitedMs < enoughMs) return false;
   return suspicion.own || suspicion.accusers.length >= 2 || table.liveCount < 4;

@@ -56,6 +56,15 @@ describe('how long a suspicion lasts', () => {
     assert.deepEqual(book.takeDue(at(500)), [suspicion]);
   });
 
+  it('ends after one refusal only if there is no third member', () => {
+    const lengths = [2, 3].map((members) => {
+      const book = new Suspicions(resolveSwimOptions());
+      book.confirm(book.start(at(0), { slot: 1, incarnation: 0 }, { members }), 'a', true);
+      return book.nextAt;
+    });
+    assert.deepEqual(lengths, [500, 25_200]);
+  });
+
   it('is extended by the time in which the node could not receive', () => {
     const book = new Suspicions(resolveSwimOptions());
     book.start(at(0), { slot: 3, incarnation: 0 }, { members: 2 });
