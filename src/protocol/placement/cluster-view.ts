@@ -43,7 +43,7 @@ export class ClusterView {
   }
 
   setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
-    for (const [node, { untilMs }] of this.#removed) if (untilMs < now) this.#removed.delete(node);
+    for (const [node, { untilMs }] of this.#removed) if (untilMs + leaseMs < now) this.#removed.delete(node);
     for (const [node, epoch] of this.#present) {
       if (!nodes.has(node)) this.#removed.set(node, { epoch, untilMs: now + 2 * leaseMs + doubtMs });
     }
@@ -73,6 +73,12 @@ export class ClusterView {
     if (removed !== undefined && removed.epoch === this.#present.get(node) && now < removed.untilMs) return false;
     this.#leases.set(node, now);
     return true;
+  }
+
+  /** True for a node that is back after its removal, until it has had the time to get a lease. */
+  mayLackLease(node: string, now: MonotonicMs): boolean {
+    const removed = this.#removed.get(node);
+    return removed !== undefined && removed.epoch === this.#present.get(node) && now < removed.untilMs + leaseMs;
   }
 
   /** A node said that it owns nothing any more, so nobody waits for the end of its lease. */

@@ -63,12 +63,14 @@ export class Handovers {
 
   /** The first node in rank, if it has the records. An owner that leaves also takes a later node instead of a silent one. */
   #findTarget(slot: SlotState, ownership: Ownership): string | undefined {
-    const { ranking, self, now } = this.#context;
+    const { ranking, self, now, view, settings } = this.#context;
     const { followers, strict } = ownership;
     if (now < ownership.handoverAt || (strict !== undefined && !isListed(strict))) return undefined;
     const order = ranking.orderOf(slot.index);
     const target = ranking.has(self) ? order[0] : order.find(({ name }) => followers.get(name)?.isSilent !== true);
-    return target !== undefined && hasAll(ownership, followers.get(target.name)) ? target.name : undefined;
+    // Without a lease it would not ask for the slot, and nobody would serve meanwhile.
+    if (target === undefined || (settings.lease && view.mayLackLease(target.name, now))) return undefined;
+    return hasAll(ownership, followers.get(target.name)) ? target.name : undefined;
   }
 
   #begin(slot: SlotState, ownership: Ownership, to: string | undefined): void {

@@ -1,3 +1,4 @@
+import { RsocketLink } from '../../cluster/link/rsocket-link.js';
 import { must } from '../../core/assert.js';
 import { after, toMonotonicMs } from '../../core/clock.js';
 import { silentLogger } from '../../core/logger.js';
@@ -146,6 +147,7 @@ class RulesRun {
 
   async #disturb(victim: string): Promise<void> {
     const cluster = this.#cluster;
+    const links = names.flatMap((name) => cluster.node(name).parts.links().links());
     const forMs = 200 + this.#random.below(7000);
     if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));
     if (this.#failure === 'power') {
@@ -168,6 +170,10 @@ class RulesRun {
       sinceMs = cluster.simulator.now();
       await cluster.settle(lists());
     }
+    // Calls on a link that was cut wait for its end, also when a new link has replaced it.
+    if (this.#failure === 'cut' || this.#failure === 'partition') {
+      await cluster.until(() => links.every((link) => link.up || (link instanceof RsocketLink && link.isEnded)));
+    }
     return undefined;
   }
 
@@ -181,15 +187,25 @@ class RulesRun {
     if (isRisky) this.#load = 'risky';
     await cluster.pass(200 + this.#random.below(40) / 10);
     const fromMs = cluster.simulator.now();
+    const leaseBackMs = this.#watchReturn();
     await fail();
     while (!this.#rules.isAgreed && cluster.simulator.now() < fromMs + 60_000) await cluster.pass(50);
     // The lease of a dead owner may outlast its detection. A node that is left alone waits a second for others.
     const aloneMs = cluster.running.length === 1 ? 1000 : 0;
-    // A node that comes back with its state may still merge and move slots.
-    const returnMs = ['stall', 'cut', 'partition'].includes(this.#failure) ? 3000 : 0;
-    this.#outages.push({ fromMs, untilMs: Math.max(cluster.simulator.now() + aloneMs + returnMs, fromMs + 500) });
+    this.#outages.push({ fromMs, untilMs: Math.max(cluster.simulator.now() + aloneMs, fromMs + 500, leaseBackMs()) });
     await this.#rules.calm();
     this.#load = 'all';
+  }
+
+  /** A node that is back before the others have taken its slots keeps them, but gets no lease for 2 s. The function says when that ends. */
+  #watchReturn(): () => number {
+    const { simulator } = this.#cluster;
+    let [removedMs, untilMs] = [-Infinity, 0];
+    this.#cluster.node('c').members$.subscribe(({ kind }) => {
+      if (kind === 'failed') removedMs = simulator.now();
+      else if (kind === 'joined' && simulator.now() - removedMs < 500) untilMs = removedMs + 2300;
+    });
+    return () => untilMs;
   }
 
   /** Up to this millisecond of a second. */
