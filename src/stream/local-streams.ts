@@ -102,7 +102,7 @@ export class LocalStreams implements StreamHost {
     const early = storage.findEarlyFeed();
     const stream = new HostedStream(home, this.#parts, this.#bury, early);
     this.#streams.set(name, stream);
-    const missedMs = sinceMs ?? this.#parts.directory.find(name)?.createdMs;
+    const missedMs = sinceMs ?? (storage.isNew ? undefined : this.#parts.directory.find(name)?.createdMs);
     if (missedMs !== undefined && early?.isComplete !== true) stream.missedSince(missedMs);
     return stream;
   }

@@ -62,6 +62,8 @@ export interface CopiedStorage {
   readonly copies: () => number;
   /** The node with the complete copy. */
   readonly copy: () => string | undefined;
+  /** This node has just defined the stream, so it has missed no events. */
+  readonly isNew: boolean;
   /** What the last home has left to this node for recording. */
   readonly findEarlyFeed: () => EarlyFeed | undefined;
 }

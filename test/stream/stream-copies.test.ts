@@ -148,6 +148,15 @@ describe('a stream with copies', () => {
     assert.deepEqual([await values('b'), (await info('a')).copy], [['a', 'b'], 'b']);
   });
 
+  it('has no gap if all nodes define it at once', async () => {
+    await begin(['a', 'b', 'c']);
+    cluster.disk('c').faults.delayMaxMs = 30;
+    const define = (name: string) => cluster.node(name).streams.define('new', { copies: 2, topics: ['/new'] });
+    await cluster.settle(Promise.all(cluster.running.map(define)));
+    await cluster.pass(5000);
+    assert.equal((await cluster.settle(define('a').then((stream) => stream.info()))).next, 1);
+  });
+
   it('fills a new copy from the oldest record that is kept, and passes a new definition on', async () => {
     await begin(['a'], { retention: { untilAcknowledged: true } });
     for (const id of ['one', 'two']) await append('a', id);

@@ -71,6 +71,7 @@ export class CopiedHome {
       state: this.#state,
       copies: () => confirmations.copies,
       copy: () => this.copy,
+      isNew: row.terms.length === 1,
       findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),
     });
     this.#claim();
