@@ -125,6 +125,7 @@ describe('the page of the console in Chromium', function inChromium() {
     await page.getByRole('dialog').waitFor();
     await page.keyboard.type('on my way\n');
     await see('by anna: on my way');
+    await page.locator('h2:focus').waitFor();
     assert.match(JSON.stringify(await cluster.hub.rpc.invoke('scalebus.alarms', 'list', {})), /"seen":true/);
     await look('alarms');
   });
@@ -179,6 +180,7 @@ describe('the page of the console in Chromium', function inChromium() {
     registry: '/locks/nightly-export',
     objects: /^order$/,
     audit: /^login$/,
+    'overview?node=worker': 'clock of hub',
     overview: '3 of 3',
   };
   for (const [place, text] of Object.entries(views)) {
@@ -199,6 +201,31 @@ describe('the page of the console in Chromium', function inChromium() {
       }
       await button('Pause').waitFor();
     }
+  });
+
+  inPage('explains a topic from the node that publishes it, and keeps rows under the pointer', async () => {
+    await open('topics');
+    await row('Topics by rate', '/device/room/r1/').hover();
+    const timer = setInterval(() => Array.from({ length: 20 }, () => cluster.hub.bus.publish('/busy', 1)), 20);
+    await row('Topics by rate', /busy.*\d\d[\d.]*\/s/).waitFor().finally(() => clearInterval(timer));
+    assert.doesNotMatch(await row('Topics by rate', '/s').innerText(), /busy/);
+    await row('Topics by rate', '/device/room/r1/').getByText('Explain').click();
+    await see('An event from gateway');
+  });
+
+  inPage('names a resource that has failed in the overview', async () => {
+    const text = `kind: listener\nname: taken\nnodes: [hub]\nlisten: tcp://${new URL(cluster.url).host}`;
+    await cluster.hub.resources.apply([{ file: 'taken.yaml', text }]);
+    await open('resources');
+    await row('State on each node', /hubfailed/).waitFor();
+    await open('overview');
+    await page.reload();
+    await see('listener/taken has failed on hub.');
+    await open('resources');
+    await button('Delete', row('Resources', 'listener/taken')).click();
+    await button('Delete', page.getByRole('dialog')).click();
+    await row('State on each node', /hubready/).waitFor();
+    await page.reload();
   });
 
   inPage('marks where nodes disagree', async () => {
@@ -246,6 +273,19 @@ describe('the page of the console in Chromium', function inChromium() {
     }
     await see('(64,000 characters)');
     await look('odd-texts');
+  });
+
+  inPage('leads through the pages of sessions', async () => {
+    await Promise.all(Array.from({ length: 50 }, (_, index) => cluster.connect(`more${index}`)));
+    await open('sessions');
+    const sessions = page.locator('section').first();
+    await sessions.getByText('Next page').waitFor();
+    const first = await sessions.locator('td:first-child').allInnerTexts();
+    await sessions.getByText('Next page').click();
+    await sessions.getByText('First page').waitFor();
+    await row('Sessions', 'gateway').waitFor();
+    const second = await sessions.locator('td:first-child').allInnerTexts();
+    assert.equal(new Set([...first, ...second]).size, 50 + second.length);
   });
 
   inPage('shows a killed node within 3 s', async () => {

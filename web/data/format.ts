@@ -67,3 +67,6 @@ export function readValue(text: string): unknown {
     throw new Error('The value is not JSON. Write a text in quotes, or an object such as {"on": true}.', { cause });
   }
 }
+
+/** Puts r2 before r10. */
+export const compareNames: (left: string, right: string) => number = new Intl.Collator('en', { numeric: true }).compare;

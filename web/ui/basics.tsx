@@ -28,7 +28,7 @@ export function Link({ of, href }: { of: string; href: string }): VNode {
 }
 
 /** Any value as one line, which opens if it is long. With `isText`, a text has no quotes. */
-export function Value({ of, isText = false }: { of: unknown; isText?: boolean }): VNode {
+export function Value({ of, isText = false, onOpen }: { of: unknown; isText?: boolean; onOpen?: () => void }): VNode {
   const [isOpen, setOpen] = useState(false);
   const write = (indent: number): string => (isText ? String(of) : JSON.stringify(of, undefined, indent));
   const line = of === undefined ? '' : write(0);
@@ -36,7 +36,13 @@ export function Value({ of, isText = false }: { of: unknown; isText?: boolean })
   // The report of a device begins with what its topic says already.
   const isReport = typeof of === 'object' && of !== null && 'device' in of && 'properties' in of;
   return (
-    <details class="value" onToggle={(event) => setOpen(event.currentTarget.open)}>
+    <details
+      class="value"
+      onToggle={({ currentTarget: { open } }) => {
+        setOpen(open);
+        if (open) onOpen?.();
+      }}
+    >
       <summary>
         <Code of={isReport ? `… ${JSON.stringify(of.properties)}` : line} />
       </summary>

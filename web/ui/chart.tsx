@@ -108,6 +108,7 @@ function findTicks(low: number, high: number): readonly number[] {
   const rough = Math.max(high / 3 - low / 3, Math.abs(high) / 1000) || 1;
   const power = 10 ** Math.floor(Math.log10(rough));
   const step = power * ([1, 2, 5].find((one) => one * power >= rough) ?? 10);
-  const start = Math.floor(low / step);
+  // A constant value at the bottom would look like 0.
+  const start = Math.floor(low / step) - (low === high && low !== 0 ? 1 : 0);
   return Array.from({ length: Math.min(6, Math.floor(high / step) - start + 2) }, (_, index) => (start + index) * step);
 }

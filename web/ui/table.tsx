@@ -1,4 +1,5 @@
 import type { ComponentChildren, VNode } from 'preact';
+import { useRef } from 'preact/hooks';
 import { numberToText } from '../data/format.js';
 import { linkWith, parameter } from '../data/place.js';
 import { Text } from './basics.js';
@@ -12,15 +13,30 @@ interface TableProps<T> {
   readonly columns: readonly (Column<T> | false)[];
   /** With it, the focus and an open dialog stay with their row when rows move. */
   readonly keyOf?: (row: T) => string | number;
+  /** Rows keep their places under the pointer and the focus, so that a click hits the row that was meant. It needs `keyOf`. */
+  readonly keepsOrder?: boolean;
   readonly empty?: string;
 }
 
 /** Rows with a header. Texts in its cells are treated as texts from outside. */
-export function Table<T>({ name, rows, columns, keyOf, empty = 'None.' }: TableProps<T>): VNode {
+export function Table<T>({
+  name,
+  rows: given,
+  columns,
+  keyOf,
+  keepsOrder = false,
+  empty = 'None.',
+}: TableProps<T>): VNode {
+  const box = useRef<HTMLDivElement>(null);
+  const places = useRef(new Map<unknown, number>());
+  const placeOf = (row: T): number => places.current.get(keyOf?.(row)) ?? places.current.size;
+  const isHeld = keepsOrder && box.current?.matches(':hover, :focus-within') === true;
+  const rows = isHeld ? given.toSorted((left, right) => placeOf(left) - placeOf(right)) : given;
+  if (keepsOrder) places.current = new Map(rows.map((row, index) => [keyOf?.(row), index]));
   if (rows.length === 0) return <p class="empty">{empty}</p>;
   const shown = columns.filter((column) => column !== false);
   return (
-    <div class="table" tabIndex={0} role="group" aria-label={name}>
+    <div ref={box} class="table" tabIndex={0} role="group" aria-label={name}>
       <table aria-label={name}>
         <thead>
           <tr>

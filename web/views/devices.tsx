@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import type { DevicePage, DeviceState } from '../../src/spi/devices.js';
 import { useApi, withQuery } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
-import { timeToText } from '../data/format.js';
+import { compareNames, timeToText } from '../data/format.js';
 import { linkWith, parameter } from '../data/place.js';
 import { Badge, Card, Figures, Link, Notice, Show } from '../ui/basics.js';
 import { Filter } from '../ui/forms.js';
@@ -51,7 +51,7 @@ function List(): VNode {
             <>
               <Table
                 name="Devices"
-                rows={devices}
+                rows={devices.toSorted((left, right) => compareNames(left.device, right.device))}
                 keyOf={({ device }) => device}
                 empty="No device matches."
                 columns={[

@@ -47,7 +47,7 @@ function Keys({ mayChange }: { mayChange: boolean }): VNode {
     </>
   );
   return (
-    <Card title="Keys" tools={tools}>
+    <Card title="Keys" note="Without the keys that hold resources." tools={tools}>
       <Filter button="Read" fields={[{ name: 'path', label: 'Path', hint: '/' }]} />
       <Show of={loaded}>
         {({ rows, hasMore }) => (

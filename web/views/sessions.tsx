@@ -3,7 +3,7 @@ import type { Rows } from '../../src/console/routes/route-parts.js';
 import type { ShownClient } from '../../src/runtime/broker/broker-service.js';
 import { post, useApi, withQuery } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
-import { timeToText } from '../data/format.js';
+import { compareNames, timeToText } from '../data/format.js';
 import { parameter } from '../data/place.js';
 import { Badge, Card, Code, Show, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
@@ -33,7 +33,7 @@ function Clients({ mayChange }: { mayChange: boolean }): VNode {
         {({ rows }) => (
           <Table
             name="Sessions"
-            rows={rows.toSorted((left, right) => left.clientId.localeCompare(right.clientId))}
+            rows={rows.toSorted((left, right) => compareNames(left.clientId, right.clientId))}
             keyOf={({ clientId }) => clientId}
             columns={[
               ['Client', ({ clientId }) => clientId],
@@ -86,7 +86,7 @@ function Retained({ mayChange }: { mayChange: boolean }): VNode {
         {({ rows }) => (
           <Table
             name="Retained messages"
-            rows={rows}
+            rows={rows.toSorted((left, right) => compareNames(left.topic, right.topic))}
             keyOf={({ topic }) => topic}
             columns={[
               ['Topic', ({ topic }) => <Code of={topic} />],

@@ -60,7 +60,7 @@ function Events({ pattern, session }: { pattern: string; session: SessionInfo })
   return (
     <Card
       title="Events"
-      note={`The newest 200.${leftOut > 0 ? ` Left out because they came too fast: ${numberToText(leftOut)}.` : ''}`}
+      note={`The newest 200. Opening a value pauses the tap.${leftOut > 0 ? ` Left out because they came too fast: ${numberToText(leftOut)}.` : ''}`}
       tools={tools}
     >
       <Notice text={error} />
@@ -74,11 +74,14 @@ function Events({ pattern, session }: { pattern: string; session: SessionInfo })
           ['Node', ({ source }) => source],
           [
             'Topic',
-            ({ topic }) => (
-              <Code of={topic} href={session.view.includes('cluster') ? linkTo('explain', { topic }) : undefined} />
+            ({ topic, source }) => (
+              <Code
+                of={topic}
+                href={session.view.includes('cluster') ? linkTo('explain', { topic, node: source }) : undefined}
+              />
             ),
           ],
-          ['Value', ({ value }) => <Value of={value} />, 'wide'],
+          ['Value', ({ value }) => <Value of={value} onOpen={() => setPaused(true)} />, 'wide'],
           rows.some(({ headers }) => Object.keys(headers).length > 0) && [
             'Headers',
             ({ headers }) => <Value of={headers} />,

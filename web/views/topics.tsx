@@ -41,11 +41,15 @@ function Rates({ cluster, mayTap }: { cluster: Cluster; mayTap: boolean }): VNod
     .slice(0, 50);
   const highest = Math.max(...rows.map(({ rate }) => rate));
   return (
-    <Card title="Topics by rate" note="Nodes count only while somebody looks.">
+    <Card
+      title="Topics by rate"
+      note="Nodes count only while somebody looks. The order stays while you point at the table."
+    >
       <Table
         name="Topics by rate"
         rows={rows}
         keyOf={({ topic }) => topic}
+        keepsOrder
         empty="None of the busiest topics matches, or nothing was published yet."
         columns={[
           ['Topic', ({ topic }) => <Code of={topic} />, 'wide'],
@@ -53,11 +57,11 @@ function Rates({ cluster, mayTap }: { cluster: Cluster; mayTap: boolean }): VNod
           ['Rate', ({ rate }) => <Bar share={rate / highest} text={rateToText(rate)} />, 'right'],
           [
             'Look closer',
-            ({ topic }) =>
+            ({ topic, nodes }) =>
               topic.startsWith('/') && (
                 <span class="row">
                   {mayTap && <a href={linkTo('tap', { topic })}>Tap</a>}
-                  <a href={linkTo('explain', { topic })}>Explain</a>
+                  <a href={linkTo('explain', { topic, node: nodes[0] })}>Explain</a>
                 </span>
               ),
             'right',
@@ -82,6 +86,7 @@ function Subscriptions({ cluster: { nodes, rate } }: { cluster: Cluster }): VNod
         name="Subscriptions"
         rows={rows.slice(0, 100)}
         columns={[
+          ['Subscription', ({ one }) => one.id],
           ['Patterns', ({ one }) => <Code of={one.patterns.join(' ')} />, 'wide'],
           ['Node', ({ node }) => node.name],
           [
