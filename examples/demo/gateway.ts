@@ -1,5 +1,5 @@
 /** The gateway process: a node for devices on MQTT, TCP and HTTP. Run it alone with `npx tsx examples/demo/gateway.ts`. */
-import { ClusterError, createMqttGateway, createNode, type MqttGateway, startListener } from 'scalebus';
+import { ClusterError, createMqttBroker, createNode, type MqttBroker, startListener } from 'scalebus';
 import { label, report, serveRate, stopOnSignal } from './process.js';
 
 const node = createNode({ name: 'gateway', label });
@@ -15,18 +15,18 @@ const http = await startListener(node, { listen: httpUrl });
 report({
   kind: 'ready',
   name: node.name,
-  urls: [`mqtt://${mqtt.address}`, `tcp://${tcp.address}`, `http://${http.address}`],
+  urls: [...mqtt.urls, `tcp://${tcp.address}`, `http://${http.address}`],
 });
 stopOnSignal(node);
 
-async function open(listen: string): Promise<MqttGateway> {
-  const opened = createMqttGateway(node, { listen });
+async function open(listen: string): Promise<MqttBroker> {
+  const opened = createMqttBroker(node, { listen, devices: true });
   await opened.start();
   return opened;
 }
 
 /** Uses the standard port of MQTT if it is free. */
-async function openAnywhere(): Promise<MqttGateway> {
+async function openAnywhere(): Promise<MqttBroker> {
   try {
     return await open('127.0.0.1:1883');
   } catch (error) {
