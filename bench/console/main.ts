@@ -14,10 +14,12 @@ const [devices, topics, rounds] = isSmoke ? [2000, 200, 1] : [100_000, 10_000, 7
 const cases = {
   livez: 'ok',
   'api/overview': '"topic":"/topic/',
+  'api/stats': '"topic":"/topic/',
   metrics: '# TYPE scalebus_',
   'api/receivers?topic=/topic/7': '"gets":"yes"',
   'api/receivers?topic=/nobody/listens': '"gets":"no"',
   'api/devices': '"state":"online"',
+  'api/devices?limit=500': '"state":"online"',
   'api/devices/count': `"online":${devices}`,
   [`api/devices?search=d${devices - 1}`]: `meter/d${devices - 1}`,
 };

@@ -24,15 +24,14 @@ import type { Registry, RegistryEvent } from '../../src/spi/registry.js';
 type Out<Methods, Name extends keyof Methods> = MethodOutput<Methods[Name]>;
 
 /** A node sends more than the console reads. */
-type OverviewNode = Omit<SampledNode, 'stats'> & {
-  stats?: Omit<Out<GuestMethods, 'stats'>, 'topics'> & Pick<NodeSummary, 'topics' | 'totals'>;
-};
+type Stats = Omit<Out<GuestMethods, 'stats'>, 'topics'> & Pick<NodeSummary, 'topics' | 'totals'>;
+type OverviewNode = Omit<SampledNode, 'stats'> & { stats?: Stats };
 
 /** What each address below `/api/` answers. For server-sent events it is the data of the main event. `npm run openapi` makes schemas of them. */
 export interface AnswerTypes {
   overview: Omit<ClusterSampleData, 'nodes'> & { nodes: OverviewNode[] };
   members: Out<GuestMethods, 'members'>;
-  stats: Out<GuestMethods, 'stats'>;
+  stats: Stats;
   explain: Out<GuestMethods, 'explain'>;
   publish: Out<GuestMethods, 'publish'>;
   request: Out<GuestMethods, 'request'>;

@@ -207,7 +207,9 @@ describe('the page of the console in Chromium', function inChromium() {
     await open('topics');
     await row('Topics by rate', '/device/room/r1/').hover();
     const timer = setInterval(() => Array.from({ length: 20 }, () => cluster.hub.bus.publish('/busy', 1)), 20);
-    await row('Topics by rate', /busy.*\d\d[\d.]*\/s/).waitFor().finally(() => clearInterval(timer));
+    await row('Topics by rate', /busy.*\d\d[\d.]*\/s/)
+      .waitFor()
+      .finally(() => clearInterval(timer));
     assert.doesNotMatch(await row('Topics by rate', '/s').innerText(), /busy/);
     await row('Topics by rate', '/device/room/r1/').getByText('Explain').click();
     await see('An event from gateway');

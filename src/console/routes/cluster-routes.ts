@@ -16,13 +16,13 @@ const view = { method: 'GET', area: 'cluster' } as const;
 /** The addresses that show nodes, links and topics. */
 export function clusterRoutes({ node, sample }: RouteParts): readonly Route[] {
   const ask =
-    (method: string): Route['run'] =>
+    (method: string, more: object = {}): Route['run'] =>
     async ({ request, input }) =>
       jsonAnswer(
         await askService(
           node,
           `scalebus.node/${method}`,
-          input.all,
+          { ...input.all, ...more },
           callOptions(request, input.text('node') || node.name),
         ),
       );
@@ -43,9 +43,9 @@ export function clusterRoutes({ node, sample }: RouteParts): readonly Route[] {
     {
       ...view,
       path: '/api/stats',
-      summary: 'Links, subscriptions and busy topics of one node',
+      summary: 'The totals of one node, and its 100 busiest links, subscriptions and topics',
       query: atNode,
-      run: ask('stats'),
+      run: ask('stats', { rowsMax: 100 }),
     },
     {
       ...view,

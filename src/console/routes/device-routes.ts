@@ -149,5 +149,6 @@ async function putDevice(node: ConsoleNode, call: RouteCall): Promise<PlainAnswe
 function inScope({ input, caller }: RouteCall): Readonly<Record<string, unknown>> {
   const { label, ...rest } = input.all;
   const pairs = input.names('label').map((pair) => pair.split(/=(.*)/s, 2));
+  if (pairs.some(({ length }) => length < 2)) throw new ClusterError('invalid-options', 'give a label as name=value');
   return { ...rest, ...(label === undefined ? {} : { labels: Object.fromEntries(pairs) }), scope: caller.deviceScope };
 }

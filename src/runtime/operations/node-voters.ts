@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, withoutCode } from '../../core/errors.js';
 import type { VoterStatus } from '../../protocol/registry/answers.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { LazyRegistry, Voters } from '../registry/lazy-registry.js';
@@ -24,7 +24,7 @@ export class NodeVoters {
     const statuses = await (await this.#registry.load()).admin?.voters();
     return Array.from(statuses ?? [], ([address, status]) =>
       status instanceof Error
-        ? { address, role: 'down', error: status.message }
+        ? { address, role: 'down', error: withoutCode(status.message) }
         : { address, role: status.role, node: status.node, term: status.term, index: status.index },
     );
   }
