@@ -68,8 +68,6 @@ export function serveRate(node: ClusterNode, pattern: string): void {
 
 /** Stops the node at Ctrl-C, at SIGTERM, or when the parent process has ended. Its gateway and rules stop with it. */
 export function stopOnSignal(node: ClusterNode): void {
-  // After a drain the process ends too, so that the demo starts it again.
-  node.members$.subscribe({ complete: () => void node.stop().finally(() => process.exit(0)) });
   let stopping = false;
   const stop = async (): Promise<void> => {
     if (stopping) return;
@@ -80,4 +78,6 @@ export function stopOnSignal(node: ClusterNode): void {
   process.on('SIGINT', () => void stop());
   process.on('SIGTERM', () => void stop());
   process.on('disconnect', () => void stop());
+  // After a drain the process ends too, so that the demo starts it again.
+  node.members$.subscribe({ complete: () => void stop() });
 }
