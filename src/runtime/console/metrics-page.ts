@@ -3,7 +3,7 @@ import { textToBytes, utf8Length } from '../../core/text.js';
 import type { Metrics } from '../../spi/metrics.js';
 import { type FamilyReader, headToText, seriesToText } from '../metrics-text.js';
 import { ProcessMetrics } from '../nodejs/process-metrics.js';
-import { visitInTurns } from './visit-in-turns.js';
+import { shareTurns, type VisitInTurns, visitInTurns } from './visit-in-turns.js';
 
 /** The place of a process among those that share one `/metrics`. */
 export interface ProcessShare {
@@ -37,10 +37,11 @@ export async function readMetricLines(
   const label = process === undefined ? '' : `process="${process}"`;
   const families = metrics.readers().toSorted((left, right) => left.bytes - right.bytes);
   const written: FamilyLines[] = [];
+  const visit = shareTurns(clock);
   let room = seriesBytesMax / processes;
   let missing = 0;
   for (const [index, family] of families.entries()) {
-    const { lines, skipped } = await writeFamily(clock, family, label, room / (families.length - index));
+    const { lines, skipped } = await writeFamily(visit, family, label, room / (families.length - index));
     missing += skipped;
     room -= lines.length;
     written.push({ name: family.name, head: headToText(family), lines });
@@ -50,13 +51,13 @@ export async function readMetricLines(
 }
 
 async function writeFamily(
-  clock: Clock,
+  visit: VisitInTurns,
   { name, series }: FamilyReader,
   label: string,
   bytesMax: number,
 ): Promise<{ readonly lines: Uint8Array; readonly skipped: number }> {
   let [text, bytes, skipped] = ['', 0, 0];
-  await visitInTurns(clock, series, (sample) => {
+  await visit(series, (sample) => {
     const next = bytes > bytesMax ? '' : seriesToText(name, sample, label);
     bytes += utf8Length(next);
     if (bytes > bytesMax) skipped += 1;

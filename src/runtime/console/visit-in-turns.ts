@@ -4,16 +4,26 @@ const turnMs = 0.5;
 /** Items between two looks at the clock. */
 const stepSize = 16;
 
+/** Calls `visit` for each item, over several turns of the event loop if that takes long. */
+export type VisitInTurns = <T>(items: Iterable<T>, visit: (item: T) => void) => Promise<void>;
+
 /** Visits many items, and lets the node do other work after each half millisecond. It begins in a turn of its own. */
-export async function visitInTurns<T>(clock: Clock, items: Iterable<T>, visit: (item: T) => void): Promise<void> {
+export function visitInTurns<T>(clock: Clock, items: Iterable<T>, visit: (item: T) => void): Promise<void> {
+  return shareTurns(clock)(items, visit);
+}
+
+/** The same for many short lists. They share their turns, because a busy node has few turns in a second. */
+export function shareTurns(clock: Clock): VisitInTurns {
   let pauseAt = clock.now();
   let count = 0;
-  for (const item of items) {
-    if (count % stepSize === 0 && clock.now() >= pauseAt) {
-      await new Promise<void>((resolve) => clock.afterTurn(resolve));
-      pauseAt = after(clock.now(), turnMs);
+  return async (items, visit) => {
+    for (const item of items) {
+      if (count % stepSize === 0 && clock.now() >= pauseAt) {
+        await new Promise<void>((resolve) => clock.afterTurn(resolve));
+        pauseAt = after(clock.now(), turnMs);
+      }
+      count += 1;
+      visit(item);
     }
-    count += 1;
-    visit(item);
-  }
+  };
 }
