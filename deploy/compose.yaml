@@ -11,6 +11,7 @@ x-node: &node
   secrets: [mqtt-passwords]
   environment:
     SCALEBUS_KEY: ${SCALEBUS_KEY:?give the secret of the cluster}
+    SCALEBUS_ACCEPTED_KEY: ${SCALEBUS_ACCEPTED_KEY:-}
     SCALEBUS_SEEDS: a:7700,b:7700,c:7700
     SCALEBUS_REGISTRY: a:7700,b:7700,c:7700
     SCALEBUS_MQTT: 0.0.0.0:1883

@@ -64,6 +64,8 @@ spec:
             - name: SCALEBUS_REGISTRY
               value: scalebus-0.scalebus-nodes:7700,scalebus-1.scalebus-nodes:7700,scalebus-2.scalebus-nodes:7700
             - { name: SCALEBUS_KEY, valueFrom: { secretKeyRef: { name: scalebus, key: key } } }
+            - name: SCALEBUS_ACCEPTED_KEY
+              valueFrom: { secretKeyRef: { name: scalebus, key: accepted-key, optional: true } }
             - { name: SCALEBUS_MQTT, value: '0.0.0.0:1883' }
             - { name: SCALEBUS_MQTT_PASSWORDS, value: /run/secrets/scalebus/mqtt-passwords }
             - { name: SCALEBUS_HTTP, value: '0.0.0.0:7780' }

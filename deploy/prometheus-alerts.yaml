@@ -2,6 +2,13 @@
 groups:
   - name: scalebus
     rules:
+      - alert: ScalebusNodeDown
+        expr: up{job=~".*scalebus.*"} == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Prometheus cannot read the metrics of the node. Check that it runs, and the login.
       - alert: ScalebusNodeMissing
         expr: max by (job) (scalebus_members) < max by (job) (max_over_time(scalebus_members[6h]))
         for: 5m
