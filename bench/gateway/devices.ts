@@ -6,6 +6,7 @@ import { generate as generateCoap } from 'coap-packet';
 import { generate as generateMqtt } from 'mqtt-packet';
 import { WebSocket } from 'ws';
 import type { Roles } from '../harness/agent.js';
+import { useOneCore } from './one-core.js';
 import { answerFrames, binaryReport, deviceCount, json, type Transport } from './wire.js';
 
 /** Where the two sides meet. `batch` is the number of reports in one TCP write. */
@@ -21,6 +22,7 @@ const served: Socket[] = [];
 let held: (() => void)[] | undefined;
 
 const verbs = {
+  useOneCore,
   hold: (): void => {
     held = [];
     for (const socket of served) socket.pause();

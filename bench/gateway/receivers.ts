@@ -10,6 +10,7 @@ import { WebSocketServer } from 'ws';
 import type { Actor, Roles } from '../harness/agent.js';
 import { packageEntry } from '../harness/paths.js';
 import type { Meeting } from './devices.js';
+import { useOneCore } from './one-core.js';
 import { acknowledgement, answerFrames, deviceCount, type Transport } from './wire.js';
 
 /** Totals since the start of the process. */
@@ -26,6 +27,7 @@ interface Report {
 const host = '127.0.0.1';
 const totals = { right: 0, wrong: 0 };
 const verbs = {
+  useOneCore,
   tally: (): Tally => {
     const { user, system } = process.cpuUsage();
     return { ...totals, cpuUs: user + system };

@@ -62,7 +62,8 @@ function toRate(slices: readonly Tally[]): number {
   return (1e6 * slices.reduce((sum, { right }) => sum + right, 0)) / slices.reduce((sum, { cpuUs }) => sum + cpuUs, 0);
 }
 
-async function start({ options }: Run, crew: Crew, role: string, load: Omit<Meeting, 'port'>): Promise<Contender> {
+async function start(run: Run, crew: Crew, role: string, load: Omit<Meeting, 'port'>): Promise<Contender> {
+  const { options } = run;
   const meeting = { ...load, port: await freePort() };
   const addDevices = async () =>
     crew.add({ name: 'devices', module: 'bench/gateway/devices.ts', role: 'devices', options: meeting });
@@ -71,9 +72,9 @@ async function start({ options }: Run, crew: Crew, role: string, load: Omit<Meet
   const { agent: devices } = dialed ?? (await addDevices());
   const tally = async (): Promise<Tally> => agent.ask<Tally>('tally');
   await until('right reports', async () => (await tally()).right > (options.smoke ? 100 : 50_000));
-  await pause(options.warmSeconds * 1000);
+  const areOnOneCore = (await agent.ask<boolean>('useOneCore')) && (await devices.ask<boolean>('useOneCore'));
+  if (!areOnOneCore) run.say('without taskset the rounds differ more');
   await devices.ask('hold');
-  await crew.begin([agent]);
   let last: Tally | undefined;
   const work = async (forMs: number): Promise<Tally> => {
     // What a node does between two slices, such as storing the latest values, counts too.
@@ -85,6 +86,10 @@ async function start({ options }: Run, crew: Crew, role: string, load: Omit<Meet
     assert.equal(last.wrong, 0, 'a report had another value');
     return { right: last.right - before.right, wrong: 0, cpuUs: last.cpuUs - before.cpuUs };
   };
+  // Stopping and starting runs other code, which must be warm too.
+  for (let ms = 0; ms < options.warmSeconds * 1000; ms += sliceMs) await work(sliceMs);
+  await crew.begin([agent]);
+  last = undefined;
   return { agent, work };
 }
 
