@@ -185,13 +185,13 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     { name: /^yaml$/, files: /\/products\// },
     node,
     ...rxjs,
-    { name: /^csv-parse\/sync$/ },
+    { name: /^csv-parse(\/sync)?$/ },
     { name: /^mqtt-packet$/, files: /\/mqtt-load\.ts$/ },
     { name: /^@opentelemetry\/api$/, files: /\/telemetry\// },
     { name: /^(jose|bcryptjs)$/, files: /\/broker\// },
     { name: /^(pg|mysql2\/promise|nodemailer)$/, dynamic: true },
   ],
-  cli: [node, { name: /^(commander|yaml|log-update|picocolors|csv-parse\/sync)$/ }],
+  cli: [node, { name: /^(commander|yaml|log-update|picocolors|csv-parse(\/sync)?)$/ }],
   // Simulated MQTT clients do not share their packet code with the broker.
   testing: [node, ...rxjs, { name: /^mqtt-packet$/ }],
   // NestJS has loaded all of RxJS already.

@@ -30,7 +30,8 @@ export function* openPayload(payload: Uint8Array): Steps<WireMessage> {
   if (message.size > partBytesMax) yield [];
   if (message.text(payloadFields.uuid) !== 'SPBV1.0_COMPRESSED') return message;
   const inflated = inflate(message.bytes(payloadFields.body) ?? new Uint8Array());
-  if (inflated.length > partBytesMax) yield [];
+  // One read of a socket can have many such messages.
+  if (inflated.length > partBytesMax / 4) yield [];
   return new WireMessage(inflated);
 }
 
