@@ -185,7 +185,7 @@ export const mayUse: Readonly<Record<string, readonly Permit[]>> = {
     { name: /^yaml$/, files: /\/products\// },
     node,
     ...rxjs,
-    { name: /^csv-parse(\/sync)?$/ },
+    { name: /^csv-parse\/sync$/ },
     { name: /^mqtt-packet$/, files: /\/mqtt-load\.ts$/ },
     { name: /^@opentelemetry\/api$/, files: /\/telemetry\// },
     { name: /^(jose|bcryptjs)$/, files: /\/broker\// },
