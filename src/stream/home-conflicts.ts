@@ -64,11 +64,12 @@ export class HomeConflicts {
     return winner?.home === self ? undefined : winner;
   }
 
-  async #leave(name: string, { home, definition }: StreamPlace): Promise<void> {
+  async #leave(name: string, winner: StreamPlace): Promise<void> {
+    const { home } = winner;
     const { local, findHost, logger } = this.#parts;
     const own = local.definitionOf(name);
     // Once, when the conflict is found: later tries find the stream retired.
-    if (own !== undefined) this.#report({ stream: name, home }, definition, own);
+    if (own !== undefined) this.#report(name, winner, own);
     const host = findHost(home);
     if (host === undefined) {
       this.#checkLater(name);
@@ -88,13 +89,11 @@ export class HomeConflicts {
     }
   }
 
-  #report(
-    place: { readonly stream: string; readonly home: string },
-    kept: StreamDefinition,
-    own: StreamDefinition,
-  ): void {
-    const { logger } = this.#parts;
-    logger.warn(
+  #report(stream: string, { home, definition: kept, createdMs }: StreamPlace, own: StreamDefinition): void {
+    const { clock, logger } = this.#parts;
+    const place = { stream, home };
+    // Nodes that start together, or apply the same resource, define a new stream at the same time.
+    logger[clock.wallMs() - createdMs < 2000 ? 'info' : 'warn'](
       'two nodes defined the same stream, as in a partition; the older one keeps it and gets all records',
       place,
     );

@@ -96,6 +96,23 @@ describe('a stream that two halves of a cluster defined', () => {
     for (const name of ['b', 'a']) await cluster.settle(cluster.stop(name), 60_000);
   });
 
+  it('is no warning if both define it at the same moment', async () => {
+    const cluster = new SimCluster(33, ['a', 'b']);
+    const lines: string[] = [];
+    const add = (text: string): void => void lines.push(text);
+    const nodes = await cluster.startAll({
+      ...data,
+      logger: { error: add, warn: add, info: () => undefined, debug: () => undefined },
+    });
+    await cluster.pass(3000);
+    await cluster.settle(Promise.all(nodes.map(({ streams }) => streams.define('log', {}))));
+    await cluster.pass(3000);
+    assert.deepEqual(
+      lines.filter((line) => line.includes('stream')),
+      [],
+    );
+  });
+
   it('goes on with its consumers', async () => {
     const cluster = await startPair(34);
     cluster.network.faults.isolate('b');
