@@ -2,6 +2,20 @@
 groups:
   - name: scalebus
     rules:
+      - alert: ScalebusNodeBusy
+        expr: rate(scalebus_process_busy_ms_total[5m]) > 850
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node has almost no idle time. Add a process or a node.
+      - alert: ScalebusHeapNearlyFull
+        expr: scalebus_process_heap_bytes / scalebus_process_heap_limit_bytes > 0.85
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: A node will soon run out of memory. Add a node, or raise --max-old-space-size.
       - alert: ScalebusNodeDown
         expr: up{job=~".*scalebus.*"} == 0
         for: 5m

@@ -82,7 +82,7 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
     },
     async leaveGroups(timeoutMs: number): Promise<void> {
       const members = core.subscribers().filter(({ options }) => options.group !== undefined);
-      if (outlet === undefined || members.length === 0 || outlet.peers().length === 0) return;
+      if (members.length === 0 || outlet.peers().length === 0) return;
       const deadline = after(clock.now(), timeoutMs);
       outlet.leaveGroups();
       await within(clock, timeoutMs, (done) => outlet.whenKnown(done));

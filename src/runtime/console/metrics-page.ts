@@ -4,6 +4,7 @@ import type { Metrics } from '../../spi/metrics.js';
 import { type FamilyReader, headToText, seriesToText } from '../metrics-text.js';
 import { ProcessMetrics } from '../nodejs/process-metrics.js';
 import { shareTurns, type VisitInTurns, visitInTurns } from './visit-in-turns.js';
+import { readProcessUsage } from './process-usage.js';
 
 /** The place of a process among those that share one `/metrics`. */
 export interface ProcessShare {
@@ -46,8 +47,12 @@ export async function readMetricLines(
     room -= lines.length;
     written.push({ name: family.name, head: headToText(family), lines });
   }
-  const lines = textToBytes(seriesToText(leftOut.name, { labels: {}, value: missing }, label));
-  return [{ name: leftOut.name, head: headToText(leftOut), lines }, ...written];
+  const own = [{ ...leftOut, value: missing }, ...readProcessUsage()].map((figure) => ({
+    name: figure.name,
+    head: headToText(figure),
+    lines: textToBytes(seriesToText(figure.name, { labels: {}, value: figure.value }, label)),
+  }));
+  return [...own, ...written];
 }
 
 async function writeFamily(

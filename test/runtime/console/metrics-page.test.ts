@@ -32,8 +32,10 @@ describe('the answer to /metrics', function page() {
     const text = bytesToText(
       await mergeMetricLines(clock, await readMetricLines({ clock: slow, metrics }, { processes: 1 })),
     );
-    assert.equal(text.replaceAll(/^.*scalebus_metrics_left_out.*\n/gm, ''), metrics.toPrometheusText());
+    assert.equal(text.replaceAll(/^.*scalebus_(?:metrics_left_out|process_).*\n/gm, ''), metrics.toPrometheusText());
     assert.match(text, /^scalebus_metrics_left_out 0$/m);
+    assert.match(text, /^scalebus_process_memory_bytes \d{8,}$/m);
+    assert.match(text, /^# TYPE scalebus_process_busy_ms_total counter$/m);
     assert.ok(turns > 100, `${turns} turns`);
   });
 
