@@ -93,7 +93,7 @@ export class HomeConflicts {
     const { clock, logger } = this.#parts;
     const place = { stream, home };
     // Nodes that start together, or apply the same resource, define a new stream at the same time.
-    logger[clock.wallMs() - createdMs < 2000 ? 'info' : 'warn'](
+    logger[clock.wallMs() - createdMs < 1000 ? 'info' : 'warn'](
       'two nodes defined the same stream, as in a partition; the older one keeps it and gets all records',
       place,
     );
