@@ -1,4 +1,4 @@
-import type { Clock } from '../core/clock.js';
+import type { Clock, MonotonicMs } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
 import type { Message } from '../protocol/mqtt/message.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
@@ -35,6 +35,8 @@ export class BusRoutes {
   readonly #interest: Interest;
   /** The ids of the last messages of jobs, in two generations. */
   #ids = [new Set<string>(), new Set<string>()] as const;
+  /** MQTT topics by bus topic. The router finds the same string again without hashing it. */
+  readonly #topics = new Map<string, string>();
   #intake: BusSubscription | undefined;
   /** The message of a client that is being published now. Its event needs no conversion. */
   #current: Message | undefined;
@@ -144,17 +146,18 @@ export class BusRoutes {
   }
 
   #onEvent(event: BusEvent): void {
-    const message = this.#findOwn(event) ?? this.#toMessage(event);
+    const now = this.#deps.clock.now();
+    const message = this.#findOwn(event) ?? this.#toMessage(event, now);
     if (message === undefined || (message !== this.#current && findRecipient(message.topic) !== undefined)) return;
     const id = event.headers['mqtt-id'];
     if (id !== undefined && this.#isRepeated(`${id} ${message.topic}`)) return;
     if (message.retain) this.#deps.onRetained(message.topic);
-    const reached = this.#router.route(message, this.#deps.clock.now());
+    const reached = this.#router.route(message, now);
     if (message === this.#current) this.#reached += reached - 1;
   }
 
   #onIntake(event: BusEvent): void {
-    const message = this.#toMessage(event);
+    const message = this.#toMessage(event, this.#deps.clock.now());
     if (message !== undefined) this.#deps.onProgramMessage(message);
   }
 
@@ -164,11 +167,18 @@ export class BusRoutes {
     return value === current?.payload && topic === this.#currentTopic ? current : undefined;
   }
 
-  #toMessage(event: BusEvent): Message | undefined {
-    const topic = findMqttTopic(event.topic);
+  #toMessage(event: BusEvent, now: MonotonicMs): Message | undefined {
+    const topic = this.#topics.get(event.topic) ?? this.#readTopic(event.topic);
+    return topic === undefined ? undefined : eventToMessage(event, topic, now);
+  }
+
+  #readTopic(busTopic: string): string | undefined {
+    const topic = findMqttTopic(busTopic);
     // Escapes in a bus topic can stand for wildcards.
-    if (topic === undefined || (event.topic.includes('%') && findTopicFault(topic) !== undefined)) return undefined;
-    return eventToMessage(event, topic, this.#deps.clock.now());
+    if (topic === undefined || (busTopic.includes('%') && findTopicFault(topic) !== undefined)) return undefined;
+    if (this.#topics.size >= topicsMax) this.#topics.clear();
+    this.#topics.set(busTopic, topic);
+    return topic;
   }
 
   #isRepeated(id: string): boolean {
@@ -179,6 +189,7 @@ export class BusRoutes {
   }
 }
 
+const topicsMax = 10_000;
 const idsMax = 20_000;
 
 function judge({ local, nodes, groups }: Receipt, reached: number): number {

@@ -401,7 +401,8 @@ export class ClusterOutlet implements Outlet {
   }
 }
 
-type PlainExtras = Pick<Outgoing, 'headers' | 'confirm'>;
+/** What an event on a plain route may have besides topic and value. */
+export type PlainExtras = Pick<Outgoing, 'headers' | 'confirm'>;
 
 function toOutgoing(topic: string, value: unknown, { headers, confirm }: PlainExtras): Outgoing {
   return {

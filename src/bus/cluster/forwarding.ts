@@ -6,7 +6,7 @@ import { noHeaders, SharedEvent } from '../event.js';
 import { isElecting } from '../publisher.js';
 import { Subscriber } from '../subscriber.js';
 import { SubscriptionHandle } from '../subscription.js';
-import type { ClusterOutlet } from './cluster-outlet.js';
+import type { ClusterOutlet, PlainExtras } from './cluster-outlet.js';
 import type { Peer } from './peer.js';
 import type { PeerRoute } from './routes.js';
 import { SharedConfirmation } from './shared-confirmation.js';
@@ -47,7 +47,7 @@ export class Forwarding implements BusForwarding {
     const copies = route.peers.length;
     const confirm = isConfirmed && copies > 0 ? this.#findConfirmation(route) : undefined;
     // To other nodes first: events that local handlers publish in response must not overtake this one.
-    const nodes = copies === 0 ? 0 : outlet.sendPlain(route, topic, value, { headers, confirm });
+    const nodes = copies === 0 ? 0 : outlet.sendPlain(route, topic, value, toExtras(headers, confirm));
     confirm?.count(copies, nodes);
     const local =
       match.own.receipt.local === 0
@@ -76,6 +76,10 @@ export class Forwarding implements BusForwarding {
     this.#confirmations.set(key, confirmation);
     return confirmation;
   }
+}
+
+function toExtras(headers: PlainExtras['headers'], confirm: PlainExtras['confirm']): PlainExtras | undefined {
+  return headers === noHeaders && confirm === undefined ? undefined : { headers, confirm };
 }
 
 const nobody: readonly Subscriber[] = [];
