@@ -76,8 +76,9 @@ export class RecordSweeper {
       return this.restart();
     }
     while (lost.length > 0) {
-      const names = lost.splice(-devicesPerTurn / 2);
-      await pacer.take(names.length);
+      const names = lost.splice(-devicesPerTurn / 4);
+      // Each of them is a record and an event.
+      await pacer.take(1.5 * names.length);
       await this.#records.write(names.flatMap((name) => this.#lose(name)));
     }
     for (const name of old) await pacer.take(1).then(() => this.#forget(name, oldS));

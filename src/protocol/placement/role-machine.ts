@@ -48,11 +48,12 @@ export class RoleMachine {
     context.wake(now);
     context.ranking = new Ranking(candidates);
     context.revision += 1;
-    this.tick(now);
+    // This tick also ranks the nodes for every slot, so it begins fewer copies.
+    this.tick(now, context.limits.startsMax / 5);
   }
 
   /** Called ten times a second. It looks at the slots only if something has happened, or may be due. */
-  tick(now: MonotonicMs): void {
+  tick(now: MonotonicMs, copiesMax: number = this.context.limits.startsMax): void {
     const { context } = this;
     context.now = now;
     this.#step.beginStep();
@@ -66,7 +67,7 @@ export class RoleMachine {
     context.idleUntil = now + context.limits.copyOfferMs / 2;
     // After a node has joined, thousands of slots need new copies. Calls would wait if all of them began in one tick.
     // A node that leaves has no time for that.
-    const startsMax = context.ranking.has(context.self) ? context.limits.startsMax : context.slots.length;
+    const startsMax = context.ranking.has(context.self) ? copiesMax : context.slots.length;
     let starts = 0;
     for (const slot of context.slots) {
       const mayWait = this.#mayStartLater(slot);

@@ -27,7 +27,7 @@ export class StepBudget {
   }
 }
 
-const stepRecords = 512;
+const stepRecords = 256;
 
 /** Taking a slot over costs as much as sending this many records. */
 export const takeoverRecords = 16;
