@@ -54,6 +54,13 @@ export const others: readonly Other[] = [
     run: (_options, args) => runProgram('bench/devices/main.ts', args),
   },
   {
+    name: 'device-directory',
+    summary: 'time and memory for the entries of one million devices, or of a given number',
+    smoke: false,
+    ownArguments: true,
+    run: (_options, args) => runProgram('bench/devices/directory.ts', args),
+  },
+  {
     name: 'mqtt-sessions',
     summary: 'three MQTT brokers: messages across nodes, session moves, one million retained messages',
     smoke: false,

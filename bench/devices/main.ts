@@ -1,52 +1,58 @@
-/** `npm run bench -- devices [COUNT]`: one of three simulated nodes dies, and the CPU time of each callback is measured. */
+/**
+ * `npm run bench -- devices [COUNT]`: one of three simulated nodes dies, and the CPU time of each callback is measured.
+ * The simulation runs the same callbacks each time, so each callback has a median over several runs.
+ */
 import assert from 'node:assert/strict';
-import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
-import { setImmediate } from 'node:timers/promises';
-import { loseNode } from './lose-node.js';
-
-interface Callback {
-  readonly phase: string;
-  readonly fromMs: number;
-  readonly toMs: number;
-  readonly cpuMs: number;
-}
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { buildDir, compiledPath } from '../harness/paths.js';
+import { median } from '../harness/stats.js';
+import { readCollectorSpans, type Span, traceFlags } from './collector-times.js';
+import type { Callback, DevicesRun } from './one-run.js';
 
 const count = Number(process.argv[2] ?? 100_000);
-const collections: PerformanceEntry[] = [];
-const observer = new PerformanceObserver((list) => collections.push(...list.getEntries()));
-observer.observe({ entryTypes: ['gc'] });
-const slow: Callback[] = [];
-let callbacks = 0;
-let last: { readonly atMs: number; readonly usedMs: number } | undefined;
-
-const result = await loseNode(count, 1024, (phase) => {
-  const { user, system } = process.cpuUsage();
-  const now = { atMs: performance.now(), usedMs: (user + system) / 1000 };
-  const cpuMs = now.usedMs - (last ?? now).usedMs;
-  if (last !== undefined && cpuMs > 1) slow.push({ phase, fromMs: last.atMs, toMs: now.atMs, cpuMs });
-  callbacks += 1;
-  last = now;
-});
-await setImmediate();
-collections.push(...observer.takeRecords());
-assert.deepEqual([result.reported, result.states, result.events], [result.lost, result.lost, result.lost]);
-process.stdout.write(`${JSON.stringify({ devices: count, ...result, callbacks })}\n`);
+const runs = [runOnce(), runOnce(), runOnce()] as const;
+const { slow: _slow, spans: _spans, ...first } = runs[0];
+for (const { reported, states, events, callbacks } of runs) {
+  assert.deepEqual([reported, states, events, callbacks], [first.lost, first.lost, first.lost, first.callbacks]);
+}
+console.log(JSON.stringify({ devices: count, ...first }));
+console.log(`interest rows: ${(first.rowBytes / count).toFixed(3)} bytes for each device`);
 for (const phase of ['connect', 'kill']) {
-  const times = slow
-    .filter((one) => one.phase === phase)
-    .map(ownMs)
-    .toSorted((one, other) => other - one);
-  const longest = times
-    .slice(0, 5)
-    .map((ms) => ms.toFixed(1))
-    .join(', ');
-  process.stdout.write(
-    `${phase}: ${times.filter((ms) => ms > 10).length} callbacks above 10 ms without garbage collection; the longest: ${longest}\n`,
+  const timesOf = (slow: readonly Callback[], spans: readonly Span[]): Map<number, number> =>
+    new Map(slow.filter((one) => one.phase === phase).map((one) => [one.number, msWithout(one, spans)]));
+  const own = runs.map(({ slow, spans }) => timesOf(slow, spans));
+  const numbers = new Set(own.flatMap((run) => Array.from(run.keys())));
+  console.log(`${phase}: callbacks above 10 ms, and the longest`);
+  show('our code, median of each callback', [
+    Array.from(numbers, (number) => median(own.map((run) => run.get(number) ?? 1))),
+  ]);
+  show(
+    'our code, each run',
+    own.map((run) => Array.from(run.values())),
+  );
+  show(
+    'with garbage collection, each run',
+    runs.map(({ slow }) => Array.from(timesOf(slow, []).values())),
   );
 }
 
+function runOnce(): DevicesRun & { readonly spans: readonly Span[] } {
+  const trace = join(buildDir, 'devices-trace.json');
+  const args = [...traceFlags(trace), compiledPath('bench/devices/one-run.ts'), String(count)];
+  const run = JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8', maxBuffer: 2 ** 27 })) as DevicesRun;
+  return { ...run, spans: readCollectorSpans(trace) };
+}
+
 /** CPU time includes other threads, and wall time includes other processes. So the smaller one is still an upper bound. */
-function ownMs({ fromMs, toMs, cpuMs }: Callback): number {
-  const inside = collections.filter(({ startTime }) => startTime >= fromMs && startTime < toMs);
-  return Math.min(cpuMs, toMs - fromMs - inside.reduce((sum, { duration }) => sum + duration, 0));
+function msWithout({ fromMs, toMs, cpuMs }: Callback, spans: readonly Span[]): number {
+  const insideMs = spans.reduce((sum, [from, to]) => sum + Math.max(0, Math.min(to, toMs) - Math.max(from, fromMs)), 0);
+  return Math.min(cpuMs, toMs - fromMs - insideMs);
+}
+
+function show(title: string, lists: readonly (readonly number[])[]): void {
+  const texts = lists.map(
+    (times) => `${times.filter((ms) => ms > 10).length} (${Math.max(1, ...times).toFixed(1)} ms)`,
+  );
+  console.log(`  ${title}: ${texts.join(', ')}`);
 }

@@ -3,12 +3,16 @@ import { spawn } from 'node:child_process';
 import { on, once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { connectGuest, type GuestNode } from '../../src/index.js';
-import { Crew } from '../harness/agents.js';
+import { type Agent, Crew } from '../harness/agents.js';
 import { rootDir } from '../harness/paths.js';
 import { freePort } from '../harness/ports.js';
 import { median, tidyNumber } from '../harness/stats.js';
 import type { Traffic } from '../mqtt/clients.js';
 import type { BenchOptions } from '../options.js';
+
+/** Pairs of a publisher and a subscriber for each process. */
+const pairs = 200;
+const sliceMs = 100;
 
 type Ends = (() => Promise<unknown>)[];
 
@@ -17,13 +21,21 @@ export async function runProcessesBench(options: BenchOptions): Promise<void> {
   const crew = new Crew();
   const ends: Ends = [];
   try {
-    const [single, a, b] = [await freePort(), await freePort(), await freePort()];
+    const [single, other, a, b] = [await freePort(), await freePort(), await freePort(), await freePort()];
     const [one, two] = [await startProcesses([single], ends), await startProcesses([a, b], ends)];
+    const separate = [...one, ...(await startProcesses([other], ends))];
     const plans = [
       { name: 'one process', guests: one, ports: [single], isLocal: true, goal: 1 },
       // Half of these pairs cross between the processes, as with clients that come in any order.
       { name: 'two, random pairs', guests: two, ports: [a, a, b, b], isLocal: false, goal: 1.5 },
       { name: 'two, local pairs', guests: two, ports: [a, b], isLocal: true, goal: 1.8 },
+      {
+        name: 'the limit: two brokers that are no cluster',
+        guests: separate,
+        ports: [single, other],
+        isLocal: true,
+        goal: 1,
+      },
     ];
     const sides = await Promise.all(
       plans.map(async (plan) => ({
@@ -42,7 +54,7 @@ export async function runProcessesBench(options: BenchOptions): Promise<void> {
       if (!title.includes(options.only ?? '')) continue;
       for (const { agent, guests, isLocal } of sides) {
         await agent.ask('prepare', {
-          topics: 24 * guests.length,
+          topics: pairs * guests.length,
           subscribers: 1,
           qos,
           burst,
@@ -51,24 +63,31 @@ export async function runProcessesBench(options: BenchOptions): Promise<void> {
         await agent.ask('send', options.warmSeconds * 1000 * guests.length);
       }
       for (let round = 0; round < options.rounds; round += 1) {
-        for (const { agent, guests, rates } of sides) {
-          const before = await readCpuUs(guests);
-          const deliveries = await agent.ask<number>('send', options.seconds * 1000);
-          rates.push(
-            (deliveries * 1e6) / Math.max(...(await readCpuUs(guests)).map((us, at) => us - (before[at] ?? 0))),
-          );
-        }
+        const rates = await runRound(sides, options);
+        for (const [at, side] of sides.entries()) side.rates[round] = rates[at] ?? 0;
       }
-      show(
-        options,
-        title,
-        sides.map(({ name, goal, rates }) => ({ name, goal, rate: median(rates.splice(0)) })),
-      );
+      show(options, title, sides);
     }
   } finally {
     await crew.stop();
     for (const end of ends.toReversed()) await end();
   }
+}
+
+/** The sides take turns in short slices, because the speed of a shared machine changes from second to second. */
+async function runRound(
+  sides: readonly { readonly agent: Agent; readonly guests: readonly GuestNode[] }[],
+  { seconds }: BenchOptions,
+): Promise<readonly number[]> {
+  const sums = sides.map(({ agent, guests }) => ({ agent, guests, deliveries: 0, cpuUs: guests.map(() => 0) }));
+  for (let sentMs = 0; sentMs < seconds * 1000; sentMs += sliceMs) {
+    for (const sum of sums) {
+      await measure(sum.guests, 'begin');
+      sum.deliveries += await sum.agent.ask<number>('send', sliceMs * sum.guests.length);
+      sum.cpuUs = (await measure(sum.guests, 'end')).map((us, at) => us + (sum.cpuUs[at] ?? 0));
+    }
+  }
+  return sums.map(({ deliveries, cpuUs }) => (deliveries * 1e6) / Math.max(...cpuUs));
 }
 
 async function startProcesses(ports: readonly number[], ends: Ends): Promise<readonly GuestNode[]> {
@@ -87,21 +106,28 @@ async function startProcesses(ports: readonly number[], ends: Ends): Promise<rea
   return guests;
 }
 
-function readCpuUs(guests: readonly GuestNode[]): Promise<number[]> {
+/** `end` gives the microseconds of CPU that each process has used since `begin`. */
+function measure(guests: readonly GuestNode[], method: 'begin' | 'end'): Promise<number[]> {
   return Promise.all(
-    guests.map(async (guest) => Number(await guest.invoke('cost', 'cpuUs', undefined, { node: guest.host.name }))),
+    guests.map(async (guest) => Number(await guest.invoke('cost', method, undefined, { node: guest.host.name }))),
   );
 }
 
+/** Each round is compared with the same round of one process, because the speed of a machine drifts. */
 function show(
   { json }: BenchOptions,
   title: string,
-  sides: readonly { name: string; goal: number; rate: number }[],
+  sides: readonly { name: string; goal: number; rates: readonly number[] }[],
 ): void {
-  const figures = sides.map((side) => ({ ...side, ratio: side.rate / (sides[0]?.rate ?? 0) }));
+  const figures = sides.map(({ name, goal, rates }) => ({
+    name,
+    goal,
+    rate: median(rates),
+    ratio: median(rates.map((rate, round) => rate / (sides[0]?.rates[round] ?? 0))),
+  }));
   const lines = figures.map(
     ({ name, rate, ratio, goal }) =>
-      `${name}: ${tidyNumber(rate)}${goal === 1 ? '' : ` = ${ratio.toFixed(2)}x, at least ${goal}: ${ratio >= goal ? 'met' : 'missed'}`}`,
+      `${name}: ${tidyNumber(rate)} = ${ratio.toFixed(2)}x${goal === 1 ? '' : `, at least ${goal}: ${ratio >= goal ? 'met' : 'missed'}`}`,
   );
   const head = `${title} (deliveries for each CPU second of the busiest process)`;
   console.log(json ? JSON.stringify({ bench: 'processes', case: title, figures }) : [head, ...lines].join('\n  '));

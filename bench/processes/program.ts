@@ -2,6 +2,7 @@
 import { pathToFileURL } from 'node:url';
 import type * as Scalebus from '../../src/index.js';
 import { packageEntry } from '../harness/paths.js';
+import { Profiler } from '../harness/profile.js';
 
 const { call, createMqttBroker, defineService, runProcesses } = (await import(
   pathToFileURL(packageEntry).href
@@ -11,7 +12,19 @@ const ports = process.argv.slice(2);
 await runProcesses({ processes: ports.length, name: 'bench', port: 0, seeds: [] }, async (node) => {
   const port = ports[Number(node.name.split('.')[1] ?? 1) - 1];
   await createMqttBroker(node, { listen: `127.0.0.1:${port}`, devices: true }).start();
-  const contract = defineService('cost', { version: '1.0.0', methods: { cpuUs: call<void, number>() } });
-  node.rpc.register(contract, { cpuUs: () => process.cpuUsage().user + process.cpuUsage().system });
+  const methods = { begin: call(), end: call<void, number>() };
+  const profiler = Profiler.fromEnvironment();
+  let before = process.cpuUsage();
+  node.rpc.register(defineService('cost', { version: '1.0.0', methods }), {
+    begin: async () => {
+      await profiler?.begin();
+      before = process.cpuUsage();
+    },
+    end: async () => {
+      const { user, system } = process.cpuUsage(before);
+      await profiler?.end();
+      return user + system;
+    },
+  });
   console.log(node.address);
 });
