@@ -21,7 +21,7 @@ export function startBrokerParts(
   deps: BrokerClusterDeps & { readonly bus: BusApi; readonly isAlone: () => boolean },
 ): BrokerParts {
   const { clock, random, limits, counters, log, bus, isAlone } = deps;
-  const events = new ClientEvents(bus);
+  const events = new ClientEvents(bus, log);
   const cluster: BrokerCluster = new BrokerCluster(deps, {
     chooseMember: (text, message, except) => shared.choose(text, message, [except]),
     runJob: (job) => routes.runJob(job),

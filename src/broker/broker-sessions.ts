@@ -25,7 +25,7 @@ export type OnOpened = (opened: SessionEntry | number) => boolean;
 interface Connection {
   readonly opening: OpenCommand;
   readonly client: SessionClient;
-  /** Until the slot has answered, its notices wait here. */
+  /** Until the session is open, the notices of its slot wait here. */
   entry: SessionEntry | ConnectionNotice[];
 }
 
@@ -34,6 +34,9 @@ export class BrokerSessions {
   readonly #deps: SessionDeps;
   readonly #byId = new Map<string, Connection>();
   readonly #bySlot: readonly Set<OpenCommand>[];
+  /** By connection: opens a session that waits until the other nodes know its filters. */
+  readonly #waits = new Map<string, () => void>();
+  #mayWait = true;
 
   constructor(deps: SessionDeps) {
     this.#deps = deps;
@@ -58,7 +61,13 @@ export class BrokerSessions {
     const slot = cluster.slotOf(clientId);
     this.#byId.set(id, connection);
     this.#bySlot[slot]?.add(opening);
-    cluster.outbox.post([slot], opening, (answer) => this.#onOpened(connection, answer, onOpened));
+    cluster.outbox.post([slot], opening, (answer) => this.#onAnswer(connection, answer, onOpened));
+  }
+
+  /** The broker stops, so sessions no longer wait for other nodes. */
+  endWaits(): void {
+    this.#mayWait = false;
+    for (const endWait of this.#waits.values()) endWait();
   }
 
   /** The connection has ended. With `keepsWill` the slot publishes the will, unless the client comes back in time. */
@@ -67,6 +76,7 @@ export class BrokerSessions {
     if (opening === undefined) return;
     this.#close(opening, entry.session.expiryMs, keepsWill);
     entry.end();
+    entry.announce();
     this.#deps.events.publish('offline', opening, { reason });
   }
 
@@ -82,6 +92,7 @@ export class BrokerSessions {
   }
 
   onUnknown(connection: string): void {
+    this.#waits.get(connection)?.();
     this.#findEntry(connection)?.recordAgain();
   }
 
@@ -110,6 +121,7 @@ export class BrokerSessions {
 
   onNotice(notice: ConnectionNotice): void {
     const { cluster, counters } = this.#deps;
+    if (notice.kind === 'disconnect') this.#waits.get(notice.connection)?.();
     const connection = this.#byId.get(notice.connection);
     const entry = connection?.entry;
     if (Array.isArray(entry)) entry.push(notice);
@@ -131,6 +143,18 @@ export class BrokerSessions {
     if (message === undefined || this.deliver(connection, message, terms)) return;
     if (terms.shared !== undefined) share(terms.shared, message, tried);
     else countDropped(counters, this.#byId.has(connection) ? 'not-allowed' : 'not-connected');
+  }
+
+  /** A resumed session gets no SUBACK. So its CONNACK and its event `online` wait until QoS 0 messages can reach it. */
+  #onAnswer(connection: Connection, answer: Answer, onOpened: OnOpened): void {
+    const { id } = connection.opening.connection;
+    const subscriptions = answer.kind === 'opened' && this.#mayWait ? answer.subscriptions : [];
+    const filters = subscriptions.flatMap(({ group, filter }) => (group === undefined ? [filter] : []));
+    const endWait = this.#deps.busRoutes.prepare(filters, () => {
+      this.#waits.delete(id);
+      this.#onOpened(connection, answer, onOpened);
+    });
+    if (endWait !== undefined) this.#waits.set(id, endWait);
   }
 
   #onOpened(connection: Connection, answer: Answer, onOpened: OnOpened): void {

@@ -105,6 +105,7 @@ export class Broker implements PacketOwner {
   stop(): Promise<void> {
     const { clock, limits } = this.#deps;
     this.#sysTopics.stop();
+    this.#parts.sessions.endWaits();
     return (this.#stopping ??= stopBroker(this.#parts, this.#clients, clock, limits.moveClientsMs));
   }
 

@@ -1,4 +1,4 @@
-import type { Clock, MonotonicMs } from '../core/clock.js';
+import { after, type Clock, type MonotonicMs } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
 import type { Message } from '../protocol/mqtt/message.js';
 import { codes } from '../protocol/mqtt/reason-codes.js';
@@ -93,6 +93,27 @@ export class BusRoutes {
     this.#router.add(session, subscription);
     if (isNew) this.#interest.add(subscription.filter);
     return this.#deps.isAlone() ? undefined : this.#interest.whenKnown();
+  }
+
+  /** Asks the other nodes for the messages of these filters. Calls `use` once: when they know them, after a short time, or when the returned function is called. */
+  prepare(filters: readonly string[], use: () => void): (() => void) | undefined {
+    const { clock, isAlone } = this.#deps;
+    if (filters.length === 0 || isAlone()) {
+      use();
+      return undefined;
+    }
+    for (const filter of filters) this.#interest.add(filter);
+    let isOver = false;
+    const end = (): void => {
+      if (isOver) return;
+      isOver = true;
+      cancelTimer();
+      use();
+      for (const filter of filters) this.#interest.delete(filter);
+    };
+    const cancelTimer = clock.setTimer(after(clock.now(), prepareMs), end);
+    void Promise.resolve(this.#interest.whenKnown()).then(end);
+    return end;
   }
 
   unsubscribe(session: ClientSession, filter: string): void {
@@ -191,6 +212,9 @@ export class BusRoutes {
 
 const topicsMax = 10_000;
 const idsMax = 20_000;
+
+/** Short, because many clients resume when a node has just died and cannot answer. */
+const prepareMs = 100;
 
 function judge({ local, nodes, groups }: Receipt, reached: number): number {
   return reached + local + nodes + groups > 0 ? codes.success : codes.noSubscribers;

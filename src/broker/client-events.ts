@@ -1,3 +1,4 @@
+import type { LimitedLog } from '../core/limited-log.js';
 import { topicLengthMax } from '../core/limits.js';
 import { topicSegment } from '../core/topic.js';
 import type { ConnectionRecord } from '../protocol/mqtt/slot/records.js';
@@ -6,9 +7,11 @@ import type { BusApi } from '../spi/bus.js';
 /** Publishes what clients do on `/mqtt-client/{clientId}/{event}`. */
 export class ClientEvents {
   readonly #bus: BusApi;
+  readonly #log: LimitedLog;
 
-  constructor(bus: BusApi) {
+  constructor(bus: BusApi, log: LimitedLog) {
     this.#bus = bus;
+    this.#log = log;
   }
 
   publish(
@@ -21,13 +24,18 @@ export class ClientEvents {
     // The value has the whole id.
     const segment =
       whole.length <= topicLengthMax - 32 ? whole : topicSegment(Array.from(clientId).slice(0, 64).join(''));
-    this.#bus.publish(`/mqtt-client/${segment}/${event}`, () => ({
-      clientId,
-      connection: id,
-      node,
-      remote,
-      ...(user === undefined ? {} : { user }),
-      ...details,
-    }));
+    try {
+      this.#bus.publish(`/mqtt-client/${segment}/${event}`, () => ({
+        clientId,
+        connection: id,
+        node,
+        remote,
+        ...(user === undefined ? {} : { user }),
+        ...details,
+      }));
+    } catch (error) {
+      // A hook of the bus may refuse the topic.
+      this.#log.warn('an event on /mqtt-client was not published', { event, error });
+    }
   }
 }

@@ -47,6 +47,7 @@ export class SessionEntry implements OfConnection {
   readonly #opening: OpenCommand;
   readonly #client: SessionClient;
   #hasEnded = false;
+  #unannounced: Subscription[] | undefined;
 
   constructor(
     deps: SessionDeps,
@@ -97,8 +98,17 @@ export class SessionEntry implements OfConnection {
   /** Resolves when messages for the subscription can come from every node; `undefined` if that is so already. If it cannot be stored, the client is disconnected. */
   subscribe(subscription: Subscription): Promise<unknown> | undefined {
     const onBus = this.#add(subscription);
-    this.#deps.events.publish('subscribed', this.#opening, { filter: subscription.text, qos: subscription.qos });
+    (this.#unannounced ??= []).push(subscription);
     return this.isStored || subscription.group !== undefined ? Promise.all([onBus, this.#store(subscription)]) : onBus;
+  }
+
+  /** Publishes `subscribed` for the new subscriptions. Programs answer this event with messages, so it waits like the SUBACK. */
+  announce(): void {
+    const subscriptions = this.#unannounced ?? [];
+    this.#unannounced = undefined;
+    for (const { text, qos } of subscriptions) {
+      this.#deps.events.publish('subscribed', this.#opening, { filter: text, qos });
+    }
   }
 
   /** Like `subscribe`. */

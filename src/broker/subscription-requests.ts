@@ -44,6 +44,7 @@ export class SubscriptionRequests {
     return this.#finish(waits, () => {
       send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
       for (const one of news) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
+      entry.announce();
     });
   }
 

@@ -32,7 +32,7 @@ export function findInterestKey(key: string): InterestKey | undefined {
   if (kind === 'b') return { kind: 'lane', lane: rest };
   if (kind === 'm') return { kind: 'member', lane: rest };
   if (kind === 'h') return { kind: 'hashed', bucket: Number(rest) };
-  const match = kind === 'x' ? /^(\d{1,4}) (\d{1,2}) (\/.*)$/.exec(rest) : null;
+  const match = kind === 'x' ? /^(\d{1,4}) (\d{1,2}) (\/.*)$/s.exec(rest) : null;
   if (match === null) return undefined;
   return { kind: 'indexed', bucket: Number(match[1]), index: Number(match[2]), pattern: match[3] ?? '' };
 }

@@ -80,7 +80,8 @@ export class PatternSummary {
   }
 
   #findWildcardPlace(pattern: string, segments: readonly string[]): Place | undefined {
-    const templates = toTemplates(segments);
+    // Older nodes ignore a row of hashes if its pattern has a Unicode line separator.
+    const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(segments);
     let found = templates.find(({ text }) => this.#usedTemplates.has(text));
     if (found === undefined && this.#wildcardRows + this.#usedTemplates.size >= wildcardsMax) return undefined;
     found ??= templates.find(({ text }) => this.#templates.has(text));
