@@ -2,6 +2,7 @@ import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { ConsoleNode } from '../console-node.js';
 import { readField } from '../../core/errors.js';
+import { LimitedLog } from '../../core/limited-log.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 
 /** A change or a login that somebody has tried. It never holds values or passwords. */
@@ -27,6 +28,7 @@ export class AuditLog {
   readonly #node: ConsoleNode;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #warnings: LimitedLog;
   readonly #listeners = new Listeners<AuditEntry>();
   /** Kept apart, so that a busy publisher or wrong passwords do not push out the changes of administrators. */
   readonly #entries: Readonly<Record<'administration' | 'other', AuditEntry[]>> = { administration: [], other: [] };
@@ -35,6 +37,7 @@ export class AuditLog {
     this.#node = node;
     this.#clock = clock;
     this.#logger = logger;
+    this.#warnings = new LimitedLog(logger, clock);
   }
 
   record(given: Omit<AuditEntry, 'atMs' | 'node'>, kind: 'administration' | 'other' = 'other'): void {
@@ -52,8 +55,9 @@ export class AuditLog {
     try {
       this.#node.bus.publish('/audit/console', entry);
     } catch (error) {
-      // A node that stops can publish for a while, such as the entry of its own drain. Later the logger alone has the entry.
-      if (this.#node.state === 'running') throw error;
+      // The change is made already, so it must not fail. A node that stops cannot always publish.
+      if (this.#node.state !== 'running') return;
+      this.#warnings.warn('an audit entry was not published: let the hooks of the bus allow /audit/console', { error });
     }
   }
 

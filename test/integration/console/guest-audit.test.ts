@@ -13,6 +13,16 @@ describe('the audit log and the command line', function audit() {
   const consoles = new Consoles();
   afterEach(() => consoles.stop());
 
+  it('does not fail a change because a hook forbids the topic of the log', async () => {
+    const node = await consoles.startNode({
+      data: consoles.folder(),
+      bus: { hooks: { allow: ({ topic }) => topic.startsWith('/plant/') } },
+    });
+    const code = await createProgram(new KeptTerminal()).run(['stream', 'define', 'log', '--node', node.address]);
+    const entries = auditOf(node).read('define', 9);
+    assert.deepEqual([code, ...entries.map(({ result }) => result)], [0, 'done']);
+  });
+
   it('has each change once, also from a node without a console, and no value or password', async () => {
     const { node, client } = await consoles.start({ registry: true, data: consoles.folder() });
     await createMqttBroker(node, { listen: '127.0.0.1:0', devices: true }).start();
