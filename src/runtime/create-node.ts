@@ -363,7 +363,9 @@ class AssembledNode implements ClusterNode {
       // First, because running jobs may use every module.
       await steps.step('jobs', () => this.#jobs.stop());
       // Rules and bridges end their subscriptions when they stop. No event may be on its way to them then.
-      await steps.step('bus', async () => parts?.bus.leaveGroups(Math.min(2000, this.#options.drainMs)));
+      if (this.#modules.hasOtherThan('registry')) {
+        await steps.step('bus', async () => parts?.bus.leaveGroups(Math.min(2000, this.#options.drainMs)));
+      }
       await this.#modules.stop(steps);
       if (parts !== undefined) await stopParts(parts, this.#options.drainMs, this.#environment.logger, this.#endReason);
     } finally {

@@ -27,6 +27,10 @@ export class NodeModules {
     return () => void this.#modules.delete(own);
   }
 
+  hasOtherThan(name: string): boolean {
+    return [...this.#modules].some((own) => own.name !== name);
+  }
+
   /** Stops every module, the newest first. A module that fails or is too slow is reported, and the next one stops. */
   async stop(steps: StopSteps): Promise<void> {
     for (const own of [...this.#modules].toReversed()) {

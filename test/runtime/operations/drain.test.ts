@@ -81,6 +81,20 @@ describe('drain', () => {
     assert.deepEqual([taken.length, new Set(taken).size], [600, 600]);
   });
 
+  it('gives the backlog of a group no more than drainMs in a program without modules', async () => {
+    const cluster = new SimCluster(1, ['a', 'b']);
+    await cluster.startAll({ drainMs: 2000 });
+    const { bus, parts } = cluster.node('a');
+    bus.subscribe('/n', () => pause(parts.clock, 100), {
+      group: { name: 'work', strategy: 'random' },
+      concurrencyMax: 1,
+    });
+    for (let number = 0; number < 100; number += 1) bus.publish('/n', number);
+    const startMs = cluster.simulator.now();
+    await cluster.settle(cluster.stop('a'));
+    assert.equal(Math.round((cluster.simulator.now() - startMs) / 1000), 2);
+  });
+
   it('of all nodes at the same moment ends', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c']);
     await cluster.startAll({});
