@@ -15,9 +15,10 @@ export function createProcessTerminal(): Terminal {
   };
   process.on('SIGINT', stop);
   process.on('SIGTERM', stop);
-  // Node would end the process as in a crash.
+  let hasScreen = false;
+  // Node would end the process as in a crash. The listener that restores the cursor of a screen ends nothing.
   process.on('SIGHUP', () => {
-    if (process.listenerCount('SIGHUP') === 1 && !isSupervised()) abort.abort();
+    if (hasScreen || (process.listenerCount('SIGHUP') === 1 && !isSupervised())) abort.abort();
   });
   // In `scalebus sub | head -1` the reader ends first. Then nothing is left to do.
   process.stdout.on('error', () => process.exit(exitCodes.done));
@@ -29,6 +30,7 @@ export function createProcessTerminal(): Terminal {
       process.stderr.write(`${text}\n`);
     },
     show: (lines) => {
+      hasScreen = true;
       // Clear everything first, because a partial update leaves the ends of longer lines behind.
       update.clear();
       update(lines.join('\n'));
