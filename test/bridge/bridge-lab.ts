@@ -46,14 +46,17 @@ export class BridgeLab {
 
   async apply(fields: Fields = {}, name = 'up'): Promise<void> {
     const { cluster } = this;
-    const all = {
+    await cluster.settle(Promise.all(cluster.running.map((node) => this.startOn(node, fields, name))));
+  }
+
+  startOn(node: string, fields: Fields, name = 'up'): Promise<void> {
+    return this.cluster.node(node).bridges.start(name, {
       server: 'tcp://t0:1883',
       backup_server: ['mqtt-tcp://t1', 'mqtt://t2'],
       connect_timeout: '2s',
       forwards: ['/plant/**'],
       ...fields,
-    };
-    await cluster.settle(Promise.all(cluster.running.map((node) => cluster.node(node).bridges.start(name, all))));
+    });
   }
 
   /** Publishes the next numbers, on `keys` topics. */
