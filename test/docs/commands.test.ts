@@ -40,6 +40,8 @@ const foreign: ReadonlySet<string> = new Set([
   'mosquitto_pub',
   'mosquitto_sub',
   'coap-client',
+  'coap-client-openssl',
+  'socat',
   'export',
   'printf',
   'od',
