@@ -1,0 +1,34 @@
+/** Reads the released commits from the history of this clone. */
+import { execFileSync } from 'node:child_process';
+import { symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+/** The checkout that is tested. */
+export const todayFolder: string = join(import.meta.dirname, '../..');
+
+/** The commits that count as released: their programs go on to run, their data opens, and their nodes join clusters of today. */
+export type Release = '2ec91f2' | '23bcc59';
+
+/** The release that the files in `records` describe. */
+export const recordedRelease: Release = '23bcc59';
+
+/** Says why a release cannot be read here; `undefined` when it can. */
+export function findObstacle(release: Release): string | undefined {
+  try {
+    execFileSync('git', ['cat-file', '-e', `${release}^{commit}`], { cwd: todayFolder, stdio: 'ignore' });
+    return undefined;
+  } catch {
+    return `the commit ${release} is not in this clone`;
+  }
+}
+
+/** Writes the files of a release into an empty folder. Its dependencies are those of this checkout. */
+export function unpackRelease(release: Release, folder: string): void {
+  const archive = execFileSync('git', ['archive', release, '--', '.', ':!test', ':!bench', ':!tsconfig.json'], {
+    cwd: todayFolder,
+    maxBuffer: 200_000_000,
+  });
+  execFileSync('tar', ['-x'], { cwd: folder, input: archive });
+  symlinkSync(join(todayFolder, 'node_modules'), join(folder, 'node_modules'));
+  writeFileSync(join(folder, 'tsconfig.json'), '{}');
+}

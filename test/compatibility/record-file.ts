@@ -1,0 +1,41 @@
+/** The files in `records`. Each line has a subject, two spaces, and words that were true of it in the recorded release. */
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { recordedRelease } from './history.js';
+
+/** The words about each subject. */
+export type Facts = Map<string, readonly string[]>;
+
+/** The path of a file in `records`. */
+export function recordPath(name: string): string {
+  return join(import.meta.dirname, 'records', name);
+}
+
+/** Reads a record. */
+export function readFacts(name: string): Facts {
+  const lines = readFileSync(recordPath(name), 'utf8').trimEnd().split('\n').slice(1);
+  return new Map(lines.map((line) => line.split('  ')).map(([subject = '', ...words]) => [subject, words]));
+}
+
+/** Writes a record, sorted by subject. */
+export function writeFacts(name: string, facts: Facts): void {
+  const lines = [...facts].map(([subject, words]) => [subject, ...words].join('  ')).toSorted();
+  const heading = `# Written by make-records.ts from ${recordedRelease}. Do not edit: users rely on every line.`;
+  writeFileSync(recordPath(name), `${[heading, ...lines].join('\n')}\n`);
+}
+
+/** Names each recorded subject or word that today lacks. Today may have more. */
+export function findLosses(recorded: Facts, today: Facts): readonly string[] {
+  return [...recorded].flatMap(([subject, words]) => {
+    const now = today.get(subject);
+    if (now === undefined) return [`${subject} is gone`];
+    const lost = words.filter((word) => !now.includes(word));
+    return lost.length === 0 ? [] : [`${subject} has lost: ${lost.join(', ')} (today: ${now.join(', ')})`];
+  });
+}
+
+/** Fails with all losses, one in each line. */
+export function assertNoLoss(losses: readonly string[]): void {
+  assert.ok(losses.length === 0, `users of ${recordedRelease} rely on these:\n${losses.join('\n')}`);
+}
