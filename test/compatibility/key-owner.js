@@ -1,5 +1,5 @@
 /**
- * A node of one-cluster.test.ts. The node `old` only answers a request. The program `today` starts two nodes with a role, stops one, and
+ * A node of one-cluster.slow.test.ts. The node `old` only answers a request. The program `today` starts two nodes with a role, stops one, and
  * prints who owned the slots.
  *
  * Usage: node key-owner.js old|today LABEL

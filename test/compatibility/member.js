@@ -1,5 +1,5 @@
 /**
- * One of the two nodes of one-cluster.test.ts, written against the old release: it takes events, calls, group events and device
+ * One of the two nodes of one-cluster.slow.test.ts, written against the old release: it takes events, calls, group events and device
  * messages to the other node and back, and prints what came of it as one line of JSON.
  *
  * Usage: node member.js NAME OTHER LABEL
