@@ -4,10 +4,10 @@
  */
 
 // For users.
-export type { BusLinkInfo } from './bus/link-info.js';
-export type { BusObservable } from './bus/observe.js';
-export type { AccessRequest, BusHooks, Draft } from './bus/hooks.js';
-export { decodeWith } from './bus/schema.js';
+export type { BusLinkInfo } from './cluster/bus/link-info.js';
+export type { BusObservable } from './cluster/bus/observe.js';
+export type { AccessRequest, BusHooks, Draft } from './cluster/bus/hooks.js';
+export { decodeWith } from './cluster/bus/schema.js';
 export type {
   BusRequestManyOptions,
   BusRequestOptions,
@@ -19,9 +19,9 @@ export type {
   Undelivered,
   UnknownDelivery,
   UnsentEvents,
-} from './bus/event-bus.js';
-export type { Explanation } from './bus/explain.js';
-export type { EventSource, PublishFromOptions, PublishFromReport } from './bus/publish-from.js';
+} from './cluster/bus/event-bus.js';
+export type { Explanation } from './cluster/bus/explain.js';
+export type { EventSource, PublishFromOptions, PublishFromReport } from './cluster/bus/publish-from.js';
 export type { RsocketAuthenticator, RsocketClient } from './cluster/link/link-options.js';
 export {
   call,
@@ -60,44 +60,63 @@ export type {
   StreamOptions,
 } from './cluster/rpc/service-types.js';
 export { fromCredit, type LossyPolicy, type LossySource, withOverflow } from './cluster/rpc/sources.js';
-export type { CreditRequest, CreditSource } from './spi/credit-source.js';
+export type { CreditRequest, CreditSource } from './cluster/rpc/credit-source.js';
 export { type CallTracing, traceCalls } from './cluster/rpc/trace-calls.js';
-export { readRegistryConfig } from './runtime/registry/registry-config.js';
-export { cacheCalls, type CacheCallsOptions, type CallCache } from './runtime/interceptors/cache-calls.js';
-export { fallbackCalls, type FallbackCallsOptions } from './runtime/interceptors/fallback-calls.js';
-export { limitCalls, type LimitCallsOptions } from './runtime/interceptors/limit-calls.js';
+export { readRegistryConfig } from './state/registry/registry-config.js';
+export { cacheCalls, type CacheCallsOptions, type CallCache } from './cluster/rpc/interceptors/cache-calls.js';
+export { fallbackCalls, type FallbackCallsOptions } from './cluster/rpc/interceptors/fallback-calls.js';
+export { limitCalls, type LimitCallsOptions } from './cluster/rpc/interceptors/limit-calls.js';
 export { ClusterError, type ErrorCode, mayHaveRun } from './core/errors.js';
 export type { GivenLogger as Logger, LogFields } from './core/logger.js';
 export { segmentToText, topicSegment } from './core/topic.js';
 export { packageVersion } from './core/version.js';
-export type { GatewayOptions } from './device/gateway/device-gateway.js';
-export type { GatewayCounters, GatewayStats, RefusedMessage } from './device/gateway/gateway-counters.js';
-export type { RuleStats } from './rule/runner-options.js';
-export { clusterAlarms } from './runtime/rules/cluster-alarms.js';
-export type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, Alarms, AlarmSeverity } from './spi/rule-state.js';
-export type { NodeBusOptions } from './runtime/options/bus-options.js';
-export type { ClusterNode, NodeState } from './runtime/cluster-node.js';
-export { connectGuest, type GuestOptions } from './runtime/connect-guest.js';
-export { connectRsocket, type RsocketServer, type RsocketServerOptions } from './runtime/connect-rsocket.js';
-export { createLocalBus, type LocalBusOptions } from './runtime/create-local-bus.js';
-export { type ProcessesOptions, runProcesses } from './runtime/processes/run-processes.js';
-export { createNode } from './runtime/create-node.js';
-export type { GuestNode, MemberView } from './runtime/guest-node.js';
-export type { KeyRing } from './runtime/key-ring.js';
-export type { MembersEvent } from './runtime/members-stream.js';
-export { type DefinedEvent, defineEvent, type EventDefinition } from './bus/define-event.js';
-export { loadProducts } from './runtime/products/load-products.js';
-export { loadDeviceProtocol, type ProtocolSource } from './runtime/products/load-protocol.js';
-export type { CommandModel, EventModel, ProductModel, ProductPolicy, ThingModel, ValueModel } from './spi/product.js';
-export { createGateway, type CreateComponent, type NodeGateway, type NodeGatewayOptions } from './runtime/gateway.js';
-export { createConsole, type NodeConsole } from './runtime/console.js';
-export type { ConsoleOptions } from './runtime/console/console-options.js';
-export type { AuditEntry } from './console/access/audit-log.js';
+export type { GatewayOptions } from './features/devices/gateway/device-gateway.js';
+export type { GatewayCounters, GatewayStats, RefusedMessage } from './features/devices/gateway/gateway-counters.js';
+export type { RuleStats } from './features/rules/runner-options.js';
+export { clusterAlarms } from './features/rules/cluster/cluster-alarms.js';
+export type {
+  Alarm,
+  AlarmPage,
+  AlarmQuery,
+  AlarmRequest,
+  Alarms,
+  AlarmSeverity,
+} from './features/rules/api/rule-state.js';
+export type { NodeBusOptions } from './cluster/bus/options.js';
+export type { ClusterNode, NodeState } from './node/cluster-node.js';
+export { connectGuest, type GuestOptions } from './node/guests/connect-guest.js';
+export { connectRsocket, type RsocketServer, type RsocketServerOptions } from './node/connect-rsocket.js';
+export { createLocalBus, type LocalBusOptions } from './cluster/bus/create-local-bus.js';
+export { type ProcessesOptions, runProcesses } from './node/processes/run-processes.js';
+export { createNode } from './node/create-node.js';
+export type { GuestNode, MemberView } from './node/guests/guest-node.js';
+export type { KeyRing } from './node/key-ring.js';
+export type { MembersEvent } from './node/members-stream.js';
+export { type DefinedEvent, defineEvent, type EventDefinition } from './cluster/bus/define-event.js';
+export { loadProducts } from './features/devices/products/load-products.js';
+export { loadDeviceProtocol, type ProtocolSource } from './features/devices/products/load-protocol.js';
+export type {
+  CommandModel,
+  EventModel,
+  ProductModel,
+  ProductPolicy,
+  ThingModel,
+  ValueModel,
+} from './features/devices/api/product.js';
+export {
+  createGateway,
+  type CreateComponent,
+  type NodeGateway,
+  type NodeGatewayOptions,
+} from './features/devices/gateway.js';
+export { createConsole, type NodeConsole } from './console/create-console.js';
+export type { ConsoleOptions } from './console/console-options.js';
+export type { AuditEntry } from './host/audit-log.js';
 export type { ConsoleUser } from './console/access/caller.js';
 export type { ConsoleAccount, ConsoleLogin } from './console/access/logins.js';
 export type { ConsoleAuthenticate } from './console/access/request-guard.js';
-export { createMqttBroker, type MqttBroker } from './runtime/mqtt-broker.js';
-export type { MqttBrokerOptions } from './runtime/broker/mqtt-broker-options.js';
+export { createMqttBroker, type MqttBroker } from './features/broker/mqtt-broker.js';
+export type { MqttBrokerOptions } from './features/broker/mqtt-broker-options.js';
 export type {
   BrokerAdmission,
   BrokerAuthenticate,
@@ -107,35 +126,35 @@ export type {
   BrokerGrant,
   BrokerLoginAnswer,
   BrokerRights,
-} from './broker/access.js';
-export type { DenyRule, DenyTarget } from './broker/access/deny-list.js';
-export type { DenyReport } from './runtime/broker/deny-contract.js';
-export type { MqttListener, MqttTls } from './runtime/broker/listener-options.js';
-export type { MqttLogin } from './runtime/broker/login-options.js';
-export type { BrokerCounters } from './broker/broker-counters.js';
-export type { BrokerLimits } from './broker/broker-options.js';
-export { startListener } from './runtime/listeners/start-listener.js';
-export type { DeviceListener } from './runtime/listeners/running-listener.js';
-export type { DeviceListenerOptions } from './runtime/listeners/device-listener-options.js';
-export type { ModbusRegister } from './network/modbus/register-table.js';
-export { defineDeviceProtocol } from './device/gateway/define-device-protocol.js';
+} from './features/broker/access.js';
+export type { DenyRule, DenyTarget } from './features/broker/access/deny-list.js';
+export type { DenyReport } from './features/broker/deny-contract.js';
+export type { MqttListener, MqttTls } from './io/tls/listener-options.js';
+export type { MqttLogin } from './features/broker/logins/login-options.js';
+export type { BrokerCounters } from './features/broker/broker-counters.js';
+export type { BrokerLimits } from './features/broker/broker-options.js';
+export { startListener } from './features/devices/listeners/start-listener.js';
+export type { DeviceListener } from './features/devices/listeners/running-listener.js';
+export type { DeviceListenerOptions } from './features/devices/listeners/device-listener-options.js';
+export type { ModbusRegister } from './features/devices/network/modbus/register-table.js';
+export { defineDeviceProtocol } from './features/devices/gateway/define-device-protocol.js';
 export type {
   CommandFrame,
   DecodeContext,
   FrameCommand,
   FrameMessage,
   ProtocolDefinition,
-} from './spi/device-definition.js';
-export type { Framing, LengthField } from './spi/device.js';
-export { createMqttGateway, type MqttGateway, type MqttGatewayOptions } from './runtime/mqtt-gateway.js';
-export { JsonLogger, type JsonLoggerOptions, type LogLevel } from './runtime/nodejs/json-logger.js';
-export type { NodeExtension } from './runtime/node-extension.js';
-export { type NodeRules, type RuleOptions, startRules } from './runtime/node-rules.js';
+} from './features/devices/api/device-definition.js';
+export type { Framing, LengthField } from './features/devices/api/device.js';
+export { createMqttGateway, type MqttGateway, type MqttGatewayOptions } from './features/broker/mqtt-gateway.js';
+export { JsonLogger, type JsonLoggerOptions, type LogLevel } from './io/nodejs/json-logger.js';
+export type { NodeExtension } from './node/node-extension.js';
+export { type NodeRules, type RuleOptions, startRules } from './features/rules/node-rules.js';
 export type { StaticNode } from './cluster/membership/static-membership.js';
-export type { Account, Accounts, Role, Roles } from './runtime/options/account-options.js';
-export type { EdgeOptions } from './runtime/options/edge-options.js';
-export type { EngineName, NodeOptions, TlsOptions } from './runtime/options/node-options.js';
-export { defaultPort, lan, local, type Profile, wan } from './runtime/options/node-profiles.js';
+export type { Account, Accounts, Role, Roles } from './cluster/access/options.js';
+export type { EdgeOptions } from './features/edge/options.js';
+export type { EngineName, NodeOptions, TlsOptions } from './node/options/node-options.js';
+export { defaultPort, lan, local, type Profile, wan } from './cluster/membership/node-profiles.js';
 export type {
   BusApi,
   BusEvent,
@@ -159,8 +178,8 @@ export type {
   SubscribeOptions,
   SubscriptionStats,
   SubscriptionTiming,
-} from './spi/bus.js';
-export type { Admission, Authenticate, ConnectAttempt } from './spi/device.js';
+} from './cluster/bus/api.js';
+export type { Admission, Authenticate, ConnectAttempt } from './features/devices/api/device.js';
 export type {
   DeviceCommandFailure,
   DeviceCommandOptions,
@@ -179,7 +198,7 @@ export type {
   DeviceState,
   DeviceStatus,
   DeviceValues,
-} from './spi/devices.js';
+} from './features/devices/api.js';
 export type {
   ClusterWatch,
   Gossip,
@@ -189,7 +208,7 @@ export type {
   MembershipHealth,
   MemberStatus,
   PartitionState,
-} from './spi/membership.js';
+} from './cluster/membership/api.js';
 export type {
   AppendOptions,
   AppendReceipt,
@@ -210,7 +229,7 @@ export type {
   StreamSource,
   Streams,
   UpstreamInfo,
-} from './spi/streams.js';
+} from './state/streams/api.js';
 export type {
   DirectoryEntry,
   DirectoryEvent,
@@ -228,7 +247,7 @@ export type {
   RegistryState,
   RegistryWatchOptions,
   RegistryWriteOptions,
-} from './spi/registry.js';
+} from './state/registry/api.js';
 export type {
   ChangeFollower,
   CommitResult,
@@ -241,7 +260,7 @@ export type {
   RegistryListing,
   RegistryProvider,
   RegistryWrite,
-} from './spi/registry-backend.js';
+} from './state/registry/api/registry-backend.js';
 export type {
   DefinedJob,
   JobHandler,
@@ -251,7 +270,7 @@ export type {
   JobStart,
   JobStatus,
   JobWaitOptions,
-} from './spi/jobs.js';
+} from './features/jobs/api.js';
 export type {
   BridgeConnector,
   BridgeContext,
@@ -264,7 +283,7 @@ export type {
   BridgeSettings,
   BridgeTls,
   ReceivedMessage,
-} from './spi/bridge.js';
+} from './features/bridges/api/bridge.js';
 export type {
   BridgeCounters,
   BridgeDropReason,
@@ -277,7 +296,7 @@ export type {
   BridgeSendOptions,
   BridgeServerInfo,
   BridgeState,
-} from './spi/bridges.js';
+} from './features/bridges/api.js';
 export type {
   LocalMap,
   SharedCollection,
@@ -290,19 +309,19 @@ export type {
   SharedSet,
   SharedTakeOptions,
   SharedWriteOptions,
-} from './spi/shared.js';
-export type { RegistryOptions } from './runtime/options/registry-options.js';
-export { TokenFence } from './registry/client/token-fence.js';
-export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from './spi/rpc.js';
+} from './features/shared/api.js';
+export type { RegistryOptions } from './state/registry/options.js';
+export { TokenFence } from './state/registry/client/token-fence.js';
+export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from './cluster/rpc/api.js';
 export type { Unlisten } from './core/listeners.js';
 export type { CancelToken } from './core/cancel.js';
-export type { GuestCallOptions, GuestSendOptions, GuestSubscribeOptions } from './runtime/guest-node.js';
-export type { ExplainedGroup, ExplainedNode, ExplainedSubscription } from './bus/explain.js';
-export type { BreakerOptions } from './protocol/rpc/breaker.js';
-export type { RetryOptions } from './protocol/rpc/retry-policy.js';
-export type { MethodKind } from './spi/rpc.js';
+export type { GuestCallOptions, GuestSendOptions, GuestSubscribeOptions } from './node/guests/guest-node.js';
+export type { ExplainedGroup, ExplainedNode, ExplainedSubscription } from './cluster/bus/explain.js';
+export type { BreakerOptions } from './cluster/rpc/machine/breaker.js';
+export type { RetryOptions } from './cluster/rpc/machine/retry-policy.js';
+export type { MethodKind } from './cluster/rpc/api.js';
 export type { NodeId } from './core/ids.js';
-export type { RuleRunnerOptions } from './rule/runner-options.js';
+export type { RuleRunnerOptions } from './features/rules/runner-options.js';
 
 // Names of earlier releases.
 export {
@@ -313,17 +332,17 @@ export {
   type StockClient,
   type StockOptions,
   type StockServer,
-} from './runtime/deprecated-names.js';
+} from './node/deprecated-names.js';
 
 // For extenders.
 export type { Address } from './core/address.js';
 export type { CancelTimer, Clock, MonotonicMs, WallMs } from './core/clock.js';
 export type { Random } from './core/random.js';
-export type { NodeParts } from './runtime/node-parts.js';
-export { ProcessMetrics } from './runtime/nodejs/process-metrics.js';
-export type { Codec } from './spi/codec.js';
-export type { Connection, Connections, ConnectionServer } from './spi/connections.js';
-export type { Datagrams, DatagramSocket } from './spi/datagrams.js';
+export type { NodeParts } from './host/node-parts.js';
+export { ProcessMetrics } from './io/metrics/process-metrics.js';
+export type { Codec } from './io/codec/api.js';
+export type { Connection, Connections, ConnectionServer } from './io/transport/connections.js';
+export type { Datagrams, DatagramSocket } from './io/transport/datagrams.js';
 export type {
   Decoded,
   DecodedItem,
@@ -338,7 +357,7 @@ export type {
   DeviceProtocol,
   DeviceRef,
   NetworkComponent,
-} from './spi/device.js';
+} from './features/devices/api/device.js';
 export type {
   SessionFeatures,
   SessionGrant,
@@ -346,9 +365,9 @@ export type {
   SessionRefusal,
   SessionRequest,
   SessionWill,
-} from './spi/session-owner.js';
-export type { Link, Links } from './spi/links.js';
-export type { Membership } from './spi/membership.js';
+} from './features/devices/api/session-owner.js';
+export type { Link, Links } from './cluster/link/api.js';
+export type { Membership } from './cluster/membership/api.js';
 export type {
   BatchOrigin,
   Durability,
@@ -364,12 +383,12 @@ export type {
   Logs,
   NewBatch,
   RecordBatch,
-} from './spi/log.js';
-export { RecordCursor } from './protocol/log/record-cursor.js';
-export { RecordWriter } from './protocol/log/record-writer.js';
-export type { StateChange, StateStore, StateTable } from './spi/state-store.js';
-export type { NodeStorage } from './spi/storage.js';
-export type { Counter, Gauge, Histogram, Metrics } from './spi/metrics.js';
+} from './io/storage/log.js';
+export { RecordCursor } from './io/storage/machine/record-cursor.js';
+export { RecordWriter } from './io/storage/machine/record-writer.js';
+export type { StateChange, StateStore, StateTable } from './io/storage/state-store.js';
+export type { NodeStorage } from './io/storage/api.js';
+export type { Counter, Gauge, Histogram, Metrics } from './io/metrics/api.js';
 export type {
   RuleContext,
   RuleCounters,
@@ -381,8 +400,8 @@ export type {
   RuleStep,
   RuleSteps,
   RuleValue,
-} from './spi/rule.js';
-export { defineObject } from './object/define-object.js';
+} from './features/rules/api.js';
+export { defineObject } from './features/objects/define-object.js';
 export type {
   KeyedObject,
   KeyedObjects,
@@ -396,15 +415,21 @@ export type {
   ObjectSchedule,
   ObjectType,
   ObjectView,
-} from './spi/objects.js';
-export { defineRuleStep } from './rule/define-rule-step.js';
-export type { RuleExtensions } from './rule/rule-compiler.js';
-export type { Cipher, Secrets } from './spi/secrets.js';
-export type { ConnectionHandlers, DialOptions, PeerCertificate } from './spi/connections.js';
-export type { CloseReason, DeviceClientHandlers, DeviceFault, MessageOutcome, TransportMessage } from './spi/device.js';
-export type { TelemetryOptions } from './runtime/telemetry/telemetry-options.js';
-export type { MetricLabels } from './spi/metrics.js';
-export type { DatagramHandler } from './spi/datagrams.js';
+} from './features/objects/api.js';
+export { defineRuleStep } from './features/rules/define-rule-step.js';
+export type { RuleExtensions } from './features/rules/rule-compiler.js';
+export type { Cipher, Secrets } from './core/secrets.js';
+export type { ConnectionHandlers, DialOptions, PeerCertificate } from './io/transport/connections.js';
+export type {
+  CloseReason,
+  DeviceClientHandlers,
+  DeviceFault,
+  MessageOutcome,
+  TransportMessage,
+} from './features/devices/api/device.js';
+export type { TelemetryOptions } from './node/telemetry/telemetry-options.js';
+export type { MetricLabels } from './io/metrics/api.js';
+export type { DatagramHandler } from './io/transport/datagrams.js';
 export type {
   NodeReport,
   NodeSelection,
@@ -417,14 +442,14 @@ export type {
   Resources,
   ResourceSource,
   ResourceState,
-} from './spi/resources.js';
+} from './state/resources/api.js';
 export type {
   ResourceDocument,
   ResourceFile,
   ResourceKind,
   ResourceStage,
   RunningResource,
-} from './spi/resource-kind.js';
-export type { Startup, StartupPart } from './spi/startup.js';
-export type { ClusterConfig, ConfigSchema } from './runtime/resources/lazy-resources.js';
-export type { ResourceOptions } from './runtime/resources/resource-options.js';
+} from './host/resource-kind.js';
+export type { Startup, StartupPart } from './host/startup.js';
+export type { ClusterConfig, ConfigSchema } from './state/resources/lazy-resources.js';
+export type { ResourceOptions } from './state/resources/resource-options.js';

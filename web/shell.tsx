@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useErrorBoundary, useRef, useState } from 'preact/hooks';
 import type { SessionInfo } from '../src/console/access/session-answers.js';
-import type { AlarmPage } from '../src/spi/rule-state.js';
+import type { AlarmPage } from '../src/features/rules/api/rule-state.js';
 import { logOut, messageOf, useApi } from './data/api.js';
 import { useCluster, type ViewProps } from './data/cluster.js';
 import { linkTo, viewName } from './data/place.js';

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { AdminArea } from '../src/spi/access.js';
+import type { AdminArea } from '../src/cluster/access/api.js';
 import type { ViewProps } from './data/cluster.js';
 import { Alarms } from './views/alarms.js';
 import { Audit } from './views/audit.js';

@@ -1,6 +1,6 @@
 /** The publisher and the subscriber of the bench. Each message has its number in its first bytes. */
 import { connect, type Socket } from 'node:net';
-import { ClientMachine } from '../../src/protocol/mqtt/client/client-machine.js';
+import { ClientMachine } from '../../src/io/mqtt/machine/client/client-machine.js';
 import { until } from '../harness/clock.js';
 
 /** One MQTT 3.1.1 connection. */

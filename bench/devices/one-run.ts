@@ -1,5 +1,5 @@
 /** One run of the bench `devices`, in a process of its own. It prints its result as JSON. */
-import { Routes } from '../../src/bus/cluster/routes.js';
+import { Routes } from '../../src/cluster/bus/cluster/routes.js';
 import { loseNode, type LostNodeResult } from './lose-node.js';
 
 /** What one run has measured. */

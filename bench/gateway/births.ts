@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { connectAsync } from 'mqtt';
 import type * as Scalebus from 'scalebus';
-import { writeMetric } from '../../src/device/protocols/sparkplug/birth.js';
+import { writeMetric } from '../../src/features/devices/protocols/sparkplug/birth.js';
 import type { Roles } from '../harness/agent.js';
 import { packageEntry } from '../harness/paths.js';
 import { median } from '../harness/stats.js';

@@ -14,7 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { RegistryOptions } from '../../src/runtime/options/registry-options.js';
+import type { RegistryOptions } from '../../src/state/registry/options.js';
 import { freePort } from './ports.js';
 
 /** The stores that can be started. */

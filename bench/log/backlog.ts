@@ -3,11 +3,11 @@ import { closeSync, ftruncateSync, mkdtempSync, openSync, readdirSync, rmSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { PendingBatch } from '../../src/protocol/log/pending-batch.js';
-import { removedRecords } from '../../src/protocol/log/record-cursor.js';
-import { RecordWriter } from '../../src/protocol/log/record-writer.js';
-import { WriterSegment } from '../../src/protocol/log/writer-segment.js';
-import type { NewBatch } from '../../src/spi/log.js';
+import { PendingBatch } from '../../src/io/storage/machine/pending-batch.js';
+import { removedRecords } from '../../src/io/storage/machine/record-cursor.js';
+import { RecordWriter } from '../../src/io/storage/machine/record-writer.js';
+import { WriterSegment } from '../../src/io/storage/machine/writer-segment.js';
+import type { NewBatch } from '../../src/io/storage/log.js';
 import { bytesOf } from '../payload.js';
 
 const fileBytes = 64 * 2 ** 20;

@@ -2,8 +2,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { LayoutDecoder } from '../../src/codec/layout-decoder.js';
-import { createMsgpackCodec } from '../../src/codec/msgpack-codec.js';
+import { LayoutDecoder } from '../../src/io/codec/layout-decoder.js';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
 import type { BenchLog } from '../contender.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { loadContender } from '../harness/load.js';

@@ -4,12 +4,12 @@
  * send, so this file replaces its outer loop with one that can block.
  */
 import type { MonotonicMs } from '../../src/core/clock.js';
-import { buildEngine, type SwimEngine, type SwimSetup } from '../../src/protocol/swim/swim-engine.js';
-import type { SwimEffects } from '../../src/protocol/swim/swim-effects.js';
-import type { SwimCounts } from '../../src/protocol/swim/counts.js';
-import { pickSlots } from '../../src/protocol/swim/probe-order.js';
-import { GossipRounds } from '../../src/protocol/swim/rounds.js';
-import type { SwimView } from '../../src/protocol/swim/view.js';
+import { buildEngine, type SwimEngine, type SwimSetup } from '../../src/cluster/membership/machine/swim-engine.js';
+import type { SwimEffects } from '../../src/cluster/membership/machine/swim-effects.js';
+import type { SwimCounts } from '../../src/cluster/membership/machine/counts.js';
+import { pickSlots } from '../../src/cluster/membership/machine/probe-order.js';
+import { GossipRounds } from '../../src/cluster/membership/machine/rounds.js';
+import type { SwimView } from '../../src/cluster/membership/machine/view.js';
 
 /** What a lab needs of a machine. */
 export interface LabMachine {

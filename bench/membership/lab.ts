@@ -5,12 +5,12 @@
  */
 import { toMonotonicMs } from '../../src/core/clock.js';
 import { drawUnit, type Random, SeededRandom } from '../../src/core/random.js';
-import { MemberCatalogue, type MemberLife } from '../../src/protocol/swim/catalogue.js';
-import type { SwimEffects, SwimPhase } from '../../src/protocol/swim/swim-effects.js';
-import { MemberTable } from '../../src/protocol/swim/member-table.js';
-import { resolveSwimOptions, type SwimOptions } from '../../src/protocol/swim/swim-options.js';
-import { SwimMachine } from '../../src/protocol/swim/swim.js';
-import type { LinkEvidence, Member, MemberEvent } from '../../src/spi/membership.js';
+import { MemberCatalogue, type MemberLife } from '../../src/cluster/membership/machine/catalogue.js';
+import type { SwimEffects, SwimPhase } from '../../src/cluster/membership/machine/swim-effects.js';
+import { MemberTable } from '../../src/cluster/membership/machine/member-table.js';
+import { resolveSwimOptions, type SwimOptions } from '../../src/cluster/membership/machine/swim-options.js';
+import { SwimMachine } from '../../src/cluster/membership/machine/swim.js';
+import type { LinkEvidence, Member, MemberEvent } from '../../src/cluster/membership/api.js';
 import { GatedMachine, type LabMachine } from './gated-machine.js';
 import { Timeline } from './timeline.js';
 

@@ -1,6 +1,6 @@
 /** Simulates blocked event loops with the production drivers. No healthy node may be removed. */
 import { SeededRandom } from '../../src/core/random.js';
-import { SimMembers } from '../../src/testing/membership/sim-members.js';
+import { SimMembers } from '../../src/cluster/membership/sim/sim-members.js';
 import { quantile, type Teller } from './tell.js';
 import type { Extent } from './main.js';
 

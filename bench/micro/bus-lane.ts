@@ -2,12 +2,12 @@
  * The cost of an event between buses without sockets: publish, route, lane, frame, and the reverse at the receiver.
  * With a codec that does nothing, this is the cost of the bus alone.
  */
-import { createClusterBus, type ClusterBus } from '../../src/bus/cluster/create-cluster-bus.js';
+import { createClusterBus, type ClusterBus } from '../../src/cluster/bus/cluster/create-cluster-bus.js';
 import { SharedTables } from '../../src/cluster/table/shared-tables.js';
-import { createMsgpackCodec } from '../../src/codec/msgpack-codec.js';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
 import { silentLogger } from '../../src/core/logger.js';
-import { ProcessMetrics } from '../../src/runtime/nodejs/process-metrics.js';
-import type { LaneCodec } from '../../src/spi/codec.js';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
+import type { LaneCodec } from '../../src/io/codec/api.js';
 import { MemoryLinks } from '../../src/testing/memory-links.js';
 import { Simulator } from '../../src/testing/simulator.js';
 import { iotEvent } from '../payload.js';

@@ -3,8 +3,8 @@
  * subscribers of one topic, nobody. Run with `npx tsx --expose-gc bench/micro/local-bus.ts`; one JSON line a case.
  */
 import { performance } from 'node:perf_hooks';
-import { createLocalBus } from '../../src/runtime/create-local-bus.js';
-import type { EventBus } from '../../src/bus/event-bus.js';
+import { createLocalBus } from '../../src/cluster/bus/create-local-bus.js';
+import type { EventBus } from '../../src/cluster/bus/event-bus.js';
 import { toMonotonicMs, toWallMs, type Clock } from '../../src/core/clock.js';
 import { SeededRandom } from '../../src/core/random.js';
 

@@ -1,7 +1,7 @@
 /** A node of the objects bench. It owns objects and serves a plain service with the same work, or it calls them. */
 import assert from 'node:assert/strict';
 import { pathToFileURL } from 'node:url';
-import type { NodePlacement } from '../../src/cluster/placement/node-placement.js';
+import type { NodePlacement } from '../../src/state/placement/node-placement.js';
 import type * as Package from '../../src/index.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { closedLoop, type LoopResult } from '../harness/closed-loop.js';

@@ -1,6 +1,6 @@
 /** Keyed objects on real processes: calls, confirmed changes, a move to a new node, and memory. */
-import type { TypeInfo } from '../../src/runtime/objects/objects-contract.js';
-import type { RoleInfo } from '../../src/spi/placement.js';
+import type { TypeInfo } from '../../src/features/objects/objects-contract.js';
+import type { RoleInfo } from '../../src/state/placement/api.js';
 import { type Agent, Crew } from '../harness/agents.js';
 import { pause } from '../harness/clock.js';
 import type { LoopResult } from '../harness/closed-loop.js';

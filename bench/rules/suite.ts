@@ -1,5 +1,5 @@
 /** Rules beside a hand-written handler and Node-RED, and the death of the node that owns a key. */
-import type { RoleInfo } from '../../src/spi/placement.js';
+import type { RoleInfo } from '../../src/state/placement/api.js';
 import type { Entry } from '../contender.js';
 import { type Agent, Crew } from '../harness/agents.js';
 import { pause } from '../harness/clock.js';

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { StreamQuery } from '../runtime/streams/stream-access.js';
+import type { StreamQuery } from '../state/streams/stream-access.js';
 import { type GuestFlags, type GuestWork, textToValue } from './guest-commands.js';
 import { readPairs } from './read-pairs.js';
 import {

@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { type Document, isAlias, isMap, isScalar, isSeq, LineCounter, type Node, parseDocument, visit } from 'yaml';
 import { ClusterError } from '../core/errors.js';
-import { decodeTextFile } from '../core/text-file.js';
-import type { RulePlace } from '../rule/rule-fault.js';
-import { findYamlHabit, repairYaml } from '../core/yaml-text.js';
+import { decodeTextFile } from '../config/text-file.js';
+import type { RulePlace } from '../expression/rule-fault.js';
+import { findYamlHabit, repairYaml } from '../config/yaml-text.js';
 
 /** The keys of a config file, with what each of them may hold. */
 const configKeys = {

@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
-import type { DenyRule, DenyTarget } from '../broker/access/deny-list.js';
+import type { DenyRule, DenyTarget } from '../features/broker/access/deny-list.js';
 import { ClusterError } from '../core/errors.js';
 import { withoutUndefined } from '../core/option-checks.js';
 import { toJson } from '../core/plain-json.js';
-import { textToTime, timeFromNow, timeToText } from '../runtime/date-text.js';
+import { textToTime, timeFromNow, timeToText } from '../core/date-text.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import type { GuestFlags, GuestWork } from './guest-commands.js';
-import { denyContract } from '../runtime/broker/deny-contract.js';
+import { denyContract } from '../features/broker/deny-contract.js';
 import { createGuestClient } from './guest-client.js';
 
 const { ask } = createGuestClient(denyContract, async (guest) => {

@@ -1,5 +1,5 @@
 import pc from 'picocolors';
-import type { ExplainedGroup, ExplainedNode, ExplainedSubscription, Explanation } from '../bus/explain.js';
+import type { ExplainedGroup, ExplainedNode, ExplainedSubscription, Explanation } from '../cluster/bus/explain.js';
 
 /** Who gets an event, for a person: one line for each subscription, node, group and responder. */
 export function explanationToLines(explained: Explanation): string[] {

@@ -1,9 +1,9 @@
 import { appendFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { ClusterError, errorText } from '../core/errors.js';
-import type { BusEvent } from '../spi/bus.js';
-import type { GuestNode } from '../runtime/guest-node.js';
-import type { ServiceInstance } from '../spi/rpc.js';
+import type { BusEvent } from '../cluster/bus/api.js';
+import type { GuestNode } from '../node/guests/guest-node.js';
+import type { ServiceInstance } from '../cluster/rpc/api.js';
 import { explanationToLines } from './explain-lines.js';
 import { membersToLines } from './members-table.js';
 import { toJson } from '../core/plain-json.js';

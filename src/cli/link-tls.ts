@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { ClusterError } from '../core/errors.js';
-import type { TlsOptions } from '../runtime/options/node-options.js';
+import type { TlsOptions } from '../node/options/node-options.js';
 
 /** The files for TLS on links, or `undefined` if none is given. Throws `invalid-options` if only some are. */
 export function toLinkTls(

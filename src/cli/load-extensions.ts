@@ -2,10 +2,10 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { ClusterError } from '../core/errors.js';
 import { checkFunction, checkOptionNames } from '../core/option-checks.js';
-import type { ClusterNode } from '../runtime/cluster-node.js';
-import type { NodeExtension } from '../runtime/node-extension.js';
-import type { DeviceProtocol } from '../spi/device.js';
-import type { RuleFunctions, RuleSteps } from '../spi/rule.js';
+import type { ClusterNode } from '../node/cluster-node.js';
+import type { NodeExtension } from '../node/node-extension.js';
+import type { DeviceProtocol } from '../features/devices/api/device.js';
+import type { RuleFunctions, RuleSteps } from '../features/rules/api.js';
 
 /** Several extensions as one. */
 export interface NodeExtensions {

@@ -1,6 +1,6 @@
 import pc from 'picocolors';
-import type { MemberView } from '../runtime/guest-node.js';
-import { hostTagPrefix } from '../runtime/options/node-tags.js';
+import type { MemberView } from '../node/guests/guest-node.js';
+import { hostTagPrefix } from '../node/options/node-tags.js';
 
 /** The members as a table for a person. Facts about their hosts are shown with `all`. */
 export function membersToLines(members: readonly MemberView[], all: boolean): string[] {

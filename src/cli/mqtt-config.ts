@@ -1,8 +1,8 @@
 import { ClusterError } from '../core/errors.js';
 import { withoutUndefined } from '../core/option-checks.js';
-import { resolveBrokerSettings } from '../runtime/broker/broker-settings.js';
-import { findListenerPlace, listenerForms } from '../runtime/broker/listener-options.js';
-import type { MqttBrokerOptions } from '../runtime/broker/mqtt-broker-options.js';
+import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
+import { findListenerPlace, listenerForms } from '../io/tls/listener-options.js';
+import type { MqttBrokerOptions } from '../features/broker/mqtt-broker-options.js';
 import type { ConfigFile, TextTree } from './config-file.js';
 
 /** What flags, variables and the config file say about MQTT. */

@@ -1,19 +1,19 @@
 import { addressToText, isLoopbackHost } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import { escapeControls } from '../core/log-text.js';
-import type { ClusterNode } from '../runtime/cluster-node.js';
-import { createNode } from '../runtime/create-node.js';
-import { readRegistryConfig } from '../runtime/registry/registry-config.js';
-import { createConsole } from '../runtime/console.js';
-import { createMqttBroker } from '../runtime/mqtt-broker.js';
-import type { NodeOptions } from '../runtime/options/node-options.js';
-import { checkRules, startRules } from '../runtime/node-rules.js';
-import { lan } from '../runtime/options/node-profiles.js';
-import { loadProducts } from '../runtime/products/load-products.js';
+import type { ClusterNode } from '../node/cluster-node.js';
+import { createNode } from '../node/create-node.js';
+import { readRegistryConfig } from '../state/registry/registry-config.js';
+import { createConsole } from '../console/create-console.js';
+import { createMqttBroker } from '../features/broker/mqtt-broker.js';
+import type { NodeOptions } from '../node/options/node-options.js';
+import { checkRules, startRules } from '../features/rules/node-rules.js';
+import { lan } from '../cluster/membership/node-profiles.js';
+import { loadProducts } from '../features/devices/products/load-products.js';
 import { loadProtocols } from './protocols/load-protocols.js';
-import { wasDrained } from '../runtime/operations/drain.js';
-import type { NodeProgress } from '../runtime/processes/supervised-process.js';
-import { isSupervised } from '../transport/socket-listening.js';
+import { wasDrained } from '../features/operations/drain.js';
+import type { NodeProgress } from '../node/processes/supervised-process.js';
+import { isSupervised } from '../io/transport/socket-listening.js';
 import { tagTexts } from './members-table.js';
 import { loadExtensions, type NodeExtensions } from './load-extensions.js';
 import { type NodeConfig, readVariable } from './node-config.js';
@@ -21,7 +21,7 @@ import { terminalLogger } from './terminal-logger.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from './terminal.js';
 import { withoutUndefined } from '../core/option-checks.js';
-import { auditOf } from '../runtime/console/node-audit.js';
+import { auditOf } from '../host/node-audit.js';
 
 /** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */
 export async function runNode(given: NodeConfig, shared: Terminal, json: boolean): Promise<void> {
@@ -29,7 +29,7 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
   const config = await withRegistryFile(given, terminal);
   const options = { ...toNodeOptions(config), logger: terminalLogger(terminal, json) };
   if (config.processes !== undefined && !isSupervised()) {
-    const { supervise } = await import('../runtime/processes/supervise.js');
+    const { supervise } = await import('../node/processes/supervise.js');
     return supervise(config.processes, options, terminal.signal);
   }
   const own = isSupervised() ? { process: Number(terminal.env['SCALEBUS_PROCESS']) } : {};
@@ -45,7 +45,7 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
   });
   const run = { config, terminal, extensions, say };
   if (!isSupervised()) return runUntilStopped(createNode({ ...options, resources }), run);
-  const { runSupervised } = await import('../runtime/processes/supervised-process.js');
+  const { runSupervised } = await import('../node/processes/supervised-process.js');
   return runSupervised({ ...options, resources }, (node, progress) => runUntilStopped(node, run, progress));
 }
 

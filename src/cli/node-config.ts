@@ -1,15 +1,15 @@
 import { findAddress, type Address } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import { withoutUndefined } from '../core/option-checks.js';
-import type { ConsoleOptions } from '../runtime/console/console-options.js';
-import type { RegistryOptions } from '../runtime/options/registry-options.js';
+import type { ConsoleOptions } from '../console/console-options.js';
+import type { RegistryOptions } from '../state/registry/options.js';
 import { ConfigFile, type TextKey, type TextTree } from './config-file.js';
-import type { TlsOptions } from '../runtime/options/node-options.js';
-import type { GuestOptions } from '../runtime/connect-guest.js';
+import type { TlsOptions } from '../node/options/node-options.js';
+import type { GuestOptions } from '../node/guests/connect-guest.js';
 import { toLinkTls } from './link-tls.js';
 import { readPairs, readSecretPairs } from './read-pairs.js';
 import { resolveMqttConfig } from './mqtt-config.js';
-import type { MqttBrokerOptions } from '../runtime/broker/mqtt-broker-options.js';
+import type { MqttBrokerOptions } from '../features/broker/mqtt-broker-options.js';
 import { toRegistryOptions } from './registry-config.js';
 
 /** What `scalebus node` runs, after flags, environment and config file are merged. */

@@ -1,8 +1,8 @@
 import { ClusterError } from '../core/errors.js';
-import { copyRegistry } from '../registry/client/copy-registry.js';
-import { NodeClock } from '../runtime/nodejs/node-clock.js';
-import type { RegistryGuest } from '../runtime/registry/connect-registry.js';
-import { readRegistryConfig } from '../runtime/registry/registry-config.js';
+import { copyRegistry } from '../state/registry/client/copy-registry.js';
+import { NodeClock } from '../io/nodejs/node-clock.js';
+import type { RegistryGuest } from '../node/connect-registry.js';
+import { readRegistryConfig } from '../state/registry/registry-config.js';
 import type { GuestFlags } from './guest-commands.js';
 import { findGuestSecurity, readVariable } from './node-config.js';
 import { type RegistryFlags, toWhole } from './registry-commands.js';
@@ -23,7 +23,7 @@ export async function withRegistry(
   { env }: Terminal,
   use: (guest: RegistryGuest) => Promise<void>,
 ): Promise<void> {
-  const { connectRegistry, connectStore } = await import('../runtime/registry/connect-registry.js');
+  const { connectRegistry, connectStore } = await import('../node/connect-registry.js');
   const times = {
     timeoutMs: toWhole(flags.timeout, 'timeout') ?? 10_000,
     sessionMs: toWhole(flags.session, 'session') ?? 10_000,

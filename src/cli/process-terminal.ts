@@ -1,6 +1,6 @@
 import { createLogUpdate } from 'log-update';
-import { NodeClock } from '../runtime/nodejs/node-clock.js';
-import { isSupervised } from '../transport/socket-listening.js';
+import { NodeClock } from '../io/nodejs/node-clock.js';
+import { isSupervised } from '../io/transport/socket-listening.js';
 import { exitCodes } from './exit-code.js';
 import type { Terminal } from './terminal.js';
 

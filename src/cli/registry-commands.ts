@@ -1,10 +1,10 @@
 import { addressToText, findAddress } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
-import { onAbort } from '../registry/client/waiting.js';
-import type { RegistryGuest } from '../runtime/registry/connect-registry.js';
-import type { RegistryEntry } from '../spi/registry-backend.js';
-import type { Registry, RegistryEvent, RegistryWriteOptions } from '../spi/registry.js';
+import { onAbort } from '../state/registry/client/waiting.js';
+import type { RegistryGuest } from '../node/connect-registry.js';
+import type { RegistryEntry } from '../state/registry/api/registry-backend.js';
+import type { Registry, RegistryEvent, RegistryWriteOptions } from '../state/registry/api.js';
 import type { Terminal } from './terminal.js';
 
 /** The flags of all commands for the registry. */

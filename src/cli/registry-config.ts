@@ -1,5 +1,5 @@
 import { ClusterError } from '../core/errors.js';
-import type { RegistryOptions } from '../runtime/options/registry-options.js';
+import type { RegistryOptions } from '../state/registry/options.js';
 import type { TextTree } from './config-file.js';
 
 /**

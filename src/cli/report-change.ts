@@ -1,5 +1,5 @@
 import { ClusterError, errorText } from '../core/errors.js';
-import type { ReportedChange } from '../runtime/console/guest-audit.js';
+import type { ReportedChange } from '../node/guests/guest-audit.js';
 import type { GuestWork } from './guest-commands.js';
 
 /** What a command is about to change. */

@@ -1,5 +1,5 @@
 import pc from 'picocolors';
-import { timeToText } from '../runtime/date-text.js';
+import { timeToText } from '../core/date-text.js';
 import type {
   NodeReport,
   ResourceChange,
@@ -7,7 +7,7 @@ import type {
   ResourceDifference,
   ResourceInfo,
   ResourceRevision,
-} from '../spi/resources.js';
+} from '../state/resources/api.js';
 
 /** What a command has changed. */
 export function commitToLines({ revision, changes }: ResourceCommit): readonly string[] {

@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { after } from '../core/clock.js';
 import { ClusterError, readField } from '../core/errors.js';
-import { onAbort } from '../registry/client/waiting.js';
-import type { RegistryLock } from '../spi/registry.js';
+import { onAbort } from '../state/registry/client/waiting.js';
+import type { RegistryLock } from '../state/registry/api.js';
 import { CommandFailure } from './exit-code.js';
 import { type RegistryWork, toWhole } from './registry-commands.js';
 

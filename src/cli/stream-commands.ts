@@ -1,14 +1,14 @@
 import pc from 'picocolors';
 import { ClusterError } from '../core/errors.js';
-import type { ConsumerInfo, StreamInfo, StreamSource, UpstreamInfo } from '../spi/streams.js';
-import { textToTime, timeToText } from '../runtime/date-text.js';
+import type { ConsumerInfo, StreamInfo, StreamSource, UpstreamInfo } from '../state/streams/api.js';
+import { textToTime, timeToText } from '../core/date-text.js';
 import {
   type AppendRequest,
   type ConsumerReset,
   streamAccessContract,
   type StreamItem,
   type StreamQuery,
-} from '../runtime/streams/stream-access.js';
+} from '../state/streams/stream-access.js';
 import type { GuestWork } from './guest-commands.js';
 import { toJson } from '../core/plain-json.js';
 import { eventToLine } from './terminal.js';

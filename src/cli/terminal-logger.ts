@@ -1,8 +1,8 @@
 import { errorText, isError } from '../core/errors.js';
 import { escapeControls } from '../core/log-text.js';
 import type { Logger } from '../core/logger.js';
-import { toLoggable } from '../runtime/nodejs/json-logger.js';
-import { RepeatLimitLogger, noticeToLine } from '../runtime/repeat-limit-logger.js';
+import { toLoggable } from '../io/nodejs/json-logger.js';
+import { RepeatLimitLogger, noticeToLine } from '../io/nodejs/repeat-limit-logger.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from './terminal.js';
 

@@ -1,7 +1,7 @@
 import pc from 'picocolors';
 import { toJson } from '../core/plain-json.js';
 import type { Clock } from '../core/clock.js';
-import type { BusEvent, Receipt } from '../spi/bus.js';
+import type { BusEvent, Receipt } from '../cluster/bus/api.js';
 
 /** The terminal of a command. Tests pass their own. */
 export interface Terminal {

@@ -1,9 +1,9 @@
 import pc from 'picocolors';
-import type { BusLinkInfo } from '../bus/link-info.js';
+import type { BusLinkInfo } from '../cluster/bus/link-info.js';
 import { after, type Clock, type MonotonicMs } from '../core/clock.js';
-import type { NodeStats } from '../runtime/node-stats.js';
+import type { NodeStats } from '../node/guests/node-stats.js';
 import type { GuestWork } from './guest-commands.js';
-import type { SubscriptionTiming } from '../spi/bus.js';
+import type { SubscriptionTiming } from '../cluster/bus/api.js';
 import { toJson } from '../core/plain-json.js';
 
 /** Time between two samples of the live view. */

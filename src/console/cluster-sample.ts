@@ -1,6 +1,6 @@
 import { after, type Clock, type MonotonicMs } from '../core/clock.js';
 import { errorText, withoutCode } from '../core/errors.js';
-import type { NodeSummary, SummaryQuery } from '../spi/node-summary.js';
+import type { NodeSummary, SummaryQuery } from '../node/summary/api.js';
 import { askService, type ConsoleNode } from './console-node.js';
 
 /** One node in a sample. It has neither `stats` nor `error` until its first answer. */

@@ -2,7 +2,7 @@ import { CancelSource } from '../core/cancel.js';
 import { after, type CancelTimer } from '../core/clock.js';
 import { ClusterError, errorText } from '../core/errors.js';
 import type { Logger } from '../core/logger.js';
-import type { Metrics } from '../spi/metrics.js';
+import type { Metrics } from '../io/metrics/api.js';
 import { Caller } from './access/caller.js';
 import { type GuardParts, RequestGuard } from './access/request-guard.js';
 import { sessionAnswers } from './access/session-answers.js';

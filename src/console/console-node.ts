@@ -1,8 +1,8 @@
 import { ClusterError, errorText } from '../core/errors.js';
-import type { BusApi } from '../spi/bus.js';
-import type { Registry } from '../spi/registry.js';
-import type { InvokeOptions, RpcApi } from '../spi/rpc.js';
-import type { Startup } from '../spi/startup.js';
+import type { BusApi } from '../cluster/bus/api.js';
+import type { Registry } from '../state/registry/api.js';
+import type { InvokeOptions, RpcApi } from '../cluster/rpc/api.js';
+import type { Startup } from '../host/startup.js';
 
 /** What the console uses of its node: what every guest can do, and the state of the process. */
 export interface ConsoleNode {

@@ -1,7 +1,7 @@
 import { ClusterError } from '../core/errors.js';
 import { normalizeTopic } from '../core/topic.js';
-import type { SimilarSubscription } from '../spi/node-summary.js';
-import type { InvokeOptions } from '../spi/rpc.js';
+import type { SimilarSubscription } from '../node/summary/api.js';
+import type { InvokeOptions } from '../cluster/rpc/api.js';
 import { askEach, type ConsoleNode } from './console-node.js';
 
 /** What happens to an event at one subscription, or at a node that has none or does not answer. */

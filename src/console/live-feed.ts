@@ -2,7 +2,7 @@ import type { CancelToken } from '../core/cancel.js';
 import { after, type CancelTimer, type Clock } from '../core/clock.js';
 import { errorText } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
-import type { BusApi, BusEvent } from '../spi/bus.js';
+import type { BusApi, BusEvent } from '../cluster/bus/api.js';
 import type { Caller } from './access/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
 

@@ -1,7 +1,7 @@
 import { findDataFault } from '../core/data.js';
 import { ClusterError } from '../core/errors.js';
 import { bytesToText } from '../core/text.js';
-import type { InvokeOptions } from '../spi/rpc.js';
+import type { InvokeOptions } from '../cluster/rpc/api.js';
 import type { ConsoleRequest } from './http-message.js';
 
 /** A parameter of a route. The audit log shows `name` and `names`, and never `text` or `value`. */

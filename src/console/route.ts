@@ -1,4 +1,4 @@
-import type { AdminArea } from '../spi/access.js';
+import type { AdminArea } from '../cluster/access/api.js';
 import type { Caller } from './access/caller.js';
 import type { Answer, ConsoleRequest } from './http-message.js';
 import type { Fields, RouteInput } from './route-input.js';

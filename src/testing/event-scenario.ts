@@ -1,11 +1,11 @@
 import { ClusterError } from '../core/errors.js';
 import { findRandom, type Random } from '../core/random.js';
-import { type BusEvent, groupStrategies, type GroupStrategy, type OverflowPolicy } from '../spi/bus.js';
-import { BusChecker, GapLog, type MarkedValue } from './bus/bus-checker.js';
-import { EventNode, LossLog } from './bus/event-node.js';
-import { everyTopic, findDifferences, isQuiet, linkedTo, somePatterns } from './bus/event-views.js';
-import { GroupChecker } from './bus/group-checker.js';
-import { knownLanes } from './bus/known-lanes.js';
+import { type BusEvent, groupStrategies, type GroupStrategy, type OverflowPolicy } from '../cluster/bus/api.js';
+import { BusChecker, GapLog, type MarkedValue } from '../cluster/bus/sim/bus-checker.js';
+import { EventNode, LossLog } from '../cluster/bus/sim/event-node.js';
+import { everyTopic, findDifferences, isQuiet, linkedTo, somePatterns } from '../cluster/bus/sim/event-views.js';
+import { GroupChecker } from '../cluster/bus/sim/group-checker.js';
+import { knownLanes } from '../cluster/bus/sim/known-lanes.js';
 import { SimCluster } from './sim-cluster.js';
 import type { SimOutcome, SimScenario } from './sim-scenario.js';
 

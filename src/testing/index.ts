@@ -2,8 +2,8 @@
  * `scalebus/testing`: tools for tests of programs and of other implementations of the interfaces. Whole nodes on a
  * simulated clock, networks in memory, and a conformance suite for each interface.
  */
-export { MemoryNetwork } from '../transport/memory-network.js';
-export type { NetworkConditions } from '../transport/network-conditions.js';
+export { MemoryNetwork } from '../io/transport/memory-network.js';
+export type { NetworkConditions } from '../io/transport/network-conditions.js';
 export { type BridgeEndFixture, checkBridgeEnd } from './conformance/bridge-end.js';
 export { checkCodec, checkLaneCodec, type CodecRange } from './conformance/codec.js';
 export { checkConnections, type ConnectionsFixture } from './conformance/connections.js';
@@ -25,15 +25,15 @@ export { type SimulatedTime, simulatedWaiter, type TestRunner, type Waiter } fro
 export { recordEffects, type RecordedCall, type Recorder } from './recorder.js';
 export { SinglePlacement } from './single-placement.js';
 export { checkRegistry } from './conformance/registry.js';
-export { checkLinearizable, type HistoryCall, type SequentialModel } from './registry/linearizability.js';
-export type { RegistryFault, RegistryFixture } from './registry/registry-fixture.js';
-export { MemoryRegistry } from './registry/memory-registry.js';
+export { checkLinearizable, type HistoryCall, type SequentialModel } from '../state/registry/sim/linearizability.js';
+export type { RegistryFault, RegistryFixture } from '../state/registry/sim/registry-fixture.js';
+export { MemoryRegistry } from '../state/registry/sim/memory-registry.js';
 export { SimCluster } from './sim-cluster.js';
 export { type SimMachine, SimNetwork } from './sim-network.js';
 export { type EdgeFaults, type FaultCounts, quietEdge, SimFaults } from './sim-network-faults.js';
 export type { SimOutcome, SimScenario } from './sim-scenario.js';
 export { simScenarios } from './sim-scenarios.js';
-export { type DiskFaults, SimDisk } from './storage/sim-disk.js';
+export { type DiskFaults, SimDisk } from '../io/storage/sim/sim-disk.js';
 export { Simulator, type SimulatorOptions } from './simulator.js';
 export { SimHost, type SimHostOptions, type StallPhase } from './simulator-host.js';
 export { checkResourceKind, type ResourceKindFixture } from './conformance/resource-kind.js';

@@ -12,7 +12,7 @@ import type {
   Links,
   StreamAcceptor,
   StreamKind,
-} from '../spi/links.js';
+} from '../cluster/link/api.js';
 import type { MemoryLinkOwner, MemoryLink } from './memory-link.js';
 import { MemoryMembership } from './memory-membership.js';
 

@@ -14,8 +14,8 @@ import type {
   StreamKind,
   StreamRequest,
   StreamSink,
-} from '../spi/links.js';
-import { streamErrorCodes } from '../spi/links.js';
+} from '../cluster/link/api.js';
+import { streamErrorCodes } from '../cluster/link/api.js';
 
 /** What both ends of a link share, and how their bytes travel. */
 export interface WireRules {

@@ -1,8 +1,8 @@
 import { call, defineService, type MethodDefinition, type ServiceContract } from '../cluster/rpc/contract.js';
 import type { Random } from '../core/random.js';
 import { findRandom } from '../core/random.js';
-import type { ClusterNode } from '../runtime/cluster-node.js';
-import type { NodeOptions } from '../runtime/options/node-options.js';
+import type { ClusterNode } from '../node/cluster-node.js';
+import type { NodeOptions } from '../node/options/node-options.js';
 import { SimCluster } from './sim-cluster.js';
 import type { SimOutcome, SimScenario } from './sim-scenario.js';
 

@@ -1,4 +1,4 @@
-import type { ArrivalKind, DialFate, NetworkConditions } from '../transport/network-conditions.js';
+import type { ArrivalKind, DialFate, NetworkConditions } from '../io/transport/network-conditions.js';
 import { drawUnit, type Random } from '../core/random.js';
 import type { SimHost } from './simulator-host.js';
 import type { Simulator } from './simulator.js';

@@ -1,11 +1,11 @@
-import { MemoryNetwork } from '../transport/memory-network.js';
+import { MemoryNetwork } from '../io/transport/memory-network.js';
 import type { Clock } from '../core/clock.js';
-import type { Connections } from '../spi/connections.js';
-import type { Datagrams } from '../spi/datagrams.js';
+import type { Connections } from '../io/transport/connections.js';
+import type { Datagrams } from '../io/transport/datagrams.js';
 import { SimFaults } from './sim-network-faults.js';
 import { SimHost, type SimHostOptions } from './simulator-host.js';
 import type { Simulator } from './simulator.js';
-import { SimDisk } from './storage/sim-disk.js';
+import { SimDisk } from '../io/storage/sim/sim-disk.js';
 
 /** What a node on a simulated machine uses. */
 export interface SimMachine {

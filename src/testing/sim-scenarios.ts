@@ -1,21 +1,21 @@
-import { bridgeScenario } from './bridge/bridge-scenario.js';
-import { sessionsScenario } from './broker/sessions-scenario.js';
-import { busScenario } from './bus/bus-scenario.js';
-import { devicesScenario } from './devices/devices-scenario.js';
-import { edgeScenario } from './edge/edge-scenario.js';
+import { bridgeScenario } from '../features/bridges/sim/bridge-scenario.js';
+import { sessionsScenario } from '../features/broker/sim/sessions-scenario.js';
+import { busScenario } from '../cluster/bus/sim/bus-scenario.js';
+import { devicesScenario } from '../features/devices/sim/devices-scenario.js';
+import { edgeScenario } from '../features/edge/sim/edge-scenario.js';
 import { eventScenario } from './event-scenario.js';
-import { membershipScenario } from './membership/membership-scenario.js';
+import { membershipScenario } from '../cluster/membership/sim/membership-scenario.js';
 import { nodeScenario } from './node-scenario.js';
-import { placementScenario } from './placement/placement-scenario.js';
-import { jobScenario } from './registry/job-scenario.js';
-import { raftScenario } from './registry/raft-scenario.js';
-import { registryScenario } from './registry/registry-scenario.js';
-import { runRpcSeed } from './rpc/rpc-seed.js';
-import { rulesScenario } from './rule/rules-scenario.js';
+import { placementScenario } from '../state/placement/sim/placement-scenario.js';
+import { jobScenario } from '../features/jobs/sim/job-scenario.js';
+import { raftScenario } from '../state/registry/sim/raft-scenario.js';
+import { registryScenario } from '../state/registry/sim/registry-scenario.js';
+import { runRpcSeed } from '../cluster/rpc/sim/rpc-seed.js';
+import { rulesScenario } from '../features/rules/sim/rules-scenario.js';
 import type { SimScenario } from './sim-scenario.js';
-import { copiesScenario } from './stream/copies-scenario.js';
-import { streamScenario } from './stream/stream-scenario.js';
-import { logScenario } from './storage/log-scenario.js';
+import { copiesScenario } from '../state/streams/sim/copies-scenario.js';
+import { streamScenario } from '../state/streams/sim/stream-scenario.js';
+import { logScenario } from '../io/storage/sim/log-scenario.js';
 
 /** Calls of all kinds over links in memory, see `rpc/rpc-seed.ts`. */
 const callScenario: SimScenario = {

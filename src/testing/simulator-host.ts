@@ -1,4 +1,4 @@
-import type { ArrivalKind } from '../transport/network-conditions.js';
+import type { ArrivalKind } from '../io/transport/network-conditions.js';
 import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../core/clock.js';
 import type { Random } from '../core/random.js';
 import type { Simulator } from './simulator.js';

@@ -1,6 +1,6 @@
 import { after, type Clock } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
-import { keyToSlot } from '../protocol/placement/key-slot.js';
+import { keyToSlot } from '../state/placement/machine/key-slot.js';
 import type {
   CallResult,
   KeyCall,
@@ -10,7 +10,7 @@ import type {
   PlacementRole,
   RoleInfo,
   WriteReceipt,
-} from '../spi/placement.js';
+} from '../state/placement/api.js';
 
 /** The placement of a cluster of one node, in memory: for tests of modules that keep records. It owns every slot of each role at the end of the turn. */
 export class SinglePlacement implements Placement {

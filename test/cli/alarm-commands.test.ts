@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
-import { createNode } from '../../src/runtime/create-node.js';
-import { startRules } from '../../src/runtime/node-rules.js';
+import { createNode } from '../../src/node/create-node.js';
+import { startRules } from '../../src/features/rules/node-rules.js';
 import { KeptTerminal } from './cli-fixture.js';
 
 const rule = 'name: r\nfrom: /in/{id}\neach: id\nwith: { row: { table: t.csv, key: id } }\nalarm: { silent: 50ms }';

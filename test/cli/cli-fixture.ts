@@ -2,9 +2,9 @@ import { stripVTControlCharacters } from 'node:util';
 import { ClusterError } from '../../src/core/errors.js';
 import { createProgram } from '../../src/cli/commands.js';
 import type { Terminal } from '../../src/cli/terminal.js';
-import type { GuestOptions } from '../../src/runtime/connect-guest.js';
-import type { GuestNode, MemberView } from '../../src/runtime/guest-node.js';
-import type { BusEvent } from '../../src/spi/bus.js';
+import type { GuestOptions } from '../../src/node/guests/connect-guest.js';
+import type { GuestNode, MemberView } from '../../src/node/guests/guest-node.js';
+import type { BusEvent } from '../../src/cluster/bus/api.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 /** A terminal that keeps what was written, without colours. */

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
-import { createNode } from '../../src/runtime/create-node.js';
-import { checkRules, startRules } from '../../src/runtime/node-rules.js';
+import { createNode } from '../../src/node/create-node.js';
+import { checkRules, startRules } from '../../src/features/rules/node-rules.js';
 import { findAllBlocks } from '../docs/snippets.js';
 import { KeptTerminal, makeCommandLine } from './cli-fixture.js';
 

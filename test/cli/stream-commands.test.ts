@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { createProgram } from '../../src/cli/commands.js';
-import type { ClusterNode } from '../../src/runtime/cluster-node.js';
-import { createNode } from '../../src/runtime/create-node.js';
-import { makeFolder } from '../storage/real-folder.js';
+import type { ClusterNode } from '../../src/node/cluster-node.js';
+import { createNode } from '../../src/node/create-node.js';
+import { makeFolder } from '../io/storage/real-folder.js';
 import { KeptTerminal } from './cli-fixture.js';
 
 describe('commands for streams', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { ClusterSample, type ClusterSampleData } from '../../src/console/cluster-sample.js';
-import { serveConsole } from '../../src/runtime/console/console-service.js';
+import { serveConsole } from '../../src/console/console-service.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 describe('the overview of the console', function overview() {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import type { Answer, ConsoleRequest } from '../../src/console/http-message.js';
 import { CancelSource } from '../../src/core/cancel.js';
 import { textToBytes } from '../../src/core/text.js';
-import type { ConsoleOptions } from '../../src/runtime/console/console-options.js';
-import { openConsole } from '../../src/runtime/console/open-console.js';
+import type { ConsoleOptions } from '../../src/console/console-options.js';
+import { openConsole } from '../../src/console/open-console.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 describe('the console on a simulated clock', function simulated() {

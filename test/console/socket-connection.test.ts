@@ -6,7 +6,7 @@ import type { ConsoleNode } from '../../src/console/console-node.js';
 import type { ConsoleRequest } from '../../src/console/http-message.js';
 import { silentLogger } from '../../src/core/logger.js';
 import { ClusterError, createLocalBus } from '../../src/index.js';
-import type { FixedAccess } from '../../src/spi/access.js';
+import type { FixedAccess } from '../../src/cluster/access/api.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 function open() {

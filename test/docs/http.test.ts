@@ -6,9 +6,9 @@ import { buildCommands } from '../../src/cli/commands.js';
 import { answerSchemas } from '../../src/console/answer-schemas.js';
 import type { Route } from '../../src/console/route.js';
 import { allRoutes } from '../../src/console/routes/all-routes.js';
-import { serveConsole } from '../../src/runtime/console/console-service.js';
-import { auditedMethods } from '../../src/runtime/console/guest-audit.js';
-import { productRoutes } from '../../src/runtime/console/product-routes.js';
+import { serveConsole } from '../../src/console/console-service.js';
+import { auditedMethods } from '../../src/node/guests/guest-audit.js';
+import { productRoutes } from '../../src/console/product-routes.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { FakeGuest, KeptTerminal } from '../cli/cli-fixture.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { Connection } from '../../src/spi/connections.js';
-import { createNodeEnvironment, createOptionSources } from '../../src/runtime/nodejs/node-environment.js';
-import { type NodeOptions, resolveNodeOptions } from '../../src/runtime/options/node-options.js';
+import type { Connection } from '../../src/io/transport/connections.js';
+import { createNodeEnvironment, createOptionSources } from '../../src/node/node-environment.js';
+import { type NodeOptions, resolveNodeOptions } from '../../src/node/options/node-options.js';
 import { Opened, tlsFile } from './transport-fixture.js';
 
 describe('a node that stays awake', function awake() {

@@ -10,7 +10,7 @@ import type {
   Receipt,
   RespondHandler,
   SubscribeOptions,
-} from '../../src/spi/bus.js';
+} from '../../src/cluster/bus/api.js';
 import type { Answer, EventParts, StartBody } from './bus-process.js';
 import { Ipc } from './ipc.js';
 

@@ -1,6 +1,6 @@
 /** A node in a process of its own whose bus does what the parent process says; what its handlers do the parent does. */
 import { ClusterError, createNode, type ClusterNode } from '../../src/index.js';
-import type { BusEvent, BusSubscription, PublishOptions, SubscribeOptions } from '../../src/spi/bus.js';
+import type { BusEvent, BusSubscription, PublishOptions, SubscribeOptions } from '../../src/cluster/bus/api.js';
 import { Ipc } from './ipc.js';
 
 /** How to begin a node. */

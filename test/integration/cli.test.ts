@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
 import { createProgram } from '../../src/cli/commands.js';
-import { NodeClock } from '../../src/runtime/nodejs/node-clock.js';
+import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { findAllBlocks } from '../docs/snippets.js';
 import { drawLabel, eventually, type Program, Programs, rootFolder } from './process-fixture.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { createNode } from '../../src/runtime/create-node.js';
+import { createNode } from '../../src/node/create-node.js';
 import { bytesOf } from '../../bench/payload.js';
 import { drawLabel } from './process-fixture.js';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { RecordCursor } from '../../src/protocol/log/record-cursor.js';
-import type { Log } from '../../src/spi/log.js';
-import { makeFolder, openRealFolder } from '../storage/real-folder.js';
+import { RecordCursor } from '../../src/io/storage/machine/record-cursor.js';
+import type { Log } from '../../src/io/storage/log.js';
+import { makeFolder, openRealFolder } from '../io/storage/real-folder.js';
 import type { Acknowledged } from './log-writer.js';
 
 /** `SCALEBUS_KILLS=200 npx mocha test/integration/log-kill.test.ts` kills more often. */

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { createMsgpackCodec } from '../../src/codec/msgpack-codec.js';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
 
 const run = promisify(execFile);
 
 /** Reads what a compiled sender wrote, and encodes it again. */
 const program = `
-import { createMsgpackCodec } from ${JSON.stringify(new URL('../../src/codec/msgpack-codec.ts', import.meta.url).href)};
+import { createMsgpackCodec } from ${JSON.stringify(new URL('../../src/io/codec/msgpack-codec.ts', import.meta.url).href)};
 let forbidden = false;
 try { new Function('return 1'); } catch { forbidden = true; }
 const { definitions, values } = JSON.parse(process.env.SENT);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createNode } from '../../src/runtime/create-node.js';
+import { createNode } from '../../src/node/create-node.js';
 import { drawLabel, Programs } from './process-fixture.js';
 
 describe('the clock of this machine', function suite() {
@@ -14,7 +14,7 @@ describe('the clock of this machine', function suite() {
   it('does not keep a process alive for the timers of a node', async () => {
     const program = programs.run(
       'idle',
-      `import { NodeClock } from '../../src/runtime/nodejs/node-clock.js';
+      `import { NodeClock } from '../../src/io/nodejs/node-clock.js';
       const clock = new NodeClock();
       clock.setTimer(clock.now() + 3_600_000, () => console.log('fired'));`,
     );

@@ -1,6 +1,6 @@
 /** Calls between whole nodes over TCP: our engine at both ends, and rsocket-js 0.0.27 at one of them. */
-import { createNodeEnvironment, createOptionSources } from '../../src/runtime/nodejs/node-environment.js';
-import { type EngineName, resolveNodeOptions } from '../../src/runtime/options/node-options.js';
+import { createNodeEnvironment, createOptionSources } from '../../src/node/node-environment.js';
+import { type EngineName, resolveNodeOptions } from '../../src/node/options/node-options.js';
 import { checkRpc } from '../../src/testing/conformance/rpc.js';
 import type { RpcFixture } from '../../src/testing/conformance/rpc-fixture.js';
 import { startWholePair, type WholeNode } from '../cluster/rpc/whole-pair.js';

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import type { Connections } from '../../src/spi/connections.js';
+import type { Connections } from '../../src/io/transport/connections.js';
 import type { Waiter } from '../../src/testing/conformance/suite.js';
 
 /** Waits for real sockets. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { freePort } from '../../bench/harness/ports.js';
-import { EndRig, guideFile, startMs } from '../bridge/ends/end-rig.js';
+import { EndRig, guideFile, startMs } from '../features/bridges/ends/end-rig.js';
 import { skipBecause, skipWithout } from './needs.js';
 import { startServer } from './small-server.js';
 

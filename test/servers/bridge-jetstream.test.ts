@@ -3,7 +3,7 @@ import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { freePort } from '../../bench/harness/ports.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
-import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../bridge/ends/end-rig.js';
+import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/ends/end-rig.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';
 import { startServer } from './small-server.js';

@@ -13,7 +13,7 @@ import {
 import { freePort } from '../../bench/harness/ports.js';
 import type { StoreServer } from '../../bench/harness/store-servers.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
-import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from '../bridge/ends/end-rig.js';
+import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from '../features/bridges/ends/end-rig.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipBecause } from './needs.js';
 

@@ -6,7 +6,7 @@ import { readField } from '../../src/core/errors.js';
 import { type ClusterNode, createNode, startListener } from '../../src/index.js';
 import { findAllBlocks } from '../docs/snippets.js';
 import { rootFolder } from '../integration/process-fixture.js';
-import { replyTo } from '../network/listeners/site.js';
+import { replyTo } from '../features/devices/network/listeners/site.js';
 import { skipWithout } from './needs.js';
 import { ShellJobs } from './shell-jobs.js';
 

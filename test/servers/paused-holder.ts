@@ -2,7 +2,7 @@
 import { filter, firstValueFrom } from 'rxjs';
 import { createNode, readRegistryConfig } from 'scalebus';
 import { readField } from '../../src/core/errors.js';
-import { repeat } from '../../src/registry/client/waiting.js';
+import { repeat } from '../../src/state/registry/client/waiting.js';
 
 const options = await readRegistryConfig(process.argv[2] ?? '');
 const node = createNode({ name: 'paused', port: 0, seeds: [], logger: false, registry: options });

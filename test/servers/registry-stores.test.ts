@@ -16,9 +16,9 @@ import {
   type StoreType,
 } from '../../bench/harness/store-servers.js';
 import { must } from '../../src/core/assert.js';
-import { repeat } from '../../src/registry/client/waiting.js';
-import { NodeClock } from '../../src/runtime/nodejs/node-clock.js';
-import { findStore, storeTypes } from '../../src/runtime/options/store-options.js';
+import { repeat } from '../../src/state/registry/client/waiting.js';
+import { NodeClock } from '../../src/io/nodejs/node-clock.js';
+import { findStore, storeTypes } from '../../src/state/registry/store-options.js';
 import { CutProxy } from './cut-proxy.js';
 import { skipBecause } from './needs.js';
 import { writeFormat1 } from './store-format-1.js';

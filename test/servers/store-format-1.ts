@@ -1,9 +1,9 @@
 import { Socket } from 'node:net';
 import type { StoreType } from '../../bench/harness/store-servers.js';
-import { ServerList } from '../../src/registry/external/server-list.js';
-import { loadMysql, loadPostgresql } from '../../src/registry/external/sql/dialects.js';
-import { ZookeeperClient } from '../../src/registry/external/zookeeper/zookeeper-client.js';
-import { NodeClock } from '../../src/runtime/nodejs/node-clock.js';
+import { ServerList } from '../../src/state/registry/external/server-list.js';
+import { loadMysql, loadPostgresql } from '../../src/state/registry/external/sql/dialects.js';
+import { ZookeeperClient } from '../../src/state/registry/external/zookeeper/zookeeper-client.js';
+import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 
 /** Writes the key `/a/b` with the value `one` into the namespace `old`, in format 1. Never change what it writes. */
 export async function writeFormat1(type: StoreType, port: number): Promise<void> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Random } from '../../src/core/random.js';
-import type { Connection, ConnectionEnd } from '../../src/spi/connections.js';
+import type { Connection, ConnectionEnd } from '../../src/io/transport/connections.js';
 import { SimNetwork } from '../../src/testing/sim-network.js';
 import { Simulator } from '../../src/testing/simulator.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { DatagramSocket } from '../../src/spi/datagrams.js';
+import type { DatagramSocket } from '../../src/io/transport/datagrams.js';
 import { checkConnections } from '../../src/testing/conformance/connections.js';
 import { checkDatagrams } from '../../src/testing/conformance/datagrams.js';
 import { simulatedWaiter } from '../../src/testing/conformance/suite.js';

@@ -1,7 +1,7 @@
 import { useMemo, useRef } from 'preact/hooks';
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
 import type { ClusterSampleData, SampledNode } from '../../src/console/cluster-sample.js';
-import type { NodeSummary } from '../../src/spi/node-summary.js';
+import type { NodeSummary } from '../../src/node/summary/api.js';
 import { type Loaded, useApi } from './api.js';
 import { bytesToText, sumOf } from './format.js';
 import { useModuleProblems } from './module-problems.js';

@@ -1,6 +1,6 @@
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
-import type { BridgeInfo } from '../../src/spi/bridges.js';
-import type { NodeReport } from '../../src/spi/resources.js';
+import type { BridgeInfo } from '../../src/features/bridges/api.js';
+import type { NodeReport } from '../../src/state/resources/api.js';
 import { useApi } from './api.js';
 import type { Problem } from './cluster.js';
 

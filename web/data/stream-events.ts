@@ -1,5 +1,5 @@
 import type { Rows } from '../../src/console/routes/route-parts.js';
-import type { StreamEvent, StreamGap } from '../../src/spi/streams.js';
+import type { StreamEvent, StreamGap } from '../../src/state/streams/api.js';
 import { type Query, withQuery } from './api.js';
 
 /** Records of a stream, with the gaps between them. */

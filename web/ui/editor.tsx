@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ResourceCommit, ResourceDifference } from '../../src/spi/resources.js';
+import type { ResourceCommit, ResourceDifference } from '../../src/state/resources/api.js';
 import { post } from '../data/api.js';
 import { diffLines } from '../data/diff-lines.js';
 import { toVisible } from '../data/format.js';

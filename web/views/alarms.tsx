@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { AlarmPage } from '../../src/spi/rule-state.js';
+import type { AlarmPage } from '../../src/features/rules/api/rule-state.js';
 import { post, useApi, withQuery } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { numberToText, timeToText } from '../data/format.js';

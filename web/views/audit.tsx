@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { AuditEntry } from '../../src/console/access/audit-log.js';
+import type { AuditEntry } from '../../src/host/audit-log.js';
 import type { MissingNode } from '../../src/console/console-node.js';
 import type { Rows } from '../../src/console/routes/route-parts.js';
 import { useApi, withQuery } from '../data/api.js';

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { BridgeInfo } from '../../src/spi/bridges.js';
+import type { BridgeInfo } from '../../src/features/bridges/api.js';
 import { post, useApi, withQuery } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { numberToText, sumOf } from '../data/format.js';

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DeviceInfo, DeviceLogEntry, DevicePoint, DeviceValues } from '../../src/spi/devices.js';
+import type { DeviceInfo, DeviceLogEntry, DevicePoint, DeviceValues } from '../../src/features/devices/api.js';
 import { post, useApi, withQuery } from '../data/api.js';
 import type { Point } from '../data/cluster.js';
 import { readValue, timeToText } from '../data/format.js';

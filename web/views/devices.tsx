@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { DevicePage, DeviceState } from '../../src/spi/devices.js';
+import type { DevicePage, DeviceState } from '../../src/features/devices/api.js';
 import { useApi, withQuery } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { compareNames, timeToText } from '../data/format.js';

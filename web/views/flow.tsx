@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { FlowBox, RuleFlow } from '../../src/rule/rule-view.js';
+import type { FlowBox, RuleFlow } from '../../src/features/rules/rule-view.js';
 import { Code, Text } from '../ui/basics.js';
 import { goToLine } from '../ui/editor.js';
 

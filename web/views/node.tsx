@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { Finding } from '../../src/runtime/operations/finding.js';
+import type { Finding } from '../../src/features/operations/finding.js';
 import { post, refresh, useApi, withQuery } from '../data/api.js';
 import { linkTo } from '../data/place.js';
 import { Badge, Card, Show } from '../ui/basics.js';

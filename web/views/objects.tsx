@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { NodeAnswers } from '../../src/console/console-node.js';
-import type { TypeInfo } from '../../src/runtime/objects/objects-contract.js';
+import type { TypeInfo } from '../../src/features/objects/objects-contract.js';
 import { useApi } from '../data/api.js';
 import { numberToText } from '../data/format.js';
 import { Bar, Card, Losses, Missing, Show } from '../ui/basics.js';

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { Rows } from '../../src/console/routes/route-parts.js';
-import type { RegistryEntry } from '../../src/spi/registry-backend.js';
+import type { RegistryEntry } from '../../src/state/registry/api/registry-backend.js';
 import { post, useApi, withQuery } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { linkTo, parameter } from '../data/place.js';

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { Rows } from '../../src/console/routes/route-parts.js';
-import type { NodeReport, ResourceInfo, ResourceRevision } from '../../src/spi/resources.js';
+import type { NodeReport, ResourceInfo, ResourceRevision } from '../../src/state/resources/api.js';
 import { post, useApi, withQuery, type Loaded } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { timeToText } from '../data/format.js';

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
-import type { RuleCheck } from '../../src/runtime/rules/rule-contract.js';
+import type { RuleCheck } from '../../src/features/rules/cluster/rule-contract.js';
 import { messageOf, post } from '../data/api.js';
 import { linkTo } from '../data/place.js';
 import { Card, Code, Notice } from '../ui/basics.js';

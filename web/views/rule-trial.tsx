@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
-import type { RuleActivity } from '../../src/rule/rule-view.js';
-import type { TrialResult } from '../../src/runtime/rules/rule-contract.js';
-import type { StreamInfo } from '../../src/spi/streams.js';
+import type { RuleActivity } from '../../src/features/rules/rule-view.js';
+import type { TrialResult } from '../../src/features/rules/cluster/rule-contract.js';
+import type { StreamInfo } from '../../src/state/streams/api.js';
 import { get, post, useApi } from '../data/api.js';
 import { readValue, sumOf, timeToText } from '../data/format.js';
 import { eventsToLines, useLiveEvents } from '../data/live-events.js';

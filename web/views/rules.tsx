@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
-import type { RuleInfo, RulePage, RuleRow } from '../../src/runtime/rules/rule-contract.js';
+import type { RuleInfo, RulePage, RuleRow } from '../../src/features/rules/cluster/rule-contract.js';
 import { post, useApi, withQuery } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { timeToText } from '../data/format.js';

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { ServiceInstance } from '../../src/spi/rpc.js';
+import type { ServiceInstance } from '../../src/cluster/rpc/api.js';
 import { useApi } from '../data/api.js';
 import { Card, Code, Show } from '../ui/basics.js';
 import { Table } from '../ui/table.js';

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { Rows } from '../../src/console/routes/route-parts.js';
-import type { ShownClient } from '../../src/runtime/broker/broker-service.js';
+import type { ShownClient } from '../../src/features/broker/broker-service.js';
 import { post, useApi, withQuery } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { compareNames, timeToText } from '../data/format.js';

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { StreamInfo } from '../../src/spi/streams.js';
+import type { StreamInfo } from '../../src/state/streams/api.js';
 import { post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { bytesToText, durationToText, numberToText, sumOf, timeToText } from '../data/format.js';

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { SampledNode } from '../../src/console/cluster-sample.js';
-import type { LaneSummary } from '../../src/spi/node-summary.js';
+import type { LaneSummary } from '../../src/node/summary/api.js';
 import { slowBytes, type Cluster, type ViewProps } from '../data/cluster.js';
 import { bytesToText, rateToText } from '../data/format.js';
 import { Badge, Card, Losses, Show } from '../ui/basics.js';

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { VoterRow } from '../../src/runtime/operations/node-voters.js';
+import type { VoterRow } from '../../src/features/operations/node-voters.js';
 import { post, useApi } from '../data/api.js';
 import { metricOf, type ViewProps } from '../data/cluster.js';
 import { bytesToText, numberToText } from '../data/format.js';

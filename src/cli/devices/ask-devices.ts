@@ -1,5 +1,5 @@
 import { ClusterError } from '../../core/errors.js';
-import { devicesContract, type DevicesMethods } from '../../runtime/devices/devices-contract.js';
+import { devicesContract, type DevicesMethods } from '../../features/devices/devices-contract.js';
 import type { GuestWork } from '../guest-commands.js';
 import { createGuestClient, type GuestClient } from '../guest-client.js';
 

@@ -1,13 +1,13 @@
 import pc from 'picocolors';
 import { toJson } from '../../core/plain-json.js';
-import { timeToText } from '../../runtime/date-text.js';
+import { timeToText } from '../../core/date-text.js';
 import type {
   DeviceCommandOutcome,
   DeviceInfo,
   DeviceLogEntry,
   DeviceStatus,
   DeviceValues,
-} from '../../spi/devices.js';
+} from '../../features/devices/api.js';
 
 const colours = { online: pc.green, offline: pc.red, silent: pc.yellow, unknown: pc.dim };
 

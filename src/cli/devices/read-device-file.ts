@@ -5,10 +5,10 @@ import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { textToBytes } from '../../core/text.js';
-import { decodeTextFile } from '../../core/text-file.js';
-import { checkEntry } from '../../device/directory/device-entry.js';
-import { toName } from '../../device/directory/device-name.js';
-import type { DeviceEntry } from '../../spi/devices.js';
+import { decodeTextFile } from '../../config/text-file.js';
+import { checkEntry } from '../../features/devices/directory/device-entry.js';
+import { toName } from '../../features/devices/directory/device-name.js';
+import type { DeviceEntry } from '../../features/devices/api.js';
 import { type Column, findColumns } from './device-columns.js';
 
 /** A row of a device file, or what is wrong with it. `line` is where it begins. */

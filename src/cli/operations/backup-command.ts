@@ -1,7 +1,7 @@
 import { ClusterError } from '../../core/errors.js';
 import { toJson } from '../../core/plain-json.js';
-import { writeBackup } from '../../runtime/operations/backup-folder.js';
-import { operate, operationsContract } from '../../runtime/operations/operations-contract.js';
+import { writeBackup } from '../../features/operations/backup-folder.js';
+import { operate, operationsContract } from '../../features/operations/operations-contract.js';
 import type { GuestWork } from '../guest-commands.js';
 
 /** `scalebus backup`. */

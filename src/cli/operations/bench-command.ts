@@ -1,13 +1,13 @@
 import { ClusterError } from '../../core/errors.js';
 import { toJson } from '../../core/plain-json.js';
-import { NodeClock } from '../../runtime/nodejs/node-clock.js';
-import { sendMqttLoad } from '../../runtime/operations/mqtt-load.js';
+import { NodeClock } from '../../io/nodejs/node-clock.js';
+import { sendMqttLoad } from '../../features/operations/mqtt-load.js';
 import {
   type LoadRequest,
   type LoadResult,
   operate,
   operationsContract,
-} from '../../runtime/operations/operations-contract.js';
+} from '../../features/operations/operations-contract.js';
 import type { GuestWork } from '../guest-commands.js';
 import { readVariable } from '../node-config.js';
 import { readSecretPairs } from '../read-pairs.js';

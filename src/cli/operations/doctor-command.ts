@@ -1,15 +1,15 @@
 import pc from 'picocolors';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { toJson } from '../../core/plain-json.js';
-import { resolveBrokerSettings } from '../../runtime/broker/broker-settings.js';
-import { connectGuest } from '../../runtime/connect-guest.js';
-import { holdProcess, NodeClock } from '../../runtime/nodejs/node-clock.js';
-import { createNodeEnvironment, createOptionSources } from '../../runtime/nodejs/node-environment.js';
-import type { Finding } from '../../runtime/operations/finding.js';
-import { checkDataFolder, judgeMachine, readMachineFacts } from '../../runtime/operations/machine-checks.js';
-import { checkPort, checkSeeds, type NetworkDeps } from '../../runtime/operations/network-checks.js';
-import { resolveNodeOptions } from '../../runtime/options/node-options.js';
-import { countProcesses } from '../../runtime/processes/supervise.js';
+import { resolveBrokerSettings } from '../../features/broker/broker-settings.js';
+import { connectGuest } from '../../node/guests/connect-guest.js';
+import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { createNodeEnvironment, createOptionSources } from '../../node/node-environment.js';
+import type { Finding } from '../../features/operations/finding.js';
+import { checkDataFolder, judgeMachine, readMachineFacts } from '../../features/operations/machine-checks.js';
+import { checkPort, checkSeeds, type NetworkDeps } from '../../features/operations/network-checks.js';
+import { resolveNodeOptions } from '../../node/options/node-options.js';
+import { countProcesses } from '../../node/processes/supervise.js';
 import { type NodeConfig, type NodeFlags, resolveNodeConfig } from '../node-config.js';
 import type { Terminal } from '../terminal.js';
 

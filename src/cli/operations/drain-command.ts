@@ -1,9 +1,9 @@
 import { ClusterError, readField } from '../../core/errors.js';
 import { toJson } from '../../core/plain-json.js';
-import { pause } from '../../registry/client/waiting.js';
-import { holdProcess, NodeClock } from '../../runtime/nodejs/node-clock.js';
-import type { GuestNode, MemberView } from '../../runtime/guest-node.js';
-import { operate, operationsContract } from '../../runtime/operations/operations-contract.js';
+import { pause } from '../../state/registry/client/waiting.js';
+import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import type { GuestNode, MemberView } from '../../node/guests/guest-node.js';
+import { operate, operationsContract } from '../../features/operations/operations-contract.js';
 import type { GuestWork } from '../guest-commands.js';
 
 const stopMaxMs = 120_000;

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../core/errors.js';
-import { findExportedProtocol, isModuleName } from '../../runtime/products/document-protocol.js';
-import { loadDeviceProtocol, type ProtocolSource } from '../../runtime/products/load-protocol.js';
-import type { DeviceProtocol } from '../../spi/device.js';
+import { findExportedProtocol, isModuleName } from '../../features/devices/products/document-protocol.js';
+import { loadDeviceProtocol, type ProtocolSource } from '../../features/devices/products/load-protocol.js';
+import type { DeviceProtocol } from '../../features/devices/api/device.js';
 import { importModule } from '../load-extensions.js';
 
 /** One protocol from what a command line names: included protocols, profiles and modules. */

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { stringify } from 'yaml';
 import { optionError } from '../../core/option-checks.js';
-import { readyProfiles } from '../../device/profiles/ready-profiles.js';
+import { readyProfiles } from '../../features/devices/profiles/ready-profiles.js';
 import { CommandFailure, exitCodes } from '../exit-code.js';
 import type { Terminal } from '../terminal.js';
 import type { TrialFlags, TrialStep } from './try-protocol.js';
@@ -41,7 +41,7 @@ export function addProtocolCommands(program: Command, terminal: Terminal): void 
     .command('show <file>')
     .description('check a model of scalebus, JetLinks, Aliyun or DTDL, and print it as a resource')
     .action(async (file: string) => {
-      const models = await (await import('../../runtime/products/product-files.js')).readProductFiles([file]);
+      const models = await (await import('../../features/devices/products/product-files.js')).readProductFiles([file]);
       terminal.line(
         models
           .map((model) => stringify({ kind: 'product', ...model }))

@@ -3,12 +3,12 @@ import { ClusterError, errorText } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import { toJson } from '../../core/plain-json.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
-import { GuardedProtocol } from '../../device/gateway/guarded-protocol.js';
-import { CheckedProduct } from '../../device/models/checked-product.js';
-import { hexToBytes } from '../../device/profiles/profile-functions.js';
+import { GuardedProtocol } from '../../features/devices/gateway/guarded-protocol.js';
+import { CheckedProduct } from '../../features/devices/models/checked-product.js';
+import { hexToBytes } from '../../expression/profile-functions.js';
 import { silentLogger } from '../../core/logger.js';
-import { Framer } from '../../network/framing/framer.js';
-import { readProductFiles } from '../../runtime/products/product-files.js';
+import { Framer } from '../../features/devices/network/framing/framer.js';
+import { readProductFiles } from '../../features/devices/products/product-files.js';
 import type {
   DecodedItem,
   DeviceClient,
@@ -16,9 +16,9 @@ import type {
   DeviceProtocol,
   DeviceRef,
   TransportMessage,
-} from '../../spi/device.js';
-import { noMetrics } from '../../spi/no-metrics.js';
-import type { Checked, Product } from '../../spi/product.js';
+} from '../../features/devices/api/device.js';
+import { noMetrics } from '../../io/metrics/no-metrics.js';
+import type { Checked, Product } from '../../features/devices/api/product.js';
 import { textToValue } from '../guest-commands.js';
 import type { Terminal } from '../terminal.js';
 import { loadProtocols } from './load-protocols.js';

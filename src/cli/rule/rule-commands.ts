@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { ClusterError } from '../../core/errors.js';
 import { toJson } from '../../core/plain-json.js';
-import { ruleContract, type RulePage } from '../../runtime/rules/rule-contract.js';
+import { ruleContract, type RulePage } from '../../features/rules/cluster/rule-contract.js';
 import type { StreamCommandParts } from '../add-stream-commands.js';
 import type { GuestFlags, GuestWork } from '../guest-commands.js';
 import type { Terminal } from '../terminal.js';

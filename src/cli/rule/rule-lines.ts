@@ -1,10 +1,10 @@
 import pc from 'picocolors';
 import { toJson } from '../../core/plain-json.js';
-import type { FlowBox, RuleActivity } from '../../rule/rule-view.js';
-import { timeToText } from '../../runtime/date-text.js';
-import type { RuleInfo, RuleRow } from '../../runtime/rules/rule-contract.js';
-import { valueToText } from '../../runtime/rules/value-text.js';
-import type { RuleKeyInfo } from '../../spi/rule-state.js';
+import type { FlowBox, RuleActivity } from '../../features/rules/rule-view.js';
+import { timeToText } from '../../core/date-text.js';
+import type { RuleInfo, RuleRow } from '../../features/rules/cluster/rule-contract.js';
+import { valueToText } from '../../features/rules/cluster/value-text.js';
+import type { RuleKeyInfo } from '../../features/rules/api/rule-state.js';
 
 const outcomes = ['filtered', 'throttled', 'held', 'late', 'failed', 'out'];
 

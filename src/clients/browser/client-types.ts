@@ -1,6 +1,6 @@
 import type { ContractMethods, MethodDefinition, ServiceContract } from '../../cluster/rpc/contract.js';
 import type { ClusterError } from '../../core/errors.js';
-import type { BusEvent, PublishOptions, Receipt } from '../../spi/bus.js';
+import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.js';
 
 /** `closed` is final: after `close()`, or when the node refuses the login. */
 export type BrowserState = 'connected' | 'reconnecting' | 'closed';

@@ -1,8 +1,8 @@
 /** The client for browsers and other places with a WebSocket. It has no dependencies. */
-export { type DefinedEvent, defineEvent, type EventDefinition } from '../../bus/define-event.js';
+export { type DefinedEvent, defineEvent, type EventDefinition } from '../../cluster/bus/define-event.js';
 export { call, defineService, oneWay, stream } from '../../cluster/rpc/contract.js';
 export { ClusterError, type ErrorCode } from '../../core/errors.js';
-export type { BusEvent, Receipt } from '../../spi/bus.js';
+export type { BusEvent, Receipt } from '../../cluster/bus/api.js';
 export { connect } from './connect.js';
 export type {
   BrowserCallOptions,

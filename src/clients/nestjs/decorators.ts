@@ -2,7 +2,7 @@ import { Inject, SetMetadata } from '@nestjs/common';
 import { Reflector } from '@nestjs/core';
 import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contract.js';
 import type { RegisterOptions, ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import type { SubscribeOptions } from '../../spi/bus.js';
+import type { SubscribeOptions } from '../../cluster/bus/api.js';
 
 /** The injection token of the `ClusterNode`. */
 export const nodeToken = 'scalebus:node';

@@ -1,7 +1,7 @@
 import type { DiscoveryService } from '@nestjs/core';
 import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.js';
 import { ClusterError } from '../../core/errors.js';
-import type { ClusterNode } from '../../runtime/cluster-node.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
 import { type Binding, bindingsOf } from './decorators.js';
 
 /** Connects the decorated providers and controllers with the node. NestJS calls the methods. */

@@ -1,6 +1,6 @@
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices';
 import { ClusterError } from '../../core/errors.js';
-import type { ClusterNode } from '../../runtime/cluster-node.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
 import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';
 
 /** Options of `ScalebusClient`. */

@@ -2,9 +2,9 @@ import type { DynamicModule, FactoryProvider, ModuleMetadata } from '@nestjs/com
 import { DiscoveryModule, DiscoveryService } from '@nestjs/core';
 import type { ServiceContract } from '../../cluster/rpc/contract.js';
 import type { ClientOptions } from '../../cluster/rpc/rpc-manager.js';
-import type { ClusterNode } from '../../runtime/cluster-node.js';
-import { createNode } from '../../runtime/create-node.js';
-import type { NodeOptions } from '../../runtime/options/node-options.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import { createNode } from '../../node/create-node.js';
+import type { NodeOptions } from '../../node/options/node-options.js';
 import { clientToken, nodeToken } from './decorators.js';
 import { ProviderBindings } from './provider-bindings.js';
 

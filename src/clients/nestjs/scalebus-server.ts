@@ -2,8 +2,8 @@ import { type CustomTransportStrategy, type MessageHandler, Server } from '@nest
 import { catchError, defer, lastValueFrom, map, type Observable, of } from 'rxjs';
 import { withOverflow } from '../../cluster/rpc/sources.js';
 import { ClusterError } from '../../core/errors.js';
-import type { ClusterNode } from '../../runtime/cluster-node.js';
-import type { BusEvent, SubscribeOptions } from '../../spi/bus.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
 import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';
 
 /** Options of `ScalebusServer`. */

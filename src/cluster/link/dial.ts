@@ -1,7 +1,7 @@
 import { type Address, findAddress } from '../../core/address.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import type { Connection, Connections, DialFault } from '../../spi/connections.js';
-import type { LinkPeer } from '../../spi/links.js';
+import type { Connection, Connections, DialFault } from '../../io/transport/connections.js';
+import type { LinkPeer } from './api.js';
 import { ClusterError } from '../../core/errors.js';
 import { HelloDialer, type HelloDeps, type HelloIntent, type HelloOutcome, type HelloRefusal } from './hello-dialer.js';
 import type { LinkHub } from './link-hub.js';

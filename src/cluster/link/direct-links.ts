@@ -1,5 +1,5 @@
 import { ClusterError } from '../../core/errors.js';
-import type { Link } from '../../spi/links.js';
+import type { Link } from './api.js';
 import { Dial, type DialDeps, type DialOutcome } from './dial.js';
 
 const dialTimeoutMs = 2000;

@@ -1,7 +1,7 @@
 import { after, type Clock } from '../../core/clock.js';
 import { emptyBytes } from '../../core/bytes.js';
 import type { PayloadView } from '../../core/payload-view.js';
-import type { ExchangeRequest, Link, StreamSink } from '../../spi/links.js';
+import type { ExchangeRequest, Link, StreamSink } from './api.js';
 import { Dial, type DialDeps } from './dial.js';
 import type { LinkHub } from './link-hub.js';
 import type { LinkOptions } from './link-options.js';

@@ -1,6 +1,6 @@
-import type { LinkPeer } from '../../spi/links.js';
-import { connectionErrorCodes } from '../../protocol/rsocket/frame.js';
-import type { Setup, SetupRefusal } from '../../protocol/rsocket/setup.js';
+import type { LinkPeer } from './api.js';
+import { connectionErrorCodes } from './machine/frame.js';
+import type { Setup, SetupRefusal } from './machine/setup.js';
 import type { LinkOptions } from './link-options.js';
 import type { RsocketLink } from './rsocket-link.js';
 import { compositeMime, linkMime } from './stream-kinds.js';

@@ -3,10 +3,10 @@ import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import type { Connection, Connections } from '../../spi/connections.js';
-import type { ExchangeRequest, Link, LinkEvent, Links, StreamAcceptor, StreamKind } from '../../spi/links.js';
-import type { Metrics } from '../../spi/metrics.js';
-import type { Secrets } from '../../spi/secrets.js';
+import type { Connection, Connections } from '../../io/transport/connections.js';
+import type { ExchangeRequest, Link, LinkEvent, Links, StreamAcceptor, StreamKind } from './api.js';
+import type { Metrics } from '../../io/metrics/api.js';
+import type { Secrets } from '../../core/secrets.js';
 import { Dial, type DialDeps, type DialOutcome } from './dial.js';
 import { DirectLinks } from './direct-links.js';
 import { Exchanger } from './exchanger.js';
@@ -14,7 +14,7 @@ import { StreamDrain } from './stream-drain.js';
 import { LinkHub, refuse } from './link-hub.js';
 import type { LinkOptions } from './link-options.js';
 import { compositeMime } from './stream-kinds.js';
-import { connectionErrorCodes } from '../../protocol/rsocket/frame.js';
+import { connectionErrorCodes } from './machine/frame.js';
 
 /** What the links of a guest need from other modules. */
 export interface GuestLinksDeps {

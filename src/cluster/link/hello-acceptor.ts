@@ -1,8 +1,8 @@
-import { ignoringSink } from '../../spi/ignoring-sink.js';
+import { ignoringSink } from './ignoring-sink.js';
 import { isNodeName } from '../../core/ids.js';
 import { emptyBytes } from '../../core/bytes.js';
 import { textToBytes } from '../../core/text.js';
-import { type IncomingStream, type LinkPeer, type Stream, type StreamSink, streamErrorCodes } from '../../spi/links.js';
+import { type IncomingStream, type LinkPeer, type Stream, type StreamSink, streamErrorCodes } from './api.js';
 import { commonVersion, type HelloDeps, type HelloRefusal, introduce, toPeer } from './hello-dialer.js';
 import {
   decodeHello,

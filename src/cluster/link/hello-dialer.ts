@@ -3,9 +3,9 @@ import type { WireVersions } from '../../core/limits.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import { bytesToText } from '../../core/text.js';
 
-import type { LinkEnd, LinkPeer, StreamFault, StreamSink } from '../../spi/links.js';
-import type { Secrets } from '../../spi/secrets.js';
-import { connectionErrorCodes } from '../../protocol/rsocket/frame.js';
+import type { LinkEnd, LinkPeer, StreamFault, StreamSink } from './api.js';
+import type { Secrets } from '../../core/secrets.js';
+import { connectionErrorCodes } from './machine/frame.js';
 import {
   decodeHello,
   encodeHello,

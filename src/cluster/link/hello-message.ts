@@ -13,7 +13,7 @@ import { ByteReader, ByteWriter, emptyBytes } from '../../core/bytes.js';
 import { isNodeName } from '../../core/ids.js';
 import { nodeNameBytesMax } from '../../core/limits.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
-import type { Secrets } from '../../spi/secrets.js';
+import type { Secrets } from '../../core/secrets.js';
 
 /** What a node says about itself in hello and challenge. */
 export interface HelloMessage {

@@ -1,8 +1,8 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import type { Connection } from '../../spi/connections.js';
-import type { IncomingStream, LinkPeer, StreamSink } from '../../spi/links.js';
-import type { Membership } from '../../spi/membership.js';
-import type { Setup, SetupRefusal } from '../../protocol/rsocket/setup.js';
+import type { Connection } from '../../io/transport/connections.js';
+import type { IncomingStream, LinkPeer, StreamSink } from './api.js';
+import type { Membership } from '../membership/api.js';
+import type { Setup, SetupRefusal } from './machine/setup.js';
 import { ForeignSetup } from './foreign-setup.js';
 import { HelloAcceptor, type ProvedHello } from './hello-acceptor.js';
 import { type HelloDeps, isCertifiedAs } from './hello-dialer.js';

@@ -1,9 +1,9 @@
 import type { MonotonicMs } from '../../core/clock.js';
-import type { IncomingStream, LinkEnd, Stream, StreamRequest, StreamSink } from '../../spi/links.js';
-import { longCapability, RsocketEngine, type EngineDeps } from '../../protocol/rsocket/rsocket-engine.js';
-import type { EngineOptions } from '../../protocol/rsocket/rsocket-options.js';
-import type { Setup, SetupRefusal } from '../../protocol/rsocket/setup.js';
-import type { RsocketCounters } from '../../protocol/rsocket/stream.js';
+import type { IncomingStream, LinkEnd, Stream, StreamRequest, StreamSink } from './api.js';
+import { longCapability, RsocketEngine, type EngineDeps } from './machine/rsocket-engine.js';
+import type { EngineOptions } from './machine/rsocket-options.js';
+import type { Setup, SetupRefusal } from './machine/setup.js';
+import type { RsocketCounters } from './machine/stream.js';
 
 /** The RSocket engine of a link: our own `RsocketEngine`, or another one behind an adapter. */
 export interface LinkEngine {

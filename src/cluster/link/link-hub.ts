@@ -1,4 +1,4 @@
-import { ignoringSink } from '../../spi/ignoring-sink.js';
+import { ignoringSink } from './ignoring-sink.js';
 import { assert } from '../../core/assert.js';
 import type { Clock } from '../../core/clock.js';
 import { hashText } from '../../core/hash.js';
@@ -6,7 +6,7 @@ import type { NodeId } from '../../core/ids.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { textToBytes } from '../../core/text.js';
-import type { Connection } from '../../spi/connections.js';
+import type { Connection } from '../../io/transport/connections.js';
 import {
   type IncomingStream,
   type LinkEnd,
@@ -16,10 +16,10 @@ import {
   type StreamKind,
   type StreamSink,
   streamErrorCodes,
-} from '../../spi/links.js';
-import type { Metrics } from '../../spi/metrics.js';
-import { SlabPool } from '../../protocol/rsocket/send-buffer.js';
-import type { Setup, SetupRefusal } from '../../protocol/rsocket/setup.js';
+} from './api.js';
+import type { Metrics } from '../../io/metrics/api.js';
+import { SlabPool } from './machine/send-buffer.js';
+import type { Setup, SetupRefusal } from './machine/setup.js';
 import { createOwnEngine, type EngineFactory } from './link-engine.js';
 import { LinkFaults } from './link-faults.js';
 import { LinkMetrics } from './link-metrics.js';

@@ -7,20 +7,11 @@ import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
-import type { Connection, Connections, DialFault } from '../../spi/connections.js';
-import type {
-  ExchangeRequest,
-  Link,
-  LinkEnd,
-  LinkEvent,
-  LinkPeer,
-  Links,
-  StreamAcceptor,
-  StreamKind,
-} from '../../spi/links.js';
-import type { LinkEvidence, Member, MemberEvent, Membership } from '../../spi/membership.js';
-import type { Metrics } from '../../spi/metrics.js';
-import type { Secrets } from '../../spi/secrets.js';
+import type { Connection, Connections, DialFault } from '../../io/transport/connections.js';
+import type { ExchangeRequest, Link, LinkEnd, LinkEvent, LinkPeer, Links, StreamAcceptor, StreamKind } from './api.js';
+import type { LinkEvidence, Member, MemberEvent, Membership } from '../membership/api.js';
+import type { Metrics } from '../../io/metrics/api.js';
+import type { Secrets } from '../../core/secrets.js';
 import type { DialDeps, DialOutcome } from './dial.js';
 import { DirectLinks } from './direct-links.js';
 import { Exchanger } from './exchanger.js';

@@ -1,5 +1,5 @@
-import type { Counter, Metrics } from '../../spi/metrics.js';
-import type { RsocketCounters } from '../../protocol/rsocket/stream.js';
+import type { Counter, Metrics } from '../../io/metrics/api.js';
+import type { RsocketCounters } from './machine/stream.js';
 
 /** Counters of links. Each engine counts its frames itself; `collect` adds their growth to the metrics once in each keep-alive period. */
 export class LinkMetrics {

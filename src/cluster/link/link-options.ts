@@ -1,7 +1,7 @@
 import { ClusterError } from '../../core/errors.js';
 import { wireVersion, wireVersionMin, type WireVersions } from '../../core/limits.js';
-import type { PeerCertificate } from '../../spi/connections.js';
-import { type EngineOptions, resolveEngineOptions } from '../../protocol/rsocket/rsocket-options.js';
+import type { PeerCertificate } from '../../io/transport/connections.js';
+import { type EngineOptions, resolveEngineOptions } from './machine/rsocket-options.js';
 
 /** Options of the links of a node or guest. */
 export interface LinkOptions {

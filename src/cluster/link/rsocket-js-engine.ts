@@ -21,14 +21,14 @@ import {
   type StreamRequest,
   type StreamSink,
   streamErrorCodes,
-} from '../../spi/links.js';
-import type { RsocketEffects } from '../../protocol/rsocket/rsocket-effects.js';
-import type { EngineDeps } from '../../protocol/rsocket/rsocket-engine.js';
-import * as frame from '../../protocol/rsocket/frame.js';
-import { FrameReader, type FrameTarget } from '../../protocol/rsocket/frame-reader.js';
-import type { EngineOptions } from '../../protocol/rsocket/rsocket-options.js';
-import { decodeSetup, isSetupRefusal, type Setup, type SetupRefusal } from '../../protocol/rsocket/setup.js';
-import { newCounters, type RsocketCounters } from '../../protocol/rsocket/stream.js';
+} from './api.js';
+import type { RsocketEffects } from './machine/rsocket-effects.js';
+import type { EngineDeps } from './machine/rsocket-engine.js';
+import * as frame from './machine/frame.js';
+import { FrameReader, type FrameTarget } from './machine/frame-reader.js';
+import type { EngineOptions } from './machine/rsocket-options.js';
+import { decodeSetup, isSetupRefusal, type Setup, type SetupRefusal } from './machine/setup.js';
+import { newCounters, type RsocketCounters } from './machine/stream.js';
 import type { EngineFactory, LinkEngine } from './link-engine.js';
 import { endlessMs, RsocketJsConnection, encodeErrorText, toNodeBytes } from './rsocket-js-connection.js';
 import type { JsSocket, RsocketJs } from './rsocket-js-module.js';

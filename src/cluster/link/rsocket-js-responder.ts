@@ -1,6 +1,6 @@
 import type { Flowable, Single } from 'rsocket-flowable';
 import { emptyBytes } from '../../core/bytes.js';
-import type { Interaction } from '../../spi/links.js';
+import type { Interaction } from './api.js';
 import type { JsResponder, RsocketJs } from './rsocket-js-module.js';
 import { toFault } from './rsocket-js-requester.js';
 import type { JsPayload, JsSubscriber, JsSubscription, RsocketJsStream } from './rsocket-js-stream.js';

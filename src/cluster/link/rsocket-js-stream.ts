@@ -1,9 +1,9 @@
-import { ignoringSink } from '../../spi/ignoring-sink.js';
+import { ignoringSink } from './ignoring-sink.js';
 import { assert } from '../../core/assert.js';
 import { emptyBytes } from '../../core/bytes.js';
 import { PayloadView } from '../../core/payload-view.js';
 import { bytesToText } from '../../core/text.js';
-import type { IncomingStream, Interaction, Link, LinkEnd, Stream, StreamFault, StreamSink } from '../../spi/links.js';
+import type { IncomingStream, Interaction, Link, LinkEnd, Stream, StreamFault, StreamSink } from './api.js';
 
 /** A stream of rsocket-js as `Stream`: two directions, each a subscriber or a subscription of the library. */
 export class RsocketJsStream implements Stream, IncomingStream {

@@ -1,10 +1,10 @@
 import { type CancelTimer, type Clock, after, type MonotonicMs } from '../../core/clock.js';
-import type { Connection, ConnectionEnd } from '../../spi/connections.js';
-import type { IncomingStream, Link, LinkEnd, LinkPeer, Stream, StreamRequest, StreamSink } from '../../spi/links.js';
-import type { EngineEnd, RsocketEffects } from '../../protocol/rsocket/rsocket-effects.js';
-import { connectionErrorCodes } from '../../protocol/rsocket/frame.js';
-import type { SlabPool } from '../../protocol/rsocket/send-buffer.js';
-import type { Setup, SetupRefusal } from '../../protocol/rsocket/setup.js';
+import type { Connection, ConnectionEnd } from '../../io/transport/connections.js';
+import type { IncomingStream, Link, LinkEnd, LinkPeer, Stream, StreamRequest, StreamSink } from './api.js';
+import type { EngineEnd, RsocketEffects } from './machine/rsocket-effects.js';
+import { connectionErrorCodes } from './machine/frame.js';
+import type { SlabPool } from './machine/send-buffer.js';
+import type { Setup, SetupRefusal } from './machine/setup.js';
 import type { EngineFactory, LinkEngine } from './link-engine.js';
 import type { LinkOptions } from './link-options.js';
 import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';

@@ -1,5 +1,5 @@
 import { after, type Clock } from '../../core/clock.js';
-import type { StreamKind } from '../../spi/links.js';
+import type { StreamKind } from './api.js';
 
 /** Waits until streams or connections have ended. Its owner calls `check` whenever one may have. */
 export class StreamDrain {

@@ -1,4 +1,4 @@
-import type { StreamKind } from '../../spi/links.js';
+import type { StreamKind } from './api.js';
 
 /** The first byte of a request's metadata between nodes: the kind of the stream. Wire format. */
 export const kindBytes: Readonly<Record<StreamKind, number>> = {

@@ -1,6 +1,6 @@
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
-import type { ForeignReason } from '../../protocol/swim/swim-effects.js';
+import type { ForeignReason } from './machine/swim-effects.js';
 
 /**
  * Logs that another node has a different label or key. Neither node answers the other, so this mistake shows nowhere else. At most one line

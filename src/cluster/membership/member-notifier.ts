@@ -1,6 +1,6 @@
 import type { Clock } from '../../core/clock.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
-import type { MemberEvent } from '../../spi/membership.js';
+import type { MemberEvent } from './api.js';
 
 /**
  * Gives member events to listeners, in order, and never while the state machine runs: a listener may call the

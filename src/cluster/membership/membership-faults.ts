@@ -1,5 +1,5 @@
 import { ClusterError, errorText } from '../../core/errors.js';
-import type { SwimFault } from '../../protocol/swim/swim-effects.js';
+import type { SwimFault } from './machine/swim-effects.js';
 import type { ResolvedSwimMembershipOptions } from './membership-options.js';
 
 /** The error for a join that got no answer in time. */

@@ -2,8 +2,8 @@ import { ClusterError } from '../../core/errors.js';
 import { findAddress } from '../../core/address.js';
 import { isNodeName } from '../../core/ids.js';
 import { wireVersion, wireVersionMin, type WireVersions } from '../../core/limits.js';
-import { resolveSwimOptions, type SwimOptions } from '../../protocol/swim/swim-options.js';
-import { lanSwim, localSwim, wanSwim } from '../../protocol/swim/swim-profiles.js';
+import { resolveSwimOptions, type SwimOptions } from './machine/swim-options.js';
+import { lanSwim, localSwim, wanSwim } from './machine/swim-profiles.js';
 import { checkSeeds, type SeedSource } from './seeds.js';
 
 /** Options of membership by gossip. Only `name` and `address` have no default. */

@@ -2,7 +2,7 @@ import type { Clock, MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import type { MemberEvent, PartitionState } from '../../spi/membership.js';
+import type { MemberEvent, PartitionState } from './api.js';
 import { UserListeners } from './user-listeners.js';
 
 /**

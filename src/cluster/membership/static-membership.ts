@@ -7,10 +7,10 @@ import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../../core/
 import type { Unlisten } from '../../core/listeners.js';
 import { type Logger, silentLogger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
-import { drawEpoch, hasEpochAbove } from '../../protocol/swim/identity.js';
-import { LastEpochs } from '../../protocol/swim/last-epochs.js';
-import { KeyRing } from '../../protocol/swim/gossip-keys.js';
-import { TableDigests } from '../../protocol/swim/table-digests.js';
+import { drawEpoch, hasEpochAbove } from './machine/identity.js';
+import { LastEpochs } from './machine/last-epochs.js';
+import { KeyRing } from './machine/gossip-keys.js';
+import { TableDigests } from './machine/table-digests.js';
 import type {
   ClusterWatch,
   DigestSource,
@@ -20,7 +20,7 @@ import type {
   MemberEvent,
   Membership,
   MemberStatus,
-} from '../../spi/membership.js';
+} from './api.js';
 import { MemberNotifier } from './member-notifier.js';
 import { PartitionWatch } from './partition-watch.js';
 

@@ -2,21 +2,13 @@ import { after } from '../../core/clock.js';
 import { ClusterError, errorText } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { type Logger, silentLogger } from '../../core/logger.js';
-import type { DatagramSeal } from '../../protocol/swim/datagram-seal.js';
-import type { KeyRing } from '../../protocol/swim/gossip-keys.js';
-import type { SwimEffects } from '../../protocol/swim/swim-effects.js';
-import type { SwimMachine } from '../../protocol/swim/swim.js';
-import type { Links } from '../../spi/links.js';
-import { noMetrics } from '../../spi/no-metrics.js';
-import type {
-  ClusterWatch,
-  DigestSource,
-  Gossip,
-  LinkEvidence,
-  Member,
-  MemberEvent,
-  Membership,
-} from '../../spi/membership.js';
+import type { DatagramSeal } from './machine/datagram-seal.js';
+import type { KeyRing } from './machine/gossip-keys.js';
+import type { SwimEffects } from './machine/swim-effects.js';
+import type { SwimMachine } from './machine/swim.js';
+import type { Links } from '../link/api.js';
+import { noMetrics } from '../../io/metrics/no-metrics.js';
+import type { ClusterWatch, DigestSource, Gossip, LinkEvidence, Member, MemberEvent, Membership } from './api.js';
 import { ForeignDatagramLog } from './foreign-datagram-log.js';
 import { Join } from './join.js';
 import { MemberNotifier } from './member-notifier.js';

@@ -1,6 +1,6 @@
-import type { Counter, Gauge, Metrics } from '../../spi/metrics.js';
-import type { SwimCount, SwimCounts } from '../../protocol/swim/counts.js';
-import type { SwimMachine } from '../../protocol/swim/swim.js';
+import type { Counter, Gauge, Metrics } from '../../io/metrics/api.js';
+import type { SwimCount, SwimCounts } from './machine/counts.js';
+import type { SwimMachine } from './machine/swim.js';
 
 /** Copies the counts of the state machine to metrics. */
 export class SwimMetrics {

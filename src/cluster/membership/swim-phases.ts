@@ -2,7 +2,7 @@ import type { Clock } from '../../core/clock.js';
 import type { ClusterError } from '../../core/errors.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import type { SwimFault, SwimPhase } from '../../protocol/swim/swim-effects.js';
+import type { SwimFault, SwimPhase } from './machine/swim-effects.js';
 import { toClusterError } from './membership-faults.js';
 
 /** Reports the phases of the state machine to listeners, one turn later: a listener may call the state machine again. */

@@ -1,7 +1,7 @@
-import { ignoringSink } from '../../spi/ignoring-sink.js';
+import { ignoringSink } from '../link/ignoring-sink.js';
 import { emptyBytes } from '../../core/bytes.js';
 import type { Unlisten } from '../../core/listeners.js';
-import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } from '../../spi/links.js';
+import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } from '../link/api.js';
 
 /**
  * Carries datagrams over links where UDP does not get through: one datagram there, one back. Without links it does nothing.

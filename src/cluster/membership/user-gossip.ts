@@ -4,7 +4,7 @@ import { isBytes } from '../../core/data.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { checkFunction, optionError } from '../../core/option-checks.js';
-import type { Gossip, GossipMessage } from '../../spi/membership.js';
+import type { Gossip, GossipMessage } from './api.js';
 import { UserListeners } from './user-listeners.js';
 
 /** Sends the messages of `UserGossip`. */

@@ -2,7 +2,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { addHash, hashText } from '../../core/hash.js';
 import { serviceNameBytesMax } from '../../core/limits.js';
 import { checkFlag, checkObject, checkOptionNames, optionError } from '../../core/option-checks.js';
-import type { MethodDescription, MethodKind, ServiceDescription } from '../../spi/rpc.js';
+import type { MethodDescription, MethodKind, ServiceDescription } from './api.js';
 
 /** Options of one method of a contract. */
 export interface MethodOptions<In, Out> {

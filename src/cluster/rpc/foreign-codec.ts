@@ -1,5 +1,5 @@
 import { emptyBytes } from '../../core/bytes.js';
-import type { Codec } from '../../spi/codec.js';
+import type { Codec } from '../../io/codec/api.js';
 
 /** A codec for programs that are not nodes: with them `undefined` is sent as no bytes. */
 export function toForeignCodec(codec: Codec): Codec {

@@ -1,7 +1,7 @@
 import { nodeKey, type NodeId } from '../../core/ids.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
-import type { InstanceEvent, ServiceInstance } from '../../spi/rpc.js';
-import type { SharedTable, TableChange } from '../../spi/tables.js';
+import type { InstanceEvent, ServiceInstance } from './api.js';
+import type { SharedTable, TableChange } from '../table/api.js';
 import { instanceKey, readInstance, toInstance, writeInstance } from './instance-row.js';
 import type { Registration } from './serving/registration.js';
 

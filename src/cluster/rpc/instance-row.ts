@@ -1,6 +1,6 @@
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { NodeId } from '../../core/ids.js';
-import type { MethodDescription, MethodKind, ServiceDescription, ServiceInstance } from '../../spi/rpc.js';
+import type { MethodDescription, MethodKind, ServiceDescription, ServiceInstance } from './api.js';
 import { isServiceWord } from './contract.js';
 import type { Registration } from './serving/registration.js';
 

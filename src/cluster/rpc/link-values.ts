@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import type { PayloadView } from '../../core/payload-view.js';
-import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from '../../spi/codec.js';
-import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '../../spi/links.js';
+import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from '../../io/codec/api.js';
+import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '../link/api.js';
 import { flagDefinitions } from './call-metadata.js';
 
 /**

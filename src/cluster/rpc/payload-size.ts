@@ -1,5 +1,5 @@
 import { ClusterError } from '../../core/errors.js';
-import type { Link, Stream } from '../../spi/links.js';
+import type { Link, Stream } from '../link/api.js';
 
 /** Returns the error for a request that is too large for its link. Without this check the other side refuses it after all was sent. */
 export function findSizeFault(link: Link, metadata: Uint8Array, data: Uint8Array): ClusterError | undefined {

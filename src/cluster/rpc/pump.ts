@@ -1,5 +1,5 @@
 import type { Observable, Subscription } from 'rxjs';
-import type { CreditRequest, CreditSource } from '../../spi/credit-source.js';
+import type { CreditRequest, CreditSource } from './credit-source.js';
 import { isObservable } from 'rxjs/internal/util/isObservable';
 import { BoundedQueue } from '../../core/bounded-queue.js';
 import { ClusterError } from '../../core/errors.js';

@@ -2,7 +2,7 @@ import { emptyBytes } from '../../core/bytes.js';
 import { isBytes } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import type { PayloadView } from '../../core/payload-view.js';
-import type { Codec } from '../../spi/codec.js';
+import type { Codec } from '../../io/codec/api.js';
 import { LinkCodec } from './link-values.js';
 
 /**

@@ -1,6 +1,6 @@
 import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../core/error-body.js';
 import { ClusterError, type ErrorCode } from '../../core/errors.js';
-import { streamErrorCodes, type StreamFault } from '../../spi/links.js';
+import { streamErrorCodes, type StreamFault } from '../link/api.js';
 
 /** An error in the form of an RSocket ERROR frame. The code says whether a handler was entered. */
 export interface ErrorMessage {

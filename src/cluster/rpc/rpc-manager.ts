@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
 import type { Unlisten } from '../../core/listeners.js';
-import type { RetryOptions } from '../../protocol/rpc/retry-policy.js';
-import type { InstanceEvent, InvokeOptions, MethodKind, RpcApi, ServiceInstance } from '../../spi/rpc.js';
+import type { RetryOptions } from './machine/retry-policy.js';
+import type { InstanceEvent, InvokeOptions, MethodKind, RpcApi, ServiceInstance } from './api.js';
 import type { ContractMethods, MethodDefinition, ServiceContract } from './contract.js';
 import type {
   CallAllResult,

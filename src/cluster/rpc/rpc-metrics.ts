@@ -1,4 +1,4 @@
-import type { Counter, Metrics } from '../../spi/metrics.js';
+import type { Counter, Metrics } from '../../io/metrics/api.js';
 
 /** Counters of the calls that this node makes. */
 export interface CallCounters {

@@ -1,6 +1,6 @@
 import { checkFlag, checkFunction, checkNumber, checkOptionNames, optionError } from '../../core/option-checks.js';
-import { type BreakerOptions, breakerDefaults } from '../../protocol/rpc/breaker.js';
-import { retryDefaults, type RetryOptions } from '../../protocol/rpc/retry-policy.js';
+import { type BreakerOptions, breakerDefaults } from './machine/breaker.js';
+import { retryDefaults, type RetryOptions } from './machine/retry-policy.js';
 import { checkNumbers, checkRetry, checkSelect } from './calling/call-options.js';
 import type { ClientInterceptor, Select, ServerInterceptor } from './service-types.js';
 

@@ -1,8 +1,8 @@
 import type { Observable } from 'rxjs';
 import type { ClusterError } from '../../core/errors.js';
-import type { MethodKind } from '../../spi/rpc.js';
-import type { Strategy, Candidate } from '../../protocol/rpc/balance.js';
-import type { CreditSource } from '../../spi/credit-source.js';
+import type { MethodKind } from './api.js';
+import type { Strategy, Candidate } from './machine/balance.js';
+import type { CreditSource } from './credit-source.js';
 import type { LossySource } from './sources.js';
 import type { ContractMethods, MethodDefinition } from './contract.js';
 

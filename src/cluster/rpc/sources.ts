@@ -1,8 +1,8 @@
 import type { Observable } from 'rxjs';
 import { isObservable } from 'rxjs/internal/util/isObservable';
 import { checkFunction, checkNumber, checkWord, optionError } from '../../core/option-checks.js';
-import type { CreditRequest, CreditSource } from '../../spi/credit-source.js';
-import type { OverflowPolicy } from '../../spi/bus.js';
+import type { CreditRequest, CreditSource } from './credit-source.js';
+import type { OverflowPolicy } from '../bus/api.js';
 
 /** An Observable with a policy for a reader that is too slow. `withOverflow` makes it. */
 export interface LossySource<T> {

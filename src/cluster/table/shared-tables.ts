@@ -1,4 +1,4 @@
-import { ignoringSink } from '../../spi/ignoring-sink.js';
+import { ignoringSink } from '../link/ignoring-sink.js';
 import { assert } from '../../core/assert.js';
 import { ByteReader, emptyBytes } from '../../core/bytes.js';
 import { after, type Clock } from '../../core/clock.js';
@@ -6,14 +6,14 @@ import type { NodeId } from '../../core/ids.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import type { PayloadView } from '../../core/payload-view.js';
-import type { TableEffects } from '../../protocol/table/table-effects.js';
-import { TableMachine } from '../../protocol/table/table-machine.js';
-import { tableLimits, type TableLimits } from '../../protocol/table/table-limits.js';
-import type { Startable } from '../../spi/life-cycle.js';
-import { type IncomingStream, type Link, type Links, type Stream, streamErrorCodes } from '../../spi/links.js';
-import type { MemberEvent, Membership } from '../../spi/membership.js';
-import type { Metrics } from '../../spi/metrics.js';
-import type { SharedTable, TableChange, Tables } from '../../spi/tables.js';
+import type { TableEffects } from './machine/table-effects.js';
+import { TableMachine } from './machine/table-machine.js';
+import { tableLimits, type TableLimits } from './machine/table-limits.js';
+import type { Startable } from '../../core/life-cycle.js';
+import { type IncomingStream, type Link, type Links, type Stream, streamErrorCodes } from '../link/api.js';
+import type { MemberEvent, Membership } from '../membership/api.js';
+import type { Metrics } from '../../io/metrics/api.js';
+import type { SharedTable, TableChange, Tables } from './api.js';
 
 /** Dependencies of `SharedTables`. */
 export interface SharedTablesDeps {

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../core/errors.js';
-import { type AdminArea, adminAreas, type FixedAccess, type Rights } from '../../spi/access.js';
+import { type AdminArea, adminAreas, type FixedAccess, type Rights } from '../../cluster/access/api.js';
 
 /** Who uses the console, as a login function says. */
 export interface ConsoleUser {

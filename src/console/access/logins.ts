@@ -1,6 +1,6 @@
 import { textToBytes } from '../../core/text.js';
-import type { FixedAccess } from '../../spi/access.js';
-import type { Secrets } from '../../spi/secrets.js';
+import type { FixedAccess } from '../../cluster/access/api.js';
+import type { Secrets } from '../../core/secrets.js';
 import type { ConsoleUser } from './caller.js';
 
 /** Finds the user of a name and a password. */

@@ -1,5 +1,5 @@
 import { packageVersion } from '../../core/version.js';
-import type { AdminArea } from '../../spi/access.js';
+import type { AdminArea } from '../../cluster/access/api.js';
 import type { ConsoleNode } from '../console-node.js';
 import { jsonAnswer, refusal } from '../error-answer.js';
 import type { ConsoleRequest, PlainAnswer } from '../http-message.js';

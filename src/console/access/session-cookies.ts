@@ -1,4 +1,4 @@
-import type { Secrets } from '../../spi/secrets.js';
+import type { Secrets } from '../../core/secrets.js';
 import { askService, type ConsoleNode, consoleService, nodesOf } from '../console-node.js';
 import { type ConsoleRequest, readHeader } from '../http-message.js';
 import type { ConsoleUser } from './caller.js';

@@ -1,7 +1,7 @@
 import { packageVersion } from '../../core/version.js';
 import type { Caller } from '../access/caller.js';
 import type { NodeAnswers } from '../console-node.js';
-import { addSchema, type NodeSchemas, takeName } from './node-schemas.js';
+import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
 
 /** Describes the defined events of all nodes as an AsyncAPI 3.0 document. The cluster sends what the caller may subscribe to. */
 export function describeEvents({ answers, missing }: NodeAnswers<NodeSchemas>, caller: Caller): unknown {

@@ -1,6 +1,6 @@
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { askEach, type ConsoleNode, type NodeAnswers } from '../console-node.js';
-import type { NodeSchemas } from './node-schemas.js';
+import type { NodeSchemas } from '../../node/guests/node-schemas.js';
 
 const periodMs = 1000;
 

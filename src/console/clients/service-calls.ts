@@ -2,7 +2,7 @@ import { base64ToBytes } from '../../core/base64.js';
 import type { CancelToken } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
-import type { InvokeOptions } from '../../spi/rpc.js';
+import type { InvokeOptions } from '../../cluster/rpc/api.js';
 import type { Caller } from '../access/caller.js';
 import type { ConsoleNode } from '../console-node.js';
 import { jsonAnswer } from '../error-answer.js';

@@ -5,7 +5,7 @@ import { emptyBytes } from '../../core/bytes.js';
 import { CancelSource } from '../../core/cancel.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText } from '../../core/text.js';
-import type { Gauge, Metrics } from '../../spi/metrics.js';
+import type { Gauge, Metrics } from '../../io/metrics/api.js';
 import { refusal } from '../error-answer.js';
 import { toRequest } from '../http-listener.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';

@@ -1,4 +1,4 @@
-import type { AuditEntry } from '../access/audit-log.js';
+import type { AuditEntry } from '../../host/audit-log.js';
 import { askEach, askService } from '../console-node.js';
 import { jsonAnswer } from '../error-answer.js';
 import { explainReceivers } from '../explain-receivers.js';

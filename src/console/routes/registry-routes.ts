@@ -1,6 +1,6 @@
 import { ClusterError } from '../../core/errors.js';
-import type { RegistryEntry } from '../../spi/registry-backend.js';
-import type { Registry, RegistryEvent, RegistryWriteOptions } from '../../spi/registry.js';
+import type { RegistryEntry } from '../../state/registry/api/registry-backend.js';
+import type { Registry, RegistryEvent, RegistryWriteOptions } from '../../state/registry/api.js';
 import { jsonAnswer } from '../error-answer.js';
 import type { Route, RouteCall } from '../route.js';
 import { limitField, optional, required, type RouteInput } from '../route-input.js';

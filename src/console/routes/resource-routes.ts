@@ -1,11 +1,11 @@
-import type { ResourceCommit, ResourceInfo, ResourceRevision, ResourceSource } from '../../spi/resources.js';
+import type { ResourceCommit, ResourceInfo, ResourceRevision, ResourceSource } from '../../state/resources/api.js';
 import { askService, type ConsoleNode } from '../console-node.js';
 import { jsonAnswer } from '../error-answer.js';
 import type { PlainAnswer } from '../http-message.js';
 import type { Route, RouteCall } from '../route.js';
 import { callOptions, limitField, optional, required } from '../route-input.js';
 import { forward, type RouteParts, takeRows } from './route-parts.js';
-import { commitToSubject } from '../access/audit-log.js';
+import { commitToSubject } from '../../host/audit-log.js';
 
 const view = { method: 'GET', area: 'resources' } as const;
 const change = { method: 'POST', area: 'resources' } as const;

@@ -1,6 +1,6 @@
 import { readField } from '../../core/errors.js';
 import { toJson } from '../../core/plain-json.js';
-import type { ResourceDifference } from '../../spi/resources.js';
+import type { ResourceDifference } from '../../state/resources/api.js';
 import { askService, type ConsoleNode, requireService } from '../console-node.js';
 import { jsonAnswer } from '../error-answer.js';
 import type { LiveAnswer } from '../http-message.js';

@@ -1,5 +1,5 @@
 import { normalizeTopic } from '../../core/topic.js';
-import type { StreamInfo } from '../../spi/streams.js';
+import type { StreamInfo } from '../../state/streams/api.js';
 import { askService, type ConsoleNode } from '../console-node.js';
 import { jsonAnswer } from '../error-answer.js';
 import type { Route } from '../route.js';

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { readField } from '../../core/errors.js';
-import type { ClusterNode } from '../../runtime/cluster-node.js';
-import type { BridgeInfo } from '../../spi/bridges.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import type { BridgeInfo } from '../../features/bridges/api.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** A node that knows the end, and an empty place at a real server. */

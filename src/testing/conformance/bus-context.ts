@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../core/errors.js';
-import type { BusApi, BusEvent, BusSubscription, GroupStrategy, SubscribeOptions } from '../../spi/bus.js';
+import type { BusApi, BusEvent, BusSubscription, GroupStrategy, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { Waiter } from './suite.js';
 
 /**

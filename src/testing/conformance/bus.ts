@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { ClusterError, mayHaveRun } from '../../core/errors.js';
-import type { BusEvent } from '../../spi/bus.js';
+import type { BusEvent } from '../../cluster/bus/api.js';
 import { groupCases } from './bus-groups.js';
 import { BusTestContext, hasCode, type BusFixture, type BusCases } from './bus-context.js';
 import type { TestRunner } from './suite.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../core/errors.js';
 import { type Random, SeededRandom } from '../../core/random.js';
-import type { Codec, LaneCodec } from '../../spi/codec.js';
+import type { Codec, LaneCodec } from '../../io/codec/api.js';
 import type { TestRunner } from './suite.js';
 
 /** The values that a codec can carry. */

@@ -7,7 +7,7 @@ import type {
   ConnectionHandlers,
   Connections,
   ConnectionServer,
-} from '../../spi/connections.js';
+} from '../../io/transport/connections.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** Two networks that can reach each other, created for each test. */

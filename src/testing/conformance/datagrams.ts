@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type Address, addressToText } from '../../core/address.js';
 import { datagramBytesMax } from '../../core/limits.js';
-import type { Datagrams, DatagramSocket } from '../../spi/datagrams.js';
+import type { Datagrams, DatagramSocket } from '../../io/transport/datagrams.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** Two networks that can reach each other, created for each test. */

@@ -7,7 +7,7 @@ import type {
   DeviceProtocol,
   DeviceRef,
   TransportMessage,
-} from '../../spi/device.js';
+} from '../../features/devices/api/device.js';
 import type { TestRunner } from './suite.js';
 
 /** A protocol, and messages of its devices. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Files } from '../../spi/files.js';
+import type { Files } from '../../io/storage/files.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** An empty data folder, made anew for each test. */

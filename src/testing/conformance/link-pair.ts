@@ -11,7 +11,7 @@ import type {
   StreamFault,
   StreamRequest,
   StreamSink,
-} from '../../spi/links.js';
+} from '../../cluster/link/api.js';
 import type { Waiter } from './suite.js';
 
 /** Two nodes with a link between them, or about to have one, created for each test. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { emptyBytes, sameBytes } from '../../core/bytes.js';
 import { bytesToText } from '../../core/text.js';
-import { streamErrorCodes } from '../../spi/links.js';
+import { streamErrorCodes } from '../../cluster/link/api.js';
 import { type LinksFixture, LinkPair, pattern, RecordingSink, request, text, textOf } from './link-pair.js';
 import type { TestRunner } from './suite.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { bytesToText, textToBytes } from '../../core/text.js';
-import { RecordCursor } from '../../protocol/log/record-cursor.js';
-import { RecordWriter } from '../../protocol/log/record-writer.js';
-import type { Durability, GapBatch, Log, LogOptions, LogReader, Logs } from '../../spi/log.js';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
+import { RecordWriter } from '../../io/storage/machine/record-writer.js';
+import type { Durability, GapBatch, Log, LogOptions, LogReader, Logs } from '../../io/storage/log.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** An empty set of logs, made anew for each test. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { memberMetadataBytesMax } from '../../core/limits.js';
-import type { MemberEvent, Membership } from '../../spi/membership.js';
+import type { MemberEvent, Membership } from '../../cluster/membership/api.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** A cluster of up to three nodes that know each other's addresses, created for each test. */

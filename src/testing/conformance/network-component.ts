@@ -7,7 +7,7 @@ import type {
   DeviceClientHandlers,
   NetworkComponent,
   TransportMessage,
-} from '../../spi/device.js';
+} from '../../features/devices/api/device.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** A component that was not started, and devices that can reach it. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { ClusterError } from '../../core/errors.js';
-import type { PlacedRole, Placement, PlacementRole } from '../../spi/placement.js';
+import type { PlacedRole, Placement, PlacementRole } from '../../state/placement/api.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** The placements of a new cluster of one node or more. */

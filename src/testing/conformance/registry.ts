@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { after } from '../../core/clock.js';
 import { SeededRandom } from '../../core/random.js';
-import { pause } from '../../registry/client/waiting.js';
-import { holdProcess, NodeClock } from '../../runtime/nodejs/node-clock.js';
-import type { RegistryWrite } from '../../spi/registry-backend.js';
-import type { Registry, RegistryEvent } from '../../spi/registry.js';
-import { type RegistryFixture, RegistryTest } from '../registry/registry-fixture.js';
-import { RegistryLoad } from '../registry/registry-load.js';
+import { pause } from '../../state/registry/client/waiting.js';
+import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
+import type { Registry, RegistryEvent } from '../../state/registry/api.js';
+import { type RegistryFixture, RegistryTest } from '../../state/registry/sim/registry-fixture.js';
+import { RegistryLoad } from '../../state/registry/sim/registry-load.js';
 import type { TestRunner } from './suite.js';
 
 type Cases = Readonly<Record<string, (test: RegistryTest, a: Registry) => Promise<void>>>;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { must } from '../../core/assert.js';
-import { openDocument } from '../../registry/resources/open-document.js';
-import { readSources, refuseFaults } from '../../registry/resources/read-sources.js';
-import type { ResourceDocument, ResourceKind } from '../../spi/resource-kind.js';
+import { openDocument } from '../../state/resources/open-document.js';
+import { readSources, refuseFaults } from '../../state/resources/read-sources.js';
+import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import type { TestRunner } from './suite.js';
 
 /** A kind, with the YAML of three documents that have the same name. */

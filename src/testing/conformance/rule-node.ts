@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { RuleMessage, RuleNode } from '../../spi/rule.js';
+import type { RuleMessage, RuleNode } from '../../features/rules/api.js';
 import type { TestRunner } from './suite.js';
 
 /** A new rule node, and what it does with messages. */

@@ -1,8 +1,13 @@
 import assert from 'node:assert/strict';
 import { must } from '../../core/assert.js';
 import { CancelSource } from '../../core/cancel.js';
-import type { DeviceClient } from '../../spi/device.js';
-import type { SessionGrant, SessionOwner, SessionRefusal, SessionRequest } from '../../spi/session-owner.js';
+import type { DeviceClient } from '../../features/devices/api/device.js';
+import type {
+  SessionGrant,
+  SessionOwner,
+  SessionRefusal,
+  SessionRequest,
+} from '../../features/devices/api/session-owner.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** An owner that admits every client. */

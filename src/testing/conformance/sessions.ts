@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../core/assert.js';
-import type { DeviceClient, DeviceRef, Sessions } from '../../spi/device.js';
+import type { DeviceClient, DeviceRef, Sessions } from '../../features/devices/api/device.js';
 import type { TestRunner } from './suite.js';
 
 /**

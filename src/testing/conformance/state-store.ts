@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { bytesToText, textToBytes } from '../../core/text.js';
-import type { StateStore, StateTable } from '../../spi/state-store.js';
+import type { StateStore, StateTable } from '../../io/storage/state-store.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** An empty store, made anew for each test. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
-import type { SharedTable, Tables } from '../../spi/tables.js';
+import type { SharedTable, Tables } from '../../cluster/table/api.js';
 import type { TestRunner, Waiter } from './suite.js';
 
 /** Two nodes with a link between them, created for each test. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import type { NodeOptions } from '../../../src/runtime/options/node-options.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const names = ['hub', 'pi'];

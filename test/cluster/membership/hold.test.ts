@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { after } from '../../../src/core/clock.js';
 import { SwimMembership } from '../../../src/cluster/membership/swim-membership.js';
-import type { MemberLife } from '../../../src/protocol/swim/catalogue.js';
-import type { SwimMessage } from '../../../src/protocol/swim/messages.js';
-import { PacketWriter } from '../../../src/protocol/swim/packet.js';
-import type { DatagramSocket } from '../../../src/spi/datagrams.js';
-import { SimMembers } from '../../../src/testing/membership/sim-members.js';
+import type { MemberLife } from '../../../src/cluster/membership/machine/catalogue.js';
+import type { SwimMessage } from '../../../src/cluster/membership/machine/messages.js';
+import { PacketWriter } from '../../../src/cluster/membership/machine/packet.js';
+import type { DatagramSocket } from '../../../src/io/transport/datagrams.js';
+import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
 
 describe('a cluster of swim memberships holds', () => {
   it('when three hundred nodes join within a second', async function storm() {

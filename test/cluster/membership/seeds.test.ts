@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { checkSeeds, type HostResolver, SeedFinder, type SeedOptions } from '../../../src/cluster/membership/seeds.js';
-import { NodeResolver } from '../../../src/runtime/nodejs/node-resolver.js';
+import { NodeResolver } from '../../../src/io/nodejs/node-resolver.js';
 
 const resolver: HostResolver = {
   resolveHost: (host) =>

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { SeededRandom } from '../../../src/core/random.js';
-import { SimMembers } from '../../../src/testing/membership/sim-members.js';
+import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
 
 describe('a member that stands still', () => {
   for (const count of [2, 3, 5, 16]) {

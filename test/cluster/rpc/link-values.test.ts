@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { call, channel, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.js';
 import { LinkCodec, LinkValues } from '../../../src/cluster/rpc/link-values.js';
-import { createMsgpackCodec } from '../../../src/codec/msgpack-codec.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { ByteReader, ByteWriter } from '../../../src/core/bytes.js';
 import { PayloadView } from '../../../src/core/payload-view.js';
 import { SeededRandom } from '../../../src/core/random.js';
-import type { LaneCodec } from '../../../src/spi/codec.js';
-import { type Link, type StreamRequest, type StreamSink, streamErrorCodes } from '../../../src/spi/links.js';
-import { MemoryRpc } from '../../../src/testing/rpc/memory-rpc.js';
+import type { LaneCodec } from '../../../src/io/codec/api.js';
+import { type Link, type StreamRequest, type StreamSink, streamErrorCodes } from '../../../src/cluster/link/api.js';
+import { MemoryRpc } from '../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 interface Reading {

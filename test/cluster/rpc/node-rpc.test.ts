@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { of } from 'rxjs';
 import * as z from 'zod';
-import { createMsgpackCodec } from '../../../src/codec/msgpack-codec.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { call, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.js';
 import type { NodeRpc } from '../../../src/cluster/rpc/node-rpc.js';
 import type { RpcStream } from '../../../src/cluster/rpc/service-types.js';
@@ -9,7 +9,7 @@ import { must } from '../../../src/core/assert.js';
 import { ClusterError } from '../../../src/core/errors.js';
 import { type LogFields, silentLogger } from '../../../src/core/logger.js';
 import { bytesToText, textToBytes } from '../../../src/core/text.js';
-import { MemoryRpc } from '../../../src/testing/rpc/memory-rpc.js';
+import { MemoryRpc } from '../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const thermostat = defineService('thermostat', {

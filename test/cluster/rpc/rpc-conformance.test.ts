@@ -1,14 +1,14 @@
 import { checkRpc } from '../../../src/testing/conformance/rpc.js';
 import type { RpcFixture } from '../../../src/testing/conformance/rpc-fixture.js';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
-import { MemoryRpc } from '../../../src/testing/rpc/memory-rpc.js';
+import { MemoryRpc } from '../../../src/cluster/rpc/sim/memory-rpc.js';
 import { SimNetwork } from '../../../src/testing/sim-network.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { silentLogger } from '../../../src/core/logger.js';
-import { NodeCipher } from '../../../src/runtime/nodejs/node-cipher.js';
-import { NodeSecrets } from '../../../src/runtime/nodejs/node-secrets.js';
-import { lan } from '../../../src/runtime/options/node-profiles.js';
-import { noMetrics } from '../../../src/spi/no-metrics.js';
+import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
+import { lan } from '../../../src/cluster/membership/node-profiles.js';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { startWholePair, type WholeNode } from './whole-pair.js';
 
 checkRpc({ describe, it }, 'links in memory', async (): Promise<RpcFixture> => {

@@ -1,9 +1,9 @@
 import { must } from '../../../src/core/assert.js';
 import { silentLogger } from '../../../src/core/logger.js';
-import { type RunningParts, startParts, stopParts } from '../../../src/runtime/assemble.js';
-import type { NodeEnvironment } from '../../../src/runtime/environment.js';
-import { createOptionSources } from '../../../src/runtime/nodejs/node-environment.js';
-import { type NodeOptions, resolveNodeOptions } from '../../../src/runtime/options/node-options.js';
+import { type RunningParts, startParts, stopParts } from '../../../src/node/assemble.js';
+import type { NodeEnvironment } from '../../../src/node/environment.js';
+import { createOptionSources } from '../../../src/node/node-environment.js';
+import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.js';
 import type { RpcFixture } from '../../../src/testing/conformance/rpc-fixture.js';
 import type { Waiter } from '../../../src/testing/conformance/suite.js';
 import { TappedConnections } from '../link/link-world.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/core/logger.js';
 import { bytesToText, textToBytes } from '../../../src/core/text.js';
 import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
-import type { SharedTable } from '../../../src/spi/tables.js';
+import type { SharedTable } from '../../../src/cluster/table/api.js';
 import { MemoryLinks, type MemoryNode } from '../../../src/testing/memory-links.js';
 import { CountedMetrics } from '../../testing/counted-metrics.js';
 import { Simulator } from '../../../src/testing/simulator.js';

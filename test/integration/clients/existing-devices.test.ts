@@ -11,8 +11,8 @@ import {
   startListener,
   type MqttBrokerOptions,
 } from '../../../src/index.js';
-import { isJetLinksSignature } from '../../../src/runtime/products/jetlinks-login.js';
-import { largeBirth } from '../../device/protocols/sparkplug-payloads.js';
+import { isJetLinksSignature } from '../../../src/features/broker/logins/jetlinks-login.js';
+import { largeBirth } from '../../features/devices/protocols/sparkplug-payloads.js';
 import { eventually } from '../process-fixture.js';
 
 describe('existing devices on a broker', function suite() {

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createProgram } from '../../../src/cli/commands.js';
 import { type AuditEntry, createMqttBroker } from '../../../src/index.js';
-import { auditOf } from '../../../src/runtime/console/node-audit.js';
+import { auditOf } from '../../../src/host/node-audit.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { Consoles } from './console-fixture.js';

@@ -4,7 +4,7 @@ import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { freePort } from '../../../bench/harness/ports.js';
 import { createNode } from '../../../src/index.js';
-import { replyTo } from '../../network/listeners/site.js';
+import { replyTo } from '../../features/devices/network/listeners/site.js';
 import { eventually, Programs } from '../process-fixture.js';
 import { RealBrokers } from '../real-brokers.js';
 

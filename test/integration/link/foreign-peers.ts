@@ -5,8 +5,8 @@ import type { Flowable, Single } from 'rsocket-flowable';
 import tcpClient from 'rsocket-tcp-client';
 import { TcpClientTransport } from 'rsocket-tcp-client-alpha';
 import type { Payload, ReactiveSocket } from 'rsocket-types';
-import { TcpConnections } from '../../../src/transport/tcp-connections.js';
-import { NodeClock } from '../../../src/runtime/nodejs/node-clock.js';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 
 /** The metadata type of requests that say more than one thing. */
 export const compositeMime = 'message/x.rsocket.composite-metadata.v0';

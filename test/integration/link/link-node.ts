@@ -1,9 +1,9 @@
 import type { Address } from '../../../src/core/address.js';
-import type { Connections } from '../../../src/spi/connections.js';
+import type { Connections } from '../../../src/io/transport/connections.js';
 import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.js';
 import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.js';
-import { TcpConnections } from '../../../src/transport/tcp-connections.js';
-import { NodeClock } from '../../../src/runtime/nodejs/node-clock.js';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { type LinkNode, makeNode } from '../../cluster/link/link-world.js';
 
 /** A node's links on a TCP port of loopback. */

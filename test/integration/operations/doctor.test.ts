@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { toWallMs } from '../../../src/core/clock.js';
 import { connectGuest, createNode } from '../../../src/index.js';
-import { NodeClock } from '../../../src/runtime/nodejs/node-clock.js';
-import { createNodeEnvironment, createOptionSources } from '../../../src/runtime/nodejs/node-environment.js';
-import { judgeMachine } from '../../../src/runtime/operations/machine-checks.js';
-import { checkSeeds } from '../../../src/runtime/operations/network-checks.js';
-import { resolveNodeOptions } from '../../../src/runtime/options/node-options.js';
-import type { Datagrams } from '../../../src/spi/datagrams.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
+import { createNodeEnvironment, createOptionSources } from '../../../src/node/node-environment.js';
+import { judgeMachine } from '../../../src/features/operations/machine-checks.js';
+import { checkSeeds } from '../../../src/features/operations/network-checks.js';
+import { resolveNodeOptions } from '../../../src/node/options/node-options.js';
+import type { Datagrams } from '../../../src/io/transport/datagrams.js';
 
 describe('the doctor', () => {
   it('warns of each weak point of a machine, and of nothing else', () => {

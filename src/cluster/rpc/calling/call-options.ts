@@ -8,9 +8,9 @@ import {
   findTextsFault,
   optionError,
 } from '../../../core/option-checks.js';
-import { strategies } from '../../../protocol/rpc/balance.js';
-import { retryDefaults, type RetryOptions } from '../../../protocol/rpc/retry-policy.js';
-import type { InvokeOptions } from '../../../spi/rpc.js';
+import { strategies } from '../machine/balance.js';
+import { retryDefaults, type RetryOptions } from '../machine/retry-policy.js';
+import type { InvokeOptions } from '../api.js';
 import type { ServiceContract } from '../contract.js';
 import type { ClientOptions, WaitOptions } from '../rpc-manager.js';
 import type { CallOptions, StreamOptions } from '../service-types.js';

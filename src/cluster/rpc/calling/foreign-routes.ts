@@ -1,4 +1,4 @@
-import type { Link } from '../../../spi/links.js';
+import type { Link } from '../../link/api.js';
 import type { CallHead } from '../call-metadata.js';
 import type { CallRoutes, ClientMethod } from './calling-context.js';
 import { writeCompositeMetadata } from '../composite-metadata.js';

@@ -1,7 +1,7 @@
 import { ByteWriter } from '../../../core/bytes.js';
 import { headersBytesMax } from '../../../core/limits.js';
 import { utf8Length } from '../../../core/text.js';
-import type { Link } from '../../../spi/links.js';
+import type { Link } from '../../link/api.js';
 import { type CallHead, routesMax, traceCapability, writeCallMetadata } from '../call-metadata.js';
 import type { CallRoutes, ClientMethod } from './calling-context.js';
 import type { Target, TargetRoute } from './target.js';

@@ -1,6 +1,6 @@
 import { errorText, withoutCode } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
-import type { Codec } from '../../../spi/codec.js';
+import type { Codec } from '../../../io/codec/api.js';
 
 /**
  * Warns of values that work only inside this node. They are passed on as they are, instances of classes included, so a program could call its

@@ -1,7 +1,7 @@
 import { errorText, readField } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
-import { type Link, type Links, streamErrorCodes, type StreamRequest, type StreamSink } from '../../../spi/links.js';
+import { type Link, type Links, streamErrorCodes, type StreamRequest, type StreamSink } from '../../link/api.js';
 import type { CallRoutes } from './calling-context.js';
 import type { ForeignRoute } from './foreign-routes.js';
 import type { ScalecubeHeaders } from './scalecube-headers.js';

@@ -1,8 +1,8 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { MonotonicMs } from '../../../core/clock.js';
-import { isEdgeInstance } from '../../../core/edge-instance.js';
-import type { Balancer } from '../../../protocol/rpc/balance.js';
-import type { ServiceDescription, ServiceInstance } from '../../../spi/rpc.js';
+import { isEdgeInstance } from '../edge-instance.js';
+import type { Balancer } from '../machine/balance.js';
+import type { ServiceDescription, ServiceInstance } from '../api.js';
 import { findIncompatibility, findMismatch } from '../contract.js';
 import type { CallOptions, Select } from '../service-types.js';
 import { Target, type TargetLimits } from './target.js';

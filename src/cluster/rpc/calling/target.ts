@@ -1,8 +1,8 @@
-import { Breaker, type BreakerOptions } from '../../../protocol/rpc/breaker.js';
-import { moveLatency } from '../../../protocol/rpc/balance.js';
+import { Breaker, type BreakerOptions } from '../machine/breaker.js';
+import { moveLatency } from '../machine/balance.js';
 import type { MonotonicMs } from '../../../core/clock.js';
-import type { Link } from '../../../spi/links.js';
-import type { ServiceInstance } from '../../../spi/rpc.js';
+import type { Link } from '../../link/api.js';
+import type { ServiceInstance } from '../api.js';
 import type { SelectCandidate } from '../service-types.js';
 
 /** When this node makes no more calls to a method of an instance. */

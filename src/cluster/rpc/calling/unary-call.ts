@@ -2,7 +2,7 @@ import { emptyBytes } from '../../../core/bytes.js';
 import { after, type MonotonicMs } from '../../../core/clock.js';
 import { ClusterError, notRun } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
-import type { Codec } from '../../../spi/codec.js';
+import type { Codec } from '../../../io/codec/api.js';
 import {
   type Link,
   type Stream,
@@ -10,7 +10,7 @@ import {
   type StreamKind,
   type StreamRequest,
   type StreamSink,
-} from '../../../spi/links.js';
+} from '../../link/api.js';
 import { CallLine, type LinedCall } from './call-line.js';
 import type { CallPlan, ClientMethod } from './calling-context.js';
 import { cancelledError } from './calling-context.js';

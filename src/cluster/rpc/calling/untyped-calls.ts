@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
-import type { MethodKind } from '../../../spi/rpc.js';
+import type { MethodKind } from '../api.js';
 import { findIncompatibility, type ServiceContract } from '../contract.js';
 import type { RpcInvokeOptions } from '../rpc-manager.js';
 import type { CallAllResult, CallOptions } from '../service-types.js';

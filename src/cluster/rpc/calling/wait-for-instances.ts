@@ -1,6 +1,6 @@
 import { after } from '../../../core/clock.js';
 import { ClusterError, notRun } from '../../../core/errors.js';
-import type { ServiceDescription } from '../../../spi/rpc.js';
+import type { ServiceDescription } from '../api.js';
 import type { RpcClients } from './rpc-clients.js';
 
 /** What to wait for. */

@@ -1,8 +1,8 @@
 import { isPlainObject } from '../../../core/data.js';
 import { ClusterError } from '../../../core/errors.js';
 import { checkObject, checkOptionNames, findTextsFault, optionError } from '../../../core/option-checks.js';
-import type { Counter } from '../../../spi/metrics.js';
-import type { MethodKind } from '../../../spi/rpc.js';
+import type { Counter } from '../../../io/metrics/api.js';
+import type { MethodKind } from '../api.js';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { type AnyMethod, checkWordOf, isSchema, type ServiceContract } from '../contract.js';
 import type { RpcMetrics } from '../rpc-metrics.js';

@@ -1,9 +1,9 @@
-import { ignoringSink } from '../../../spi/ignoring-sink.js';
+import { ignoringSink } from '../../link/ignoring-sink.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { PayloadView } from '../../../core/payload-view.js';
-import type { Codec } from '../../../spi/codec.js';
+import type { Codec } from '../../../io/codec/api.js';
 import {
   type IncomingStream,
   type Interaction,
@@ -13,8 +13,8 @@ import {
   streamErrorCodes,
   type StreamFault,
   type StreamSink,
-} from '../../../spi/links.js';
-import type { MethodKind } from '../../../spi/rpc.js';
+} from '../../link/api.js';
+import type { MethodKind } from '../api.js';
 import type { CallHead, Route } from '../call-metadata.js';
 import { readCompositeMetadata } from '../composite-metadata.js';
 import { bringsDefinitions, type LinkValues } from '../link-values.js';

@@ -3,9 +3,9 @@ import { getEventListeners } from 'node:events';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import type { InstanceEvent } from '../../../../src/spi/rpc.js';
+import type { InstanceEvent } from '../../../../src/cluster/rpc/api.js';
 import { ClusterError, mayHaveRun } from '../../../../src/core/errors.js';
-import { MemoryRpc } from '../../../../src/testing/rpc/memory-rpc.js';
+import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 const read = call<string, string>();

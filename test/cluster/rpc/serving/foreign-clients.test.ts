@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { jsonCodec } from '../../../../src/codec/json-codec.js';
-import { createPlainMsgpackCodec } from '../../../../src/codec/plain-msgpack-codec.js';
+import { jsonCodec } from '../../../../src/io/codec/json-codec.js';
+import { createPlainMsgpackCodec } from '../../../../src/io/codec/plain-msgpack-codec.js';
 import { writeCompositeMetadata } from '../../../../src/cluster/rpc/composite-metadata.js';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
 import { must } from '../../../../src/core/assert.js';
 import { emptyBytes } from '../../../../src/core/bytes.js';
 import { bytesToText } from '../../../../src/core/text.js';
-import { type Links, streamErrorCodes } from '../../../../src/spi/links.js';
-import { MemoryRpc } from '../../../../src/testing/rpc/memory-rpc.js';
+import { type Links, streamErrorCodes } from '../../../../src/cluster/link/api.js';
+import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 const clock = defineService('clock', {

@@ -1,0 +1,64 @@
+import type { Unlisten } from '../../core/listeners.js';
+
+/** What an account may do. Topics are patterns; services and streams are names, and `*` stands for every one. */
+export interface Rights {
+  /** Topics on which it may publish events. */
+  readonly publish: readonly string[];
+  /** Topics of which it may get events. */
+  readonly subscribe: readonly string[];
+  /** Topics on which it may send requests. */
+  readonly request: readonly string[];
+  /** Topics on which it may answer requests. */
+  readonly answer: readonly string[];
+  /** Services that it may call. */
+  readonly call: readonly string[];
+  /** Services that it may offer to others. */
+  readonly serve: readonly string[];
+  /** Streams that it may read. */
+  readonly follow: readonly string[];
+  /** If not empty, the only devices that it has in the console: `*`, `product/*`, `product/id` or `label=value`. */
+  readonly devices: readonly string[];
+  /** Areas of the console that it may look at. */
+  readonly view: readonly string[];
+  /** Areas of the console in which it may also change things. */
+  readonly manage: readonly string[];
+}
+
+/** Says who may do what. Everything that lets in others than members asks it. */
+export interface Access extends FixedAccess {
+  /** Reports each account that is added, changed or removed. Its open connections MUST then be closed or checked again. */
+  listen(listener: (account: string) => void): Unlisten;
+}
+
+/** The answers about a set of accounts. */
+export interface FixedAccess {
+  /** The names of all accounts. */
+  readonly accounts: ReadonlySet<string>;
+  /** The secret that an account proves; `undefined` for an unknown account. */
+  keyOf(account: string): Uint8Array | undefined;
+  /** All rights of an account, those of its roles included. An unknown account has none. */
+  rightsOf(account: string): Rights;
+  /** Optional. What this cluster puts before the topics of an edge, such as `/hall1`; `undefined` if they keep their names. */
+  prefixOf?(account: string): string | undefined;
+  /** Says whether an account has a right for one topic, service or stream. An invalid topic is not allowed. MUST NOT throw. */
+  allows(account: string, right: keyof Rights, name: string): boolean;
+}
+
+/** What the rights `view` and `manage` can name. */
+export const adminAreas = [
+  'cluster',
+  'metrics',
+  'devices',
+  'alarms',
+  'rules',
+  'clients',
+  'streams',
+  'bridges',
+  'objects',
+  'registry',
+  'resources',
+  'audit',
+] as const;
+
+/** One of `adminAreas`. */
+export type AdminArea = (typeof adminAreas)[number];

@@ -1,0 +1,115 @@
+import { ClusterError } from '../../core/errors.js';
+import type { CurrentGroupStrategy, OnlyValues, SubscribeOptions } from './api.js';
+import { LocalGroups } from './local-groups.js';
+import { assertAllowed, type BusHooks } from './hooks.js';
+import type { Outlet } from './outlet.js';
+import {
+  assertTravels,
+  hasOwnLane,
+  lanesOfNodeMax,
+  resolveSubscribeOptions,
+  type ResolvedSubscribeOptions,
+} from './subscribe-options.js';
+import { createSubscriptionFilter, type SubscriptionFilter } from './subscription-filter.js';
+
+/** Which call wants to be admitted. */
+export type Joining = 'subscribe' | 'respond';
+
+/** Checked options and patterns. */
+export interface Admitted {
+  readonly resolved: ResolvedSubscribeOptions;
+  readonly filter: SubscriptionFilter;
+  /** Grows by one with each admitted subscription or responder. */
+  readonly order: number;
+}
+
+/**
+ * Decides whether somebody may subscribe or respond on this node: checks options, access, groups and the number of own
+ * lanes.
+ */
+export class Admission {
+  readonly #deps: AdmissionDeps;
+  readonly #groups = new LocalGroups();
+  #orders = 0;
+  /** Subscriptions that have their own lane from every peer. */
+  #lanes = 0;
+
+  constructor(deps: AdmissionDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Checks and counts one more; the caller MUST call `leave` at its end. Throws, and counts nothing, if it is not
+   * allowed.
+   */
+  admit(joining: Joining, patterns: string | readonly string[], options: SubscribeOptions): Admitted {
+    const resolved = resolveSubscribeOptions(options);
+    const filter = this.admitUpdate(joining, patterns, options.only);
+    this.assertTravels(resolved, filter);
+    const takesLane = joining === 'subscribe' && hasLane(resolved);
+    if (takesLane) this.#assertLaneFree();
+    this.#joinGroup(joining, resolved);
+    if (takesLane) this.#lanes += 1;
+    const order = this.#orders;
+    this.#orders += 1;
+    return { resolved, filter, order };
+  }
+
+  /** Checks new patterns for an existing subscription or responder. */
+  admitUpdate(
+    joining: Joining,
+    patterns: string | readonly string[],
+    only: OnlyValues | undefined,
+  ): SubscriptionFilter {
+    const { hooks, self } = this.#deps;
+    const filter = createSubscriptionFilter(patterns, only);
+    for (const { text } of filter.patterns) assertAllowed(hooks, { action: joining, topic: text, node: self });
+    return filter;
+  }
+
+  /** Throws when other nodes could not be told of the subscription. */
+  assertTravels(options: ResolvedSubscribeOptions, filter: SubscriptionFilter): void {
+    if (this.#deps.outlet !== undefined) assertTravels(options, filter);
+  }
+
+  /** The strategy that members of this node use for a group. */
+  findStrategy(group: string): CurrentGroupStrategy | undefined {
+    return this.#groups.findStrategy(group);
+  }
+
+  /** An admitted subscription or responder has ended. */
+  leave(joining: Joining, options: ResolvedSubscribeOptions): void {
+    this.#groups.leave(options, kinds[joining]);
+    if (joining === 'subscribe' && hasLane(options)) this.#lanes -= 1;
+  }
+
+  /** Throws when this node already has as many own lanes as peers accept. */
+  #assertLaneFree(): void {
+    if (this.#deps.outlet === undefined || this.#lanes < lanesOfNodeMax) return;
+    throw new ClusterError(
+      'too-large',
+      `a node may have at most ${lanesOfNodeMax} block subscriptions that get events from other nodes`,
+    );
+  }
+
+  #joinGroup(joining: Joining, options: ResolvedSubscribeOptions): void {
+    const { group, broker } = options;
+    if (group !== undefined && broker) this.#deps.outlet?.checkGroup(group.name, group.strategy);
+    this.#groups.join(options, kinds[joining]);
+  }
+}
+
+/** Dependencies of `Admission`. */
+export interface AdmissionDeps {
+  /** This node's name. */
+  readonly self: string;
+  readonly hooks: BusHooks;
+  /** `undefined` in a bus without a cluster. */
+  readonly outlet: Outlet | undefined;
+}
+
+const kinds = { subscribe: 'subscription', respond: 'responder' } as const;
+
+function hasLane(options: ResolvedSubscribeOptions): boolean {
+  return options.broker && hasOwnLane(options);
+}

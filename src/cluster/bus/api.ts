@@ -1,0 +1,316 @@
+import type { CancelToken } from '../../core/cancel.js';
+import type { ClusterError } from '../../core/errors.js';
+import type { Tracing } from '../../io/metrics/tracing.js';
+
+/** The event bus as gateways, rules and guests see it. The public `EventBus` adds the RxJS forms. */
+export interface BusApi {
+  /** Present while this node makes spans. */
+  readonly tracing?: Tracing | undefined;
+  /** Present in the bus of a node. */
+  readonly forwarding?: BusForwarding;
+  /**
+   * Publishes on a plain topic, synchronously. `value` may be a function: it is called at most once, and only if
+   * somebody subscribed. Throws `invalid-topic`, and `invalid-options` or `too-large` for options that no receiver would
+   * accept. A value that cannot be sent (no plain data, or above 60 MiB) still reaches this node's subscriptions; other
+   * nodes that subscribed count as `dropped`, and `onFault` reports the reason.
+   */
+  publish(topic: string, value: unknown, options?: PublishOptions): Receipt;
+  /** Publishes to every subscription that at least one topic of the pattern would reach. */
+  broadcast(pattern: string, value: unknown, options?: PublishOptions): Receipt;
+  /**
+   * Publishes and waits for confirmation. Rejects only for mistakes of the caller; the report names the nodes that did
+   * not confirm.
+   */
+  publishConfirmed(topic: string, value: unknown, options?: ConfirmOptions): Promise<ConfirmReport>;
+  /** True if such an event would certainly reach no other node now, so that `publish` is as safe as waiting for its delivery. */
+  staysLocal?(topic: string, options: PublishOptions): boolean;
+  /**
+   * Calls `handler` for each event. An error in the handler is counted and reported to `onFault`; it affects nobody
+   * else.
+   */
+  subscribe(patterns: string | readonly string[], handler: EventHandler, options?: SubscribeOptions): BusSubscription;
+  /** Sends a request and takes the first answer. Rejects with `no-responders` at once, or with `deadline-exceeded`. */
+  request(topic: string, value: unknown, options?: RequestOptions): Promise<BusEvent>;
+  /**
+   * Sends a request to all responders and yields the answers as they arrive. Ends at `answersMax`, after `stallMs`
+   * without an answer, or when all responders are done.
+   */
+  requestMany(topic: string, value: unknown, options?: RequestManyOptions): AsyncIterable<BusEvent>;
+  /** Answers requests on a pattern. An error in the handler reaches the requester with the code `remote`. */
+  respond(pattern: string | readonly string[], handler: RespondHandler, options?: SubscribeOptions): BusSubscription;
+}
+
+/** One event as a subscription gets it. Subscriptions of one node share the value: treat it as read-only. */
+export interface BusEvent<T = unknown> {
+  readonly topic: string;
+  /**
+   * Byte arrays from another node may share their `buffer` with other values: copy them before you transfer them to a
+   * worker.
+   */
+  readonly value: T;
+  readonly headers: Readonly<Record<string, string>>;
+  /** The node that published the event. */
+  readonly source: string;
+  /** The segments that the subscription's pattern captured, by name. */
+  readonly captures: Readonly<Record<string, string>>;
+}
+
+/**
+ * Handles an event. If it returns a promise, priorities, credit and `handled` confirmations wait for it. Other return
+ * values are ignored.
+ */
+export type EventHandler = (event: BusEvent) => unknown;
+
+/** Answers a request. Return an async iterable to give several answers (for `requestMany`). */
+export type RespondHandler = (event: BusEvent, context: RespondContext) => unknown;
+
+/** What a responder gets besides the event. */
+export interface RespondContext {
+  /** Cancelled when the requester is gone or its deadline has passed. */
+  readonly cancel: CancelToken;
+}
+
+/** Options of `publish`. */
+export interface PublishOptions {
+  /**
+   * In a group with the strategy `by-key`, events with the same key go to the same member, in order. At most 8192
+   * bytes.
+   */
+  readonly key?: string;
+  /** Texts that travel with the event. At most 64, and 8192 bytes of names and texts together. */
+  readonly headers?: Readonly<Record<string, string>>;
+  /**
+   * Time to live: the event is not delivered later than this after publishing. From 0 to 2^31 - 1. @defaultValue no
+   * limit
+   */
+  readonly ttlMs?: number;
+  /** Groups that do not get the event, such as those that had it in another cluster already. */
+  readonly exceptGroups?: readonly string[];
+}
+
+/**
+ * What a confirmation means: the operating system accepted the bytes, the node received the event, or its handlers are
+ * done.
+ */
+export type ConfirmLevel = 'written' | 'delivered' | 'handled';
+
+/** Options of `publishConfirmed`. */
+export interface ConfirmOptions extends PublishOptions {
+  /** What a node must have done to confirm. @defaultValue 'delivered' */
+  readonly level?: ConfirmLevel;
+  /** How long to wait for confirmations, in milliseconds. @defaultValue 5000 */
+  readonly timeoutMs?: number;
+}
+
+/** Who gets the event, as far as the publisher knows when `publish` returns. */
+export interface Receipt {
+  /** Subscriptions of this node that got it. */
+  readonly local: number;
+  /** Other nodes that it is on its way to. */
+  readonly nodes: number;
+  /** Groups in which a member was chosen. */
+  readonly groups: number;
+  /** Nodes and subscriptions that should have got it and will not, because a queue was full. */
+  readonly dropped: number;
+}
+
+/** The result of a confirmed publish. */
+export interface ConfirmReport extends Receipt {
+  readonly confirmed: readonly string[];
+  /**
+   * Nodes that did not confirm in time, and why. A node may have got the event all the same, and after `resent` even
+   * twice.
+   */
+  readonly missing: readonly {
+    readonly node: string;
+    readonly why: 'deadline' | 'link-lost' | 'refused' | 'dropped' | 'handler-failed';
+  }[];
+  /** True when the event was sent again after a lost link: delivery is then at least once. */
+  readonly resent: boolean;
+}
+
+/**
+ * All strategies that choose the member of a group for an event. The place in this list is the code on the wire: add new
+ * ones at the end.
+ */
+export const groupStrategies = ['random', 'local-first', 'oldest', 'by-key', 'least-pending'] as const;
+
+/** A strategy under its current name. */
+export type CurrentGroupStrategy = (typeof groupStrategies)[number];
+
+/** Old names of strategies, which programs may still use. */
+export const deprecatedGroupStrategies = { hashed: 'by-key', 'least-in-flight': 'least-pending' } as const;
+
+/** Which member of a group gets an event. `hashed` and `least-in-flight` are old names of `by-key` and `least-pending`. */
+export type GroupStrategy = CurrentGroupStrategy | keyof typeof deprecatedGroupStrategies;
+
+/**
+ * What happens to an event when the queue of a subscription is full. `block` slows down a source that can wait. On one
+ * node, either all members of a group use `block` or none does.
+ */
+export type OverflowPolicy = 'block' | 'drop-oldest' | 'drop-newest' | 'latest' | 'error';
+
+/** Options of `subscribe`. */
+export interface SubscribeOptions {
+  /** Name of the subscription in `explain`, metrics and logs. At most 128 characters. @defaultValue a number */
+  readonly id?: string;
+  /** Whether to get events that this node publishes. @defaultValue true */
+  readonly local?: boolean;
+  /** Whether to get events that other nodes publish. @defaultValue true */
+  readonly broker?: boolean;
+  /** Makes the subscription a member of a group: each event goes to one member in the whole cluster. */
+  readonly group?: { readonly name: string; readonly strategy: GroupStrategy };
+  /**
+   * Order of the handlers on one node: smaller numbers first. Handlers of one priority finish before the next priority
+   * begins. @defaultValue 0
+   */
+  readonly priority?: number;
+  /** Most events that the handler works on at the same time. @defaultValue 256 */
+  readonly concurrencyMax?: number;
+  /**
+   * Most events that wait for the handler; `overflow` decides about the next one. From 1 to 10,000,000. @defaultValue
+   * 1024
+   */
+  readonly queueMax?: number;
+  /** What to do when the queue is full. @defaultValue 'drop-oldest' */
+  readonly overflow?: OverflowPolicy;
+  /**
+   * Only events whose captured segment is in this set. One subscription with a large set costs less than many
+   * subscriptions.
+   */
+  readonly only?: OnlyValues;
+  /** Checks or converts each value before the handler gets it. If it throws, the event is dropped and counted. */
+  readonly decode?: (value: unknown) => unknown;
+  /**
+   * Measures every n-th event: how long it waited and how long the handler took; see `SubscriptionStats.timing`. 0
+   * measures nothing. @defaultValue 0
+   */
+  readonly measureEvery?: number;
+  /** Called when events from a publisher were lost on the way to this node. */
+  readonly onGap?: (gap: Gap) => void;
+  /** Called when this subscription dropped events because its queue was full. */
+  readonly onDropped?: (count: number) => void;
+}
+
+/**
+ * Limits patterns to a set of values of one captured segment. Every pattern MUST capture that segment, with no `**`
+ * before it.
+ */
+export interface OnlyValues {
+  readonly capture: string;
+  readonly values: ReadonlySet<string>;
+}
+
+/** Events for this node that never arrived. `to` is `undefined` when their number is unknown. */
+export interface Gap {
+  readonly node: string;
+  readonly epoch: number;
+  readonly from: number;
+  readonly to: number | undefined;
+}
+
+/** A running subscription. */
+export interface BusSubscription {
+  readonly id: string;
+  readonly stats: SubscriptionStats;
+  /**
+   * Resolves when this node (`local`) or every live peer (`cluster`) knows the subscription; rejects with
+   * `deadline-exceeded`. A member without a link is waited for no longer than one second: it learns of the subscription
+   * when its link is up.
+   */
+  ready(options?: { readonly scope?: 'local' | 'cluster'; readonly timeoutMs?: number }): Promise<void>;
+  /** Grows by one with each `update`. */
+  readonly revision: number;
+  /**
+   * Replaces the patterns and the set of `only` in one step. Events that match both before and after are not missed;
+   * queued events that no longer match are not delivered. Without `only`, no set limits the patterns any more. An empty
+   * list is refused: call `stop` instead.
+   */
+  update(patterns: string | readonly string[], only?: OnlyValues): void;
+  /** Ends the subscription: no handler is called after this returns. A second call does nothing. */
+  stop(): void;
+}
+
+/** For the MQTT broker, which forwards the messages of very many clients. */
+export interface BusForwarding {
+  /** Other nodes then send only the wanted part of what the subscription matches. It MUST have no group, no `only` and no lane of its own. */
+  narrow(subscription: BusSubscription): WantedPatterns;
+  /**
+   * Publishes with options that the caller has checked. Does nothing and returns `undefined` if the event needs the general methods: for a group, a lossless
+   * subscription on another node, a key, an expiry, a hook or a span.
+   */
+  publish(topic: string, value: Uint8Array, options: PublishOptions, isConfirmed: boolean): Forwarded | undefined;
+}
+
+/** Counted patterns in normal form. They end with their subscription. */
+export interface WantedPatterns {
+  /** Returns true if the pattern is new. */
+  add(pattern: string): boolean;
+  delete(pattern: string): void;
+}
+
+/** What became of a forwarded event. */
+export interface Forwarded {
+  /** Subscriptions of this node, plus other nodes. */
+  readonly reached: number;
+  /** Many events share this promise. It gives the number of their copies that did not arrive within 5 s. `undefined` if there is nothing to wait for. */
+  readonly missing: Promise<number> | undefined;
+}
+
+/** Counters of one subscription. */
+export interface SubscriptionStats {
+  readonly received: number;
+  readonly handled: number;
+  readonly dropped: number;
+  readonly failed: number;
+  readonly queued: number;
+  /** Only present with `measureEvery`. */
+  readonly timing?: SubscriptionTiming | undefined;
+}
+
+/** Measured times of a subscription's events, all by this node's clock. */
+export interface SubscriptionTiming {
+  readonly samples: number;
+  /** From the arrival at the subscription until the handler was called. */
+  readonly lagMsMean: number;
+  readonly lagMsMax: number;
+  /** Until the handler returned, or its promise settled. */
+  readonly handlerMsMean: number;
+  readonly handlerMsMax: number;
+}
+
+/** Options of `request`. */
+export interface RequestOptions extends PublishOptions {
+  /** How long to wait for an answer, in milliseconds. @defaultValue 10000 */
+  readonly timeoutMs?: number;
+  readonly cancel?: CancelToken;
+}
+
+/** Options of `requestMany`. */
+export interface RequestManyOptions extends RequestOptions {
+  readonly answersMax?: number;
+  /** Ends the request when no answer came for this long, in milliseconds. @defaultValue no limit */
+  readonly stallMs?: number;
+}
+
+/**
+ * What went wrong:
+ * - `handler`: a handler threw, or its promise was rejected.
+ * - `decode`: `decode` refused a value, and the subscription did not get the event.
+ * - `overflow`: a subscription with overflow `error` was full and has ended.
+ * - `listener`: a listener or hook of the program threw.
+ * - `unsendable`: a published value cannot be sent, and other nodes did not get the event.
+ * - `unreadable`: an event from another node could not be decoded.
+ */
+export type BusFaultKind = 'handler' | 'decode' | 'overflow' | 'listener' | 'unsendable' | 'unreadable';
+
+/** An error that no caller can catch, such as an error in a handler. */
+export interface BusFault {
+  readonly kind: BusFaultKind;
+  /** The subscription that it concerns. */
+  readonly subscription: string | undefined;
+  /** The topic of the event that it concerns. */
+  readonly topic: string | undefined;
+  /** The error, or a ClusterError whose `cause` is what was thrown. */
+  readonly error: ClusterError;
+}

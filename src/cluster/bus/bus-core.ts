@@ -1,0 +1,450 @@
+import type { Observable } from 'rxjs';
+import { filter as filterItems } from 'rxjs/internal/operators/filter';
+import { ClusterError } from '../../core/errors.js';
+import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { checkFunction, checkNumber, checkOptionNames } from '../../core/option-checks.js';
+import { TimerWheel } from '../../core/timer-wheel.js';
+import { drawUnit } from '../../core/random.js';
+import type {
+  BusEvent,
+  BusFault,
+  BusSubscription,
+  ConfirmOptions,
+  ConfirmReport,
+  CurrentGroupStrategy,
+  EventHandler,
+  OnlyValues,
+  PublishOptions,
+  Receipt,
+  SubscribeOptions,
+} from './api.js';
+import { Admission } from './admission.js';
+import { publishConfirmed } from './confirm.js';
+import type {
+  BusRequestManyOptions,
+  BusRequestOptions,
+  BusRespondHandler,
+  EventBus,
+  EventBusDeps,
+  EventBusOptions,
+  SubscriptionInfo,
+  Undelivered,
+} from './event-bus.js';
+import { explainSubscriptions, type Explanation } from './explain.js';
+import { type AccessRequest, assertAtOnce, type BusHooks, isAllowedBy } from './hooks.js';
+import { HandlerMeter } from './handler-meter.js';
+import type { BusLinkInfo } from './link-info.js';
+import { LocalDelivery } from './local-delivery.js';
+import { createObservable, type BusObservable } from './observe.js';
+import type { Outlet } from './outlet.js';
+import { checkPublishOptions, checkValueList, toPublishOptions } from './publish-options.js';
+import { noOptions, Publisher } from './publisher.js';
+import {
+  publishFrom,
+  type EventSource,
+  type PublishFromOptions,
+  type PublishFromReport,
+  type PublishFromTarget,
+} from './publish-from.js';
+import { createDroppedCounter } from './bus-metrics.js';
+import { BusRequests } from './bus-requests.js';
+import type { Tracing } from '../../io/metrics/tracing.js';
+import { traceSend } from './bus-spans.js';
+import { Followers } from './followers.js';
+import { Responder } from './responder.js';
+import { noSubscribeOptions, resolveSubscribeOptions } from './subscribe-options.js';
+import { SourceCapacity } from './source-capacity.js';
+import { Subscriber, type SubscriberHost } from './subscriber.js';
+import { SubscriptionHandle, type SubscriptionOwner } from './subscription.js';
+import { createSubscriptionFilter } from './subscription-filter.js';
+
+/**
+ * The bus of one node. It keeps the subscriptions and connects publishing, local delivery, requests and, in a cluster,
+ * other nodes.
+ */
+export class BusCore implements EventBus {
+  readonly delivery: LocalDelivery;
+  readonly requests: BusRequests;
+  /**
+   * Gets the topic of each event that `publish` has taken, to count them. It is not a subscription: receipts and publishers do not notice it.
+   * MUST NOT throw.
+   */
+  onPublished: ((topic: string) => void) | undefined;
+  readonly followers: Followers = new Followers();
+  tracing: Tracing | undefined;
+  readonly #deps: EventBusDeps;
+  readonly #hooks: BusHooks;
+  readonly #outlet: Outlet | undefined;
+  readonly #publisher: Publisher;
+  readonly #faults = new Listeners<BusFault>();
+  readonly #undelivered = new Listeners<Undelivered>();
+  /** Called when the bus stops, by what waits for something until then. */
+  readonly #ends = new Listeners<string>();
+  readonly #subscribers = new Set<Subscriber>();
+  readonly #admission: Admission;
+  readonly #capacity: SourceCapacity;
+  /** Deadlines of confirmed publishes. */
+  readonly #deadlines: TimerWheel;
+  readonly #host: SubscriberHost;
+  readonly #subscriberOwner: SubscriptionOwner<Subscriber>;
+  readonly #responderOwner: SubscriptionOwner<Responder>;
+  #stopped = false;
+  #stopReason = 'the bus is stopped';
+
+  constructor(deps: EventBusDeps, options: EventBusOptions, makeOutlet?: (core: BusCore) => Outlet) {
+    this.#deps = deps;
+    this.#hooks = options.hooks ?? {};
+    this.delivery = new LocalDelivery(deps.random);
+    this.#deadlines = new TimerWheel(deps.clock);
+    this.#outlet = makeOutlet?.(this);
+    this.#admission = new Admission({ self: deps.self.name, hooks: this.#hooks, outlet: this.#outlet });
+    this.#capacity = new SourceCapacity(this.delivery, this.#outlet);
+    const shared = { ...deps, delivery: this.delivery, outlet: this.#outlet, hooks: this.#hooks };
+    this.#publisher = new Publisher({ ...shared, checkValues: options.checkValues ?? false });
+    this.requests = new BusRequests(shared);
+    this.#host = {
+      clock: deps.clock,
+      tracing: undefined,
+      dropped: createDroppedCounter(deps.metrics),
+      onFault: (fault) => this.reportFault(fault),
+      onOverflow: (full, error) => {
+        this.#close(full);
+        this.reportFault({ kind: 'overflow', subscription: full.id, topic: undefined, error });
+        full.onEnd?.(error);
+      },
+    };
+    this.#subscriberOwner = {
+      clock: deps.clock,
+      whenKnown: (done) => this.#whenKnown(done),
+      whenStopped: (run) => this.#whenStopped(run),
+      update: (subscriber, patterns, only) => this.#updateSubscriber(subscriber, patterns, only),
+      stop: (subscriber) => this.#close(subscriber),
+    };
+    this.#responderOwner = {
+      clock: deps.clock,
+      whenKnown: (done) => this.#whenKnown(done),
+      whenStopped: (run) => this.#whenStopped(run),
+      update: (responder, patterns, only) => this.#updateResponder(responder, patterns, only),
+      stop: (responder) => this.#closeResponder(responder),
+    };
+  }
+
+  publish(topic: string, value: unknown, options: PublishOptions = noOptions): Receipt {
+    if (this.#stopped) this.#refuseStopped();
+    const { tracing } = this;
+    const receipt =
+      tracing === undefined
+        ? this.#publisher.publish(topic, value, options)
+        : this.#publishTraced(tracing, topic, value, options);
+    if (this.onPublished !== undefined) this.onPublished(topic);
+    return receipt;
+  }
+
+  #publishTraced(tracing: Tracing, topic: string, value: unknown, options: PublishOptions): Receipt {
+    return traceSend(tracing, { operation: 'publish', topic, options }, (traced) =>
+      this.#publisher.publish(topic, value, traced),
+    );
+  }
+
+  /** Begins or ends making spans. */
+  setTracing(tracing: Tracing | undefined): void {
+    this.tracing = tracing;
+    this.#host.tracing = tracing;
+  }
+
+  broadcast(pattern: string, value: unknown, options: PublishOptions = noOptions): Receipt {
+    if (this.#stopped) this.#refuseStopped();
+    return this.#publisher.broadcast(pattern, value, options);
+  }
+
+  publishMany(topic: string, values: Iterable<unknown>, options: PublishOptions = noOptions): Receipt {
+    checkValueList(values);
+    // Also when the list is empty.
+    if (options !== noOptions) checkPublishOptions(options);
+    let [local, nodes, groups, dropped] = [0, 0, 0, 0];
+    for (const value of values) {
+      const receipt = this.publish(topic, value, options);
+      local += receipt.local;
+      nodes += receipt.nodes;
+      groups += receipt.groups;
+      dropped += receipt.dropped;
+    }
+    return { local, nodes, groups, dropped };
+  }
+
+  async publishConfirmed(topic: string, value: unknown, options: ConfirmOptions = {}): Promise<ConfirmReport> {
+    if (this.#stopped) this.#refuseStopped();
+    const { clock, self } = this.#deps;
+    const deps = { clock, deadlines: this.#deadlines, self: self.name };
+    if (this.tracing === undefined) return publishConfirmed(this.#publisher, deps, { topic, value }, options);
+    return traceSend(this.tracing, { operation: 'publish', topic, options }, (traced) =>
+      publishConfirmed(this.#publisher, deps, { topic, value }, traced),
+    );
+  }
+
+  staysLocal(topic: string, options: PublishOptions): boolean {
+    return this.#publisher.staysLocal(topic, options);
+  }
+
+  async publishFrom(topic: string, source: EventSource, options: PublishFromOptions = {}): Promise<PublishFromReport> {
+    const capacity = this.#capacity;
+    const publishOptions = toPublishOptions(options);
+    const target: PublishFromTarget = {
+      clock: this.#deps.clock,
+      stopReason: this.#stopped ? this.#stopReason : undefined,
+      publish: (value) => this.publish(topic, value, publishOptions),
+      hasRoom: () => capacity.has(topic),
+      whenRoom: (run) => capacity.when(topic, run),
+      hasSubscribers: () => capacity.hasSubscribers(topic),
+      whenSubscribed: (run) => capacity.whenSubscribed(run),
+      whenStopped: (run) => this.#whenStopped(run),
+    };
+    return publishFrom(target, source, options);
+  }
+
+  subscribe(
+    patterns: string | readonly string[],
+    handler: EventHandler,
+    options: SubscribeOptions = noSubscribeOptions,
+  ): BusSubscription {
+    return this.#open(patterns, handler, options);
+  }
+
+  observe(patterns: string | readonly string[], options: SubscribeOptions = {}): BusObservable {
+    // Checked now, so that the caller sees the error and not the first observer.
+    resolveSubscribeOptions(options);
+    createSubscriptionFilter(patterns, options.only);
+    return createObservable((...args) => this.#open(...args), patterns, options);
+  }
+
+  request(topic: string, value: unknown, options: BusRequestOptions = noOptions): Promise<BusEvent> {
+    if (this.#stopped) return Promise.reject(new ClusterError('stopped', this.#stopReason));
+    if (this.tracing === undefined) return this.requests.request(topic, value, options);
+    return traceSend(this.tracing, { operation: 'request', topic, options }, (traced) =>
+      this.requests.request(topic, value, traced),
+    );
+  }
+
+  requestMany(topic: string, value: unknown, options: BusRequestManyOptions = noOptions): AsyncIterable<BusEvent> {
+    if (this.#stopped) this.#refuseStopped();
+    return this.requests.requestMany(topic, value, options);
+  }
+
+  respond(
+    patterns: string | readonly string[],
+    handler: BusRespondHandler,
+    options: SubscribeOptions = noSubscribeOptions,
+  ): BusSubscription {
+    checkFunction('the handler', handler);
+    if (this.#stopped) this.#refuseStopped();
+    const { resolved, filter, order } = this.#admission.admit('respond', patterns, options);
+    const responder = new Responder(handler, { host: this.#host, options: resolved, order, filter });
+    this.requests.add(responder);
+    if (resolved.broker) this.#outlet?.responding(responder);
+    return new SubscriptionHandle(responder, this.#responderOwner);
+  }
+
+  onFault(listener: (fault: BusFault) => void): Unlisten {
+    checkFunction('the listener', listener);
+    return this.#faults.add(listener);
+  }
+
+  /** True when the access hook must be asked about each event. */
+  get isGuarded(): boolean {
+    return this.#hooks.allow !== undefined;
+  }
+
+  /**
+   * Asks the access hook about an event or request from another node. A hook that throws allows nothing; its error is a
+   * fault.
+   */
+  isAllowed(request: AccessRequest): boolean {
+    try {
+      return isAllowedBy(this.#hooks, request);
+    } catch (error) {
+      this.#reportThrow(error, request.topic);
+      return false;
+    }
+  }
+
+  onUndelivered(listener: (undelivered: Undelivered) => void): Unlisten {
+    checkFunction('the listener', listener);
+    return this.#undelivered.add(listener);
+  }
+
+  /** Reports events that will not arrive, or may not, to the program. */
+  reportUndelivered(undelivered: Undelivered): void {
+    this.#undelivered.tellEach(undelivered, (error) => this.#reportThrow(error, undefined));
+  }
+
+  /** Reports an error in a listener or hook. */
+  #reportThrow(error: unknown, topic: string | undefined): void {
+    const fault = ClusterError.from(error, 'handler-failed');
+    this.reportFault({ kind: 'listener', subscription: undefined, topic, error: fault });
+  }
+
+  /** Reports an error that no caller can catch. Never throws. */
+  reportFault(fault: BusFault): void {
+    this.#faults.tellEach(fault, (error) => {
+      this.#deps.logger?.error('a listener of faults has thrown', { node: this.#deps.self.name, error });
+    });
+  }
+
+  explain(topic: string): Explanation {
+    const { topic: normal, match } = this.delivery.find(topic);
+    const nodes = this.#outlet?.explain(normal) ?? [];
+    return {
+      topic: normal,
+      node: this.#deps.self.name,
+      subscriptions: explainSubscriptions(match, normal),
+      nodes,
+      groups: this.#publisher.explainGroups(normal),
+      responders: this.requests.explain(normal),
+    };
+  }
+
+  tap(pattern: string, options: { readonly sample?: number } = {}): Observable<BusEvent> {
+    checkOptionNames(options, tapNames, 'tap');
+    const { sample = 1 } = options;
+    checkNumber('sample', sample, 0, 1);
+    const random = this.#deps.random.fork('tap');
+    return this.observe(pattern).pipe(filterItems(() => sample >= 1 || drawUnit(random) < sample));
+  }
+
+  subscriptions(): readonly SubscriptionInfo[] {
+    return this.subscribers().map((subscriber) => subscriberToInfo(subscriber));
+  }
+
+  *eachSubscription(): Iterable<SubscriptionInfo> {
+    for (const subscriber of this.subscribers()) yield subscriberToInfo(subscriber);
+  }
+
+  links(): readonly BusLinkInfo[] {
+    return this.#outlet?.links() ?? [];
+  }
+
+  /** The strategy that members of this node use for a group. */
+  findGroupStrategy(group: string): CurrentGroupStrategy | undefined {
+    return this.#admission.findStrategy(group);
+  }
+
+  /** All subscriptions of this node. */
+  subscribers(): readonly Subscriber[] {
+    return [...this.#subscribers];
+  }
+
+  /**
+   * Ends every subscription, settles everything that waits, and refuses all further calls with this reason. A second call
+   * does nothing.
+   */
+  end(reason?: string): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    if (reason !== undefined) this.#stopReason = reason;
+    try {
+      for (const subscriber of this.subscribers()) {
+        this.#close(subscriber);
+        subscriber.onEnd?.(undefined);
+      }
+    } finally {
+      this.requests.stop(this.#stopReason);
+      this.#outlet?.stop();
+      // Lanes have reported what they know; the rest stays unknown.
+      this.#deadlines.expireAll();
+      this.#ends.tell(this.#stopReason);
+    }
+  }
+
+  /** Calls `run` with the reason when the bus stops, or soon if it has stopped. The returned function stops listening. */
+  #whenStopped(run: (reason: string) => void): Unlisten {
+    if (!this.#stopped) return this.#ends.add(run);
+    let isListening = true;
+    this.#deps.clock.afterTurn(() => {
+      if (isListening) run(this.#stopReason);
+    });
+    return () => {
+      isListening = false;
+    };
+  }
+
+  #open(
+    patterns: string | readonly string[],
+    handler: EventHandler,
+    options: SubscribeOptions,
+    onEnd?: (error: ClusterError | undefined) => void,
+  ): BusSubscription {
+    checkFunction('the handler', handler);
+    if (this.#stopped) this.#refuseStopped();
+    const { resolved, filter, order } = this.#admission.admit('subscribe', patterns, options);
+    const { measureEvery } = resolved;
+    const meter = measureEvery === 0 ? undefined : new HandlerMeter(this.#deps.clock, measureEvery);
+    const hooked = this.#hookHandler(handler, resolved.id ?? String(order));
+    const setup = { options: resolved, order, filter, onEnd, meter };
+    const subscriber = new Subscriber(this.#host, meter?.wrap(hooked) ?? hooked, setup);
+    this.#subscribers.add(subscriber);
+    this.delivery.add(subscriber);
+    this.followers.set(subscriber, filter.patterns);
+    this.#capacity.subscriptionsChanged();
+    if (resolved.broker) this.#outlet?.subscribed(subscriber);
+    return new SubscriptionHandle(subscriber, this.#subscriberOwner);
+  }
+
+  #close(subscriber: Subscriber): void {
+    if (!this.#subscribers.delete(subscriber)) return;
+    this.delivery.remove(subscriber);
+    this.followers.delete(subscriber);
+    if (subscriber.options.broker) this.#outlet?.unsubscribed(subscriber);
+    this.#admission.leave('subscribe', subscriber.options);
+    subscriber.stop();
+  }
+
+  #updateSubscriber(subscriber: Subscriber, patterns: string | readonly string[], only?: OnlyValues): void {
+    const before = subscriber.filter;
+    const filter = this.#admission.admitUpdate('subscribe', patterns, only);
+    this.#admission.assertTravels(subscriber.options, filter);
+    this.delivery.update(subscriber, filter);
+    this.followers.set(subscriber, filter.patterns);
+    this.#capacity.subscriptionsChanged();
+    if (subscriber.options.broker) this.#outlet?.updated(subscriber, before);
+  }
+
+  #updateResponder(responder: Responder, patterns: string | readonly string[], only?: OnlyValues): void {
+    const before = responder.filter;
+    this.requests.update(responder, this.#admission.admitUpdate('respond', patterns, only));
+    if (responder.options.broker) this.#outlet?.responding(responder, before);
+  }
+
+  #closeResponder(responder: Responder): void {
+    this.requests.remove(responder);
+    if (responder.options.broker) this.#outlet?.respondingEnded(responder);
+    this.#admission.leave('respond', responder.options);
+  }
+
+  #hookHandler(handler: EventHandler, id: string): EventHandler {
+    const { onDeliver } = this.#hooks;
+    if (onDeliver === undefined) return handler;
+    return (event) => {
+      const changed = assertAtOnce('onDeliver', onDeliver(event, id));
+      return changed === undefined ? undefined : handler(changed);
+    };
+  }
+
+  #whenKnown(done: () => void): () => void {
+    if (this.#outlet !== undefined) return this.#outlet.whenKnown(done);
+    done();
+    return () => undefined;
+  }
+
+  #refuseStopped(): never {
+    throw new ClusterError('stopped', this.#stopReason);
+  }
+}
+
+function subscriberToInfo(subscriber: Subscriber): SubscriptionInfo {
+  const { id, received, handled, dropped, failed, queued, timing } = subscriber;
+  const patterns = subscriber.filter.patterns.map(({ text }) => text);
+  const info = { id, patterns, received, handled, dropped, failed, queued };
+  return timing === undefined ? info : { ...info, timing };
+}
+
+const tapNames: ReadonlySet<string> = new Set(['sample']);

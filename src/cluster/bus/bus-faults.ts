@@ -1,0 +1,26 @@
+import type { EventBus } from './event-bus.js';
+import type { Logger } from '../../core/logger.js';
+import type { BusFaultKind } from './api.js';
+import type { Counter, Metrics } from '../../io/metrics/api.js';
+
+/** Logs and counts the errors of a bus that no caller can catch, such as an error in a handler. */
+export function logBusFaults(bus: Pick<EventBus, 'onFault'>, logger: Logger, metrics: Metrics): void {
+  const counters = new Map<BusFaultKind, Counter>();
+  bus.onFault(({ kind, subscription, topic, error }) => {
+    const counter = counters.get(kind) ?? metrics.counter('scalebus_bus_faults_total', help, { kind });
+    counters.set(kind, counter);
+    counter.add();
+    logger.error(texts[kind], { topic, subscription, error });
+  });
+}
+
+const help = 'Errors of the bus that no caller can catch, by kind.';
+
+const texts: Readonly<Record<BusFaultKind, string>> = {
+  handler: 'an event handler threw: catch the error in the handler',
+  decode: 'a subscription refused the value of an event: correct the publisher or the schema',
+  overflow: 'a subscription was full and has ended: make its handler faster, or choose another overflow policy',
+  listener: 'a listener or hook of the event bus threw: catch the error in the listener',
+  unsendable: 'a published value cannot be sent, and other nodes did not get it: publish plain data',
+  unreadable: 'an event from another node cannot be decoded: check that both nodes use the same codec',
+};

@@ -1,0 +1,289 @@
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { NodeId } from '../../core/ids.js';
+import type { Random } from '../../core/random.js';
+import { chooseCandidate, type Candidate } from './machine/group.js';
+import { TopicTrie } from './machine/topic-trie.js';
+import type { BusEvent, CurrentGroupStrategy, RequestManyOptions } from './api.js';
+import { AbortToken } from './abort-token.js';
+import { addWinner, memberToCandidate } from './candidate.js';
+import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.js';
+import type { Explanation } from './explain.js';
+import { noHeaders, SharedEvent } from './event.js';
+import { assertAllowed, type BusHooks } from './hooks.js';
+import { OpenRequest, type RequestTarget } from './open-request.js';
+import { type AnswerSink, type AnswerSource, noAnswers, type BusRequest } from './answers.js';
+import type { Outlet, RouteMember } from './outlet.js';
+import { checkRequestManyOptions, checkRequestOptions } from './publish-options.js';
+import type { Responder } from './responder.js';
+import type { SubscriptionFilter } from './subscription-filter.js';
+
+/** Dependencies of `BusRequests`. */
+export interface BusRequestsDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly self: NodeId;
+  readonly outlet: Outlet | undefined;
+  readonly hooks: BusHooks;
+}
+
+/** Sends requests to responders here and on other nodes, and lets the responders of this node answer. */
+export class BusRequests {
+  readonly #deps: BusRequestsDeps;
+  readonly #trie = new TopicTrie<Responder, readonly Responder[]>((responders) => responders);
+  readonly #responders = new Set<Responder>();
+  readonly #open = new Set<OpenRequest>();
+
+  constructor(deps: BusRequestsDeps) {
+    this.#deps = deps;
+  }
+
+  add(responder: Responder): void {
+    this.#responders.add(responder);
+    for (const pattern of responder.filter.patterns) this.#trie.add(pattern, responder);
+  }
+
+  remove(responder: Responder): void {
+    this.#responders.delete(responder);
+    for (const pattern of responder.filter.patterns) this.#trie.remove(pattern, responder);
+  }
+
+  update(responder: Responder, filter: SubscriptionFilter): void {
+    this.remove(responder);
+    responder.filter = filter;
+    responder.revision += 1;
+    this.add(responder);
+  }
+
+  responders(): readonly Responder[] {
+    return [...this.#responders];
+  }
+
+  /** The responders of a topic, this node's first. */
+  explain(topic: string): Explanation['responders'] {
+    const here = this.#trie.find(topic).match;
+    const groups = new Set(here.flatMap(({ options }) => (options.group === undefined ? [] : [options.group.name])));
+    const plain = here.filter(({ options }) => options.group === undefined).length;
+    const mine = here.length === 0 ? [] : [{ node: this.#deps.self.name, plain, groups: [...groups] }];
+    const others = this.#deps.outlet?.findResponders(topic) ?? [];
+    return [
+      ...mine,
+      ...others.map((other) => ({
+        node: other.node,
+        plain: other.plain,
+        groups: other.groups.map(({ name }) => name),
+      })),
+    ];
+  }
+
+  async request(topic: string, value: unknown, options: BusRequestOptions): Promise<BusEvent> {
+    checkRequestOptions(options);
+    const pending = this.#start(topic, value, { ...options, answersMax: 1 });
+    try {
+      const answer = await pending.next();
+      if (answer !== undefined) return answer;
+      throw (
+        pending.lastFault ?? new ClusterError('no-responders', `the responders of ${topic} ended without an answer`)
+      );
+    } finally {
+      this.#end(pending);
+    }
+  }
+
+  async *requestMany(topic: string, value: unknown, options: BusRequestManyOptions): AsyncGenerator<BusEvent, void> {
+    checkRequestManyOptions(options);
+    const pending = this.#start(topic, value, options);
+    let answered = false;
+    try {
+      for (let answer = await pending.next(); answer !== undefined; answer = await pending.next()) {
+        answered = true;
+        yield answer;
+      }
+      if (!answered && pending.lastFault !== undefined) throw pending.lastFault;
+    } finally {
+      this.#end(pending);
+    }
+  }
+
+  /**
+   * Answers a request from another node: by the groups that this node was chosen for, and by responders outside groups.
+   */
+  answerFor(request: BusRequest, source: string, sink: AnswerSink): AnswerSource {
+    const responders = this.#choose(request.topic, { ...request, foreign: true });
+    const event = new SharedEvent(request.topic, request.value, {
+      headers: request.headers,
+      source,
+      expiresAt: undefined,
+    });
+    return answerAll(responders, event, sink, request.topic);
+  }
+
+  stop(reason: string): void {
+    const stopped = new ClusterError('stopped', `${reason}; the request was not answered before`);
+    for (const pending of this.#open) pending.fail(stopped);
+    for (const responder of this.#responders) this.remove(responder);
+  }
+
+  #start(asked: string, value: unknown, options: BusRequestManyOptions): OpenRequest {
+    const { clock, hooks, self } = this.#deps;
+    // The hook gets the normal form of the topic, so that another spelling cannot bypass it.
+    const { topic } = this.#trie.find(asked);
+    assertAllowed(hooks, { action: 'request', topic, node: self.name });
+    const { signal } = options;
+    const targets = this.#findTargets(topic, value, options);
+    if (targets.length === 0) throw new ClusterError('no-responders', `no node responds on ${topic}`);
+    const pending = new OpenRequest({
+      clock,
+      topic,
+      timeoutMs: options.timeoutMs ?? 10_000,
+      stallMs: options.stallMs,
+      answersMax: options.answersMax,
+      cancel: signal === undefined ? options.cancel : new AbortToken(signal),
+    });
+    this.#open.add(pending);
+    pending.start(targets);
+    return pending;
+  }
+
+  #end(pending: OpenRequest): void {
+    pending.stop();
+    this.#open.delete(pending);
+  }
+
+  #findTargets(topic: string, value: unknown, options: RequestManyOptions): readonly RequestTarget[] {
+    const evaluated: unknown = typeof value === 'function' ? value() : value;
+    const { self, outlet } = this.#deps;
+    const key = options.key ?? topic;
+    const headers = options.headers ?? noHeaders;
+    const remote = outlet?.findResponders(topic) ?? [];
+    const winners = this.#elect(topic, key, remote, options.exceptGroups ?? []);
+    const here = this.#choose(topic, { foreign: false, plain: true, groups: winners.get(self.name) ?? [], key });
+    const event = new SharedEvent(topic, evaluated, { headers, source: self.name, expiresAt: undefined });
+    const targets: RequestTarget[] = here.map((responder) => ({
+      node: self.name,
+      ask: (sink) => responder.answer(event, sink),
+    }));
+    for (const responder of remote) {
+      const groups = winners.get(responder.node) ?? [];
+      if (outlet === undefined || (responder.plain === 0 && groups.length === 0)) continue;
+      const timeoutMs = options.timeoutMs ?? 10_000;
+      const request = { topic, value: evaluated, headers, timeoutMs, groups, plain: responder.plain > 0, key };
+      targets.push({ node: responder.node, ask: (sink) => outlet.ask(responder, request, sink) });
+    }
+    return targets;
+  }
+
+  /** The responders of this node that should answer: all outside groups, and one of each group in `ask.groups`. */
+  #choose(topic: string, ask: LocalAsk): readonly Responder[] {
+    const wanting = this.#trie
+      .find(topic)
+      .match.filter((responder) => (ask.foreign ? responder.options.broker : responder.options.local))
+      .filter((responder) => responder.filter.only === undefined || responder.filter.wants(topic));
+    const chosen = ask.plain ? wanting.filter((responder) => responder.options.group === undefined) : [];
+    for (const name of ask.groups) {
+      const members = wanting.filter((responder) => responder.options.group?.name === name);
+      const strategy = members[0]?.options.group?.strategy ?? 'random';
+      const index = chooseCandidate(strategy, members.map(responderToCandidate), ask.key, this.#deps.random);
+      const member = members[index];
+      if (member !== undefined) chosen.push(member);
+    }
+    return chosen;
+  }
+
+  /** Chooses a node for each group; returns the groups of each chosen node. */
+  #elect(
+    topic: string,
+    key: string,
+    remote: readonly {
+      readonly groups: readonly { name: string; strategy: CurrentGroupStrategy; nodes: readonly RouteMember[] }[];
+    }[],
+    except: readonly string[],
+  ): ReadonlyMap<string, readonly string[]> {
+    const { self, random } = this.#deps;
+    const groups = new Map<string, { strategy: CurrentGroupStrategy; candidates: Candidate[] }>();
+    for (const responder of this.#trie.find(topic).match) {
+      const group = responder.options.group;
+      if (group === undefined || !responder.options.local) continue;
+      const held = groups.get(group.name) ?? { strategy: group.strategy, candidates: [] };
+      groups.set(group.name, held);
+      // This node is one candidate, with the order of its oldest member.
+      if (held.candidates.length > 0) continue;
+      held.candidates.push({ ...responderToCandidate(responder), name: self.name, epoch: self.epoch });
+    }
+    for (const { groups: theirs } of remote) {
+      for (const { name, strategy, nodes } of theirs) {
+        const held = groups.get(name) ?? { strategy, candidates: [] };
+        groups.set(name, held);
+        for (const member of nodes) {
+          if (member.usable) held.candidates.push(memberToCandidate(member));
+        }
+      }
+    }
+    for (const name of except) groups.delete(name);
+    const winners = new Map<string, string[]>();
+    for (const [name, { strategy, candidates }] of groups) {
+      const winner = candidates[chooseCandidate(strategy, candidates, key, random)]?.name;
+      if (winner !== undefined) addWinner(winners, winner, name);
+    }
+    return winners;
+  }
+}
+
+interface LocalAsk {
+  readonly foreign: boolean;
+  readonly plain: boolean;
+  readonly groups: readonly string[];
+  readonly key: string;
+}
+
+function responderToCandidate(responder: Responder): Candidate {
+  return {
+    name: `${responder.id}#${responder.order}`,
+    epoch: 0,
+    order: responder.order,
+    local: true,
+    members: 1,
+    inFlight: responder.inFlight,
+    isFull: false,
+  };
+}
+
+/** Joins the answers of several responders of this node into one source. */
+function answerAll(
+  responders: readonly Responder[],
+  event: SharedEvent,
+  sink: AnswerSink,
+  topic: string,
+): AnswerSource {
+  let open = responders.length;
+  let lastError: ClusterError | undefined;
+  let answered = false;
+  if (open === 0) {
+    sink.onEnd(new ClusterError('no-responders', `${topic} has no responder here any more`));
+    return noAnswers;
+  }
+  const order: number[] = [];
+  const sources = responders.map((responder, index) =>
+    responder.answer(event, {
+      onAnswer: (value, headers) => {
+        answered = true;
+        order.push(index);
+        sink.onAnswer(value, headers);
+      },
+      onEnd: (error) => {
+        lastError = error ?? lastError;
+        open -= 1;
+        if (open === 0) sink.onEnd(answered ? undefined : lastError);
+      },
+    }),
+  );
+  return {
+    // Credit goes to the responder that gave the oldest answer.
+    request: (count) => {
+      for (const index of order.splice(0, count)) sources[index]?.request(1);
+    },
+    cancel: () => {
+      for (const source of sources) source.cancel();
+    },
+  };
+}

@@ -1,0 +1,61 @@
+import { matchesSegments, topicToSegments } from '../../core/topic.js';
+import type { BusEvent, PublishOptions } from './api.js';
+import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.js';
+import { checkEventOptions } from './event-options.js';
+import type { SubscriptionFilter } from './subscription-filter.js';
+
+/** Publishes or requests inside a span. `send` gets the options with the headers of the trace. */
+export function traceSend<Options extends PublishOptions, Result>(
+  tracing: Tracing,
+  {
+    operation,
+    topic,
+    options,
+  }: { readonly operation: 'publish' | 'request'; readonly topic: string; readonly options: Options },
+  send: (options: Options) => Result,
+): Result {
+  if (!isTraceable(tracing, topic, options)) return send(options);
+  const span = tracing.start({
+    name: topic.startsWith('/device/') ? `${operation} /device/{product}/{device}/**` : operation,
+    kind: operation === 'publish' ? 'producer' : 'client',
+    topic,
+    headers: options.headers,
+    attributes: messagingAttributes('send', operation, topic),
+  });
+  return span === undefined ? send(options) : span.run(() => send({ ...options, headers: span.headers }));
+}
+
+/** Runs the handler of a subscription or responder inside a span, if the event is part of a trace. */
+export function traceHandler(
+  tracing: Tracing,
+  {
+    kind,
+    id,
+    filter,
+  }: { readonly kind: 'consumer' | 'server'; readonly id: string; readonly filter: SubscriptionFilter },
+  event: BusEvent,
+  handle: (event: BusEvent) => unknown,
+): unknown {
+  const { topic, headers } = event;
+  if (headers['traceparent'] === undefined) return handle(event);
+  const template = topic.startsWith('/device/')
+    ? '/device/{product}/{device}/**'
+    : filter.patterns.find(({ exact, segments }) => !exact && matchesSegments(segments, topicToSegments(topic)))?.text;
+  const attributes = {
+    ...messagingAttributes('process', 'process', topic),
+    'messaging.destination.subscription.name': id,
+  };
+  const span = tracing.start({ name: `process ${template ?? ''}`.trimEnd(), kind, topic, headers, attributes });
+  return span === undefined ? handle(event) : span.run(() => handle(event));
+}
+
+function isTraceable(tracing: Tracing, topic: string, options: PublishOptions): boolean {
+  try {
+    if (!tracing.mayTrace(topic, options.headers)) return false;
+    checkEventOptions(options);
+    return typeof topic === 'string' && typeof options === 'object';
+  } catch {
+    // The caller gets this error from the call without a span.
+    return false;
+  }
+}

@@ -1,0 +1,427 @@
+import { ignoringSink } from '../../link/ignoring-sink.js';
+import { emptyBytes } from '../../../core/bytes.js';
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { FaultLog } from '../../../core/fault-log.js';
+import type { NodeId } from '../../../core/ids.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { Logger } from '../../../core/logger.js';
+import type { TopicPattern } from '../../../core/topic.js';
+import type { CurrentGroupStrategy, WantedPatterns } from '../api.js';
+import type { LaneCodec } from '../../../io/codec/api.js';
+import { streamErrorCodes, type IncomingStream, type Links, type StreamSink } from '../../link/api.js';
+import type { Membership } from '../../membership/api.js';
+import type { Metrics } from '../../../io/metrics/api.js';
+import type { SharedTable, Tables } from '../../table/api.js';
+import type { BusCore } from '../bus-core.js';
+import { BusMetrics } from '../bus-metrics.js';
+import type { ResolvedClusterBusOptions } from './cluster-options.js';
+import { Deliverer } from './deliverer.js';
+import { EventEncoder } from '../lanes/event-encoder.js';
+import type { GroupInterest } from '../machine/interest-row.js';
+import { InterestWriter, type InterestOwner } from './interest-writer.js';
+import { LaneAcceptor } from './lane-acceptor.js';
+import type { OutEvent } from '../lanes/out-event.js';
+import type { OutLane } from '../lanes/out-lane.js';
+import { type AnswerSink, type AnswerSource, noAnswers, type BusRequest } from '../answers.js';
+import type { Outgoing, Outlet, RemoteResponder, Route, SendResult } from '../outlet.js';
+import type { ExplainedNode } from '../explain.js';
+import type { BusLinkInfo } from '../link-info.js';
+import type { Peer } from './peer.js';
+import { explainWants, peerToLinkInfo } from './peer-view.js';
+import { PeerDirectory } from './peer-directory.js';
+import { answerStream, askLink } from './remote-requests.js';
+import type { Responder } from '../responder.js';
+import { whenLinked } from './link-wait.js';
+import { assertGroupStrategy, type PeerRoute } from './routes.js';
+import { copyOf, formFor, SendTally } from './send-tally.js';
+import { hasOwnLane } from '../subscribe-options.js';
+import type { Subscriber } from '../subscriber.js';
+import type { SubscriptionFilter } from '../subscription-filter.js';
+
+/** Dependencies of `ClusterOutlet`. */
+export interface ClusterOutletDeps {
+  readonly clock: Clock;
+  readonly self: NodeId;
+  readonly links: Links;
+  readonly tables: Tables;
+  readonly membership: Membership;
+  readonly codec: LaneCodec;
+  /** Whether requesters get `error.stack` of handlers. */
+  readonly exposeStacks: boolean;
+  readonly metrics: Metrics;
+  readonly logger: Logger;
+}
+
+/**
+ * Connects the bus to other nodes. It publishes this node's interest in the interest table and reads the interest of
+ * peers from it. Events travel on one shared lane to each peer, and on another lane for each lossless subscription
+ * there.
+ */
+export class ClusterOutlet implements Outlet {
+  readonly #deps: ClusterOutletDeps;
+  readonly #core: BusCore;
+  readonly #table: SharedTable;
+  readonly #interest: InterestWriter;
+  readonly #peers: PeerDirectory;
+  readonly #acceptor: LaneAcceptor;
+  readonly #events: EventEncoder;
+  readonly #meter: BusMetrics;
+  readonly #faults: FaultLog;
+  readonly #roomWaiters = new Set<() => void>();
+  #unlisten: Unlisten[] = [];
+  #isRunning = false;
+  #isStopped = false;
+
+  constructor(core: BusCore, deps: ClusterOutletDeps, options: ResolvedClusterBusOptions) {
+    const { clock, codec, membership, logger } = deps;
+    this.#core = core;
+    this.#deps = deps;
+    this.#table = deps.tables.open('interest');
+    this.#interest = new InterestWriter(this.#table, clock, options.exactRowsMax);
+    this.#events = new EventEncoder(codec);
+    this.#faults = new FaultLog(clock, logger);
+    this.#meter = new BusMetrics(deps.metrics);
+    const onMalformed = (peer: Peer | undefined): void => this.#onMalformed(peer);
+    const deliverer = new Deliverer(core, clock, this.#meter);
+    this.#acceptor = new LaneAcceptor({ clock, logger, core, meter: this.#meter, deliverer, onMalformed });
+    this.#peers = new PeerDirectory({
+      membership,
+      codec,
+      options,
+      lanes: {
+        clock,
+        onUnknown: (lane, range) => this.#onUnknown(lane, range),
+        onUnsent: (lane, count) => this.#onUnsent(lane, count),
+        onRefused: (lane) => this.#onRefused(lane),
+        onMalformed: (lane) => onMalformed(this.#peers.find(lane.node)),
+        onRoom: () => this.#notifyRoom(),
+      },
+      onEnded: (peer) => this.#acceptor.ended(peer),
+      onGroups: (peer, groups) => this.#checkStrategies(peer, groups),
+      onRoom: () => this.#notifyRoom(),
+    });
+  }
+
+  start(): void {
+    this.#peers.routes.followers = this.#core.followers;
+    const { links, membership } = this.#deps;
+    this.#isRunning = true;
+    this.#unlisten = [
+      links.listen((event) => this.#peers.linkChanged(event)),
+      links.serve('bus', (incoming) => this.#accept(incoming)),
+      this.#table.listen((change) => this.#peers.interestChanged(change)),
+      membership.listen(({ kind, member }) => this.#peers.memberChanged(kind, member)),
+    ];
+    for (const node of this.#table.nodes()) {
+      for (const [key, value] of this.#table.rowsOf(node)) {
+        this.#peers.interestChanged({ kind: 'set', node, key, value });
+      }
+    }
+    for (const link of links.links()) this.#peers.linkUp(link);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    if (!this.#isRunning) return;
+    this.#isRunning = false;
+    for (const unlisten of this.#unlisten) unlisten();
+    this.#unlisten = [];
+    this.#peers.close();
+    this.#notifyRoom();
+  }
+
+  /** See `InterestWriter.leaveGroups`. */
+  leaveGroups(): void {
+    this.#interest.leaveGroups();
+  }
+
+  /** Withdraws all interest of this node, so that peers send no more events. */
+  withdraw(): void {
+    this.#interest.withdraw();
+  }
+
+  /** True when every accepted event is acknowledged. */
+  get isSettled(): boolean {
+    return this.peers().every((peer) => peer.link === undefined || peer.outLanes().every((lane) => lane.isSettled));
+  }
+
+  get isRunning(): boolean {
+    return this.#isRunning;
+  }
+
+  sayFinal(): void {
+    for (const peer of this.#peers.peers()) for (const lane of peer.outLanes()) lane.sayFinal();
+  }
+
+  peers(): readonly Peer[] {
+    return [...this.#peers.peers()];
+  }
+
+  find(topic: string): PeerRoute {
+    return this.#peers.routes.find(topic);
+  }
+
+  findOverlap(patterns: readonly TopicPattern[]): PeerRoute {
+    return this.#peers.routes.findOverlap(patterns);
+  }
+
+  send(message: Outgoing): SendResult {
+    const { peers, lanes } = message.route === undefined ? winnersOnly : this.#asRoute(message.route);
+    if (peers.length === 0 && lanes.length === 0 && message.winners === undefined) return nothingSent;
+    let event: OutEvent | undefined;
+    try {
+      event = this.#events.encode(message, this.#peers.hasBasicPeers);
+    } catch (error) {
+      this.#onUnsendable(message.topic, error);
+    }
+    return this.#sendWide({ peers, lanes }, event, message);
+  }
+
+  sendPlain(route: Route, topic: string, value: unknown, extras?: PlainExtras): number {
+    const own = this.#asRoute(route);
+    let event: OutEvent;
+    try {
+      const { hasBasicPeers } = this.#peers;
+      event =
+        extras === undefined
+          ? this.#events.encodePlain(topic, own, value, hasBasicPeers)
+          : this.#events.encode(toOutgoing(topic, value, extras), hasBasicPeers);
+    } catch (error) {
+      this.#onUnsendable(topic, error);
+      return 0;
+    }
+    let nodes = 0;
+    for (const peer of own.peers) if (this.#offer(peer, peer.shared, event)) nodes += 1;
+    this.#meter.sent.add(nodes);
+    if (nodes < own.peers.length) this.#meter.refused.add(own.peers.length - nodes);
+    return nodes;
+  }
+
+  /** `event` is `undefined` if it cannot be sent: then every copy counts as refused. */
+  #sendWide(
+    { peers, lanes }: Pick<PeerRoute, 'peers' | 'lanes'>,
+    event: OutEvent | undefined,
+    message: Outgoing,
+  ): SendResult {
+    const tally = new SendTally();
+    for (const peer of peers) this.#offerShared(peer, event, message, tally);
+    for (const name of message.winners?.byNode.keys() ?? []) {
+      const peer = this.#peers.find(name);
+      if (peer !== undefined && !peers.includes(peer)) this.#offerShared(peer, event, message, tally);
+    }
+    for (const { peer, key } of lanes) {
+      tally.count(copyOf(peer, undefined), this.#offer(peer, peer.ownLanes.get(key), event));
+    }
+    for (const { node, lane, group } of message.winners?.byLane ?? []) {
+      const peer = this.#peers.find(node);
+      if (peer === undefined) continue;
+      const won = [group];
+      tally.count(copyOf(peer, won), this.#offer(peer, peer.ownLanes.get(lane), event, won));
+    }
+    this.#meter.sent.add(tally.sent);
+    this.#meter.refused.add(tally.refusals);
+    return tally.result();
+  }
+
+  findResponders(topic: string): readonly RemoteResponder[] {
+    return this.#peers.routes.findResponders(topic);
+  }
+
+  ask(responder: RemoteResponder, request: BusRequest, sink: AnswerSink): AnswerSource {
+    const link = this.#peers.find(responder.node)?.link;
+    if (link !== undefined) return askLink(link, this.#deps.codec, request, sink);
+    sink.onEnd(new ClusterError('not-executed', `there is no link to ${responder.node} any more`));
+    return noAnswers;
+  }
+
+  subscribed(subscriber: Subscriber): void {
+    if (hasOwnLane(subscriber.options)) this.#acceptor.addLossless(subscriber);
+    this.#interest.put(subscriber, 'events');
+  }
+
+  narrow(subscriber: Subscriber): WantedPatterns {
+    return this.#interest.narrow(subscriber);
+  }
+
+  updated(subscriber: Subscriber, before: SubscriptionFilter): void {
+    this.#interest.put(subscriber, 'events', before);
+  }
+
+  unsubscribed(subscriber: Subscriber): void {
+    this.#acceptor.removeLossless(subscriber);
+    if (hasOwnLane(subscriber.options)) {
+      for (const peer of this.#peers.peers()) peer.closeWindow(String(subscriber.order));
+    }
+    this.#interest.remove(subscriber, 'events');
+  }
+
+  responding(responder: Responder, before?: SubscriptionFilter): void {
+    this.#interest.put(responder, 'requests', before);
+  }
+
+  respondingEnded(responder: InterestOwner): void {
+    this.#interest.remove(responder, 'requests');
+  }
+
+  whenKnown(done: () => void): () => void {
+    const revision = this.#interest.flush();
+    let end: Unlisten | undefined;
+    const endWait = whenLinked(this.#deps, () => {
+      end = this.#table.whenHeld(revision, done);
+    });
+    return () => {
+      endWait();
+      end?.();
+    };
+  }
+
+  checkGroup(name: string, strategy: CurrentGroupStrategy): void {
+    assertGroupStrategy(this.#peers.peers(), name, strategy);
+  }
+
+  explain(topic: string): readonly ExplainedNode[] {
+    return explainWants(this.#peers.routes.find(topic).wants);
+  }
+
+  links(): readonly BusLinkInfo[] {
+    return this.peers().map(peerToLinkInfo);
+  }
+
+  hasRoom(route: Route): boolean {
+    const { peers, lanes } = this.#asRoute(route);
+    return (
+      peers.every((peer) => peer.shared.hasRoom) &&
+      lanes.every(({ peer, key }) => peer.ownLanes.get(key)?.hasRoom !== false)
+    );
+  }
+
+  whenRoom(run: () => void): void {
+    if (this.#isStopped) run();
+    else this.#roomWaiters.add(run);
+  }
+
+  /** Only this class makes routes, so the cast back to its own type is safe. */
+  #asRoute(route: Route): PeerRoute {
+    return isPeerRoute(route) ? route : this.#peers.routes.find('/');
+  }
+
+  #offerShared(peer: Peer, event: OutEvent | undefined, message: Outgoing, tally: SendTally): void {
+    const won = message.winners?.byNode.get(peer.id.name);
+    tally.count(copyOf(peer, won), this.#offer(peer, peer.shared, event, won));
+  }
+
+  #offer(peer: Peer, lane: OutLane | undefined, event: OutEvent | undefined, won?: readonly string[]): boolean {
+    // Without an earlier link to the peer there is no connection to resume.
+    if (!peer.wasLinked || lane === undefined || event === undefined) return false;
+    const own = formFor(peer, event);
+    return lane.accept(won === undefined ? own : { ...own, won });
+  }
+
+  #accept(incoming: IncomingStream): StreamSink {
+    const { stream } = incoming;
+    if (stream.link.peer.role === 'stock' || !this.#isRunning) {
+      stream.fail(streamErrorCodes.rejected, emptyBytes);
+      return ignoringSink;
+    }
+    if (incoming.interaction === 'stream') {
+      const origin = { node: this.#deps.self.name, exposeStacks: this.#deps.exposeStacks };
+      return answerStream({ ...this.#deps, origin, answer: this.#answer }, incoming);
+    }
+    const peer = stream.link.peer.role === 'peer' ? this.#peers.get(stream.link.peer) : undefined;
+    return this.#acceptor.accept(peer, incoming);
+  }
+
+  readonly #answer = (request: BusRequest, source: string, sink: AnswerSink): AnswerSource => {
+    const { topic } = request;
+    if (this.#core.isAllowed({ action: 'request', topic, node: source })) {
+      return this.#core.requests.answerFor(request, source, sink);
+    }
+    this.#meter.forbidden.add();
+    sink.onEnd(new ClusterError('unauthorized', `${source} may not request ${topic}`));
+    return noAnswers;
+  };
+
+  /**
+   * A value that cannot be sent is no error of `publish`: subscriptions of this node get the event all the same, so the publisher
+   * does not depend on who else is listening.
+   */
+  #onUnsendable(topic: string, thrown: unknown): void {
+    this.#meter.unsendable.add();
+    const error = ClusterError.from(thrown, 'invalid-value');
+    this.#core.reportFault({ kind: 'unsendable', subscription: undefined, topic, error });
+  }
+
+  /** Nodes that create a group at the same time cannot refuse each other's strategy, so this is noticed only now. */
+  #checkStrategies(peer: Peer, groups: readonly GroupInterest[]): void {
+    for (const { name, strategy } of groups) {
+      const here = this.#core.findGroupStrategy(name);
+      if (here === undefined || here === strategy) continue;
+      const fields = { group: name, node: peer.id.name, strategy, here };
+      this.#faults.warn('nodes use different strategies for one group: use the same on all nodes', name, fields);
+    }
+  }
+
+  #onUnknown(lane: OutLane, range: { readonly from: number; readonly to: number }): void {
+    const { node, epoch } = lane;
+    const { from, to } = range;
+    const count = to - from + 1;
+    this.#meter.deliveryUnknown.add(count);
+    this.#deps.logger.info('events were sent and not acknowledged: some may be lost', { node, epoch, from, to });
+    this.#core.reportUndelivered({ kind: 'unknown', node, epoch, count, from, to });
+  }
+
+  #onUnsent(lane: OutLane, count: number): void {
+    this.#meter.unsent.add(count);
+    const { node, epoch } = lane;
+    this.#deps.logger.info('events were never sent, because their node is gone', { node, epoch, count });
+    this.#core.reportUndelivered({ kind: 'unsent', node, epoch, count });
+  }
+
+  #onRefused(lane: OutLane): void {
+    this.#meter.groupless.add();
+    const { node, epoch } = lane;
+    this.#deps.logger.debug('an event arrived at a node without a member of its group', { node, epoch });
+    this.#core.reportUndelivered({ kind: 'refused', node, epoch, count: 1 });
+  }
+
+  #onMalformed(peer: Peer | undefined): void {
+    this.#meter.malformed.add();
+    const node = peer?.id.name ?? 'unknown';
+    const text = 'a node sent events that this one cannot read: check that both run compatible versions';
+    this.#faults.warn(text, node, { node });
+    peer?.link?.close('protocol');
+  }
+
+  #notifyRoom(): void {
+    if (this.#roomWaiters.size === 0) return;
+    const waiters = [...this.#roomWaiters];
+    this.#roomWaiters.clear();
+    for (const run of waiters) run();
+  }
+}
+
+/** What an event on a plain route may have besides topic and value. */
+export type PlainExtras = Pick<Outgoing, 'headers' | 'confirm'>;
+
+function toOutgoing(topic: string, value: unknown, { headers, confirm }: PlainExtras): Outgoing {
+  return {
+    route: undefined,
+    topic,
+    broadcast: false,
+    value,
+    headers,
+    key: undefined,
+    ttlMs: undefined,
+    winners: undefined,
+    confirm,
+  };
+}
+
+const winnersOnly: Pick<PeerRoute, 'peers' | 'lanes'> = { peers: [], lanes: [] };
+
+const nothingSent: SendResult = { nodes: 0, dropped: 0, accepted: [], refused: [] };
+
+function isPeerRoute(route: Route): route is PeerRoute {
+  return 'peers' in route;
+}

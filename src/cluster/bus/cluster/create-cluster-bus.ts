@@ -1,0 +1,145 @@
+import { assert } from '../../../core/assert.js';
+import { after, type Clock } from '../../../core/clock.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { silentLogger } from '../../../core/logger.js';
+import type { LaneCodec } from '../../../io/codec/api.js';
+import type { Startable } from '../../../core/life-cycle.js';
+import type { Links } from '../../link/api.js';
+import type { Membership } from '../../membership/api.js';
+import type { Metrics } from '../../../io/metrics/api.js';
+import { noMetrics } from '../../../io/metrics/no-metrics.js';
+import type { Tables } from '../../table/api.js';
+import { BusCore } from '../bus-core.js';
+import { ClusterOutlet } from './cluster-outlet.js';
+import { resolveClusterBusOptions, type ClusterBusOptions } from './cluster-options.js';
+import type { EventBus, EventBusDeps, EventBusOptions } from '../event-bus.js';
+import { Barrier } from '../barrier.js';
+import { Forwarding } from './forwarding.js';
+import { LinkGauges } from './link-gauges.js';
+
+/** Dependencies of a clustered bus. */
+export interface ClusterBusDeps extends EventBusDeps {
+  readonly links: Links;
+  readonly tables: Tables;
+  readonly membership: Membership;
+  readonly codec: LaneCodec;
+  /** Whether requesters get `error.stack` of handlers. @defaultValue false */
+  readonly exposeStacks?: boolean;
+  readonly metrics?: Metrics;
+}
+
+/**
+ * A bus that reaches other nodes. To stop it in order, call `leaveGroups`, `withdraw`, `finish`, `sayFinal`, `stop`. Each step MAY be
+ * left out; `stop` alone loses events like a crash.
+ */
+export interface ClusterBus
+  extends EventBus, Startable, Pick<BusCore, 'onPublished' | 'followers' | 'setTracing' | 'eachSubscription'> {
+  /** Lets peers choose other members of this node's groups. Resolves when no event waits for a member here, or after `timeoutMs`. */
+  leaveGroups(timeoutMs: number): Promise<void>;
+  /**
+   * Withdraws the interest of this node. Resolves when every peer knows, or after `timeoutMs`. Events of this node are
+   * still delivered here.
+   */
+  withdraw(timeoutMs: number): Promise<void>;
+  /** Resolves when no handler runs, no event waits, and everything sent is acknowledged, or after `drainMs`. */
+  finish(drainMs: number): Promise<void>;
+  /**
+   * Sends waiting events and the final number of each lane, so that peers know that nothing is missing. Resolves when
+   * the peers have answered, or after `timeoutMs`. Nothing can be published to other nodes afterwards.
+   */
+  sayFinal(timeoutMs: number): Promise<void>;
+}
+
+/** Makes the bus of a cluster node. Local subscriptions work before `start`. */
+export function createClusterBus(deps: ClusterBusDeps, options: EventBusOptions & ClusterBusOptions = {}): ClusterBus {
+  let outlet: ClusterOutlet | undefined;
+  const core = new BusCore(deps, options, (owner) => {
+    const { metrics = noMetrics, logger = silentLogger, exposeStacks = false } = deps;
+    const outletDeps = { ...deps, metrics, logger, exposeStacks };
+    outlet = new ClusterOutlet(owner, outletDeps, resolveClusterBusOptions(options));
+    return outlet;
+  });
+  assert(outlet !== undefined, 'the bus makes its outlet at once');
+  const isHooked = (options.hooks?.onPublish ?? options.hooks?.allow) !== undefined;
+  const forwarding = new Forwarding({ clock: deps.clock, self: deps.self.name, core, outlet, isHooked });
+  return Object.assign(toClusterBus(core, outlet, deps), { forwarding });
+}
+
+function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps): ClusterBus {
+  const { clock, metrics = noMetrics } = deps;
+  const gauges = new LinkGauges(metrics, clock, () => core.links());
+  // A copy of `core` would lose the methods of its prototype.
+  return Object.assign(core, {
+    partName: 'bus',
+    start(): Promise<void> {
+      outlet.start();
+      gauges.start();
+      return Promise.resolve();
+    },
+    async withdraw(timeoutMs: number): Promise<void> {
+      outlet.withdraw();
+      await within(clock, timeoutMs, (done) => outlet.whenKnown(done));
+    },
+    async leaveGroups(timeoutMs: number): Promise<void> {
+      const members = core.subscribers().filter(({ options }) => options.group !== undefined);
+      if (members.length === 0 || outlet.peers().length === 0) return;
+      const deadline = after(clock.now(), timeoutMs);
+      outlet.leaveGroups();
+      await within(clock, timeoutMs, (done) => outlet.whenKnown(done));
+      // Events leave a peer at the end of its turn, so they can follow its answer.
+      do await pause(clock, settleCheckMs);
+      while (members.some(({ queued }) => queued > 0) && clock.now() < deadline);
+    },
+    async finish(drainMs: number): Promise<void> {
+      const deadline = after(clock.now(), drainMs);
+      await within(clock, drainMs, (done) => {
+        whenIdle(core, done);
+        return () => undefined;
+      });
+      while (!outlet.isSettled && clock.now() < deadline) await pause(clock, settleCheckMs);
+    },
+    async sayFinal(timeoutMs: number): Promise<void> {
+      const deadline = after(clock.now(), timeoutMs);
+      outlet.sayFinal();
+      while (!outlet.isSettled && clock.now() < deadline) await pause(clock, settleCheckMs);
+    },
+    stop(reason?: string): Promise<void> {
+      gauges.stop();
+      core.end(reason);
+      return Promise.resolve();
+    },
+  });
+}
+
+/** How often to check whether peers have acknowledged everything; they do so within 100 ms. */
+const settleCheckMs = 10;
+
+function whenIdle(core: BusCore, done: () => void): void {
+  const barrier = new Barrier();
+  for (const part of [...core.subscribers(), ...core.requests.responders()]) {
+    barrier.hold();
+    part.whenIdle(() => barrier.settle(true));
+  }
+  barrier.whenOpen(done);
+  barrier.settle(true);
+}
+
+function within(clock: Clock, timeoutMs: number, start: (done: () => void) => Unlisten): Promise<void> {
+  return new Promise((resolve) => {
+    let give: Unlisten | undefined;
+    const cancelTimer = clock.setTimer(after(clock.now(), timeoutMs), () => {
+      give?.();
+      resolve();
+    });
+    give = start(() => {
+      cancelTimer();
+      resolve();
+    });
+  });
+}
+
+function pause(clock: Clock, ms: number): Promise<void> {
+  return new Promise((resolve) => {
+    clock.setTimer(after(clock.now(), ms), resolve);
+  });
+}

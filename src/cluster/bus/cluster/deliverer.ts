@@ -1,0 +1,132 @@
+import { after, type Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { parsePattern } from '../../../core/topic.js';
+import { handledCode } from '../machine/bus-frame.js';
+import type { BusCore } from '../bus-core.js';
+import type { BusMetrics } from '../bus-metrics.js';
+import { noHeaders, SharedEvent } from '../event.js';
+import { Barrier } from '../barrier.js';
+import type { ArrivedEvent } from '../lanes/in-lane.js';
+import type { Peer } from './peer.js';
+import type { Recipients, DeliveryPlan } from '../delivery-plan.js';
+import type { Subscriber } from '../subscriber.js';
+
+/**
+ * Delivers events from other nodes to subscriptions of this node. Decodes an event once, and only if somebody gets it.
+ */
+export class Deliverer {
+  readonly #core: BusCore;
+  readonly #clock: Clock;
+  readonly #meter: BusMetrics;
+
+  constructor(core: BusCore, clock: Clock, meter: BusMetrics) {
+    this.#core = core;
+    this.#clock = clock;
+    this.#meter = meter;
+  }
+
+  /**
+   * Delivers one event. `lossless` is the subscription whose lane it came on. Returns the `handledCode`, or a barrier
+   * that opens when the handlers are done.
+   */
+  deliver(peer: Peer, lossless: Subscriber | undefined, arrived: ArrivedEvent): Barrier | number {
+    this.#meter.received.add();
+    if (this.#core.isGuarded && this.#isForbidden(peer, arrived.topic)) return handledCode.failed;
+    const recipients = lossless === undefined ? this.#findRecipients(arrived) : undefined;
+    const chosen = lossless === undefined ? this.#chooseMembers(recipients, arrived) : wantsIt(lossless, arrived);
+    const isUnwanted = (recipients === undefined || recipients.receipt.local === 0) && chosen.length === 0;
+    if (isUnwanted) return this.#countUnwanted(arrived);
+    const event = this.#decode(peer, arrived, lossless !== undefined);
+    if (event === undefined) return handledCode.failed;
+    const done = arrived.head.confirm === 2 ? new Barrier() : undefined;
+    this.#core.delivery.deliver(recipients ?? noRecipients, chosen, event, done);
+    if (lossless !== undefined || chosen.length >= arrived.won.length) {
+      done?.settle(true);
+      return done ?? handledCode.done;
+    }
+    return this.#answerPartial(done);
+  }
+
+  #countUnwanted({ won }: ArrivedEvent): number {
+    this.#meter.unwanted.add();
+    // The chosen member has left, so the sender must choose another one.
+    return won.length > 0 ? handledCode.refused : handledCode.done;
+  }
+
+  /**
+   * One group has no member here, but other subscriptions got the event: it was not handled completely, and it must not
+   * be sent again.
+   */
+  #answerPartial(done: Barrier | undefined): Barrier | number {
+    this.#meter.unwanted.add();
+    done?.settle(false);
+    return done ?? handledCode.partial;
+  }
+
+  #isForbidden(peer: Peer, topic: string): boolean {
+    const isForbidden = !this.#core.isAllowed({ action: 'publish', topic, node: peer.id.name });
+    if (isForbidden) this.#meter.forbidden.add();
+    return isForbidden;
+  }
+
+  #findRecipients(arrived: ArrivedEvent): Recipients {
+    return this.#findPlan(arrived)?.foreign ?? noRecipients;
+  }
+
+  #findPlan({ topic, head }: ArrivedEvent): DeliveryPlan | undefined {
+    const { delivery } = this.#core;
+    if (!head.broadcast) return delivery.find(topic).match;
+    try {
+      return delivery.findOverlap(parsePattern(topic));
+    } catch {
+      // A pattern with the syntax of a later build matches nothing here.
+      return undefined;
+    }
+  }
+
+  #chooseMembers(recipients: Recipients | undefined, { won, head, topic }: ArrivedEvent): readonly Subscriber[] {
+    if (recipients === undefined || won.length === 0) return nobody;
+    const chosen: Subscriber[] = [];
+    for (const group of recipients.groups) {
+      if (!won.includes(group.name)) continue;
+      const member = this.#core.delivery.chooseMember(group, head.key ?? topic);
+      if (member !== undefined) chosen.push(member);
+    }
+    return chosen;
+  }
+
+  #decode(peer: Peer, arrived: ArrivedEvent, isPromised: boolean): SharedEvent | undefined {
+    const { topic, head, bytes, valueStart, valueEnd } = arrived;
+    try {
+      const value = peer.vocabulary.decoder.decode(bytes, valueStart, valueEnd);
+      if (head.ttlMs === undefined && head.headers === undefined && !isPromised) {
+        return new SharedEvent(topic, value, peer.plainMetadata);
+      }
+      const expiresAt = head.ttlMs === undefined ? undefined : after(this.#clock.now(), head.ttlMs);
+      const headers = head.headers ?? noHeaders;
+      return new SharedEvent(topic, value, { headers, source: peer.id.name, expiresAt, isPromised });
+    } catch (error) {
+      this.#meter.undecodable.add();
+      const fault = ClusterError.from(error, 'invalid-value');
+      this.#core.reportFault({ kind: 'unreadable', subscription: undefined, topic, error: fault });
+      return undefined;
+    }
+  }
+}
+
+const nobody: readonly Subscriber[] = [];
+
+const noRecipients: Recipients = {
+  plain: [],
+  only: undefined,
+  groups: [],
+  tiered: false,
+  receipt: { local: 0, nodes: 0, groups: 0, dropped: 0 },
+};
+
+/** Peers route by hashes and by patterns that may be outdated, so the subscription itself checks the topic. */
+function wantsIt(subscriber: Subscriber, { topic, head }: ArrivedEvent): readonly Subscriber[] {
+  // A stopped member must refuse, so that the sender chooses another one.
+  if (subscriber.stopped) return nobody;
+  return head.broadcast || subscriber.filter.wants(topic) ? [subscriber] : nobody;
+}

@@ -1,0 +1,85 @@
+import type { Clock } from '../../../core/clock.js';
+import { assert } from '../../../core/assert.js';
+import type { BusForwarding, BusSubscription, Forwarded, PublishOptions, WantedPatterns } from '../api.js';
+import type { BusCore } from '../bus-core.js';
+import { noHeaders, SharedEvent } from '../event.js';
+import { isElecting } from '../publisher.js';
+import { Subscriber } from '../subscriber.js';
+import { SubscriptionHandle } from '../subscription.js';
+import type { ClusterOutlet, PlainExtras } from './cluster-outlet.js';
+import type { Peer } from './peer.js';
+import type { PeerRoute } from './routes.js';
+import { SharedConfirmation } from './shared-confirmation.js';
+
+/** Dependencies of `Forwarding`. */
+export interface ForwardingDeps {
+  readonly clock: Clock;
+  readonly self: string;
+  readonly core: BusCore;
+  readonly outlet: ClusterOutlet;
+  /** Whether a hook must see each event. */
+  readonly isHooked: boolean;
+}
+
+/** The bus as a broker uses it: very many patterns, and a confirmation for most events. */
+export class Forwarding implements BusForwarding {
+  readonly #deps: ForwardingDeps;
+  /** By the nodes that must confirm, so that a node that hangs delays only its own events. */
+  readonly #confirmations = new Map<Peer | string, SharedConfirmation>();
+
+  constructor(deps: ForwardingDeps) {
+    this.#deps = deps;
+  }
+
+  narrow(subscription: BusSubscription): WantedPatterns {
+    const subscriber = SubscriptionHandle.partOf(subscription);
+    assert(subscriber instanceof Subscriber, 'a subscription of this bus');
+    return this.#deps.outlet.narrow(subscriber);
+  }
+
+  publish(spelling: string, value: Uint8Array, options: PublishOptions, isConfirmed: boolean): Forwarded | undefined {
+    const { core, outlet, self } = this.#deps;
+    if (!this.#isSimple(options)) return undefined;
+    const { topic, match } = core.delivery.find(spelling);
+    const route = outlet.find(topic);
+    if (route.lanes.length > 0 || isElecting(match.own.groups, route, options)) return undefined;
+    const headers = options.headers ?? noHeaders;
+    const copies = route.peers.length;
+    const confirm = isConfirmed && copies > 0 ? this.#findConfirmation(route) : undefined;
+    // To other nodes first: events that local handlers publish in response must not overtake this one.
+    const nodes = copies === 0 ? 0 : outlet.sendPlain(route, topic, value, toExtras(headers, confirm));
+    confirm?.count(copies, nodes);
+    const local =
+      match.own.receipt.local === 0
+        ? 0
+        : core.delivery.deliver(
+            match.own,
+            nobody,
+            new SharedEvent(topic, value, { headers, source: self, expiresAt: undefined }),
+          );
+    core.onPublished?.(topic);
+    return { reached: local + nodes, missing: confirm?.missing };
+  }
+
+  #isSimple({ key, ttlMs }: PublishOptions): boolean {
+    const { core, outlet, isHooked } = this.#deps;
+    return !isHooked && outlet.isRunning && core.tracing === undefined && key === undefined && ttlMs === undefined;
+  }
+
+  #findConfirmation({ peers }: PeerRoute): SharedConfirmation {
+    const key = (peers.length === 1 ? peers[0] : undefined) ?? peers.map(({ id }) => id.name).join(' ');
+    const open = this.#confirmations.get(key);
+    if (open?.hasRoom === true) return open;
+    const { clock } = this.#deps;
+    if (this.#confirmations.size === 0) clock.afterTurn(() => this.#confirmations.clear());
+    const confirmation = new SharedConfirmation(clock);
+    this.#confirmations.set(key, confirmation);
+    return confirmation;
+  }
+}
+
+function toExtras(headers: PlainExtras['headers'], confirm: PlainExtras['confirm']): PlainExtras | undefined {
+  return headers === noHeaders && confirm === undefined ? undefined : { headers, confirm };
+}
+
+const nobody: readonly Subscriber[] = [];

@@ -1,0 +1,320 @@
+import type { Clock } from '../../../core/clock.js';
+import { hashText } from '../../../core/hash.js';
+import {
+  bucketOf,
+  findInterestKey,
+  interestKeyToText,
+  writeHashes,
+  writeLaneInterest,
+  writePatternInterest,
+  type GroupInterest,
+  type InterestKey,
+} from '../machine/interest-row.js';
+import type { CurrentGroupStrategy, WantedPatterns } from '../api.js';
+import { PatternSummary } from '../machine/pattern-summary.js';
+import type { SharedTable } from '../../table/api.js';
+import { hasOwnLane, laneBatchMax, type ResolvedSubscribeOptions } from '../subscribe-options.js';
+import { captureIndexOf, type SubscriptionFilter } from '../subscription-filter.js';
+
+/** The part of a subscription or responder that peers must know. */
+export interface InterestOwner {
+  readonly options: ResolvedSubscribeOptions;
+  readonly order: number;
+  readonly filter: SubscriptionFilter;
+}
+
+/**
+ * Writes this node's rows of the interest table, at the end of each turn. It needs few rows: one for each pattern,
+ * however many subscriptions use it; one set of hashes for the values of `only`; and above `exactRowsMax` topics
+ * without wildcards, 1024 buckets of hashes.
+ */
+export class InterestWriter {
+  readonly #table: SharedTable;
+  readonly #clock: Clock;
+  readonly #exactRowsMax: number;
+  /** The value of most rows; all of them share it. */
+  readonly #onePlain = writePatternInterest({ plain: 1, groups: [] });
+  /**
+   * Claims with sets of values, as they were when read, because their owner may change a set. Other claims can be
+   * derived from the filter.
+   */
+  readonly #held = new Map<InterestOwner, readonly Claim[]>();
+  /** For each row of a pattern: number of subscriptions outside groups. */
+  readonly #plain = new Map<string, number>();
+  /** For each row of a pattern: its groups. */
+  readonly #groups = new Map<string, Map<string, GroupClaims>>();
+  /**
+   * For each row of hashes: how many subscriptions need each hash. Hashes are stored as signed numbers, which need no
+   * extra memory.
+   */
+  readonly #sets = new Map<string, Map<number, number>>();
+  /** For each topic without wildcards: number of subscriptions, while these topics have their own rows. */
+  readonly #exact = new Map<string, number>();
+  readonly #lanes = new Map<string, InterestOwner>();
+  readonly #summaries = new Map<InterestOwner, PatternSummary>();
+  readonly #written = new Set<string>();
+  readonly #dirty = new Set<string>();
+  #isHashed = false;
+  #isWithdrawn = false;
+  #hasLeftGroups = false;
+  #isFlushing = false;
+
+  constructor(table: SharedTable, clock: Clock, exactRowsMax: number) {
+    this.#table = table;
+    this.#clock = clock;
+    this.#exactRowsMax = exactRowsMax;
+  }
+
+  /** Adds a subscription or responder, or replaces its filter `before`. */
+  put(part: InterestOwner, kind: InterestKind, before?: SubscriptionFilter): void {
+    const old = this.#held.get(part) ?? (before === undefined ? noClaims : claimsOf(part, kind, before));
+    const summary = this.#summaries.get(part);
+    const claims = summary?.isComplete === true ? noClaims : claimsOf(part, kind, part.filter);
+    if (part.filter.only === undefined && summary === undefined) this.#held.delete(part);
+    else this.#held.set(part, claims);
+    // Rows are written at the end of the turn, so peers see only the difference.
+    for (const claim of old) this.#change(claim, part, -1);
+    for (const claim of claims) this.#change(claim, part, 1);
+    this.#flushLater();
+  }
+
+  /** Tells peers a summary of the wanted patterns. They get the subscription's own patterns only while the summary is not complete. */
+  narrow(part: InterestOwner): WantedPatterns {
+    const summary = new PatternSummary((row, hash, by) => {
+      if (hash === undefined) this.#changePattern(interestKeyToText(row), part, by);
+      else this.#changeHash(row, hash, by);
+      this.#flushLater();
+    });
+    this.#summaries.set(part, summary);
+    this.put(part, 'events', part.filter);
+    const change = <T>(run: () => T): T => {
+      const { isComplete } = summary;
+      const result = run();
+      if (summary.isComplete !== isComplete) this.put(part, 'events');
+      return result;
+    };
+    return {
+      add: (pattern) => this.#summaries.has(part) && change(() => summary.add(pattern)),
+      delete: (pattern) => change(() => summary.delete(pattern)),
+    };
+  }
+
+  /** Removes a subscription or responder. */
+  remove(part: InterestOwner, kind: InterestKind): void {
+    const claims = this.#held.get(part) ?? claimsOf(part, kind, part.filter);
+    this.#held.delete(part);
+    this.#summaries.get(part)?.clear();
+    this.#summaries.delete(part);
+    for (const claim of claims) this.#change(claim, part, -1);
+    this.#flushLater();
+  }
+
+  /** Peers no longer choose this node for the events of any group. */
+  leaveGroups(): void {
+    this.#hasLeftGroups = true;
+    for (const key of this.#groups.keys()) this.#dirty.add(key);
+    this.#flushLater();
+  }
+
+  /** Removes all rows for good, because this node is about to stop. */
+  withdraw(): void {
+    this.#isWithdrawn = true;
+    for (const key of this.#written) this.#table.remove(key);
+    this.#written.clear();
+  }
+
+  /** Writes all changes now; returns the revision that contains them. */
+  flush(): number {
+    if (!this.#isWithdrawn) {
+      for (const key of this.#dirty) this.#write(key);
+    }
+    this.#dirty.clear();
+    return this.#table.revision;
+  }
+
+  #change(claim: Claim, part: InterestOwner, by: 1 | -1): void {
+    switch (claim.kind) {
+      case 'lane':
+        this.#changeLane(claim.lane, part, by);
+        return;
+      case 'exact':
+        this.#changeExact(claim.topic, by);
+        return;
+      case 'values':
+        for (const hash of claim.hashes) {
+          const { index, pattern } = claim;
+          this.#changeHash({ kind: 'indexed', bucket: bucketOf(hash), index, pattern }, hash, by);
+        }
+        return;
+      case 'pattern':
+        this.#changePattern(interestKeyToText(claim.row), part, by);
+    }
+  }
+
+  #changeLane(lane: string, part: InterestOwner, by: 1 | -1): void {
+    if (by > 0) this.#lanes.set(lane, part);
+    else this.#lanes.delete(lane);
+    this.#dirty.add(interestKeyToText({ kind: part.options.group === undefined ? 'lane' : 'member', lane }));
+  }
+
+  #changeExact(topic: string, by: 1 | -1): void {
+    if (this.#isHashed) {
+      this.#hashExact(topic, by);
+      return;
+    }
+    const count = (this.#exact.get(topic) ?? 0) + by;
+    if (count > 0) this.#exact.set(topic, count);
+    else this.#exact.delete(topic);
+    this.#dirty.add(interestKeyToText({ kind: 'events', pattern: topic }));
+    if (this.#exact.size > this.#exactRowsMax) this.#beginHashing();
+  }
+
+  #beginHashing(): void {
+    this.#isHashed = true;
+    for (const [topic, count] of this.#exact) {
+      this.#hashExact(topic, count);
+      this.#dirty.add(interestKeyToText({ kind: 'events', pattern: topic }));
+    }
+    this.#exact.clear();
+  }
+
+  #hashExact(topic: string, by: number): void {
+    const hash = hashText(topic);
+    this.#changeHash({ kind: 'hashed', bucket: bucketOf(hash) }, hash, by);
+  }
+
+  #changeHash(row: InterestKey, hash: number, by: number): void {
+    const key = interestKeyToText(row);
+    const set = this.#sets.get(key) ?? new Map<number, number>();
+    const before = set.get(hash | 0) ?? 0;
+    const count = before + by;
+    if (count > 0) set.set(hash | 0, count);
+    else set.delete(hash | 0);
+    if (before > 0 && count > 0) return;
+    if (set.size > 0) this.#sets.set(key, set);
+    else this.#sets.delete(key);
+    this.#dirty.add(key);
+  }
+
+  #changePattern(key: string, part: InterestOwner, by: 1 | -1): void {
+    const { group } = part.options;
+    if (group === undefined) {
+      const count = (this.#plain.get(key) ?? 0) + by;
+      if (count > 0) this.#plain.set(key, count);
+      else this.#plain.delete(key);
+    } else {
+      const groups = this.#groups.get(key) ?? new Map<string, GroupClaims>();
+      changeGroup(groups, group, part.order, by);
+      if (groups.size > 0) this.#groups.set(key, groups);
+      else this.#groups.delete(key);
+    }
+    this.#dirty.add(key);
+  }
+
+  #flushLater(): void {
+    if (this.#isFlushing) return;
+    this.#isFlushing = true;
+    this.#clock.afterTurn(() => {
+      this.#isFlushing = false;
+      this.flush();
+    });
+  }
+
+  #write(key: string): void {
+    const value = this.#valueOf(key);
+    if (value === undefined) {
+      if (this.#written.delete(key)) this.#table.remove(key);
+      return;
+    }
+    this.#written.add(key);
+    this.#table.set(key, value);
+  }
+
+  #valueOf(key: string): Uint8Array | undefined {
+    const set = this.#sets.get(key);
+    if (set !== undefined) return writeHashes(Array.from(set.keys(), (hash) => hash >>> 0));
+    const row = findInterestKey(key);
+    if (row?.kind === 'lane' || row?.kind === 'member') return this.#laneValueOf(row.lane);
+    const groups = this.#findGroups(key, row);
+    const isExact = row?.kind === 'events' && !this.#isHashed && this.#exact.has(row.pattern);
+    const isPlain = isExact || this.#plain.has(key);
+    if (groups !== undefined) {
+      return writePatternInterest({ plain: isPlain ? 1 : 0, groups: Array.from(groups, toGroupInterest) });
+    }
+    return isPlain ? this.#onePlain : undefined;
+  }
+
+  #findGroups(key: string, row: InterestKey | undefined): ReadonlyMap<string, GroupClaims> | undefined {
+    return this.#hasLeftGroups && row?.kind === 'events' ? undefined : this.#groups.get(key);
+  }
+
+  #laneValueOf(lane: string): Uint8Array | undefined {
+    const part = this.#lanes.get(lane);
+    if (part === undefined) return undefined;
+    const patterns = part.filter.patterns.map(({ text }) => text);
+    const { group } = part.options;
+    const interest = { patterns, batchMax: laneBatchMax(part.options) };
+    return writeLaneInterest(group === undefined ? interest : { ...interest, group: group.name });
+  }
+}
+
+/** Interest in events, or in requests to answer. */
+export type InterestKind = 'events' | 'requests';
+
+function claimsOf({ options, order }: InterestOwner, kind: InterestKind, filter: SubscriptionFilter): readonly Claim[] {
+  const claims: Claim[] = [];
+  if (kind === 'events' && hasOwnLane(options)) {
+    claims.push({ kind: 'lane', lane: String(order) });
+    if (options.group === undefined) return claims;
+  }
+  for (const pattern of filter.patterns) {
+    const isPlain = kind === 'events' && options.group === undefined;
+    if (isPlain && filter.only !== undefined) {
+      const index = captureIndexOf(pattern, filter.only.capture);
+      const hashes = Array.from(filter.only.values, (value) => hashText(value));
+      claims.push({ kind: 'values', pattern: pattern.text, index, hashes });
+    } else if (isPlain && pattern.exact) {
+      claims.push({ kind: 'exact', topic: pattern.text });
+    } else {
+      claims.push({ kind: 'pattern', row: { kind, pattern: pattern.text } });
+    }
+  }
+  return claims;
+}
+
+const noClaims: readonly Claim[] = [];
+
+type Claim =
+  | { readonly kind: 'lane'; readonly lane: string }
+  | { readonly kind: 'exact'; readonly topic: string }
+  | {
+      readonly kind: 'values';
+      readonly pattern: string;
+      readonly index: number;
+      readonly hashes: readonly number[];
+    }
+  | { readonly kind: 'pattern'; readonly row: InterestKey };
+
+interface GroupClaims {
+  readonly strategy: CurrentGroupStrategy;
+  readonly orders: Set<number>;
+}
+
+function changeGroup(
+  groups: Map<string, GroupClaims>,
+  group: { readonly name: string; readonly strategy: CurrentGroupStrategy },
+  order: number,
+  by: 1 | -1,
+): void {
+  const claims = groups.get(group.name) ?? { strategy: group.strategy, orders: new Set() };
+  if (by > 0) claims.orders.add(order);
+  else claims.orders.delete(order);
+  if (claims.orders.size > 0) groups.set(group.name, claims);
+  else groups.delete(group.name);
+}
+
+function toGroupInterest([name, claims]: readonly [string, GroupClaims]): GroupInterest {
+  let order = Number.MAX_SAFE_INTEGER;
+  for (const other of claims.orders) order = Math.min(order, other);
+  return { name, strategy: claims.strategy, order, members: claims.orders.size };
+}

@@ -1,0 +1,131 @@
+import { ignoringSink } from '../../link/ignoring-sink.js';
+import { emptyBytes } from '../../../core/bytes.js';
+import type { Logger } from '../../../core/logger.js';
+import type { Clock } from '../../../core/clock.js';
+import type { Gap } from '../api.js';
+import { streamErrorCodes, type IncomingStream, type StreamSink } from '../../link/api.js';
+import type { BusCore } from '../bus-core.js';
+import type { BusMetrics } from '../bus-metrics.js';
+import type { Deliverer } from './deliverer.js';
+import { InLane } from '../lanes/in-lane.js';
+import { LaneFeed } from './lane-feed.js';
+import { readHello } from '../lanes/lane-hello.js';
+import type { Peer } from './peer.js';
+import { usesSharedLane } from '../subscribe-options.js';
+import type { Subscriber } from '../subscriber.js';
+
+/** Dependencies of `LaneAcceptor`. */
+export interface LaneAcceptorDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly core: BusCore;
+  readonly meter: BusMetrics;
+  readonly deliverer: Deliverer;
+  onMalformed(peer: Peer): void;
+}
+
+/**
+ * Accepts the lanes that peers open. Passes their events on, and reports missing events to the subscriptions concerned.
+ */
+export class LaneAcceptor {
+  readonly #deps: LaneAcceptorDeps;
+  readonly #lossless = new Map<string, Subscriber>();
+  readonly #feeds = new Map<Subscriber, LaneFeed>();
+
+  constructor(deps: LaneAcceptorDeps) {
+    this.#deps = deps;
+  }
+
+  /** Peers may now open lanes for this lossless subscription. */
+  addLossless(subscriber: Subscriber): void {
+    this.#lossless.set(String(subscriber.order), subscriber);
+  }
+
+  removeLossless(subscriber: Subscriber): void {
+    this.#lossless.delete(String(subscriber.order));
+    this.#feeds.delete(subscriber);
+  }
+
+  accept(peer: Peer | undefined, incoming: IncomingStream): StreamSink {
+    const { stream } = incoming;
+    const hello = incoming.interaction === 'channel' ? readHello(incoming.payload.metadata()) : undefined;
+    const lossless = hello === undefined ? undefined : this.#lossless.get(hello.key);
+    if (hello === undefined || peer === undefined || (hello.key !== '' && lossless === undefined)) {
+      stream.fail(streamErrorCodes.rejected, emptyBytes);
+      return ignoringSink;
+    }
+    const { key } = hello;
+    peer.inLanes.get(key)?.close();
+    const { window, reports, known, old } = peer.openWindow(hello);
+    // The sender gave up its old window. Events on their way are lost; nobody knows how many.
+    if (old !== undefined && !old.finished) this.#reportGap(peer, key, { from: old.last + 1, to: undefined });
+    const { clock, meter, deliverer } = this.#deps;
+    const host = {
+      clock,
+      onEvent: (_: InLane, event: Parameters<Deliverer['deliver']>[2]) => deliverer.deliver(peer, lossless, event),
+      onGap: (_: InLane, range: LostRange) => this.#reportGap(peer, key, range),
+      onMalformed: () => this.#deps.onMalformed(peer),
+      onSkipped: () => meter.malformed.add(),
+      onUnknownRecord: () => meter.unknownRecords.add(),
+    };
+    const lane = new InLane(host, { key, window, reports, stream, vocabulary: peer.vocabulary });
+    peer.inLanes.set(key, lane);
+    if (lossless === undefined) {
+      lane.begin(known, sharedCredit);
+      return lane.sink(refill(lane));
+    }
+    lane.begin(known, 0);
+    const feed = this.#feedOf(lossless);
+    feed.add(lane);
+    return lane.sink(() => feed.taken(lane));
+  }
+
+  /** The peer is gone, or has a newer epoch. Events on their way are lost, unless the peer sent its final number. */
+  ended(peer: Peer): void {
+    for (const [key, window] of peer.windows) {
+      if (!window.finished) this.#reportGap(peer, key, { from: window.last + 1, to: undefined });
+    }
+  }
+
+  #feedOf(lossless: Subscriber): LaneFeed {
+    const held = this.#feeds.get(lossless) ?? new LaneFeed(lossless);
+    this.#feeds.set(lossless, held);
+    return held;
+  }
+
+  #reportGap(peer: Peer, key: string, range: LostRange): void {
+    const { core, meter, logger } = this.#deps;
+    const gap: Gap = { node: peer.id.name, epoch: peer.id.epoch, from: range.from, to: range.to };
+    meter.gaps.add();
+    logger.info('events from a peer were lost on the way here', { ...gap });
+    if (key !== '') {
+      this.#lossless.get(key)?.reportGap(gap);
+      return;
+    }
+    for (const subscriber of core.subscribers()) {
+      if (subscriber.options.broker && usesSharedLane(subscriber.options)) subscriber.reportGap(gap);
+    }
+  }
+}
+
+interface LostRange {
+  readonly from: number;
+  readonly to: number | undefined;
+}
+
+/**
+ * Frames that a peer may send on the shared lane before it gets new credit. It must cover all frames of one turn: with
+ * values of 4 KiB a frame holds only three, and with less credit both sides would wait for each other. The link limits
+ * the bytes.
+ */
+const sharedCredit = 256;
+
+function refill(lane: InLane): () => void {
+  let taken = 0;
+  return () => {
+    taken += 1;
+    if (taken < sharedCredit / 2) return;
+    lane.request(taken);
+    taken = 0;
+  };
+}

@@ -1,0 +1,49 @@
+import { after, type Clock } from '../../../core/clock.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { Links } from '../../link/api.js';
+import type { Membership } from '../../membership/api.js';
+
+/** Dependencies of `whenLinked`. */
+export interface LinkWaitDeps {
+  readonly clock: Clock;
+  readonly links: Links;
+  readonly membership: Membership;
+}
+
+/**
+ * Calls `done` once, when every living member has a link. Interest travels over links, and a node that has just started
+ * knows its members before it has links to them. It waits no longer than one second: a member without a link may be
+ * unreachable. The returned function stops waiting.
+ */
+export function whenLinked({ clock, links, membership }: LinkWaitDeps, done: () => void): Unlisten {
+  if (allLinked(links, membership)) {
+    done();
+    return () => undefined;
+  }
+  const ends: Unlisten[] = [];
+  const end = (): void => {
+    for (const one of ends.splice(0)) one();
+  };
+  const finish = (): void => {
+    if (ends.length === 0) return;
+    end();
+    done();
+  };
+  const check = (): void => {
+    if (allLinked(links, membership)) finish();
+  };
+  ends.push(clock.setTimer(after(clock.now(), linkWaitMs), finish), links.listen(check), membership.listen(check));
+  return end;
+}
+
+function allLinked(links: Links, membership: Membership): boolean {
+  const self = membership.self.name;
+  return membership.members().every(({ name, status, epoch }) => {
+    if (name === self || status !== 'alive') return true;
+    const link = links.findLink(name);
+    return link !== undefined && link.peer.epoch >= epoch;
+  });
+}
+
+/** Links are normally up a few hundred milliseconds after a member is known. */
+const linkWaitMs = 1000;

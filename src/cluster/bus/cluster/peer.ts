@@ -1,0 +1,96 @@
+import { isSameNode, type NodeId } from '../../../core/ids.js';
+import { ReceiveWindow } from '../machine/receive-window.js';
+import type { LaneInterest, PatternInterest } from '../machine/interest-row.js';
+import type { Link } from '../../link/api.js';
+import { noHeaders, type EventMetadata } from '../event.js';
+import { HandledReports } from '../lanes/handled-reports.js';
+import type { InLane, PeerVocabulary } from '../lanes/in-lane.js';
+import type { LaneHello } from '../lanes/lane-hello.js';
+import type { OutLane } from '../lanes/out-lane.js';
+
+/** One epoch of another node, as the bus knows it: its lanes in both directions and its interest. */
+export class Peer {
+  readonly id: NodeId;
+  readonly vocabulary: PeerVocabulary;
+  /** For all events except those for lossless subscriptions. */
+  readonly shared: OutLane;
+  /** For lossless subscriptions of the peer, by their key. */
+  readonly ownLanes: Map<string, OutLane> = new Map();
+  /** Lanes whose subscription has ended, while the peer may still answer what was sent on them. */
+  retired: readonly OutLane[] = [];
+  readonly inLanes: Map<string, InLane> = new Map();
+  readonly windows: Map<string, ReceiveWindow> = new Map();
+  /** Results of confirmed events, by lane. */
+  readonly reports: Map<string, HandledReports> = new Map();
+  /** What it subscribed to, by row key. */
+  readonly interest: Map<string, PeerInterest> = new Map();
+  /** Shared by all its events without options. */
+  readonly plainMetadata: EventMetadata;
+  link: Link | undefined;
+  wasLinked = false;
+  isSuspect = false;
+  /** True when its build lacks capabilities of the codec. This never changes within an epoch. */
+  isBasic = false;
+
+  constructor(id: NodeId, vocabulary: PeerVocabulary, shared: OutLane) {
+    this.id = id;
+    this.vocabulary = vocabulary;
+    this.shared = shared;
+    this.plainMetadata = { headers: noHeaders, source: id.name, expiresAt: undefined };
+  }
+
+  /** Groups choose a peer only while its link is up and the membership does not suspect it. */
+  get isUsable(): boolean {
+    return this.link !== undefined && !this.isSuspect;
+  }
+
+  /** All lanes to the peer. */
+  outLanes(): readonly OutLane[] {
+    return [this.shared, ...this.ownLanes.values(), ...this.retired];
+  }
+
+  /** Finds or makes the window of a lane. If another window was open, it has ended and is returned as `old`. */
+  openWindow({ key, windowId, hasSent }: LaneHello): OpenedWindow {
+    const held = this.windows.get(key);
+    const isSame = held?.windowId === windowId;
+    const window = isSame ? held : new ReceiveWindow(windowId, hasSent);
+    const known = isSame && !window.isForgotten;
+    const reports = (known ? this.reports.get(key) : undefined) ?? new HandledReports();
+    this.windows.set(key, window);
+    this.reports.set(key, reports);
+    return { window, reports, known, old: isSame ? undefined : held };
+  }
+
+  /** A subscription of this node has ended: its lane brings nothing more. */
+  closeWindow(key: string): void {
+    this.windows.delete(key);
+    this.reports.delete(key);
+  }
+
+  isLifeOf(id: NodeId): boolean {
+    return isSameNode(this.id, id);
+  }
+}
+
+/** The receiving end of a lane. */
+export interface OpenedWindow {
+  readonly window: ReceiveWindow;
+  readonly reports: HandledReports;
+  /** True when it continues an earlier connection. */
+  readonly known: boolean;
+  /** The window that it replaces. */
+  readonly old: ReceiveWindow | undefined;
+}
+
+/** One row of a peer's interest, ready for routing. */
+export type PeerInterest =
+  | { readonly kind: 'pattern'; readonly peer: Peer; readonly text: string; readonly interest: PatternInterest }
+  | { readonly kind: 'lane'; readonly peer: Peer; readonly key: string; readonly interest: LaneInterest }
+  | {
+      readonly kind: 'values';
+      readonly peer: Peer;
+      readonly text: string;
+      /** The segment whose hash is looked up; -1: the whole topic. */
+      readonly index: number;
+      readonly buckets: Map<number, Uint32Array>;
+    };

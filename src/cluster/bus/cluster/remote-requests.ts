@@ -1,0 +1,266 @@
+import { ignoringSink } from '../../link/ignoring-sink.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
+import type { Clock } from '../../../core/clock.js';
+import { after } from '../../../core/clock.js';
+import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../../core/error-body.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.js';
+import {
+  eventBytesMax,
+  groupsWonMax,
+  headersBytesMax,
+  headersMax,
+  topicLengthMax,
+  wireVersionMin,
+} from '../../../core/limits.js';
+import { findTopicFault } from '../../../core/topic.js';
+import type { Codec } from '../../../io/codec/api.js';
+import { streamErrorCodes, type IncomingStream, type Link, type StreamFault, type StreamSink } from '../../link/api.js';
+import { noHeaders } from '../event.js';
+import { answerCredit, noAnswers, type AnswerSink, type AnswerSource, type BusRequest } from '../answers.js';
+
+/**
+ * Sends a request to another node as one RSocket request-stream. The metadata contains topic and options, the data
+ * contains the value; each item is an answer.
+ */
+export function askLink(link: Link, codec: Codec, request: BusRequest, sink: AnswerSink): AnswerSource {
+  const metadata = writeRequest(request, link.peer.wireVersion);
+  let data: Uint8Array;
+  try {
+    data = codec.encode(request.value);
+    assertFits(link, 'the request', metadata.length + data.length);
+  } catch (error) {
+    // Responders of this node may answer all the same.
+    sink.onEnd(ClusterError.from(error, 'invalid-value'));
+    return noAnswers;
+  }
+  const stream = link.open(
+    {
+      kind: 'bus',
+      interaction: 'stream',
+      metadata,
+      data,
+      credit: answerCredit,
+    },
+    {
+      onNext: (payload) => {
+        try {
+          sink.onAnswer(codec.decode(payload.data()), noHeaders);
+        } catch (error) {
+          sink.onEnd(ClusterError.from(error, 'protocol'));
+          cancel();
+        }
+      },
+      onComplete: () => sink.onEnd(undefined),
+      onFail: (fault) => sink.onEnd(toError(fault, link.peer.name)),
+      onCredit: () => undefined,
+      onCancel: () => undefined,
+    },
+  );
+  if (typeof stream === 'string') {
+    const why = stream === 'down' ? 'its link is down' : 'its link has no free stream';
+    sink.onEnd(new ClusterError('not-executed', `${link.peer.name} was not asked: ${why}`));
+    return noAnswers;
+  }
+  const cancel = (): void => stream.cancel();
+  return { request: (count) => stream.request(count), cancel };
+}
+
+/** What answering needs. */
+export interface AnswerHost {
+  readonly clock: Clock;
+  readonly codec: Codec;
+  /** The node name and options for error messages. */
+  readonly origin: ErrorOrigin;
+  /** Lets the responders of this node answer. */
+  answer(request: BusRequest, source: string, sink: AnswerSink): AnswerSource;
+}
+
+/** Answers a request from a peer. */
+export function answerStream(host: AnswerHost, incoming: IncomingStream): StreamSink {
+  const { stream, payload } = incoming;
+  const source = stream.link.peer.name;
+  let request: BusRequest | undefined;
+  try {
+    request = readRequest(payload.metadata(), () => host.codec.decode(payload.data()));
+  } catch {
+    // A value that cannot be decoded is answered like any other malformed request.
+    request = undefined;
+  }
+  if (request === undefined) {
+    const malformed = new ClusterError('protocol', 'the request is malformed');
+    stream.fail(streamErrorCodes.invalid, writeErrorBody(malformed, host.origin));
+    return ignoringSink;
+  }
+  return new AnsweringStream(host, incoming, { request, source });
+}
+
+/** Sends answers as credit allows. A few answers of each responder may wait for credit. */
+class AnsweringStream implements StreamSink {
+  readonly #host: AnswerHost;
+  readonly #stream: IncomingStream['stream'];
+  readonly #source: AnswerSource;
+  readonly #waiting: Uint8Array[] = [];
+  readonly #cancelTimer: () => void;
+  #isOver = false;
+  #ended: { readonly error: ClusterError | undefined } | undefined;
+
+  constructor(host: AnswerHost, incoming: IncomingStream, asked: { request: BusRequest; source: string }) {
+    this.#host = host;
+    this.#stream = incoming.stream;
+    const { clock } = host;
+    this.#cancelTimer = clock.setTimer(after(clock.now(), asked.request.timeoutMs), () => this.#timeOut());
+    // Last, because the request may end during this call if nobody answers.
+    this.#source = this.#ask(asked.request, asked.source);
+  }
+
+  onNext(): void {
+    // A request-stream has only one request.
+  }
+
+  onComplete(): void {
+    // The requester has nothing more to send.
+  }
+
+  onFail(): void {
+    this.#stop();
+  }
+
+  onCredit(): void {
+    this.#pump();
+  }
+
+  onCancel(): void {
+    this.#stop();
+  }
+
+  #ask(request: BusRequest, source: string): AnswerSource {
+    const end = (error: ClusterError | undefined): void => {
+      this.#ended ??= { error };
+      this.#pump();
+    };
+    try {
+      return this.#host.answer(request, source, { onAnswer: (value) => this.#answer(value), onEnd: end });
+    } catch (error) {
+      end(ClusterError.from(error, 'internal'));
+      return noAnswers;
+    }
+  }
+
+  #answer(value: unknown): void {
+    if (this.#isOver) return;
+    try {
+      const data = this.#host.codec.encode(value);
+      assertFits(this.#stream.link, 'the answer', data.length);
+      this.#waiting.push(data);
+    } catch (error) {
+      this.#fail(ClusterError.from(error, 'invalid-value'));
+    }
+    this.#pump();
+  }
+
+  /** An answer cannot be sent: the requester learns why, and that the responder ran. */
+  #fail({ code, message, details }: ClusterError): void {
+    this.#ended ??= { error: new ClusterError(code, withoutCode(message), { details, ran: true }) };
+    this.#source.cancel();
+  }
+
+  #pump(): void {
+    if (this.#isOver) return;
+    while (this.#stream.credit > 0) {
+      const bytes = this.#waiting.shift();
+      if (bytes === undefined) break;
+      this.#stream.next(emptyBytes, bytes);
+      this.#source.request(1);
+    }
+    if (this.#ended === undefined || this.#waiting.length > 0) return;
+    this.#isOver = true;
+    this.#cancelTimer();
+    const { error } = this.#ended;
+    if (error === undefined) this.#stream.complete();
+    else this.#stream.fail(errorCodeOf(error), writeErrorBody(error, this.#host.origin));
+  }
+
+  #timeOut(): void {
+    if (this.#isOver) return;
+    const late = new ClusterError('deadline-exceeded', 'the deadline passed');
+    this.#stream.fail(streamErrorCodes.canceled, writeErrorBody(late, this.#host.origin));
+    this.#stop();
+  }
+
+  #stop(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#cancelTimer();
+    this.#source.cancel();
+  }
+}
+
+/** A longer payload would end the link, because no peer accepts it. */
+function assertFits(link: Link, what: string, bytes: number): void {
+  const bytesMax = Math.min(eventBytesMax, link.payloadMaxBytes);
+  if (bytes <= bytesMax) return;
+  throw new ClusterError('too-large', `${what} takes ${bytes} bytes; at most ${bytesMax} are allowed`);
+}
+
+const flagPlain = 1;
+
+function writeRequest(request: BusRequest, wireVersion: number): Uint8Array {
+  const writer = new ByteWriter(128);
+  writer.u8(wireVersion);
+  writer.u8(request.plain ? flagPlain : 0);
+  writer.text(request.topic);
+  writer.varint(Math.max(0, Math.ceil(request.timeoutMs)));
+  writer.varint(request.groups.length);
+  for (const group of request.groups) writer.text(group);
+  writer.text(request.key);
+  const headers = Object.entries(request.headers);
+  writer.varint(headers.length);
+  for (const [name, text] of headers) {
+    writer.text(name);
+    writer.text(text);
+  }
+  return writer.take();
+}
+
+function readRequest(metadata: Uint8Array, readValue: () => unknown): BusRequest | undefined {
+  const reader = new ByteReader(metadata);
+  const version = reader.u8();
+  const flags = reader.u8();
+  const topic = reader.text(topicLengthMax * 3);
+  const timeoutMs = Math.min(reader.varint(), timeoutMaxMs);
+  const groupCount = reader.varint();
+  const groups: string[] = [];
+  for (let index = 0; index < Math.min(groupCount, groupsWonMax) && reader.ok; index += 1) {
+    groups.push(reader.text(512));
+  }
+  const key = reader.text(headersBytesMax);
+  const headerCount = reader.varint();
+  const headers: [string, string][] = [];
+  for (let index = 0; index < Math.min(headerCount, headersMax) && reader.ok; index += 1) {
+    headers.push([reader.text(headersBytesMax), reader.text(headersBytesMax)]);
+  }
+  if (!reader.ok || version < wireVersionMin || findTopicFault(topic) !== undefined) return undefined;
+  const plain = (flags & flagPlain) !== 0;
+  return { topic, value: readValue(), headers: Object.fromEntries(headers), timeoutMs, groups, plain, key };
+}
+
+/** Longest time that a responder works for one request. */
+const timeoutMaxMs = 24 * 60 * 60 * 1000;
+
+/** Codes of requests that no handler has seen. */
+const refusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['overloaded', 'no-responders', 'unauthorized']);
+
+function errorCodeOf(error: ClusterError): number {
+  if (error.ran === true) return streamErrorCodes.applicationError;
+  return refusals.has(error.code) ? streamErrorCodes.rejected : streamErrorCodes.applicationError;
+}
+
+function toError(fault: StreamFault, node: string): ClusterError {
+  if (fault.kind === 'link') {
+    return fault.written
+      ? new ClusterError('link-lost', `the link to ${node} ended (${fault.reason}) before it answered`, { node })
+      : new ClusterError('not-executed', `the link to ${node} ended (${fault.reason}) before it was asked`, { node });
+  }
+  const ran = fault.code !== streamErrorCodes.rejected && fault.code !== streamErrorCodes.invalid;
+  return readErrorBody({ data: fault.data, node, ran, code: ran ? 'remote' : 'not-executed' });
+}

@@ -1,0 +1,330 @@
+import { hashText } from '../../../core/hash.js';
+import { ClusterError } from '../../../core/errors.js';
+import { parsePattern, topicToSegments, type TopicPattern } from '../../../core/topic.js';
+import {
+  bucketOf,
+  findInterestKey,
+  readHashes,
+  readLaneInterest,
+  readPatternInterest,
+  type GroupInterest,
+  type InterestKey,
+  type PatternInterest,
+} from '../machine/interest-row.js';
+import { isFreeStrategy } from '../machine/group.js';
+import { TopicTrie } from '../machine/topic-trie.js';
+import type { CurrentGroupStrategy } from '../api.js';
+import type { Followers } from '../followers.js';
+import type { NumberedTopic } from '../lanes/event-encoder.js';
+import type { RemoteResponder, Route, RouteGroup, RouteLane, RouteMember } from '../outlet.js';
+import type { Peer, PeerInterest } from './peer.js';
+import { emptyReceipt } from '../delivery-plan.js';
+
+/** A route with the peers and lanes to send to. */
+export interface PeerRoute extends Route, NumberedTopic {
+  /** Nodes with subscriptions outside groups. */
+  readonly peers: readonly Peer[];
+  /** Lossless subscriptions. */
+  readonly lanes: readonly { readonly peer: Peer; readonly key: string }[];
+  readonly groups: readonly PeerRouteGroup[];
+  /** The matching interest, for `explain`. */
+  readonly wants: readonly PeerInterest[];
+}
+
+/** A group with its peers. */
+export interface PeerRouteGroup extends RouteGroup {
+  readonly nodes: readonly PeerMember[];
+}
+
+/** Finds the nodes that subscribed to a topic: an index of all peers' interest rows. */
+export class Routes {
+  followers: Followers | undefined;
+  readonly #events = new TopicTrie<PeerInterest, PeerRoute>(buildRoute);
+  readonly #requests = new TopicTrie<PeerInterest, readonly PeerInterest[]>((wants) => wants);
+  /** The value of the last pattern row, and its decoded form. */
+  #readValue: Uint8Array | undefined;
+  #readInterest: PatternInterest | undefined;
+  #malformedRows = 0;
+
+  /** Number of rows that could not be read. */
+  get malformedRows(): number {
+    return this.#malformedRows;
+  }
+
+  find(topic: string): PeerRoute {
+    return this.#events.size === 0 ? emptyRoute : this.#events.find(topic).match;
+  }
+
+  findOverlap(patterns: readonly TopicPattern[]): PeerRoute {
+    return this.#events.size === 0 ? emptyRoute : this.#events.findOverlap(patterns);
+  }
+
+  findResponders(topic: string): readonly RemoteResponder[] {
+    if (this.#requests.size === 0) return [];
+    const responders = new Map<Peer, { plain: number; groups: RouteGroup[] }>();
+    for (const want of this.#requests.find(topic).match) {
+      if (want.kind !== 'pattern' || !want.peer.isUsable) continue;
+      const held = responders.get(want.peer) ?? { plain: 0, groups: [] };
+      responders.set(want.peer, held);
+      held.plain += want.interest.plain;
+      for (const group of want.interest.groups) addResponderGroup(held.groups, want.peer, group);
+    }
+    return Array.from(responders, ([peer, { plain, groups }]) => ({ node: peer.id.name, plain, groups }));
+  }
+
+  /** Adds or replaces a row of a peer. */
+  set(peer: Peer, keyText: string, value: Uint8Array): void {
+    this.remove(peer, keyText);
+    const key = findInterestKey(keyText);
+    // A row of a later build cannot be routed here.
+    if (key === undefined) return;
+    if (key.kind === 'hashed' || key.kind === 'indexed') {
+      this.#setBucket(peer, key, readHashes(value));
+      return;
+    }
+    const want = this.#toWant(peer, key, value);
+    if (want === undefined) {
+      this.#malformedRows += 1;
+      return;
+    }
+    peer.interest.set(keyText, want);
+    const patterns = patternsOf(want);
+    for (const pattern of patterns) this.#trieOf(key).add(pattern, want);
+    if (key.kind !== 'requests') this.followers?.set(want, patterns);
+  }
+
+  remove(peer: Peer, keyText: string): void {
+    const key = findInterestKey(keyText);
+    if (key?.kind === 'hashed' || key?.kind === 'indexed') {
+      this.#setBucket(peer, key, undefined);
+      return;
+    }
+    const want = peer.interest.get(keyText);
+    if (want === undefined || key === undefined) return;
+    peer.interest.delete(keyText);
+    this.followers?.delete(want);
+    for (const pattern of patternsOf(want)) this.#trieOf(key).remove(pattern, want);
+  }
+
+  /** Removes all rows of a peer. */
+  clear(peer: Peer): void {
+    for (const [key, want] of peer.interest) {
+      const trie = findInterestKey(key)?.kind === 'requests' ? this.#requests : this.#events;
+      for (const pattern of patternsOf(want)) trie.remove(pattern, want);
+      this.followers?.delete(want);
+    }
+    peer.interest.clear();
+  }
+
+  #trieOf(key: InterestKey): TopicTrie<PeerInterest, unknown> {
+    return key.kind === 'requests' ? this.#requests : this.#events;
+  }
+
+  #toWant(peer: Peer, key: Exclude<InterestKey, BucketKey>, value: Uint8Array): PeerInterest | undefined {
+    if (key.kind === 'lane' || key.kind === 'member') {
+      const interest = readLaneInterest(value);
+      const isMember = interest?.group !== undefined;
+      return interest === undefined || isMember !== (key.kind === 'member')
+        ? undefined
+        : { kind: 'lane', peer, key: key.lane, interest };
+    }
+    // Equal rows share their value, so it is decoded only once.
+    if (value !== this.#readValue) this.#readInterest = readPatternInterest(value);
+    this.#readValue = value;
+    const interest = this.#readInterest;
+    return interest === undefined ? undefined : { kind: 'pattern', peer, text: key.pattern, interest };
+  }
+
+  /** All buckets of a pattern share one entry, so that routing checks only one bucket. */
+  #setBucket(peer: Peer, key: BucketKey, hashes: readonly number[] | undefined): void {
+    const { text, index } = key.kind === 'hashed' ? wholeTopic : { text: key.pattern, index: key.index };
+    const wantKey = `x ${index} ${text}`;
+    let want = peer.interest.get(wantKey);
+    if (want === undefined) {
+      if (hashes === undefined) return;
+      want = { kind: 'values', peer, text, index, buckets: new Map() };
+      peer.interest.set(wantKey, want);
+      for (const pattern of patternsOf(want)) this.#events.add(pattern, want);
+    }
+    if (want.kind !== 'values') return;
+    if (hashes === undefined) want.buckets.delete(key.bucket);
+    else want.buckets.set(key.bucket, Uint32Array.from(hashes));
+    if (want.buckets.size === 0) {
+      peer.interest.delete(wantKey);
+      for (const pattern of patternsOf(want)) this.#events.remove(pattern, want);
+    }
+    this.#events.touch();
+  }
+}
+
+type BucketKey = Extract<InterestKey, { readonly kind: 'hashed' | 'indexed' }>;
+
+const wholeTopic = { text: '/**', index: -1 };
+
+/** One node's members of a group. Reads the current state of the peer. */
+export class PeerMember implements RouteMember {
+  readonly peer: Peer;
+  readonly node: string;
+  readonly epoch: number;
+  readonly order: number;
+  readonly members: number;
+  readonly lanes: readonly RouteLane[];
+  readonly #isAnyEnough: boolean;
+
+  constructor(peer: Peer, { order, members, strategy }: GroupInterest, lanes: readonly RouteLane[] = noLanes) {
+    this.peer = peer;
+    this.node = peer.id.name;
+    this.epoch = peer.id.epoch;
+    this.order = order;
+    this.members = members;
+    this.lanes = lanes;
+    this.#isAnyEnough = isFreeStrategy(strategy);
+  }
+
+  get inFlight(): number {
+    if (this.lanes.length === 0) return this.peer.shared.inFlight;
+    return this.lanes.reduce((sum, lane) => sum + lane.inFlight, 0);
+  }
+
+  get hasRoom(): boolean {
+    if (this.lanes.length === 0) return this.peer.shared.hasRoom;
+    return this.#isAnyEnough ? this.lanes.some(laneHasRoom) : this.lanes.every(laneHasRoom);
+  }
+
+  get usable(): boolean {
+    return this.peer.isUsable;
+  }
+}
+
+/** The lane of a lossless member. Reads the current state of the lane. */
+class MemberLane implements RouteLane {
+  readonly key: string;
+  readonly order: number;
+  readonly #peer: Peer;
+
+  constructor(peer: Peer, key: string) {
+    this.#peer = peer;
+    this.key = key;
+    this.order = Number(key);
+  }
+
+  get inFlight(): number {
+    return this.#peer.ownLanes.get(this.key)?.inFlight ?? 0;
+  }
+
+  get hasRoom(): boolean {
+    return this.#peer.ownLanes.get(this.key)?.hasRoom === true;
+  }
+}
+
+const noLanes: readonly RouteLane[] = [];
+
+function laneHasRoom(lane: RouteLane): boolean {
+  return lane.hasRoom;
+}
+
+/** Throws `group-conflict` when a peer uses another strategy for the group. */
+export function assertGroupStrategy(peers: Iterable<Peer>, name: string, strategy: CurrentGroupStrategy): void {
+  for (const peer of peers) {
+    for (const want of peer.interest.values()) {
+      if (want.kind !== 'pattern') continue;
+      const other = want.interest.groups.find((group) => group.name === name);
+      if (other === undefined || other.strategy === strategy) continue;
+      const text = `group ${name} has strategy ${other.strategy} at ${peer.id.name}, not ${strategy}`;
+      throw new ClusterError('group-conflict', text);
+    }
+  }
+}
+
+const emptyRoute: PeerRoute = {
+  empty: true,
+  isPlain: false,
+  receipt: emptyReceipt,
+  groups: [],
+  peers: [],
+  lanes: [],
+  wants: [],
+  number: 0,
+};
+
+function buildRoute(wants: readonly PeerInterest[], topic: string | undefined): PeerRoute {
+  const matching = topic === undefined ? wants : wants.filter((want) => isWanted(want, topic));
+  if (matching.length === 0) return emptyRoute;
+  const peers = new Set<Peer>();
+  const lanes: { peer: Peer; key: string }[] = [];
+  const groups = new Map<string, { strategy: CurrentGroupStrategy; members: Map<Peer, GroupInterest> }>();
+  const memberLanes: { peer: Peer; group: string; lane: RouteLane }[] = [];
+  for (const want of matching) {
+    if (want.kind === 'lane') {
+      const { peer, key, interest } = want;
+      if (interest.group === undefined) lanes.push({ peer, key });
+      else memberLanes.push({ peer, group: interest.group, lane: new MemberLane(peer, key) });
+    } else if (want.kind !== 'pattern') peers.add(want.peer);
+    else {
+      if (want.interest.plain > 0) peers.add(want.peer);
+      for (const group of want.interest.groups) addMember(groups, want.peer, group);
+    }
+  }
+  if (peers.size + lanes.length + groups.size === 0) return emptyRoute;
+  return {
+    empty: false,
+    isPlain: lanes.length === 0,
+    receipt: Object.freeze({ local: 0, nodes: peers.size, groups: 0, dropped: 0 }),
+    number: 0,
+    peers: [...peers],
+    lanes,
+    groups: Array.from(groups, ([name, { strategy, members }]) => ({
+      name,
+      strategy,
+      nodes: Array.from(members, ([peer, interest]) => {
+        const own = memberLanes.filter((other) => other.peer === peer && other.group === name);
+        return new PeerMember(
+          peer,
+          interest,
+          own.map(({ lane }) => lane),
+        );
+      }),
+    })),
+    wants: matching,
+  };
+}
+
+/** Checks the hashes; their pattern alone matches too much. */
+function isWanted(want: PeerInterest, topic: string): boolean {
+  if (want.kind !== 'values') return true;
+  const hash = hashText(want.index < 0 ? topic : (topicToSegments(topic)[want.index] ?? ''));
+  return want.buckets.get(bucketOf(hash))?.includes(hash) === true;
+}
+
+function addMember(
+  groups: Map<string, { strategy: CurrentGroupStrategy; members: Map<Peer, GroupInterest> }>,
+  peer: Peer,
+  group: GroupInterest,
+): void {
+  const held = groups.get(group.name) ?? { strategy: group.strategy, members: new Map<Peer, GroupInterest>() };
+  groups.set(group.name, held);
+  const other = held.members.get(peer);
+  // A node may have several patterns for one group: use the larger count and the older member.
+  const order = Math.min(group.order, other?.order ?? group.order);
+  const members = Math.max(group.members, other?.members ?? 0);
+  held.members.set(peer, { ...group, order, members });
+}
+
+function addResponderGroup(groups: RouteGroup[], peer: Peer, group: GroupInterest): void {
+  if (groups.some(({ name }) => name === group.name)) return;
+  const { name, strategy } = group;
+  groups.push({ name, strategy, nodes: [new PeerMember(peer, group)] });
+}
+
+/** The parsed patterns of a row; a malformed pattern matches nothing. */
+function patternsOf(want: PeerInterest): readonly TopicPattern[] {
+  const texts = want.kind === 'lane' ? want.interest.patterns : [want.text];
+  return texts.flatMap((text) => {
+    try {
+      return parsePattern(text);
+    } catch {
+      // Malformed, or the syntax of a later build: it cannot be routed.
+      return [];
+    }
+  });
+}

@@ -1,0 +1,70 @@
+import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import type { ConfirmListener, ConfirmOutcome, EventCopy } from '../outlet.js';
+
+/** One confirmation for many events. It takes events until the end of the turn. */
+export class SharedConfirmation implements ConfirmListener {
+  readonly level = 'delivered';
+  /** The number of copies that were refused, lost, or not confirmed in time. */
+  readonly missing: Promise<number>;
+  readonly #cancelDeadline: CancelTimer;
+  readonly #releases: (() => void)[] = [];
+  #resolve: ((missing: number) => void) | undefined;
+  #copies = 0;
+  #settled = 0;
+  #confirmed = 0;
+  #isClosed = false;
+
+  constructor(clock: Clock) {
+    this.missing = new Promise((resolve) => {
+      this.#resolve = resolve;
+    });
+    this.#cancelDeadline = clock.setTimer(after(clock.now(), deadlineMs), () => this.#end());
+    clock.afterTurn(() => {
+      this.#isClosed = true;
+      this.#endIfSettled();
+    });
+  }
+
+  get hasRoom(): boolean {
+    return !this.#isClosed && this.#copies < copiesMax;
+  }
+
+  /** An event has `copies`, of which the lanes took `accepted`. */
+  count(copies: number, accepted: number): void {
+    this.#copies += copies;
+    this.#settled += copies - accepted;
+  }
+
+  settle(_copy: EventCopy, outcome: ConfirmOutcome): void {
+    this.#settled += 1;
+    if (outcome === 'confirmed') this.#confirmed += 1;
+    this.#endIfSettled();
+  }
+
+  resent(): void {
+    // The receiver drops what it has already.
+  }
+
+  whenOver(run: () => void): void {
+    if (this.#resolve === undefined) run();
+    else this.#releases.push(run);
+  }
+
+  #endIfSettled(): void {
+    if (this.#isClosed && this.#settled === this.#copies) this.#end();
+  }
+
+  #end(): void {
+    this.#cancelDeadline();
+    this.#resolve?.(this.#copies - this.#confirmed);
+    this.#resolve = undefined;
+    if (this.#settled < this.#copies) for (const release of this.#releases) release();
+    this.#releases.length = 0;
+  }
+}
+
+/** The same as the default of `publishConfirmed`. */
+const deadlineMs = 5000;
+
+/** In a long turn, the first events do not wait for the last. */
+const copiesMax = 256;

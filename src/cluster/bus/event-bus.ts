@@ -1,0 +1,155 @@
+import type { Clock } from '../../core/clock.js';
+import type { Metrics } from '../../io/metrics/api.js';
+import type { NodeId } from '../../core/ids.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import type { Random } from '../../core/random.js';
+import type { Observable } from 'rxjs';
+import type {
+  BusApi,
+  BusEvent,
+  BusFault,
+  BusSubscription,
+  PublishOptions,
+  Receipt,
+  RequestManyOptions,
+  RequestOptions,
+  RespondContext,
+  SubscribeOptions,
+  SubscriptionStats,
+} from './api.js';
+import type { Explanation } from './explain.js';
+import type { BusHooks } from './hooks.js';
+import type { BusLinkInfo } from './link-info.js';
+import type { BusObservable } from './observe.js';
+import type { EventSource, PublishFromOptions, PublishFromReport } from './publish-from.js';
+
+/**
+ * The event bus of one node, with RxJS. `BusApi` describes the shared methods; this interface adds more for programs.
+ */
+export interface EventBus extends BusApi {
+  /** The events of some patterns as a cold Observable; see `BusObservable`. */
+  observe(patterns: string | readonly string[], options?: SubscribeOptions): BusObservable;
+  /**
+   * Like `BusApi.request`. An AbortSignal cancels the request: responders are told, and the promise rejects with
+   * `cancelled`.
+   */
+  request(topic: string, value: unknown, options?: BusRequestOptions): Promise<BusEvent>;
+  /** Like `BusApi.requestMany`, with an AbortSignal. */
+  requestMany(topic: string, value: unknown, options?: BusRequestManyOptions): AsyncIterable<BusEvent>;
+  /** Like `BusApi.respond`; the handler also gets an AbortSignal. */
+  respond(
+    patterns: string | readonly string[],
+    handler: BusRespondHandler,
+    options?: SubscribeOptions,
+  ): BusSubscription;
+  /** Publishes several values on one topic, in order. Returns the sum of the receipts. */
+  publishMany(topic: string, values: Iterable<unknown>, options?: PublishOptions): Receipt;
+  /**
+   * Publishes the values of a source. An AsyncIterable, or a source made by `fromCredit`, is read only while every
+   * `block` subscription of the topic has room, here and on other nodes. An Observable cannot wait, so it needs a
+   * policy that may drop. Resolves when the source ends. When publishing fails, the source is closed and the promise
+   * rejects.
+   */
+  publishFrom(topic: string, source: EventSource, options?: PublishFromOptions): Promise<PublishFromReport>;
+  /**
+   * Listens to errors that no caller can catch: a handler that throws, a value that `decode` refused, another listener
+   * that throws. If the listener itself throws, that is logged.
+   */
+  onFault(listener: (fault: BusFault) => void): Unlisten;
+  /**
+   * Listens to events that a receipt counted as on their way to another node and that did not arrive, or may not have.
+   * Together with the receipts and the gaps of subscribers, this accounts for every event between two living nodes.
+   */
+  onUndelivered(listener: (undelivered: Undelivered) => void): Unlisten;
+  /** Shows who would get an event on this topic, and why. Throws `invalid-topic`. */
+  explain(topic: string): Explanation;
+  /**
+   * Watches the events of a pattern, wherever they are published, as a cold Observable. `sample` is the share to show,
+   * from 0 to 1. All matching events travel to this node; a slow observer loses events and slows nobody down.
+   */
+  tap(pattern: string, options?: { readonly sample?: number }): Observable<BusEvent>;
+  /** All subscriptions of this node, with their counters. */
+  subscriptions(): readonly SubscriptionInfo[];
+  /** Counters of the lanes to and from each known node. When a node stalls, its `inFlight` grows. */
+  links(): readonly BusLinkInfo[];
+}
+
+/** Options of `request`. */
+export interface BusRequestOptions extends RequestOptions {
+  /** Cancels the request, here and at the responders. */
+  readonly signal?: AbortSignal;
+}
+
+/** Options of `requestMany`. */
+export interface BusRequestManyOptions extends RequestManyOptions {
+  /** Cancels the request, here and at the responders. */
+  readonly signal?: AbortSignal;
+}
+
+/** What a responder gets besides the event. */
+export interface BusRespondContext extends RespondContext {
+  /** Aborted when the requester is gone or its deadline has passed. */
+  readonly signal: AbortSignal;
+}
+
+/** Answers a request. Return an async iterable to give several answers (for `requestMany`). */
+export type BusRespondHandler = (event: BusEvent, context: BusRespondContext) => unknown;
+
+/** One subscription as `subscriptions()` shows it. */
+export interface SubscriptionInfo extends SubscriptionStats {
+  readonly id: string;
+  readonly patterns: readonly string[];
+}
+
+/** Events that another node did not acknowledge. Reported once, as soon as it is known. */
+export type Undelivered = UnknownDelivery | UnsentEvents | RefusedEvents;
+
+/** Sent and never acknowledged: some may have arrived, others not; nobody can know. */
+export interface UnknownDelivery {
+  readonly kind: 'unknown';
+  readonly node: string;
+  readonly epoch: number;
+  readonly count: number;
+  /** Sequence numbers on the lane to that node, both included. */
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Accepted and never sent: they certainly did not arrive. */
+export interface UnsentEvents {
+  readonly kind: 'unsent';
+  readonly node: string;
+  readonly epoch: number;
+  readonly count: number;
+}
+
+/**
+ * Arrived at a node where the chosen group had no member any more. Other subscriptions there got them. Confirmed events
+ * are not reported here: another member gets them, or the confirm report says `refused`.
+ */
+export interface RefusedEvents {
+  readonly kind: 'refused';
+  readonly node: string;
+  readonly epoch: number;
+  readonly count: number;
+}
+
+/** Dependencies of a bus. */
+export interface EventBusDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly self: NodeId;
+  /** Gets errors of fault listeners. @defaultValue none */
+  readonly logger?: Logger;
+  /** Gets the number of dropped events. @defaultValue none */
+  readonly metrics?: Metrics;
+}
+
+/** Options of a bus. */
+export interface EventBusOptions {
+  /** Functions that see, change or forbid events. */
+  readonly hooks?: BusHooks;
+  /** Refuses values that cannot be sent to other nodes, even when nobody there subscribed. @defaultValue false */
+  readonly checkValues?: boolean;
+}

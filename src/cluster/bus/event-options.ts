@@ -1,0 +1,48 @@
+import { ClusterError } from '../../core/errors.js';
+import { headersBytesMax, headersMax, waitMaxMs } from '../../core/limits.js';
+import { checkNumber, optionError } from '../../core/option-checks.js';
+import { utf8Length } from '../../core/text.js';
+import type { PublishOptions } from './api.js';
+
+/** The options that every published event may have. */
+export const eventNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs', 'exceptGroups'];
+
+/** Checks these options; throws `invalid-options`, or `too-large` beyond a limit of `core/limits.ts`. */
+export function checkEventOptions({ key, headers, ttlMs, exceptGroups }: PublishOptions): void {
+  if (exceptGroups !== undefined && !Array.isArray(exceptGroups)) {
+    throw optionError('exceptGroups', 'give a list of names', exceptGroups);
+  }
+  if (ttlMs !== undefined) checkNumber('ttlMs', ttlMs, 0, waitMaxMs);
+  if (key !== undefined) checkKey(key);
+  if (headers !== undefined) checkHeaders(headers);
+}
+
+function checkKey(key: string): void {
+  if (typeof key !== 'string') throw optionError('key', 'give a text', key);
+  if (!isWithin(key)) throw new ClusterError('too-large', `key: at most ${headersBytesMax} bytes are allowed`);
+}
+
+function isWithin(text: string): boolean {
+  // UTF-8 needs at most three bytes for each UTF-16 unit, so most texts need no counting.
+  return text.length * 3 <= headersBytesMax || utf8Length(text) <= headersBytesMax;
+}
+
+function checkHeaders(headers: Readonly<Record<string, string>> | null): void {
+  if (typeof headers !== 'object' || headers === null || Array.isArray(headers)) {
+    throw optionError('headers', 'give an object of texts', headers);
+  }
+  let count = 0;
+  let bytes = 0;
+  for (const name of Object.keys(headers)) {
+    const text = headers[name];
+    if (typeof text !== 'string') throw optionError(`headers.${name}`, 'give a text', text);
+    count += 1;
+    bytes += utf8Length(name) + utf8Length(text);
+  }
+  if (count > headersMax) {
+    throw new ClusterError('too-large', `headers: at most ${headersMax} are allowed, not ${count}`);
+  }
+  if (bytes > headersBytesMax) {
+    throw new ClusterError('too-large', `headers: at most ${headersBytesMax} bytes are allowed, not ${bytes}`);
+  }
+}

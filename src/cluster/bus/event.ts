@@ -1,0 +1,69 @@
+import type { MonotonicMs } from '../../core/clock.js';
+import { readCaptures, type TopicPattern } from '../../core/topic.js';
+import type { BusEvent } from './api.js';
+
+/** No headers; shared and frozen. */
+export const noHeaders: Readonly<Record<string, string>> = Object.freeze({});
+
+/** An event on its way to the subscriptions of this node. All subscriptions that do not convert it share one object. */
+export class SharedEvent implements BusEvent {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly source: string;
+  readonly captures: Readonly<Record<string, string>> = noHeaders;
+  /** The event is not delivered later than this. */
+  readonly expiresAt: MonotonicMs | undefined;
+  /** A lossless subscription has reserved a place for it. */
+  readonly isPromised: boolean;
+
+  constructor(topic: string, value: unknown, metadata: EventMetadata) {
+    this.topic = topic;
+    this.value = value;
+    this.headers = metadata.headers;
+    this.source = metadata.source;
+    this.expiresAt = metadata.expiresAt;
+    this.isPromised = metadata.isPromised === true;
+  }
+}
+
+/** The parts of an event besides topic and value. All events without options share one object. */
+export interface EventMetadata {
+  readonly headers: Readonly<Record<string, string>>;
+  readonly source: string;
+  readonly expiresAt: MonotonicMs | undefined;
+  readonly isPromised?: boolean;
+}
+
+/**
+ * An event as one subscription sees it: with its own decoded value and its captures, which are computed on first use.
+ */
+export class OwnEvent implements BusEvent {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly source: string;
+  readonly #patterns: readonly TopicPattern[];
+  #captures: Readonly<Record<string, string>> | undefined;
+
+  constructor(event: SharedEvent, value: unknown, patterns: readonly TopicPattern[]) {
+    this.topic = event.topic;
+    this.value = value;
+    this.headers = event.headers;
+    this.source = event.source;
+    this.#patterns = patterns;
+  }
+
+  get captures(): Readonly<Record<string, string>> {
+    return (this.#captures ??= this.#read());
+  }
+
+  #read(): Readonly<Record<string, string>> {
+    for (const pattern of this.#patterns) {
+      const captures = readCaptures(pattern, this.topic);
+      // Uses the first pattern that captured something; several patterns may match.
+      for (const _ in captures) return captures;
+    }
+    return noHeaders;
+  }
+}

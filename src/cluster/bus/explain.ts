@@ -1,0 +1,67 @@
+import type { CurrentGroupStrategy } from './api.js';
+import type { DeliveryPlan } from './delivery-plan.js';
+import type { Subscriber } from './subscriber.js';
+
+/** Who would get an event on a topic if this node published it now, and why. Plain data. */
+export interface Explanation {
+  readonly topic: string;
+  readonly node: string;
+  readonly subscriptions: readonly ExplainedSubscription[];
+  readonly nodes: readonly ExplainedNode[];
+  readonly groups: readonly ExplainedGroup[];
+  /** Who answers requests on the topic. */
+  readonly responders: readonly { readonly node: string; readonly plain: number; readonly groups: readonly string[] }[];
+}
+
+/** A subscription of this node. */
+export interface ExplainedSubscription {
+  readonly id: string;
+  /** Its matching patterns. */
+  readonly patterns: readonly string[];
+  readonly group: string | undefined;
+  readonly priority: number;
+  /** Whether it gets events that this node publishes. */
+  readonly local: boolean;
+  /** Whether it gets events that other nodes publish. */
+  readonly broker: boolean;
+}
+
+/** Another node that subscribed to the topic. */
+export interface ExplainedNode {
+  readonly node: string;
+  readonly epoch: number;
+  /** The matching rows of its interest: patterns, `hashes`, or the lane of a lossless subscription. */
+  readonly because: readonly string[];
+  /** False while its link is down: events wait for it. */
+  readonly linked: boolean;
+  /** True while the membership suspects it: groups do not choose it. */
+  readonly suspect: boolean;
+  /** Events for it that are not acknowledged. */
+  readonly inFlight: number;
+}
+
+/** A group; one member gets the event. */
+export interface ExplainedGroup {
+  readonly name: string;
+  readonly strategy: CurrentGroupStrategy;
+  readonly members: readonly { readonly node: string; readonly members: number; readonly usable: boolean }[];
+  /** The node that would be chosen now with the topic as key; `undefined` where the choice is random. */
+  readonly winner: string | undefined;
+}
+
+/** Describes the subscriptions of this node in a plan. */
+export function explainSubscriptions(plan: DeliveryPlan, topic: string): readonly ExplainedSubscription[] {
+  const subscribers = new Set<Subscriber>();
+  for (const recipients of [plan.own, plan.foreign]) {
+    for (const subscriber of recipients.plain) subscribers.add(subscriber);
+    for (const { members } of recipients.groups) for (const member of members) subscribers.add(member);
+  }
+  return Array.from(subscribers, (subscriber) => ({
+    id: subscriber.id,
+    patterns: subscriber.filter.matching(topic),
+    group: subscriber.options.group?.name,
+    priority: subscriber.options.priority,
+    local: subscriber.options.local,
+    broker: subscriber.options.broker,
+  }));
+}

@@ -1,0 +1,67 @@
+import { matchesSegments, type TopicPattern, topicToSegments } from '../../core/topic.js';
+import type { BusEvent } from './api.js';
+import { traceTopicHeader } from '../../io/metrics/tracing.js';
+
+/**
+ * The subscriptions in the cluster whose pattern begins with `/trace/` or `/logging/`. Nodes make these events only for them: a subscription
+ * to `/**` does not count.
+ */
+export class Followers {
+  /** Called after each change. */
+  onChange: (() => void) | undefined;
+  readonly #patterns = new Map<object, readonly TopicPattern[]>();
+  /** What the followed events' topics begin with; computed on first use after a change. */
+  #beginnings: readonly string[] | undefined;
+
+  set(owner: object, patterns: readonly TopicPattern[]): void {
+    if (!patterns.some(isFollowing)) return this.delete(owner);
+    this.#patterns.set(owner, patterns.filter(isFollowing));
+    return this.#changed();
+  }
+
+  delete(owner: object): void {
+    if (this.#patterns.size > 0 && this.#patterns.delete(owner)) this.#changed();
+  }
+
+  hasPrefix(prefix: string): boolean {
+    return [...this.#patterns.values()].flat().some(({ text }) => text.startsWith(prefix));
+  }
+
+  /** False if certainly nobody follows the traces that begin on this topic. */
+  mayFollow(topic: string): boolean {
+    this.#beginnings ??= [...new Set([...this.#patterns.values()].flat().flatMap(({ text }) => beginningOf(text)))];
+    for (const beginning of this.#beginnings) if (topic.startsWith(beginning)) return true;
+    return !topic.startsWith('/');
+  }
+
+  #changed(): void {
+    this.#beginnings = undefined;
+    this.onChange?.();
+  }
+
+  wants(topic: string): boolean {
+    const segments = topicToSegments(topic);
+    for (const patterns of this.#patterns.values()) {
+      for (const pattern of patterns) if (matchesSegments(pattern.segments, segments)) return true;
+    }
+    return false;
+  }
+}
+
+/** True for the topics of spans and log lines. */
+export function isTelemetryTopic(topic: string): boolean {
+  return topic.startsWith('/trace/') || topic.startsWith('/logging/');
+}
+
+/** True for a span or log line of a node. A program's own events on these topics do not have the header. */
+export function isForFollowers({ topic, headers }: Pick<BusEvent, 'topic' | 'headers'>): boolean {
+  return headers[traceTopicHeader] === '' && isTelemetryTopic(topic);
+}
+
+function beginningOf(pattern: string): readonly string[] {
+  return pattern.startsWith('/trace/') ? [pattern.slice('/trace'.length).replace(/\/?[*{].*/s, '')] : [];
+}
+
+function isFollowing({ text }: TopicPattern): boolean {
+  return isTelemetryTopic(text);
+}

@@ -1,0 +1,88 @@
+import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { EventHandler, SubscriptionTiming } from './api.js';
+import { isThenable } from '../../core/thenable.js';
+
+/**
+ * Measures every n-th event of a subscription: how long it waited and how long its handler took. Only subscriptions
+ * with `measureEvery` have a meter.
+ */
+export class HandlerMeter {
+  readonly #clock: Clock;
+  readonly #every: number;
+  readonly #lag = new Span();
+  readonly #handler = new Span();
+  #seen = 0;
+  /** How long the next event waited. */
+  #waitedMs = 0;
+
+  constructor(clock: Clock, every: number) {
+    this.#clock = clock;
+    this.#every = every;
+  }
+
+  /** Returns a handler that measures. */
+  wrap(handler: EventHandler): EventHandler {
+    return (event) => {
+      const lagMs = this.#waitedMs;
+      this.#waitedMs = 0;
+      this.#seen += 1;
+      if ((this.#seen - 1) % this.#every !== 0) return handler(event);
+      this.#lag.add(lagMs);
+      const end = this.#begin();
+      let isLater = false;
+      try {
+        const result = handler(event);
+        if (!isThenable(result)) return result;
+        // `then` of some libraries starts the work, so it is called only once.
+        const settled = Promise.resolve(result);
+        isLater = true;
+        void settled.then(end, end);
+        return settled;
+      } finally {
+        if (!isLater) end();
+      }
+    };
+  }
+
+  /** The current time, for an event that has to wait. */
+  stamp(): MonotonicMs {
+    return this.#clock.now();
+  }
+
+  /** The next event for the handler has waited since `arrivedAt`. */
+  waited(arrivedAt: MonotonicMs): void {
+    this.#waitedMs = this.#clock.now() - arrivedAt;
+  }
+
+  read(): SubscriptionTiming {
+    const [lag, handler] = [this.#lag, this.#handler];
+    return {
+      samples: lag.count,
+      lagMsMean: lag.mean,
+      lagMsMax: lag.max,
+      handlerMsMean: handler.mean,
+      handlerMsMax: handler.max,
+    };
+  }
+
+  #begin(): () => void {
+    const startedAt = this.#clock.now();
+    return () => this.#handler.add(this.#clock.now() - startedAt);
+  }
+}
+
+class Span {
+  count = 0;
+  max = 0;
+  #sum = 0;
+
+  get mean(): number {
+    return this.count === 0 ? 0 : this.#sum / this.count;
+  }
+
+  add(ms: number): void {
+    this.count += 1;
+    this.#sum += ms;
+    this.max = Math.max(this.max, ms);
+  }
+}

@@ -1,0 +1,52 @@
+import { ClusterError } from '../../core/errors.js';
+import type { BusEvent, PublishOptions } from './api.js';
+import { isThenable } from '../../core/thenable.js';
+
+/** An event before it is routed. */
+export interface Draft {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly options: PublishOptions;
+}
+
+/** Who wants to do what. `node` is the name of this node, or of the guest or peer that asks. */
+export interface AccessRequest {
+  readonly action: 'publish' | 'broadcast' | 'subscribe' | 'request' | 'respond';
+  readonly topic: string;
+  readonly node: string;
+}
+
+/** Functions that see, change or forbid events. They run synchronously for each event, so they MUST be fast. */
+export interface BusHooks {
+  /** Changes an event before it is published, or drops it by returning `undefined`. An error reaches the publisher. */
+  readonly onPublish?: (draft: Draft) => Draft | undefined;
+  /**
+   * Changes an event before a subscription of this node gets it, or drops it by returning `undefined`. An error counts
+   * as a failure of the handler.
+   */
+  readonly onDeliver?: (event: BusEvent, subscription: string) => BusEvent | undefined;
+  /**
+   * Says whether somebody may do something. If it returns false, callers on this node and requests from other nodes get
+   * `unauthorized`; events from other nodes are dropped and counted. Both the sending and the receiving node ask their
+   * own hook.
+   */
+  readonly allow?: (request: AccessRequest) => boolean;
+}
+
+/** Asks the `allow` hook. Throws if it returns a promise, which would otherwise count as true and allow everything. */
+export function isAllowedBy(hooks: BusHooks, request: AccessRequest): boolean {
+  return hooks.allow === undefined || assertAtOnce('allow', hooks.allow(request));
+}
+
+/** Throws `unauthorized` when the hook forbids it. */
+export function assertAllowed(hooks: BusHooks, request: AccessRequest): void {
+  if (isAllowedBy(hooks, request)) return;
+  throw new ClusterError('unauthorized', `${request.node} may not ${request.action} ${request.topic}`);
+}
+
+/** Returns the result of a hook. Throws if it is a promise, because events do not wait for hooks. */
+export function assertAtOnce<T>(hook: keyof BusHooks, result: T): T {
+  if (!isThenable(result)) return result;
+  Promise.resolve(result).catch(() => undefined);
+  throw new ClusterError('invalid-options', `the hook ${hook} returned a promise; it must return its result at once`);
+}

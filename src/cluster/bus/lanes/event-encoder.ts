@@ -1,0 +1,103 @@
+import type { ByteWriter } from '../../../core/bytes.js';
+import { ClusterError } from '../../../core/errors.js';
+import { eventBytesMax } from '../../../core/limits.js';
+import { recordKind, writeEventHead, writePlainHead } from '../machine/bus-frame.js';
+import { TopicNumbers } from '../machine/topic-numbers.js';
+import type { LaneCodec, LaneEncoder } from '../../../io/codec/api.js';
+import { BodySlab } from './body-slab.js';
+import { noHeaders } from '../event.js';
+import type { OutEvent } from './out-event.js';
+import type { Outgoing } from '../outlet.js';
+
+/** Keeps the number of a topic with its route, so that no event has to look it up. */
+export interface NumberedTopic {
+  /** 0: the topic has no number yet. */
+  number: number;
+}
+
+/**
+ * Encodes events as records. An event is encoded once for all lanes, into the memory where it waits for its
+ * acknowledgement. If some peers run an older build, a second, simpler form is encoded for them.
+ */
+export class EventEncoder {
+  readonly #values: LaneEncoder;
+  readonly #basicValues: LaneEncoder;
+  readonly #numbers = new TopicNumbers();
+  readonly #slab = new BodySlab();
+
+  constructor(codec: LaneCodec) {
+    this.#values = codec.createEncoder(new Set(codec.capabilities));
+    this.#basicValues = codec.createEncoder(new Set());
+  }
+
+  /** Encodes an event without options. Throws `invalid-value` and `too-large`. */
+  encodePlain(topic: string, kept: NumberedTopic, value: unknown, withBasic: boolean): OutEvent {
+    if (kept.number === 0) kept.number = this.#numbers.number(topic);
+    const event = this.#encodePlainBy(this.#values, topic, kept.number, value);
+    return withBasic ? { ...event, basic: this.#encodePlainBy(this.#basicValues, topic, kept.number, value) } : event;
+  }
+
+  /** Encodes any event. Throws `invalid-value` and `too-large`. */
+  encode(message: Outgoing, withBasic: boolean): OutEvent {
+    const event = this.#encodeBy(this.#values, message);
+    return withBasic ? { ...event, basic: this.#encodeBy(this.#basicValues, message) } : event;
+  }
+
+  #encodePlainBy(values: LaneEncoder, topic: string, topicId: number, value: unknown): OutEvent {
+    const writer = this.#slab.take();
+    const start = writer.length;
+    writer.u8(recordKind.event);
+    const bodyStart = writer.beginBlock();
+    writePlainHead(writer, topicId, topic);
+    write(values, value, writer);
+    return this.#finish(writer, { values, start, bodyStart, topic, topicId, confirm: undefined });
+  }
+
+  #encodeBy(values: LaneEncoder, message: Outgoing): OutEvent {
+    const { topic, broadcast, key, ttlMs, confirm } = message;
+    const topicId = broadcast ? 0 : this.#numbers.number(topic);
+    const headers = message.headers === noHeaders ? undefined : message.headers;
+    const level = confirm === undefined || confirm.level === 'written' ? 0 : confirm.level === 'delivered' ? 1 : 2;
+    const writer = this.#slab.take();
+    const start = writer.length;
+    writer.u8(recordKind.event);
+    const bodyStart = writer.beginBlock();
+    writeEventHead(writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
+    write(values, message.value, writer);
+    return this.#finish(writer, { values, start, bodyStart, topic, topicId, confirm });
+  }
+
+  #finish(writer: ByteWriter, begun: Begun): OutEvent {
+    const length = writer.length - begun.bodyStart;
+    if (length > eventBytesMax) {
+      throw new ClusterError('too-large', `the event takes ${length} bytes; at most ${eventBytesMax} are allowed`);
+    }
+    writer.endBlock(begun.bodyStart);
+    const end = writer.length;
+    const event = {
+      bytes: writer.buffer,
+      start: begun.start,
+      // The writer may have moved a long body.
+      bodyStart: end - length,
+      end,
+      topic: begun.topic,
+      topicId: begun.topicId,
+      encoder: begun.values,
+      definitions: begun.values.needed,
+      basic: undefined,
+      won: undefined,
+      confirm: begun.confirm,
+    };
+    this.#slab.give(writer, end - begun.start);
+    return event;
+  }
+}
+
+interface Begun extends Pick<OutEvent, 'start' | 'bodyStart' | 'topic' | 'topicId' | 'confirm'> {
+  readonly values: LaneEncoder;
+}
+
+function write(values: LaneEncoder, value: unknown, writer: ByteWriter): void {
+  if (values.encodeInto === undefined) writer.bytes(values.encode(value));
+  else values.encodeInto(value, writer);
+}

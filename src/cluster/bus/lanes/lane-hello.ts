@@ -1,0 +1,32 @@
+import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { wireVersionMin } from '../../../core/limits.js';
+
+/** The first message on a lane, from its sender. */
+export interface LaneHello {
+  /** Empty for the shared lane, otherwise the key of the subscription. */
+  readonly key: string;
+  readonly windowId: number;
+  /** True when the sender has sent in this window before, on another connection. */
+  readonly hasSent: boolean;
+}
+
+/** Writes the hello as metadata of the lane's channel. */
+export function writeHello(wireVersion: number, { windowId, key, hasSent }: LaneHello): Uint8Array {
+  const metadata = new ByteWriter(32);
+  metadata.u8(wireVersion);
+  metadata.varint(windowId);
+  metadata.text(key);
+  metadata.u8(hasSent ? 1 : 0);
+  return metadata.take();
+}
+
+/** Reads a hello; `undefined` if it is malformed. */
+export function readHello(metadata: Uint8Array): LaneHello | undefined {
+  const reader = new ByteReader(metadata);
+  const version = reader.u8();
+  const windowId = reader.varint();
+  const key = reader.text(32);
+  if (!reader.ok || version < wireVersionMin) return undefined;
+  // Older builds leave this byte out.
+  return { key, windowId, hasSent: reader.remaining > 0 && reader.u8() === 1 };
+}

@@ -1,0 +1,190 @@
+import { BoundedQueue } from '../../core/bounded-queue.js';
+import type { TopicPattern } from '../../core/topic.js';
+import type { Random } from '../../core/random.js';
+import { chooseCandidate, type Candidate } from './machine/group.js';
+import { TopicTrie, type TopicMatch } from './machine/topic-trie.js';
+import { noHeaders, type SharedEvent } from './event.js';
+import { isForFollowers, isTelemetryTopic } from './followers.js';
+import { Barrier } from './barrier.js';
+import { buildPlan, buildPlanOfOne, type Recipients, type RecipientGroup, type DeliveryPlan } from './delivery-plan.js';
+import type { Subscriber } from './subscriber.js';
+import type { SubscriptionFilter } from './subscription-filter.js';
+
+/**
+ * Delivers events to the subscriptions of this node. Events that a handler publishes are delivered after the current
+ * event has reached everyone, so that all subscriptions see the same order.
+ */
+export class LocalDelivery {
+  readonly #trie = new TopicTrie<Subscriber, DeliveryPlan>(buildPlan, { buildOne: buildPlanOfOne });
+  readonly #random: Random;
+  readonly #later = new BoundedQueue<Later>(laterMax);
+  #delivering = false;
+
+  constructor(random: Random) {
+    this.#random = random;
+  }
+
+  /** Throws `invalid-topic`. */
+  find(topic: string): TopicMatch<DeliveryPlan> {
+    return this.#trie.find(topic);
+  }
+
+  findOverlap(patterns: readonly TopicPattern[]): DeliveryPlan {
+    return this.#trie.findOverlap(patterns);
+  }
+
+  add(subscriber: Subscriber): void {
+    for (const pattern of subscriber.filter.patterns) this.#trie.add(pattern, subscriber);
+  }
+
+  remove(subscriber: Subscriber): void {
+    for (const pattern of subscriber.filter.patterns) this.#trie.remove(pattern, subscriber);
+  }
+
+  /** Replaces the patterns of a subscription: adds the new ones first, then removes the old ones. */
+  update(subscriber: Subscriber, filter: SubscriptionFilter): void {
+    const old = subscriber.filter;
+    const kept = new Set(filter.patterns.map(({ text }) => text));
+    subscriber.filter = filter;
+    subscriber.state.revision += 1;
+    for (const pattern of filter.patterns) this.#trie.add(pattern, subscriber);
+    for (const pattern of old.patterns) if (!kept.has(pattern.text)) this.#trie.remove(pattern, subscriber);
+    // A pattern that stays may have a different `only` or other captures.
+    this.#trie.touch();
+  }
+
+  /** Chooses the member of a group on this node that gets an event. */
+  chooseMember(group: RecipientGroup, key: string): Subscriber | undefined {
+    if (group.members.length === 1) return group.members[0];
+    const candidates = group.members.map(memberToCandidate);
+    return group.members[chooseCandidate(group.strategy, candidates, key, this.#random)];
+  }
+
+  /**
+   * Delivers an event to the subscriptions outside groups and to the chosen members. Returns how many took it. Each of
+   * them holds `done` until it is finished.
+   */
+  deliver(recipients: Recipients, chosen: readonly Subscriber[], event: SharedEvent, done?: Barrier): number {
+    if (this.#delivering) return this.#deliverLater({ recipients, chosen, event, done });
+    this.#delivering = true;
+    try {
+      const taken = deliverNow(recipients, chosen, event, done);
+      this.#deliverRest();
+      return taken;
+    } finally {
+      this.#delivering = false;
+    }
+  }
+
+  #deliverRest(): void {
+    for (let next = this.#later.shift(); next !== undefined; next = this.#later.shift()) {
+      deliverNow(next.recipients, next.chosen, next.event, next.done);
+      next.done?.settle(true);
+    }
+  }
+
+  #deliverLater(later: Later): number {
+    if (!this.#later.push(later)) return 0;
+    later.done?.hold();
+    return later.recipients.receipt.local + later.chosen.length;
+  }
+}
+
+/** Most events that handlers may publish while one event is delivered; further ones are reported as dropped. */
+const laterMax = 1_000_000;
+
+interface Later {
+  readonly recipients: Recipients;
+  readonly chosen: readonly Subscriber[];
+  readonly event: SharedEvent;
+  readonly done: Barrier | undefined;
+}
+
+function deliverNow(
+  recipients: Recipients,
+  chosen: readonly Subscriber[],
+  event: SharedEvent,
+  done: Barrier | undefined,
+): number {
+  if (event.headers !== noHeaders && isForFollowers(event)) {
+    return offerToFollowers(recipients.plain.concat(chosen), event, done);
+  }
+  if (recipients.tiered) return deliverTiers([...recipients.plain, ...chosen].toSorted(byPriority), event, done);
+  let taken = 0;
+  const { only } = recipients;
+  if (only !== undefined) taken = only.offer(event, undefined, done) ? 1 : 0;
+  else taken = offerEach(recipients.plain, event, done);
+  for (let index = 0; index < chosen.length; index += 1) {
+    if (chosen[index]?.offer(event, undefined, done) === true) taken += 1;
+  }
+  return taken;
+}
+
+/** A rule or bridge for all topics must not act on the log because an operator looks at it. */
+function offerToFollowers(all: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
+  const followers = all.filter(({ filter }) => filter.matching(event.topic).some((text) => isTelemetryTopic(text)));
+  return deliverTiers(followers.toSorted(byPriority), event, done);
+}
+
+function offerEach(plain: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
+  let taken = 0;
+  for (let index = 0; index < plain.length; index += 1) {
+    if (plain[index]?.offer(event, undefined, done) === true) taken += 1;
+  }
+  return taken;
+}
+
+function deliverTiers(sorted: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
+  let taken = 0;
+  let before: Barrier | undefined;
+  let tier: Barrier | undefined;
+  let priority: number | undefined;
+  for (const subscriber of sorted) {
+    if (tier === undefined || subscriber.options.priority !== priority) {
+      closeTier(tier, done);
+      before = tier;
+      tier = new Barrier();
+      if (before !== undefined) openAfter(tier, before);
+      priority = subscriber.options.priority;
+    }
+    if (subscriber.offer(event, before, tier)) taken += 1;
+  }
+  closeTier(tier, done);
+  return taken;
+}
+
+/** Ends the tier's own hold and passes its result on to `done`. */
+function closeTier(tier: Barrier | undefined, done: Barrier | undefined): void {
+  if (tier === undefined) return;
+  done?.hold();
+  if (done !== undefined) tier.whenOpen(() => done.settle(tier.failed === 0));
+  tier.settle(true);
+}
+
+/** A tier ends after the previous one, even if nobody in it took the event. */
+function openAfter(tier: Barrier, before: Barrier): void {
+  tier.hold();
+  before.whenOpen(() => tier.settle(true));
+}
+
+function byPriority(left: Subscriber, right: Subscriber): number {
+  return left.options.priority - right.options.priority || left.order - right.order;
+}
+
+/** True for a lossless subscription without room for one more event. */
+export function isFull(subscriber: Subscriber): boolean {
+  return subscriber.options.overflow === 'block' && !subscriber.hasRoom;
+}
+
+function memberToCandidate(member: Subscriber): Candidate {
+  return {
+    // The name of its lane, so that all publishing nodes choose the same member for a key.
+    name: String(member.order),
+    epoch: 0,
+    order: member.order,
+    local: true,
+    members: 1,
+    inFlight: member.inFlight,
+    isFull: isFull(member),
+  };
+}

@@ -1,0 +1,66 @@
+import { ClusterError } from '../../core/errors.js';
+import type { CurrentGroupStrategy } from './api.js';
+import type { ResolvedSubscribeOptions } from './subscribe-options.js';
+
+/** How somebody takes part in a group. */
+export type MemberKind = 'subscription' | 'responder';
+
+/**
+ * The groups that have members on this node. All members of a group use the same strategy. Members that get events from
+ * other nodes either all use `block` or none does: with `block` the publisher chooses the member itself, otherwise this
+ * node chooses.
+ */
+export class LocalGroups {
+  readonly #groups = new Map<string, GroupUse>();
+
+  /** Adds a member, or throws `group-conflict` and changes nothing. */
+  join(options: ResolvedSubscribeOptions, kind: MemberKind): void {
+    const { group, overflow } = options;
+    if (group === undefined) return;
+    const use = this.#groups.get(group.name) ?? { strategy: group.strategy, members: 0, lossless: 0, lossy: 0 };
+    if (use.strategy !== group.strategy) {
+      throw conflict(`group ${group.name} has strategy ${use.strategy} here, not ${group.strategy}`);
+    }
+    const side = findSide(options, kind);
+    if (side !== undefined && use[side === 'lossy' ? 'lossless' : 'lossy'] > 0) {
+      const held = side === 'lossy' ? 'block' : 'another policy';
+      throw conflict(
+        `group ${group.name} has members with overflow ${held} on this node; they cannot be mixed with ${overflow}`,
+      );
+    }
+    use.members += 1;
+    if (side !== undefined) use[side] += 1;
+    this.#groups.set(group.name, use);
+  }
+
+  /** The strategy that members of this node use. */
+  findStrategy(group: string): CurrentGroupStrategy | undefined {
+    return this.#groups.get(group)?.strategy;
+  }
+
+  leave(options: ResolvedSubscribeOptions, kind: MemberKind): void {
+    const use = options.group === undefined ? undefined : this.#groups.get(options.group.name);
+    if (use === undefined || options.group === undefined) return;
+    const side = findSide(options, kind);
+    if (side !== undefined) use[side] -= 1;
+    use.members -= 1;
+    if (use.members === 0) this.#groups.delete(options.group.name);
+  }
+}
+
+interface GroupUse {
+  readonly strategy: CurrentGroupStrategy;
+  members: number;
+  /** Subscriptions that get events from other nodes, with and without their own lane. */
+  lossless: number;
+  lossy: number;
+}
+
+function findSide({ broker, overflow }: ResolvedSubscribeOptions, kind: MemberKind): 'lossless' | 'lossy' | undefined {
+  if (!broker || kind === 'responder') return undefined;
+  return overflow === 'block' ? 'lossless' : 'lossy';
+}
+
+function conflict(message: string): ClusterError {
+  return new ClusterError('group-conflict', message);
+}

@@ -1,0 +1,181 @@
+import { ByteReader, type ByteWriter } from '../../../core/bytes.js';
+import { headersBytesMax, headersMax, topicLengthMax, wireVersionMin } from '../../../core/limits.js';
+
+/**
+ * The format of a bus lane. Each item of the stream is one frame, and a frame contains records.
+ *
+ *     frame  := version u8, record*
+ *     record := kind u8, length varint, body
+ *
+ * Readers skip and count records of unknown kinds. The sender of events writes:
+ *
+ *     base        number varint                       the following events are number, number + 1, ...
+ *     topic       id varint, text                     gives a topic a number, for this epoch of the sender
+ *     definition  index varint, bytes                 belongs to the lane codec
+ *     event       body                                see writeEventHead, followed by the value
+ *     won         count varint, group text*, body     an event, and the groups that the receiving node was chosen for
+ *     final       number varint                       there is nothing after this number
+ *
+ * The receiver answers:
+ *
+ *     resume      known u8, received varint           always the first record
+ *     ack         number varint                       acknowledges everything up to this number
+ *     handled     number varint, code u8              result of a confirmed event, or of one that a group lost; see `handledCode`
+ */
+export const recordKind = {
+  base: 1,
+  topic: 2,
+  definition: 3,
+  event: 4,
+  won: 5,
+  final: 6,
+  resume: 7,
+  ack: 8,
+  handled: 9,
+} as const;
+
+/** The result of an event, as its receiver reports it. */
+export const handledCode = {
+  done: 0,
+  /** A handler threw, or the event was dropped. */
+  failed: 1,
+  /** Nobody here is subscribed any more. No handler ran, so its groups may choose another member. */
+  refused: 2,
+  /** Some of its groups have no member here any more, but other subscriptions got it: it must not be sent again. */
+  partial: 3,
+} as const;
+
+/** Begins a frame with the wire version of its link. */
+export function beginFrame(writer: ByteWriter, wireVersion: number): void {
+  writer.reset();
+  writer.u8(wireVersion);
+}
+
+/** Writes a record whose body is one number. */
+export function writeNumberRecord(writer: ByteWriter, kind: number, number: number): void {
+  writer.u8(kind);
+  writer.varint(varintBytes(number));
+  writer.varint(number);
+}
+
+/** Writes a record with the given body. */
+export function writeRecord(writer: ByteWriter, kind: number, body: Uint8Array): void {
+  writer.u8(kind);
+  writer.block(body);
+}
+
+/**
+ * Reads a frame record by record. Returns false at the first malformed record. Unknown kinds are skipped and counted.
+ */
+export function readFrame(bytes: Uint8Array, start: number, end: number, out: RecordEffects): boolean {
+  const reader = new ByteReader(bytes, start, end);
+  const version = reader.u8();
+  // The hello of the link settled the version, so a higher one is an error.
+  if (version < wireVersionMin || version > out.wireVersion) return false;
+  while (reader.remaining > 0) {
+    const kind = reader.u8();
+    const length = reader.varint();
+    if (!reader.ok || length > reader.remaining) return false;
+    const bodyStart = reader.offset;
+    reader.skip(length);
+    if (kind === 0 || kind > recordKind.handled) out.unknown(kind);
+    else if (!out.record(kind, bytes, bodyStart, bodyStart + length)) return false;
+  }
+  return true;
+}
+
+/** Receives the records of a frame. */
+export interface RecordEffects {
+  /** The wire version of the link that the frame came over. */
+  readonly wireVersion: number;
+  /**
+   * One record of a known kind. The bytes are only valid during the call. Returns false if the record is malformed;
+   * reading then stops.
+   */
+  record(kind: number, bytes: Uint8Array, start: number, end: number): boolean;
+  /** A record of an unknown kind was skipped. */
+  unknown(kind: number): void;
+}
+
+/** The head of an event; all nodes get the same bytes. */
+export interface EventHead {
+  /** The number of the topic, or 0 when `topic` contains its text. */
+  readonly topicId: number;
+  readonly topic: string;
+  readonly broadcast: boolean;
+  readonly headers: Readonly<Record<string, string>> | undefined;
+  readonly key: string | undefined;
+  readonly ttlMs: number | undefined;
+  /** 0: a cumulative acknowledgement is enough. 1: acknowledge at once. 2: report when all handlers are done. */
+  readonly confirm: number;
+}
+
+/** Writes the head of an event without options; the value follows. */
+export function writePlainHead(writer: ByteWriter, topicId: number, topic: string): void {
+  writer.u8(0);
+  writer.varint(topicId);
+  if (topicId === 0) writer.text(topic);
+}
+
+/** Writes the head of an event; the value follows. */
+export function writeEventHead(writer: ByteWriter, head: EventHead): void {
+  const names = head.headers === undefined ? noNames : Object.keys(head.headers);
+  const flags =
+    (names.length > 0 ? flagHeaders : 0) +
+    (head.key === undefined ? 0 : flagKey) +
+    (head.ttlMs === undefined ? 0 : flagTtl) +
+    (head.broadcast ? flagBroadcast : 0) +
+    head.confirm * flagConfirm;
+  writer.u8(flags);
+  writer.varint(head.topicId);
+  if (head.topicId === 0) writer.text(head.topic);
+  if (names.length > 0) {
+    writer.varint(names.length);
+    for (const name of names) {
+      writer.text(name);
+      writer.text(head.headers?.[name] ?? '');
+    }
+  }
+  if (head.key !== undefined) writer.text(head.key);
+  if (head.ttlMs !== undefined) writer.varint(Math.max(0, Math.ceil(head.ttlMs)));
+}
+
+/** Reads what `writeEventHead` wrote; `undefined` if it is malformed. The value begins at `reader.offset`. */
+export function readEventHead(reader: ByteReader): EventHead | undefined {
+  const flags = reader.u8();
+  const topicId = reader.varint();
+  const topic = topicId === 0 ? reader.text(topicLengthMax * 3) : '';
+  const headers = (flags & flagHeaders) === 0 ? undefined : readHeaders(reader);
+  const key = (flags & flagKey) === 0 ? undefined : reader.text(headersBytesMax);
+  const ttlMs = (flags & flagTtl) === 0 ? undefined : reader.varint();
+  if (!reader.ok) return undefined;
+  const confirm = Math.floor(flags / flagConfirm) % 4;
+  return { topicId, topic, broadcast: (flags & flagBroadcast) !== 0, headers, key, ttlMs, confirm };
+}
+
+/** Reads headers. If they are malformed, the reader is no longer `ok`. */
+export function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
+  const count = reader.varint();
+  const headers: Record<string, string> = {};
+  if (count > headersMax) reader.fail();
+  for (let index = 0; index < count && reader.ok; index += 1) {
+    const name = reader.text(headersBytesMax);
+    const text = reader.text(headersBytesMax);
+    if (name !== '__proto__') headers[name] = text;
+  }
+  return headers;
+}
+
+const noNames: readonly string[] = [];
+
+const flagHeaders = 1;
+const flagKey = 2;
+const flagTtl = 4;
+const flagBroadcast = 8;
+const flagConfirm = 16;
+
+function varintBytes(value: number): number {
+  let bytes = 1;
+  for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes += 1;
+  return bytes;
+}

@@ -1,0 +1,103 @@
+import { findRendezvous } from '../../../core/rendezvous.js';
+import type { Random } from '../../../core/random.js';
+import type { CurrentGroupStrategy } from '../api.js';
+
+/** A possible receiver of a group's event: a node with members of the group, or one member on a node. */
+export interface Candidate {
+  /** Unique among the candidates: the name of a node, or of a member. */
+  readonly name: string;
+  /** Age: compared by epoch, then `order`, then name. All nodes that know the same candidates get the same result. */
+  readonly epoch: number;
+  readonly order: number;
+  /** True on the node that publishes. */
+  readonly local: boolean;
+  /** Number of members it stands for. A random choice gives each member the same chance. */
+  readonly members: number;
+  /** Events sent to it that are not known to be done. */
+  readonly inFlight: number;
+  /** True when it has no room for one more event. Strategies that are free to choose avoid it. */
+  readonly isFull: boolean;
+}
+
+/**
+ * Chooses the member of a group that gets an event. Returns its index, or -1 without candidates. `oldest` and `by-key`
+ * always choose the same candidate; the other strategies avoid full candidates as long as one has room.
+ */
+export function chooseCandidate(
+  strategy: CurrentGroupStrategy,
+  candidates: readonly Candidate[],
+  key: string,
+  random: Random,
+): number {
+  if (candidates.length <= 1) return candidates.length - 1;
+  if (strategy === 'oldest') return indexOfLeast(candidates, isOlder);
+  if (strategy === 'by-key') return findRendezvous(key, candidates.map(nameOf));
+  if (strategy === 'least-pending') return indexOfLeast(candidates, isIdler, random.below(candidates.length));
+  return drawByMembers(candidates, random, findEligible(strategy, candidates));
+}
+
+/** True for strategies that may choose any member. */
+export function isFreeStrategy(strategy: CurrentGroupStrategy): boolean {
+  return strategy !== 'oldest' && strategy !== 'by-key';
+}
+
+/** Selects the candidates for a random choice: those with room first, and of these the local ones for `local-first`. */
+function findEligible(
+  strategy: CurrentGroupStrategy,
+  candidates: readonly Candidate[],
+): (candidate: Candidate) => boolean {
+  const someHaveRoom = candidates.some(({ isFull }) => !isFull);
+  const isFit = ({ isFull }: Candidate): boolean => !isFull || !someHaveRoom;
+  const localOnly = strategy === 'local-first' && candidates.some((candidate) => candidate.local && isFit(candidate));
+  return (candidate) => isFit(candidate) && (candidate.local || !localOnly);
+}
+
+function drawByMembers(
+  candidates: readonly Candidate[],
+  random: Random,
+  isEligible: (candidate: Candidate) => boolean,
+): number {
+  let total = 0;
+  for (const candidate of candidates) if (isEligible(candidate)) total += candidate.members;
+  let left = random.below(Math.max(1, total));
+  for (let index = 0; index < candidates.length; index += 1) {
+    const candidate = candidates[index];
+    if (candidate === undefined || !isEligible(candidate)) continue;
+    left -= candidate.members;
+    if (left < 0) return index;
+  }
+  return candidates.length - 1;
+}
+
+/**
+ * The index of the smallest candidate. The search starts at `from`: with a random start, equal candidates take turns.
+ */
+function indexOfLeast(
+  candidates: readonly Candidate[],
+  isLess: (left: Candidate, right: Candidate) => boolean,
+  from = 0,
+): number {
+  let best = from % candidates.length;
+  for (let step = 1; step < candidates.length; step += 1) {
+    const index = (from + step) % candidates.length;
+    const candidate = candidates[index];
+    const held = candidates[best];
+    if (candidate !== undefined && held !== undefined && isLess(candidate, held)) best = index;
+  }
+  return best;
+}
+
+function nameOf(candidate: Candidate): string {
+  return candidate.name;
+}
+
+function isOlder(left: Candidate, right: Candidate): boolean {
+  if (left.epoch !== right.epoch) return left.epoch < right.epoch;
+  if (left.order !== right.order) return left.order < right.order;
+  return left.name < right.name;
+}
+
+function isIdler(left: Candidate, right: Candidate): boolean {
+  if (left.isFull !== right.isFull) return right.isFull;
+  return left.inFlight / left.members < right.inFlight / right.members;
+}

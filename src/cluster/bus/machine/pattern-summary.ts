@@ -1,0 +1,160 @@
+import { hashText } from '../../../core/hash.js';
+import { topicSegmentsMax } from '../../../core/limits.js';
+import { topicToSegments } from '../../../core/topic.js';
+import { bucketOf, type InterestKey, interestKeyToText } from './interest-row.js';
+
+/** Is called when a row, or one hash in it, is needed once more or once less. */
+export type SummaryChange = (row: InterestKey, hash: number | undefined, by: 1 | -1) => void;
+
+/**
+ * Describes very many patterns in a bounded number of interest rows. Topics become hashes. Patterns with wildcards that differ in one segment
+ * become one pattern with the hashes of that segment. The patterns MUST be in normal form, without captures.
+ */
+export class PatternSummary {
+  readonly #onChange: SummaryChange;
+  readonly #entries = new Map<string, Entry>();
+  readonly #rows = new Map<string, Row>();
+  /** Patterns with `{}` for one segment. A new pattern that fits one of them is told as a hash. */
+  readonly #templates = new Map<string, number>();
+  /** The templates that have hashes, with the number of their rows. */
+  readonly #usedTemplates = new Map<string, number>();
+  #topicRows = 0;
+  #wildcardRows = 0;
+  #leftOut = 0;
+
+  constructor(onChange: SummaryChange) {
+    this.#onChange = onChange;
+  }
+
+  /** False while some pattern is in no row, because of the limits. */
+  get isComplete(): boolean {
+    return this.#leftOut === 0;
+  }
+
+  /** Patterns are counted. Returns true if this one is new. */
+  add(pattern: string): boolean {
+    const known = this.#entries.get(pattern);
+    if (known !== undefined) {
+      known.count += 1;
+      return false;
+    }
+    const place = this.#findPlace(pattern);
+    const row = place === undefined ? undefined : this.#join(place);
+    this.#entries.set(pattern, { count: 1, row, hash: place?.hash });
+    if (row === undefined) this.#leftOut += 1;
+    else this.#onChange(row.key, place?.hash, 1);
+    return true;
+  }
+
+  delete(pattern: string): void {
+    const entry = this.#entries.get(pattern);
+    if (entry === undefined) return;
+    entry.count -= 1;
+    if (entry.count === 0) this.#remove(pattern, entry);
+  }
+
+  clear(): void {
+    for (const [pattern, entry] of this.#entries) this.#remove(pattern, entry);
+  }
+
+  #remove(pattern: string, { row, hash }: Entry): void {
+    this.#entries.delete(pattern);
+    if (row === undefined) {
+      this.#leftOut -= 1;
+      return;
+    }
+    this.#onChange(row.key, hash, -1);
+    row.size -= 1;
+    if (row.size > 0) return;
+    this.#rows.delete(interestKeyToText(row.key));
+    this.#countRow(row.key, -1);
+  }
+
+  #findPlace(pattern: string): Place | undefined {
+    const segments = topicToSegments(pattern);
+    const mayBeText = pattern.length <= textLengthMax && segments.length <= topicSegmentsMax;
+    if (pattern.includes('*')) return mayBeText ? this.#findWildcardPlace(pattern, segments) : undefined;
+    if (mayBeText && this.#topicRows < topicRowsMax) return { key: { kind: 'events', pattern }, hash: undefined };
+    const hash = hashText(pattern);
+    return { key: { kind: 'hashed', bucket: bucketOf(hash) }, hash };
+  }
+
+  #findWildcardPlace(pattern: string, segments: readonly string[]): Place | undefined {
+    // Older nodes ignore a row of hashes if its pattern has a Unicode line separator.
+    const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(segments);
+    let found = templates.find(({ text }) => this.#usedTemplates.has(text));
+    if (found === undefined && this.#wildcardRows + this.#usedTemplates.size >= wildcardsMax) return undefined;
+    found ??= templates.find(({ text }) => this.#templates.has(text));
+    if (found === undefined) return { key: { kind: 'events', pattern }, hash: undefined };
+    const { index } = found;
+    const hash = hashText(segments[index] ?? '');
+    return { key: { kind: 'indexed', bucket: bucketOf(hash), index, pattern: replace(segments, index, '*') }, hash };
+  }
+
+  #join({ key }: Place): Row | undefined {
+    const text = interestKeyToText(key);
+    let row = this.#rows.get(text);
+    if (row === undefined) {
+      if (this.#rows.size >= rowsMax) return undefined;
+      row = { key, size: 0 };
+      this.#rows.set(text, row);
+      this.#countRow(key, 1);
+    }
+    if (row.size >= rowHashesMax) return undefined;
+    row.size += 1;
+    return row;
+  }
+
+  #countRow(key: InterestKey, by: 1 | -1): void {
+    if (key.kind === 'indexed') count(this.#usedTemplates, replace(topicToSegments(key.pattern), key.index, '{}'), by);
+    if (key.kind !== 'events') return;
+    if (key.pattern.includes('*')) {
+      this.#wildcardRows += by;
+      for (const { text } of toTemplates(topicToSegments(key.pattern))) count(this.#templates, text, by);
+    } else this.#topicRows += by;
+  }
+}
+
+interface Place {
+  readonly key: InterestKey;
+  readonly hash: number | undefined;
+}
+
+interface Row {
+  readonly key: InterestKey;
+  size: number;
+}
+
+interface Entry {
+  count: number;
+  /** `undefined` if the pattern is left out. */
+  readonly row: Row | undefined;
+  readonly hash: number | undefined;
+}
+
+/** The first topics are told as text, so that `explain` can show them. */
+const topicRowsMax = 32;
+const wildcardsMax = 256;
+const textLengthMax = 512;
+const rowsMax = 16_384;
+/** Keeps a row below the size limit of tables, also if somebody chooses topics by their hashes. */
+const rowHashesMax = 2048;
+
+/** A segment after `**` has no fixed index, so it cannot be a hash. */
+function toTemplates(segments: readonly string[]): { readonly index: number; readonly text: string }[] {
+  const templates = [];
+  for (let index = 0; index < segments.length && segments[index] !== '**'; index += 1) {
+    if (segments[index] !== '*') templates.push({ index, text: replace(segments, index, '{}') });
+  }
+  return templates;
+}
+
+function replace(segments: readonly string[], index: number, text: string): string {
+  return `/${segments.with(index, text).join('/')}`;
+}
+
+function count(counts: Map<string, number>, key: string, by: number): void {
+  const total = (counts.get(key) ?? 0) + by;
+  if (total > 0) counts.set(key, total);
+  else counts.delete(key);
+}

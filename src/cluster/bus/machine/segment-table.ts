@@ -1,0 +1,163 @@
+import { hashPart } from '../../../core/hash.js';
+
+/**
+ * A hash table from topic segments to values, for trie nodes with very many children. A `Map` needs three memory
+ * accesses for each look-up: bucket, entry and text. Here hash and text are stored together, so two are enough.
+ *
+ * It uses open addressing with at most `probesMax` slots for a segment, so that colliding names cannot make look-ups
+ * slow. Segments that find no free slot, are too long or are not Latin-1 go into a `Map`.
+ *
+ *     slot of 64 bytes: hash i32, length u8, text
+ */
+export class SegmentTable<V> {
+  readonly #others = new Map<string, V>();
+  #words: Int32Array;
+  #bytes: Uint8Array;
+  #values: (V | undefined)[];
+  /** Slots that are, or were, in use. */
+  #used = 0;
+  #size = 0;
+
+  constructor(capacity: number = capacityMin) {
+    this.#words = new Int32Array(capacity * slotWords);
+    this.#bytes = new Uint8Array(this.#words.buffer);
+    this.#values = Array.from({ length: capacity });
+  }
+
+  get size(): number {
+    return this.#size + this.#others.size;
+  }
+
+  /** The value for the part of `text` from `start` to `end`. */
+  get(text: string, start = 0, end: number = text.length): V | undefined {
+    const slot = this.#find(text, start, end);
+    if (slot >= 0) return this.#values[slot];
+    return this.#others.size === 0 ? undefined : this.#others.get(text.slice(start, end));
+  }
+
+  set(segment: string, value: V): void {
+    const slot = this.#find(segment, 0, segment.length);
+    if (slot >= 0) {
+      this.#values[slot] = value;
+      return;
+    }
+    if (this.#others.has(segment) || !this.#place(segment, value)) this.#others.set(segment, value);
+    if (this.#used * 4 > this.#values.length * 3) this.#grow();
+  }
+
+  delete(segment: string): void {
+    const slot = this.#find(segment, 0, segment.length);
+    if (slot < 0) {
+      this.#others.delete(segment);
+      return;
+    }
+    this.#words[slot * slotWords] = removed;
+    this.#values[slot] = undefined;
+    this.#size -= 1;
+  }
+
+  *[Symbol.iterator](): Generator<readonly [string, V]> {
+    for (const [slot, value] of this.#values.entries()) {
+      if (value !== undefined) yield [this.#textOf(slot), value];
+    }
+    yield* this.#others;
+  }
+
+  #find(text: string, start: number, end: number): number {
+    const length = end - start;
+    if (length > textMax) return -1;
+    const hash = hashOf(text, start, end);
+    const words = this.#words;
+    const capacity = this.#values.length;
+    let slot = homeOf(hash, capacity);
+    for (let probe = 0; probe < probesMax; probe += 1) {
+      const held = words[slot * slotWords];
+      if (held === free) return -1;
+      if (held === hash && this.#isText(slot, text, start, length)) return slot;
+      slot = slot + 1 === capacity ? 0 : slot + 1;
+    }
+    return -1;
+  }
+
+  #isText(slot: number, text: string, start: number, length: number): boolean {
+    const bytes = this.#bytes;
+    const at = slot * slotBytes + headBytes;
+    if (bytes[at - 1] !== length) return false;
+    for (let index = 0; index < length; index += 1) {
+      if (bytes[at + index] !== text.charCodeAt(start + index)) return false;
+    }
+    return true;
+  }
+
+  /** Stores a new segment in a slot; false when it does not fit. */
+  #place(segment: string, value: V): boolean {
+    const { length } = segment;
+    if (length > textMax) return false;
+    for (let index = 0; index < length; index += 1) if (segment.charCodeAt(index) > 0xff) return false;
+    const hash = hashOf(segment, 0, length);
+    const capacity = this.#values.length;
+    let slot = homeOf(hash, capacity);
+    for (let probe = 0; probe < probesMax; probe += 1) {
+      const held = this.#words[slot * slotWords];
+      if (held === free || held === removed) {
+        if (held === free) this.#used += 1;
+        this.#fill(slot, hash, segment);
+        this.#values[slot] = value;
+        this.#size += 1;
+        return true;
+      }
+      slot = slot + 1 === capacity ? 0 : slot + 1;
+    }
+    return false;
+  }
+
+  #fill(slot: number, hash: number, segment: string): void {
+    this.#words[slot * slotWords] = hash;
+    const at = slot * slotBytes + headBytes;
+    this.#bytes[at - 1] = segment.length;
+    for (let index = 0; index < segment.length; index += 1) this.#bytes[at + index] = segment.charCodeAt(index);
+  }
+
+  /** Makes a larger table and leaves out removed entries. */
+  #grow(): void {
+    const grown = new SegmentTable<V>(Math.max(capacityMin, this.#size * 2));
+    for (const [segment, value] of this) if (!grown.#place(segment, value)) grown.#others.set(segment, value);
+    this.#words = grown.#words;
+    this.#bytes = grown.#bytes;
+    this.#values = grown.#values;
+    this.#used = grown.#used;
+    this.#size = grown.#size;
+    this.#others.clear();
+    for (const [segment, value] of grown.#others) this.#others.set(segment, value);
+  }
+
+  #textOf(slot: number): string {
+    const at = slot * slotBytes + headBytes;
+    return String.fromCharCode(...this.#bytes.subarray(at, at + (this.#bytes[at - 1] ?? 0)));
+  }
+}
+
+const capacityMin = 1024;
+const slotBytes = 64;
+const slotWords = slotBytes / 4;
+const headBytes = 5;
+const textMax = slotBytes - headBytes;
+/** Enough for all but a few in a million segments when three quarters of the slots are in use. */
+const probesMax = 64;
+
+/**
+ * The first slot for a hash. It uses the high bits, so that the capacity need not be a power of two, which saves
+ * memory.
+ */
+function homeOf(hash: number, capacity: number): number {
+  return Math.floor(((hash >>> 0) / 0x1_0000_0000) * capacity);
+}
+
+/** Hash values that mark a slot; no segment has them. */
+const free = 0;
+const removed = 1;
+
+function hashOf(text: string, start: number, end: number): number {
+  const hash = hashPart(text, start, end) | 0;
+  return hash === free || hash === removed ? 2 : hash;
+}

@@ -1,0 +1,71 @@
+import { Observable } from 'rxjs/internal/Observable';
+import { ClusterError } from '../../core/errors.js';
+import { createSubscriptionFilter } from './subscription-filter.js';
+import type { BusEvent, BusSubscription, EventHandler, OnlyValues, SubscribeOptions } from './api.js';
+
+/**
+ * The events of some patterns as a cold Observable: each observer has its own subscription on the bus. An Observable
+ * cannot slow its source, so `block` is refused. RxJS reports what an observer throws.
+ */
+export interface BusObservable extends Observable<BusEvent> {
+  /** Resolves when all current subscriptions are known; see `BusSubscription.ready`. */
+  ready(options?: { readonly scope?: 'local' | 'cluster'; readonly timeoutMs?: number }): Promise<void>;
+  /** Replaces the patterns and the set of `only` for current and future observers; see `BusSubscription.update`. */
+  update(patterns: string | readonly string[], only?: OnlyValues): void;
+  /** Completes all observers. */
+  stop(): void;
+}
+
+/** Opens a subscription. `onEnd` is called when the bus stops or the `error` policy ends the subscription. */
+export type OpenSubscription = (
+  patterns: string | readonly string[],
+  handler: EventHandler,
+  options: SubscribeOptions,
+  onEnd: (error: ClusterError | undefined) => void,
+) => BusSubscription;
+
+/** Makes the Observable form of a subscription; throws `invalid-options` for `block`. */
+export function createObservable(
+  open: OpenSubscription,
+  patterns: string | readonly string[],
+  options: SubscribeOptions,
+): BusObservable {
+  if (options.overflow === 'block') {
+    throw new ClusterError(
+      'invalid-options',
+      'overflow: an Observable cannot slow its source; subscribe with a handler',
+    );
+  }
+  let current = patterns;
+  let currentOptions = options;
+  const live = new Set<{ readonly subscription: BusSubscription; readonly complete: () => void }>();
+  const observable = new Observable<BusEvent>((observer) => {
+    const subscription = open(
+      current,
+      (event) => observer.next(event),
+      currentOptions,
+      (error) => (error === undefined ? observer.complete() : observer.error(error)),
+    );
+    const entry = { subscription, complete: (): void => observer.complete() };
+    live.add(entry);
+    return () => {
+      live.delete(entry);
+      subscription.stop();
+    };
+  });
+  return Object.assign(observable, {
+    async ready(readyOptions?: Parameters<BusSubscription['ready']>[0]): Promise<void> {
+      await Promise.all([...live].map(({ subscription }) => subscription.ready(readyOptions)));
+    },
+    update(next: string | readonly string[], only?: OnlyValues): void {
+      createSubscriptionFilter(next, only);
+      for (const { subscription } of live) subscription.update(next, only);
+      current = next;
+      const { only: _before, ...rest } = currentOptions;
+      currentOptions = only === undefined ? rest : { ...rest, only };
+    },
+    stop(): void {
+      for (const { complete } of live) complete();
+    },
+  });
+}

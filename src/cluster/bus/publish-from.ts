@@ -1,0 +1,317 @@
+import type { Observable } from 'rxjs';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
+import {
+  checkFlag,
+  checkInteger,
+  checkNumber,
+  checkOptionNames,
+  checkWord,
+  optionError,
+} from '../../core/option-checks.js';
+import { BoundedQueue } from '../../core/bounded-queue.js';
+import type { OverflowPolicy, PublishOptions, Receipt } from './api.js';
+import type { CreditSource } from '../rpc/credit-source.js';
+import { readCredit } from './credit-reader.js';
+import { checkEventOptions, eventNames } from './event-options.js';
+import { closeSource, type Failure, SourceReader } from './source-reader.js';
+import { overflowPolicies, queueLimit } from './subscribe-options.js';
+
+/** Sources of events: read, asked by credit, or pushing. */
+export type EventSource = AsyncIterable<unknown> | CreditSource<unknown> | Observable<unknown>;
+
+/** Options of `publishFrom`. */
+export interface PublishFromOptions extends PublishOptions {
+  /**
+   * Waits with the source while nobody is subscribed to the topic, here or on another node. An Observable is subscribed to
+   * when the first subscription appears, and then keeps running. @defaultValue false: values without subscribers are lost
+   */
+  readonly waitForSubscribers?: boolean;
+  /**
+   * What happens to values of an Observable while a `block` subscription has no room. `block` is refused here.
+   * @defaultValue 'error'
+   */
+  readonly overflow?: OverflowPolicy;
+  /**
+   * For an Observable: values that may wait. For a credit source: values to request in advance. From 1 to 10,000,000.
+   * @defaultValue 1024, and 64 for a credit source
+   */
+  readonly queueMax?: number;
+}
+
+/** The result of `publishFrom`. */
+export interface PublishFromReport {
+  readonly published: number;
+  /** Values that `overflow` dropped before they were published. */
+  readonly droppedAtSource: number;
+  /** The sum of all receipts. */
+  readonly receipt: Receipt;
+}
+
+/** What `publishFrom` needs from the bus. */
+export interface PublishFromTarget {
+  readonly clock: Clock;
+  /** Why the bus has stopped; `undefined` while it runs. */
+  readonly stopReason: string | undefined;
+  publish(value: unknown): Receipt;
+  /** True when the next value may be published. */
+  hasRoom(): boolean;
+  /** Calls `run` once when there may be room. */
+  whenRoom(run: () => void): void;
+  /** True when somebody subscribed to the topic, here or on another node. */
+  hasSubscribers(): boolean;
+  /** Calls `run` once when that may have changed. */
+  whenSubscribed(run: () => void): void;
+  /** Calls `run` with the reason when the bus stops. The returned function stops listening. */
+  whenStopped(run: (reason: string) => void): Unlisten;
+}
+
+/** Publishes all values of a source; see `EventBus.publishFrom`. */
+export async function publishFrom(
+  target: PublishFromTarget,
+  source: EventSource,
+  options: PublishFromOptions,
+): Promise<PublishFromReport> {
+  checkSource(source);
+  const sums = { published: 0, local: 0, nodes: 0, groups: 0, dropped: 0 };
+  const take = (value: unknown): void => {
+    const receipt = target.publish(value);
+    sums.published += 1;
+    sums.local += receipt.local;
+    sums.nodes += receipt.nodes;
+    sums.groups += receipt.groups;
+    sums.dropped += receipt.dropped;
+  };
+  const droppedAtSource = isPulled(source)
+    ? await pull(target, source, options, take)
+    : await push(target, source, options, take);
+  const { published, ...receipt } = sums;
+  return { published, droppedAtSource, receipt };
+}
+
+async function pull(
+  target: PublishFromTarget,
+  source: PulledSource,
+  options: PublishFromOptions,
+  take: (value: unknown) => void,
+): Promise<number> {
+  let values: AsyncIterable<unknown> | undefined;
+  try {
+    checkPublishFromOptions(options);
+    if (target.stopReason !== undefined) throw new ClusterError('stopped', target.stopReason);
+    values = toAsyncIterable(source, options);
+  } finally {
+    // The source belongs to this call, also when the options are wrong.
+    if (values === undefined && isAsyncIterable(source)) closeSource(source);
+  }
+  return read(target, values, take, options.waitForSubscribers === true);
+}
+
+function read(
+  target: PublishFromTarget,
+  values: AsyncIterable<unknown>,
+  take: (value: unknown) => void,
+  needsSubscribers: boolean,
+): Promise<number> {
+  const whenReady = (): Promise<void> | undefined => {
+    if (needsSubscribers && !target.hasSubscribers()) return new Promise((ready) => target.whenSubscribed(ready));
+    return target.hasRoom() ? undefined : new Promise((ready) => target.whenRoom(ready));
+  };
+  return new Promise((resolve, reject) => {
+    const onEnd = (failure: Failure | undefined): void => {
+      unlisten();
+      if (failure === undefined) resolve(0);
+      else reject(failure.error);
+    };
+    const reader = new SourceReader(target.clock, values, { whenReady, take, onEnd });
+    const unlisten = target.whenStopped((reason) => {
+      reader.close();
+      onEnd({ error: new ClusterError('stopped', reason) });
+    });
+    reader.start();
+  });
+}
+
+async function push(
+  target: PublishFromTarget,
+  source: Observable<unknown>,
+  options: PublishFromOptions,
+  take: (value: unknown) => void,
+): Promise<number> {
+  checkPublishFromOptions(options);
+  if (target.stopReason !== undefined) throw new ClusterError('stopped', target.stopReason);
+  const overflow = options.overflow ?? 'error';
+  checkWord('overflow', overflow, overflowPolicies);
+  if (overflow === 'block') {
+    throw new ClusterError('invalid-options', 'overflow: an Observable cannot wait; give an AsyncIterable');
+  }
+  const queueMax = overflow === 'latest' ? 1 : (options.queueMax ?? 1024);
+  checkNumber('queueMax', queueMax, 1, queueLimit);
+  return new Promise((resolve, reject) => {
+    const deps = {
+      target,
+      take,
+      resolve: (dropped: number) => {
+        unlisten();
+        resolve(dropped);
+      },
+      reject: (error: unknown) => {
+        unlisten();
+        reject(error);
+      },
+    };
+    const pushed = new PushedSource(deps, overflow, queueMax);
+    const unlisten = target.whenStopped((reason) => pushed.stop(reason));
+    if (options.waitForSubscribers === true) pushed.followLater(source);
+    else pushed.follow(source);
+  });
+}
+
+interface PushedSourceDeps {
+  readonly target: PublishFromTarget;
+  readonly take: (value: unknown) => void;
+  readonly resolve: (dropped: number) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/**
+ * Publishes the values of an Observable. RxJS and other subscriptions call this class and must not see its errors, such
+ * as a stopped bus. An error ends the subscription and rejects the caller's promise.
+ */
+class PushedSource {
+  readonly #deps: PushedSourceDeps;
+  readonly #overflow: OverflowPolicy;
+  readonly #queue: BoundedQueue<unknown>;
+  #subscription: { unsubscribe(): void } | undefined;
+  #dropped = 0;
+  #isWaiting = false;
+  #isComplete = false;
+  #hasFailed = false;
+
+  constructor(deps: PushedSourceDeps, overflow: OverflowPolicy, queueMax: number) {
+    this.#deps = deps;
+    this.#overflow = overflow;
+    this.#queue = new BoundedQueue(queueMax);
+  }
+
+  follow(source: Observable<unknown>): void {
+    this.#subscription = source.subscribe({
+      next: (value) => this.#guard(() => this.#accept(value)),
+      error: (error: unknown) => this.#deps.reject(error),
+      complete: () => {
+        this.#isComplete = true;
+        if (this.#queue.size === 0) this.#deps.resolve(this.#dropped);
+      },
+    });
+    // A source that emits inside `subscribe` may fail before there is anything to unsubscribe.
+    if (this.#hasFailed) this.#subscription.unsubscribe();
+  }
+
+  /** Subscribes to the source when somebody has subscribed to the topic. */
+  followLater(source: Observable<unknown>): void {
+    const { target } = this.#deps;
+    this.#guard(() => {
+      if (target.hasSubscribers()) this.follow(source);
+      // After the turn, so that no event comes before `subscribe` has returned.
+      else target.whenSubscribed(() => target.clock.afterTurn(() => this.followLater(source)));
+    });
+  }
+
+  stop(reason: string): void {
+    this.#guard(() => {
+      throw new ClusterError('stopped', reason);
+    });
+  }
+
+  #guard(run: () => void): void {
+    if (this.#hasFailed) return;
+    try {
+      run();
+    } catch (error) {
+      this.#hasFailed = true;
+      this.#subscription?.unsubscribe();
+      this.#deps.reject(error);
+    }
+  }
+
+  #accept(value: unknown): void {
+    const queue = this.#queue;
+    if (queue.size === 0 && this.#deps.target.hasRoom()) {
+      this.#deps.take(value);
+      return;
+    }
+    if (queue.size >= queue.max) {
+      this.#dropped += 1;
+      if (this.#overflow === 'error') {
+        throw new ClusterError('overflow', `more than ${queue.max} values of the source are waiting`);
+      }
+      if (this.#overflow === 'drop-newest') return;
+      queue.shift();
+    }
+    queue.push(value);
+    this.#wait();
+  }
+
+  #wait(): void {
+    if (this.#isWaiting) return;
+    this.#isWaiting = true;
+    this.#deps.target.whenRoom(() => this.#guard(() => this.#drain()));
+  }
+
+  #drain(): void {
+    this.#isWaiting = false;
+    const { target, take, resolve } = this.#deps;
+    while (this.#queue.size > 0 && target.hasRoom()) take(this.#queue.shift());
+    if (this.#queue.size > 0) this.#wait();
+    else if (this.#isComplete) resolve(this.#dropped);
+  }
+}
+
+/** Checks all options but `overflow` and `queueMax`, which depend on the source. */
+function checkPublishFromOptions(options: PublishFromOptions): void {
+  checkOptionNames(options, optionNames, 'publishFrom');
+  if (options.waitForSubscribers !== undefined) checkFlag('waitForSubscribers', options.waitForSubscribers);
+  checkEventOptions(options);
+}
+
+const optionNames: ReadonlySet<string> = new Set<keyof PublishFromOptions>([
+  ...eventNames,
+  'overflow',
+  'queueMax',
+  'waitForSubscribers',
+]);
+
+/** An array needs no waiting; the error names the method that takes arrays. */
+function checkSource(source: unknown): void {
+  if (typeof source === 'object' && source !== null) {
+    if (Symbol.asyncIterator in source) return;
+    if ('subscribe' in source && typeof source.subscribe === 'function') return;
+    if (isCredit(source)) return;
+  }
+  throw optionError(
+    'source',
+    'give an AsyncIterable, an Observable or a source made by fromCredit (publishMany takes arrays)',
+    source,
+  );
+}
+
+type PulledSource = AsyncIterable<unknown> | CreditSource<unknown>;
+
+function isPulled(source: EventSource): source is PulledSource {
+  return isAsyncIterable(source) || isCredit(source);
+}
+
+function toAsyncIterable(source: PulledSource, { queueMax = 64 }: PublishFromOptions): AsyncIterable<unknown> {
+  if (isAsyncIterable(source)) return source;
+  checkInteger('queueMax', queueMax, 1, queueLimit);
+  return readCredit(source, queueMax);
+}
+
+function isAsyncIterable(source: EventSource): source is AsyncIterable<unknown> {
+  return Symbol.asyncIterator in source;
+}
+
+function isCredit(source: object): source is CreditSource<unknown> {
+  return 'kind' in source && source.kind === 'credit' && 'produce' in source && typeof source.produce === 'function';
+}

@@ -1,0 +1,96 @@
+import { waitMaxMs } from '../../core/limits.js';
+import { checkNumber, checkOptionNames, checkWord, optionError } from '../../core/option-checks.js';
+import type { ConfirmLevel, ConfirmOptions, PublishOptions } from './api.js';
+import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.js';
+import { checkEventOptions, eventNames } from './event-options.js';
+import type { PublishFromOptions } from './publish-from.js';
+
+/**
+ * Checks the options of an event, from a caller here or from a guest, so that receivers accept what leaves this node.
+ * Throws `invalid-options`, or `too-large` beyond a limit of `core/limits.ts`.
+ */
+export function checkPublishOptions(options: PublishOptions): void {
+  checkOptionNames(options, publishNames, 'publish');
+  checkEventOptions(options);
+}
+
+/** Checks options that a hook changed. They may belong to a confirmed publish. */
+export function checkHookedOptions(options: PublishOptions): void {
+  checkOptionNames(options, confirmNames, 'publish');
+  checkEventOptions(options);
+}
+
+/** Checks the options of a request. */
+export function checkRequestOptions(options: BusRequestOptions): void {
+  checkOptionNames(options, requestNames, 'request');
+  checkAskOptions(options);
+}
+
+/** Checks the options of a request for many answers. */
+export function checkRequestManyOptions(options: BusRequestManyOptions): void {
+  checkOptionNames(options, requestManyNames, 'requestMany');
+  const { stallMs, answersMax } = options;
+  checkAskOptions(options);
+  if (stallMs !== undefined) checkNumber('stallMs', stallMs, 0, waitMaxMs);
+  if (answersMax !== undefined && !(typeof answersMax === 'number' && answersMax >= 1)) {
+    throw optionError('answersMax', 'give a number of at least 1', answersMax);
+  }
+}
+
+/** Checks the options of a confirmed publish. */
+export function checkConfirmOptions(options: ConfirmOptions): void {
+  checkOptionNames(options, confirmNames, 'publishConfirmed');
+  const { level, timeoutMs } = options;
+  if (level !== undefined) checkWord('level', level, levels);
+  if (timeoutMs !== undefined) checkNumber('timeoutMs', timeoutMs, 0, waitMaxMs);
+  checkEventOptions(options);
+}
+
+const askNames: readonly (keyof BusRequestOptions)[] = [...eventNames, 'timeoutMs', 'signal', 'cancel'];
+const publishNames: ReadonlySet<string> = new Set<keyof PublishOptions>(eventNames);
+const confirmNames: ReadonlySet<string> = new Set<keyof ConfirmOptions>([...eventNames, 'level', 'timeoutMs']);
+const requestNames: ReadonlySet<string> = new Set<keyof BusRequestOptions>(askNames);
+const requestManyNames: ReadonlySet<string> = new Set<keyof BusRequestManyOptions>([
+  ...askNames,
+  'answersMax',
+  'stallMs',
+]);
+
+const levels: ReadonlySet<string> = new Set<ConfirmLevel>(['written', 'delivered', 'handled']);
+
+function checkAskOptions(options: BusRequestOptions): void {
+  const { timeoutMs, signal } = options;
+  const cancel: unknown = options.cancel;
+  checkEventOptions(options);
+  if (timeoutMs !== undefined) checkNumber('timeoutMs', timeoutMs, 0, waitMaxMs);
+  if (signal !== undefined && !isAbortSignal(signal)) {
+    throw optionError('signal', 'give an AbortSignal', signal);
+  }
+  if (cancel === undefined) return;
+  // Callers often pass an AbortSignal as `cancel`; the error names the right option.
+  if (typeof cancel !== 'object' || cancel === null || !('listen' in cancel)) {
+    throw optionError('cancel', 'give a CancelToken here, or an AbortSignal as signal', cancel);
+  }
+}
+
+/** True for AbortSignals of any realm, such as those that Jest gives to tests. */
+function isAbortSignal(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && 'aborted' in value && 'addEventListener' in value;
+}
+
+/** A text would be published character by character, which is always a mistake. */
+export function checkValueList(values: unknown): void {
+  if (typeof values === 'object' && values !== null && Symbol.iterator in values) return;
+  throw optionError('values', 'give an array or another iterable of values', values);
+}
+
+/** The options of each event of `publishFrom`. */
+export function toPublishOptions(options: PublishFromOptions): PublishOptions {
+  const { key, headers, ttlMs, exceptGroups } = options;
+  return {
+    ...(key === undefined ? {} : { key }),
+    ...(headers === undefined ? {} : { headers }),
+    ...(ttlMs === undefined ? {} : { ttlMs }),
+    ...(exceptGroups === undefined ? {} : { exceptGroups }),
+  };
+}

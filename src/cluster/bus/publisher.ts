@@ -1,0 +1,445 @@
+import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { findDataFault } from '../../core/data.js';
+import { ClusterError } from '../../core/errors.js';
+import type { NodeId } from '../../core/ids.js';
+import type { Random } from '../../core/random.js';
+import { normalizeTopic, parsePattern } from '../../core/topic.js';
+import { chooseCandidate, isFreeStrategy, type Candidate } from './machine/group.js';
+import type { CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';
+import { addWinner, laneToCandidate, memberToCandidate } from './candidate.js';
+import { noHeaders, SharedEvent, type EventMetadata } from './event.js';
+import type { ExplainedGroup } from './explain.js';
+import { Barrier } from './barrier.js';
+import { assertAllowed, assertAtOnce, type BusHooks, type Draft } from './hooks.js';
+import { isFull, type LocalDelivery } from './local-delivery.js';
+import type {
+  ConfirmListener,
+  EventCopy,
+  LaneWinner,
+  Outlet,
+  Route,
+  RouteGroup,
+  SendResult,
+  Winners,
+} from './outlet.js';
+import { emptyReceipt, type Recipients, type RecipientGroup } from './delivery-plan.js';
+import { checkHookedOptions, checkPublishOptions } from './publish-options.js';
+import type { Subscriber } from './subscriber.js';
+
+/** Dependencies of `Publisher`. */
+export interface PublisherDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly self: NodeId;
+  readonly delivery: LocalDelivery;
+  readonly outlet: Outlet | undefined;
+  readonly hooks: BusHooks;
+  /** Refuses values that cannot be sent to other nodes, even when they stay on this node. */
+  readonly checkValues: boolean;
+}
+
+/** Publishes events of this node: chooses a member of each group, sends, delivers locally and makes the receipt. */
+export class Publisher {
+  readonly #deps: PublisherDeps;
+  readonly #delivery: LocalDelivery;
+  readonly #outlet: Outlet | undefined;
+  readonly #plainMetadata: EventMetadata;
+  readonly #hooked: boolean;
+
+  constructor(deps: PublisherDeps) {
+    this.#deps = deps;
+    this.#delivery = deps.delivery;
+    this.#outlet = deps.outlet;
+    this.#plainMetadata = { headers: noHeaders, source: deps.self.name, expiresAt: undefined };
+    this.#hooked = deps.hooks.onPublish !== undefined || deps.hooks.allow !== undefined;
+  }
+
+  publish(topic: string, value: unknown, options: PublishOptions): Receipt {
+    if (options !== noOptions) checkPublishOptions(options);
+    if (this.#hooked) return this.#publishHooked(topic, value, options);
+    const found = this.#delivery.find(topic);
+    const recipients = found.match.own;
+    const route = this.#outlet?.find(found.topic);
+    const hasGroups = isElecting(recipients.groups, route, options);
+    const leaves = route !== undefined && !route.empty && (!route.isPlain || route.receipt.nodes > 0);
+    if (leaves && route.isPlain && !hasGroups && isBare(options)) {
+      return this.#publishPlain(found.topic, { recipients, route }, value);
+    }
+    if (leaves || hasGroups) {
+      return this.#publishWide({ topic: found.topic, broadcast: false, recipients, route, options }, value);
+    }
+    // The fast path: only subscriptions of this node outside groups, or nobody.
+    if (recipients.receipt.local === 0) return emptyReceipt;
+    const event = new SharedEvent(found.topic, this.#evaluate(value), this.#metadataOf(options));
+    const local = this.#delivery.deliver(recipients, noMembers, event);
+    return local === recipients.receipt.local
+      ? recipients.receipt
+      : { ...emptyReceipt, local, dropped: recipients.receipt.local - local };
+  }
+
+  staysLocal(topic: string, options: PublishOptions): boolean {
+    // A hook may change the topic.
+    if (this.#deps.hooks.onPublish !== undefined) return false;
+    const route = this.#outlet?.find(this.#delivery.find(topic).topic);
+    return (
+      route === undefined ||
+      route.empty ||
+      (route.isPlain && route.receipt.nodes === 0 && !isElecting([], route, options))
+    );
+  }
+
+  broadcast(pattern: string, value: unknown, options: PublishOptions): Receipt {
+    if (options !== noOptions) checkPublishOptions(options);
+    const patterns = parsePattern(pattern);
+    // The hook gets each alternative in normal form, so that another spelling cannot bypass it.
+    for (const { text } of patterns) this.#assertAllowed('broadcast', text);
+    const recipients = this.#delivery.findOverlap(patterns).own;
+    const route = this.#outlet?.findOverlap(patterns);
+    const topic = pattern.startsWith('/') ? pattern : `/${pattern}`;
+    return this.#publishWide({ topic, broadcast: true, recipients, route, options }, value);
+  }
+
+  /**
+   * Publishes an event with confirmation. `watch.confirming` learns the outcome of other nodes; each local handler
+   * holds `watch.done`.
+   */
+  publishWatched(topic: string, value: unknown, options: PublishOptions, watch: Watch): Watched {
+    const draft = this.#admit(topic, value, options);
+    if (draft === undefined) return nothingWatched;
+    const found = this.#delivery.find(draft.topic);
+    const route = this.#outlet?.find(found.topic);
+    const event: WideEvent = {
+      topic: found.topic,
+      broadcast: false,
+      recipients: found.match.own,
+      route,
+      options: draft.options,
+      watch,
+    };
+    const evaluated = this.#evaluate(draft.value);
+    let sent = noSend;
+    const receipt = this.#publishWide(event, evaluated, (result) => {
+      sent = result;
+    });
+    return {
+      receipt,
+      accepted: sent.accepted,
+      refused: sent.refused,
+      regroup: (groups, lost) => this.#sendAgain(event, evaluated, groups, lost),
+    };
+  }
+
+  /** The groups of a topic, and who would be chosen. */
+  explainGroups(topic: string): readonly ExplainedGroup[] {
+    const { own } = this.#delivery.find(topic).match;
+    const theirs = this.#outlet?.find(topic).groups ?? noGroups;
+    const self = this.#deps.self.name;
+    return Array.from(groupNames(own.groups, theirs), (name) => {
+      const here = own.groups.find((group) => group.name === name);
+      const there = theirs.find((group) => group.name === name);
+      const strategy = here?.strategy ?? there?.strategy ?? 'random';
+      const mine = here === undefined ? [] : [{ node: self, members: here.members.length, usable: true }];
+      const others = (there?.nodes ?? []).map(({ node, members, usable }) => ({ node, members, usable }));
+      const winner = isFreeStrategy(strategy)
+        ? undefined
+        : this.#chooseNode(here, there, { key: topic, except: undefined });
+      return { name, strategy, members: [...mine, ...others], winner };
+    });
+  }
+
+  /** The fast path to other nodes: no groups and no options. */
+  #publishPlain(topic: string, { recipients, route }: PlainTargets, value: unknown): Receipt {
+    const evaluated = this.#evaluate(value);
+    // To other nodes first; `#publishWide` says why.
+    const nodes = this.#outlet?.sendPlain(route, topic, evaluated) ?? 0;
+    const { receipt } = route;
+    const here = recipients.receipt.local;
+    if (here === 0 && nodes === receipt.nodes) return receipt;
+    const event = new SharedEvent(topic, evaluated, this.#plainMetadata);
+    const local = here === 0 ? 0 : this.#delivery.deliver(recipients, noMembers, event);
+    return { local, nodes, groups: 0, dropped: receipt.nodes - nodes + here - local };
+  }
+
+  #publishHooked(topic: string, value: unknown, options: PublishOptions): Receipt {
+    const draft = this.#admit(topic, value, options);
+    if (draft === undefined) return emptyReceipt;
+    const found = this.#delivery.find(draft.topic);
+    const route = this.#outlet?.find(found.topic);
+    const event = { topic: found.topic, broadcast: false, recipients: found.match.own, route, options: draft.options };
+    return this.#publishWide(event, draft.value);
+  }
+
+  /** Runs the hooks. They see the topic in normal form, and may change, drop or refuse the event. */
+  #admit(topic: string, value: unknown, options: PublishOptions): Draft | undefined {
+    const draft = { topic: normalizeTopic(topic), value, options };
+    this.#assertAllowed('publish', draft.topic);
+    if (this.#deps.hooks.onPublish === undefined) return draft;
+    const changed = assertAtOnce('onPublish', this.#deps.hooks.onPublish(draft));
+    if (changed !== undefined && changed.options !== options) checkHookedOptions(changed.options);
+    return changed;
+  }
+
+  #assertAllowed(action: 'publish' | 'broadcast', topic: string): void {
+    assertAllowed(this.#deps.hooks, { action, topic, node: this.#deps.self.name });
+  }
+
+  /**
+   * The general path, for groups, options and confirmations. Reports of devices take it too, because they have a key and
+   * headers.
+   */
+  #publishWide(wide: WideEvent, value: unknown, onSent?: (result: SendResult) => void): Receipt {
+    const { recipients, route, options, watch } = wide;
+    const leaves = route !== undefined && !route.empty;
+    if (!leaves && recipients.receipt.local === 0 && recipients.groups.length === 0) return emptyReceipt;
+    const evaluated = this.#evaluate(value);
+    const election = this.#elect(wide, undefined);
+    // To other nodes first: events that local handlers publish in response must not overtake this one.
+    const sent = leaves ? this.#send(wide, evaluated, election.winners) : noSend;
+    onSent?.(sent);
+    const expected = recipients.receipt.local + election.chosen.length;
+    const event = expected === 0 ? undefined : new SharedEvent(wide.topic, evaluated, this.#metadataOf(options));
+    const local = event === undefined ? 0 : this.#delivery.deliver(recipients, election.chosen, event, watch?.done);
+    const dropped = sent.dropped + election.dropped + expected - local;
+    return { local, nodes: sent.nodes, groups: election.groups, dropped };
+  }
+
+  #send(wide: WideEvent, value: unknown, winners: Winners | undefined): SendResult {
+    const { route, options, watch, topic, broadcast } = wide;
+    if (this.#outlet === undefined) return noSend;
+    return this.#outlet.send({
+      route,
+      topic,
+      broadcast,
+      value,
+      headers: options.headers ?? noHeaders,
+      key: options.key,
+      ttlMs: options.ttlMs,
+      winners,
+      confirm: watch?.confirming,
+    });
+  }
+
+  /** Chooses other members for groups whose copy certainly never arrived; leaves out the lost nodes. */
+  #sendAgain(wide: WideEvent, value: unknown, groups: readonly string[], lost: ReadonlySet<string>): Regrouped {
+    if (groups.length === 0 || this.#outlet === undefined) return nothingRegrouped;
+    const names = new Set(groups);
+    const recipients = this.#delivery.find(wide.topic).match.own;
+    const route = this.#outlet.find(wide.topic);
+    const again: WideEvent = {
+      ...wide,
+      recipients: {
+        plain: [],
+        only: undefined,
+        tiered: recipients.tiered,
+        receipt: emptyReceipt,
+        groups: recipients.groups.filter(({ name }) => names.has(name)),
+      },
+      route: { ...route, groups: route.groups.filter(({ name }) => names.has(name)) },
+    };
+    const election = this.#elect(again, lost);
+    const sent =
+      election.winners === undefined ? noSend : this.#send({ ...again, route: undefined }, value, election.winners);
+    if (election.chosen.length === 0) return { sent, isLocal: false, done: undefined };
+    // The barrier of the first attempt may already be open.
+    const done = wide.watch?.done === undefined ? undefined : new Barrier();
+    const event = new SharedEvent(wide.topic, value, this.#metadataOf(wide.options));
+    const isLocal = this.#delivery.deliver(again.recipients, election.chosen, event, done) > 0;
+    return { sent, isLocal, done };
+  }
+
+  #elect(wide: WideEvent, except: ReadonlySet<string> | undefined): Election {
+    const { recipients, route } = wide;
+    const theirs = route?.groups ?? noGroups;
+    if (!isElecting(recipients.groups, route, wide.options)) return noElection;
+    const { soleMembers } = recipients;
+    if (soleMembers !== undefined && theirs.length === 0 && wide.options.exceptGroups === undefined) {
+      return { chosen: soleMembers, groups: soleMembers.length, dropped: 0, winners: undefined };
+    }
+    return this.#electAmongMany(wide, theirs, except);
+  }
+
+  #electAmongMany(wide: WideEvent, theirs: readonly RouteGroup[], except: ReadonlySet<string> | undefined): Election {
+    const { recipients } = wide;
+    const choice = { key: wide.options.key ?? wide.topic, except };
+    const chosen: Subscriber[] = [];
+    const byNode = new Map<string, string[]>();
+    const byLane: LaneWinner[] = [];
+    let groups = 0;
+    let dropped = 0;
+    let unreachable = 0;
+    for (const name of without(groupNames(recipients.groups, theirs), wide.options.exceptGroups)) {
+      const here = recipients.groups.find((group) => group.name === name);
+      const there = theirs.find((group) => group.name === name);
+      const winner = this.#chooseNode(here, there, choice);
+      if (winner === undefined) {
+        unreachable += 1;
+        continue;
+      }
+      groups += 1;
+      if (winner !== this.#deps.self.name) {
+        const lane = this.#chooseLane(there, winner, choice.key);
+        if (lane === undefined) dropped += addWinner(byNode, winner, name) ? 0 : 1;
+        else byLane.push({ node: winner, lane, group: name });
+      } else if (here !== undefined) {
+        const member = this.#delivery.chooseMember(here, choice.key);
+        if (member !== undefined) chosen.push(member);
+      }
+    }
+    groups -= dropped;
+    return {
+      chosen,
+      groups,
+      dropped: dropped + unreachable,
+      winners: byNode.size + byLane.length === 0 ? undefined : { byNode, byLane },
+    };
+  }
+
+  #chooseNode(here: RecipientGroup | undefined, there: RouteGroup | undefined, choice: NodeChoice): string | undefined {
+    if (here !== undefined && there === undefined) return this.#deps.self.name;
+    const strategy: CurrentGroupStrategy = here?.strategy ?? there?.strategy ?? 'random';
+    const candidates: Candidate[] = here === undefined ? [] : [this.#ownCandidate(here)];
+    for (const member of there?.nodes ?? []) {
+      if (!member.usable || choice.except?.has(member.node) === true) continue;
+      candidates.push(memberToCandidate(member));
+    }
+    return candidates[chooseCandidate(strategy, candidates, choice.key, this.#deps.random)]?.name;
+  }
+
+  /** The lane of the lossless member that gets the event; `undefined`: the node itself chooses. */
+  #chooseLane(group: RouteGroup | undefined, node: string, key: string): string | undefined {
+    const lanes = group?.nodes.find((member) => member.node === node)?.lanes;
+    if (group === undefined || lanes === undefined || lanes.length === 0) return undefined;
+    const candidates = lanes.map(laneToCandidate);
+    return candidates[chooseCandidate(group.strategy, candidates, key, this.#deps.random)]?.name;
+  }
+
+  #ownCandidate(group: RecipientGroup): Candidate {
+    const { name, epoch } = this.#deps.self;
+    const order = group.members.reduce((least, member) => Math.min(least, member.order), Number.MAX_SAFE_INTEGER);
+    const inFlight = group.members.reduce((sum, member) => sum + member.inFlight, 0);
+    const { members } = group;
+    return { name, epoch, order, local: true, members: members.length, inFlight, isFull: members.every(isFull) };
+  }
+
+  #evaluate(value: unknown): unknown {
+    const evaluated: unknown = typeof value === 'function' ? value() : value;
+    if (this.#deps.checkValues) assertData(evaluated);
+    return evaluated;
+  }
+
+  #metadataOf(options: PublishOptions): EventMetadata {
+    if (options === noOptions) return this.#plainMetadata;
+    const { ttlMs, headers } = options;
+    return {
+      headers: headers ?? noHeaders,
+      source: this.#deps.self.name,
+      expiresAt: ttlMs === undefined ? undefined : this.#expiry(ttlMs),
+    };
+  }
+
+  #expiry(ttlMs: number): MonotonicMs {
+    return after(this.#deps.clock.now(), ttlMs);
+  }
+}
+
+/** The default options. The fast path compares by identity. */
+export const noOptions: PublishOptions = Object.freeze({});
+
+/** Throws `invalid-value` with the path of the part that cannot be sent. */
+export function assertData(value: unknown): void {
+  const fault = findDataFault(value);
+  if (fault === undefined) return;
+  const where = fault.path === '' ? 'the value' : fault.path;
+  throw new ClusterError('invalid-value', `${where}: ${fault.why}`, { details: [fault] });
+}
+
+/** Follows one confirmed publish. */
+export interface Watch {
+  readonly done: Barrier | undefined;
+  readonly confirming: ConfirmListener;
+}
+
+/** The result of sending a confirmed publish. */
+export interface Watched {
+  readonly receipt: Receipt;
+  readonly accepted: readonly EventCopy[];
+  readonly refused: readonly EventCopy[];
+  /** Chooses other members for groups whose copy certainly never arrived; leaves out the lost nodes. */
+  readonly regroup: (groups: readonly string[], lost: ReadonlySet<string>) => Regrouped;
+}
+
+/** The result of choosing again. */
+export interface Regrouped {
+  readonly sent: SendResult;
+  /** True when a member on this node was chosen; `done` opens when its handler is done. */
+  readonly isLocal: boolean;
+  readonly done: Barrier | undefined;
+}
+
+interface WideEvent {
+  readonly topic: string;
+  readonly broadcast: boolean;
+  readonly recipients: Recipients;
+  readonly route: Route | undefined;
+  readonly options: PublishOptions;
+  readonly watch?: Watch;
+}
+
+interface PlainTargets {
+  readonly recipients: Recipients;
+  readonly route: Route;
+}
+
+interface Election {
+  readonly chosen: readonly Subscriber[];
+  readonly groups: number;
+  /** Groups whose members are all out of reach, or beyond the number that one event may name. */
+  readonly dropped: number;
+  readonly winners: Winners | undefined;
+}
+
+interface NodeChoice {
+  readonly key: string;
+  readonly except: ReadonlySet<string> | undefined;
+}
+
+function groupNames(here: readonly RecipientGroup[], there: readonly RouteGroup[]): ReadonlySet<string> {
+  const names = new Set<string>();
+  for (const { name } of here) names.add(name);
+  for (const { name } of there) names.add(name);
+  return names;
+}
+
+const noGroups: readonly RouteGroup[] = [];
+
+const noMembers: readonly Subscriber[] = [];
+
+const noElection: Election = { chosen: noMembers, groups: 0, dropped: 0, winners: undefined };
+
+const noSend: SendResult = { nodes: 0, dropped: 0, accepted: [], refused: [] };
+
+const nothingWatched: Watched = { receipt: emptyReceipt, accepted: [], refused: [], regroup: () => nothingRegrouped };
+
+const nothingRegrouped: Regrouped = { sent: noSend, isLocal: false, done: undefined };
+
+function without(names: Iterable<string>, except: readonly string[] | undefined): Iterable<string> {
+  return except === undefined ? names : [...names].filter((name) => !except.includes(name));
+}
+
+/** Whether the event has a group to choose a member of. */
+export function isElecting(
+  own: readonly RecipientGroup[],
+  route: Route | undefined,
+  { exceptGroups }: PublishOptions,
+): boolean {
+  const theirs = route?.groups ?? noGroups;
+  if (exceptGroups === undefined) return own.length + theirs.length > 0;
+  for (const { name } of own) if (!exceptGroups.includes(name)) return true;
+  for (const { name } of theirs) if (!exceptGroups.includes(name)) return true;
+  return false;
+}
+
+/** Whether nothing travels with the event. */
+function isBare(options: PublishOptions): boolean {
+  return options === noOptions || (options.headers ?? options.key ?? options.ttlMs) === undefined;
+}

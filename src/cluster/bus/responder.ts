@@ -1,0 +1,231 @@
+import { CancelSource, type CancelToken } from '../../core/cancel.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError, withoutCode } from '../../core/errors.js';
+import type { Tracing } from '../../io/metrics/tracing.js';
+import { traceHandler } from './bus-spans.js';
+import { OwnEvent, type SharedEvent } from './event.js';
+import { answerCredit, type AnswerSink, type AnswerSource } from './answers.js';
+import { closeSource, type Failure, SourceReader, type SourceSink } from './source-reader.js';
+import type { BusRespondContext, BusRespondHandler } from './event-bus.js';
+import type { ResolvedSubscribeOptions } from './subscribe-options.js';
+import type { SubscriptionFilter } from './subscription-filter.js';
+
+/** One `respond` of this node. */
+export class Responder {
+  readonly options: ResolvedSubscribeOptions;
+  readonly order: number;
+  filter: SubscriptionFilter;
+  revision = 0;
+  received = 0;
+  handled = 0;
+  dropped = 0;
+  failed = 0;
+  inFlight = 0;
+  readonly #host: ResponderSetup['host'];
+  readonly #handler: BusRespondHandler;
+  #idleWaiters: (() => void)[] = [];
+
+  constructor(handler: BusRespondHandler, setup: ResponderSetup) {
+    this.#host = setup.host;
+    this.#handler = handler;
+    this.options = setup.options;
+    this.order = setup.order;
+    this.filter = setup.filter;
+  }
+
+  get id(): string {
+    return this.options.id ?? `responder-${this.order}`;
+  }
+
+  /** Always 0: a responder without room refuses a request at once. */
+  get queued(): number {
+    return 0;
+  }
+
+  /** Calls `run` once when no request is in progress. */
+  whenIdle(run: () => void): void {
+    if (this.inFlight === 0) run();
+    else this.#idleWaiters.push(run);
+  }
+
+  /** Runs the handler for one request. The sink never gets an answer before this method returns. */
+  answer(event: SharedEvent, sink: AnswerSink): AnswerSource {
+    const run = new AnswerRun(this.#host.clock, sink);
+    this.received += 1;
+    if (this.inFlight >= this.options.concurrencyMax) {
+      this.dropped += 1;
+      const { concurrencyMax } = this.options;
+      void run.refuse(
+        new ClusterError('overloaded', `responder ${this.id} is already answering ${concurrencyMax} requests`),
+      );
+      return run;
+    }
+    this.inFlight += 1;
+    void this.#run(event, run);
+    return run;
+  }
+
+  async #run(event: SharedEvent, run: AnswerRun): Promise<void> {
+    try {
+      const decode = this.options.decode;
+      const value = decode === undefined ? event.value : decode(event.value);
+      const own = new OwnEvent(event, value, this.filter.patterns);
+      const handle = (): unknown => this.#handler(own, new AnswerContext(run.cancelled));
+      const { tracing } = this.#host;
+      await run.pump(
+        tracing === undefined
+          ? handle
+          : () => traceHandler(tracing, { kind: 'server', id: this.id, filter: this.filter }, own, handle),
+      );
+      this.handled += 1;
+    } catch (error) {
+      this.failed += 1;
+      run.end(toRemote(error));
+    } finally {
+      this.inFlight -= 1;
+      if (this.inFlight === 0) this.#notifyIdle();
+    }
+  }
+
+  #notifyIdle(): void {
+    const waiters = this.#idleWaiters;
+    this.#idleWaiters = [];
+    for (const run of waiters) run();
+  }
+}
+
+/** Dependencies of a responder. */
+export interface ResponderSetup {
+  readonly host: { readonly clock: Clock; readonly tracing?: Tracing | undefined };
+  readonly options: ResolvedSubscribeOptions;
+  readonly order: number;
+  readonly filter: SubscriptionFilter;
+}
+
+/** What a handler gets besides the event. The AbortSignal is created on first use. */
+class AnswerContext implements BusRespondContext {
+  readonly cancel: CancelToken;
+  #abort: AbortController | undefined;
+
+  constructor(cancel: CancelToken) {
+    this.cancel = cancel;
+  }
+
+  get signal(): AbortSignal {
+    if (this.#abort === undefined) {
+      const abort = new AbortController();
+      this.#abort = abort;
+      this.cancel.listen((reason) => abort.abort(reason));
+    }
+    return this.#abort.signal;
+  }
+}
+
+/** Sends one handler's answers, as many as the sink has asked for. */
+class AnswerRun implements AnswerSource, SourceSink {
+  readonly cancelled = new CancelSource();
+  readonly #clock: Clock;
+  readonly #sink: AnswerSink;
+  #credit = answerCredit;
+  #wake: (() => void) | undefined;
+  #reader: SourceReader | undefined;
+  /** Settles the promise of `pump` while a source is read. */
+  #onRead: ((failure: Failure | undefined) => void) | undefined;
+  #ended = false;
+
+  constructor(clock: Clock, sink: AnswerSink) {
+    this.#clock = clock;
+    this.#sink = sink;
+  }
+
+  request(count: number): void {
+    this.#credit += count;
+    this.#wake?.();
+  }
+
+  cancel(): void {
+    this.#ended = true;
+    this.cancelled.cancel('the requester is gone');
+    this.#wake?.();
+    this.#reader?.close();
+    this.#onRead?.(undefined);
+  }
+
+  /** Runs the handler and sends what it returns. Resolves when nothing is left to do, also after `cancel`. */
+  async pump(start: () => unknown): Promise<void> {
+    // Returns to the requester first, so that an answer never comes inside its call.
+    await Promise.resolve();
+    if (this.#ended) return;
+    const result = await start();
+    if (!isAsyncIterable(result)) this.#send(result);
+    else if (this.#isEnded()) closeSource(result);
+    else await this.#sendAll(result);
+    this.end(undefined);
+  }
+
+  whenReady(): Promise<void> | undefined {
+    if (this.#credit > 0) return undefined;
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+    });
+  }
+
+  take(value: unknown): void {
+    this.#send(value);
+  }
+
+  onEnd(failure: Failure | undefined): void {
+    this.#onRead?.(failure);
+  }
+
+  async refuse(why: ClusterError): Promise<void> {
+    await Promise.resolve();
+    this.end(why);
+  }
+
+  end(error: ClusterError | undefined): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    this.#sink.onEnd(error);
+  }
+
+  #sendAll(source: AsyncIterable<unknown>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#onRead = (failure) => (failure === undefined ? resolve() : reject(failure.error));
+      this.#reader = new SourceReader(this.#clock, source, this);
+      this.#reader.start();
+    });
+  }
+
+  #send(value: unknown): void {
+    if (this.#ended) return;
+    this.#credit -= 1;
+    this.#sink.onAnswer(value, {});
+  }
+
+  /** A method, because TypeScript assumes that a field does not change during an `await`. */
+  #isEnded(): boolean {
+    return this.#ended;
+  }
+}
+
+/**
+ * A ClusterError of the handler reaches the requester with its code; any other error becomes `remote`. In both cases
+ * the handler ran.
+ */
+function toRemote(error: unknown): ClusterError {
+  if (!(error instanceof ClusterError)) {
+    const message = withoutCode(ClusterError.from(error, 'remote').message);
+    return new ClusterError('remote', `the responder failed: ${message}`, { cause: error, ran: true });
+  }
+  const { code, cause, details, node, stack } = error;
+  const where = node === undefined ? {} : { node };
+  const told = new ClusterError(code, withoutCode(error.message), { cause, details, ran: true, ...where });
+  // Keeps the place where the error was thrown.
+  if (stack !== undefined) told.stack = stack;
+  return told;
+}
+
+function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {
+  return typeof value === 'object' && value !== null && Symbol.asyncIterator in value;
+}

@@ -1,0 +1,97 @@
+import { isFreeStrategy } from './machine/group.js';
+import { isFull, type LocalDelivery } from './local-delivery.js';
+import type { Outlet, RouteGroup } from './outlet.js';
+import type { RecipientGroup } from './delivery-plan.js';
+import type { Subscriber } from './subscriber.js';
+
+/**
+ * Says when a source that can wait may publish on a topic: when all lossless subscriptions that may get the next event have
+ * room, and, if the source wants that, when there are subscriptions at all.
+ */
+export class SourceCapacity {
+  readonly #delivery: LocalDelivery;
+  readonly #outlet: Outlet | undefined;
+  #subscriberWaiters: (() => void)[] = [];
+
+  constructor(delivery: LocalDelivery, outlet: Outlet | undefined) {
+    this.#delivery = delivery;
+    this.#outlet = outlet;
+  }
+
+  has(topic: string): boolean {
+    const found = this.#delivery.find(topic);
+    const { plain, groups } = found.match.own;
+    if (plain.some(isFull)) return false;
+    const route = this.#outlet?.find(found.topic);
+    if (route === undefined) return groups.every((group) => groupHasRoom(group, undefined));
+    if (this.#outlet?.hasRoom(route) === false) return false;
+    const theirs = new Map(route.groups.map((group) => [group.name, group]));
+    for (const group of groups) {
+      if (!groupHasRoom(group, theirs.get(group.name))) return false;
+      theirs.delete(group.name);
+    }
+    for (const group of theirs.values()) if (!groupHasRoom(undefined, group)) return false;
+    return true;
+  }
+
+  /** Calls `run` once when there may be room. The caller MUST check again. */
+  when(topic: string, run: () => void): void {
+    if (this.has(topic)) {
+      run();
+      return;
+    }
+    const once = callOnce(run);
+    const { plain, groups } = this.#delivery.find(topic).match.own;
+    const blockers: readonly Subscriber[] = [...plain, ...groups.flatMap(({ members }) => members)].filter(isFull);
+    for (const blocker of blockers) blocker.whenRoom(once);
+    this.#outlet?.whenRoom(once);
+  }
+
+  /** True when somebody on this or another node is subscribed to a topic. */
+  hasSubscribers(topic: string): boolean {
+    const { topic: normal, match } = this.#delivery.find(topic);
+    if (match.own.receipt.local > 0 || match.own.groups.length > 0) return true;
+    return this.#outlet?.find(normal).empty === false;
+  }
+
+  /** Calls `run` once when a subscription was added or changed. The caller MUST check again. */
+  whenSubscribed(run: () => void): void {
+    const once = callOnce(run);
+    this.#subscriberWaiters.push(once);
+    this.#outlet?.whenRoom(once);
+  }
+
+  /** A subscription of this node was added or changed. */
+  subscriptionsChanged(): void {
+    if (this.#subscriberWaiters.length === 0) return;
+    const waiters = this.#subscriberWaiters;
+    this.#subscriberWaiters = [];
+    for (const run of waiters) run();
+  }
+}
+
+function callOnce(run: () => void): () => void {
+  let isCalled = false;
+  return () => {
+    if (isCalled) return;
+    isCalled = true;
+    run();
+  };
+}
+
+/**
+ * A strategy that is free to choose needs one member with room. With the others, every member needs room. A group whose
+ * members are all out of reach has none.
+ */
+function groupHasRoom(here: RecipientGroup | undefined, there: RouteGroup | undefined): boolean {
+  const strategy = here?.strategy ?? there?.strategy ?? 'random';
+  const members = here?.members ?? noMembers;
+  const nodes = there?.nodes.filter(({ usable }) => usable) ?? noNodes;
+  if (members.length + nodes.length === 0) return false;
+  if (!isFreeStrategy(strategy)) return !members.some(isFull) && nodes.every(({ hasRoom }) => hasRoom);
+  return members.some((member) => !isFull(member)) || nodes.some(({ hasRoom }) => hasRoom);
+}
+
+const noMembers: readonly Subscriber[] = [];
+
+const noNodes: RouteGroup['nodes'] = [];

@@ -1,0 +1,47 @@
+import type { BoundedQueue } from '../../core/bounded-queue.js';
+import type { MonotonicMs } from '../../core/clock.js';
+import type { ClusterError } from '../../core/errors.js';
+import type { BusEvent } from './api.js';
+import type { SharedEvent } from './event.js';
+import type { Barrier } from './barrier.js';
+import type { HandlerMeter } from './handler-meter.js';
+
+/**
+ * The state of a subscription that had to wait, lost or failed an event, or has its own lanes. Most subscriptions never
+ * need it, so it is created on first use.
+ */
+export class SubscriberState {
+  dropped = 0;
+  failed = 0;
+  revision = 0;
+  /** Extra places for events on own lanes, beyond the normal queue. */
+  laneRoom = 0;
+  /** The part of `laneRoom` that is kept for lanes that have no credit yet. */
+  laneRoomKept = 0;
+  /** Places reserved for events on their way. */
+  reserved = 0;
+  /** Only for a subscription that is measured. */
+  meter: HandlerMeter | undefined;
+  /** Called when a handler is done, so that lanes get new credit. */
+  onProgress: (() => void) | undefined;
+  /** Called once when the bus or the `error` policy ends the subscription; `error` says why. */
+  onEnd: ((error: ClusterError | undefined) => void) | undefined;
+  queue: BoundedQueue<Waiting> | undefined;
+  /** Handlers in progress. */
+  running = 0;
+  /** Drops not yet reported to `onDropped`. */
+  droppedUntold = 0;
+  roomWaiters: (() => void)[] | undefined;
+  idleWaiters: (() => void)[] | undefined;
+}
+
+/** An event in the queue of a subscription. */
+export interface Waiting {
+  readonly event: BusEvent;
+  readonly expiresAt: SharedEvent['expiresAt'];
+  readonly revision: number;
+  /** When it arrived; only for a subscription that is measured. */
+  readonly arrivedAt: MonotonicMs | undefined;
+  readonly before: Barrier | undefined;
+  readonly done: Barrier | undefined;
+}

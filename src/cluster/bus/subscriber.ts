@@ -1,0 +1,389 @@
+import { BoundedQueue } from '../../core/bounded-queue.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type {
+  BusEvent,
+  BusFault,
+  BusFaultKind,
+  EventHandler,
+  Gap,
+  SubscriptionStats,
+  SubscriptionTiming,
+} from './api.js';
+import type { Counter } from '../../io/metrics/api.js';
+import type { Tracing } from '../../io/metrics/tracing.js';
+import { traceHandler } from './bus-spans.js';
+import { OwnEvent, type SharedEvent } from './event.js';
+import type { Barrier } from './barrier.js';
+import type { HandlerMeter } from './handler-meter.js';
+import { SubscriberState, type Waiting } from './subscriber-state.js';
+import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.js';
+import { isThenable } from '../../core/thenable.js';
+import type { SubscriptionFilter } from './subscription-filter.js';
+
+/** What a subscription needs from its bus. */
+export interface SubscriberHost {
+  readonly clock: Clock;
+  tracing?: Tracing | undefined;
+  /** Reports an error that no caller can catch. MUST NOT throw. */
+  onFault(fault: BusFault): void;
+  /** Counts events that were dropped because a queue was full or the subscription ended. */
+  readonly dropped?: Counter | undefined;
+  /** The queue is full and the policy is `error`: the subscription must end. */
+  onOverflow(subscriber: Subscriber, error: ClusterError): void;
+}
+
+/**
+ * One subscription of this node. It runs the handler for at most `concurrencyMax` events at once; up to `queueMax` more
+ * wait in order. A handler that returns at once never needs the queue.
+ */
+export class Subscriber implements SubscriptionStats {
+  readonly options: ResolvedSubscribeOptions;
+  /** Grows by one with each subscription of this bus; the strategy `oldest` compares it. */
+  readonly order: number;
+  received = 0;
+  handled = 0;
+  /** The handler gets shared events: nothing is decoded or captured. */
+  #takesShared: boolean;
+  #filter: SubscriptionFilter;
+  readonly #handler: EventHandler;
+  readonly #host: SubscriberHost;
+  #state: SubscriberState | undefined;
+  #stopped = false;
+
+  constructor(host: SubscriberHost, handler: EventHandler, setup: SubscriberSetup) {
+    this.#host = host;
+    this.#handler = handler;
+    this.options = setup.options;
+    this.order = setup.order;
+    this.#filter = setup.filter;
+    this.#takesShared = takesShared(setup.options, setup.filter);
+    if (setup.onEnd !== undefined) this.state.onEnd = setup.onEnd;
+    if (setup.meter !== undefined) this.state.meter = setup.meter;
+  }
+
+  get filter(): SubscriptionFilter {
+    return this.#filter;
+  }
+
+  set filter(filter: SubscriptionFilter) {
+    this.#filter = filter;
+    this.#takesShared = takesShared(this.options, filter);
+  }
+
+  /** True when it gets every event that matches its patterns, from here and from shared lanes, without a group. */
+  get isPlain(): boolean {
+    const { local, broker, group } = this.options;
+    if (!local || !broker || group !== undefined || hasOwnLane(this.options)) return false;
+    // `only` needs a capture, so a subscription without captures has no `only`.
+    return this.#takesShared || this.#filter.only === undefined;
+  }
+
+  /** Created on first use; most subscriptions never need it. */
+  get state(): SubscriberState {
+    return (this.#state ??= new SubscriberState());
+  }
+
+  get dropped(): number {
+    return this.#state?.dropped ?? 0;
+  }
+
+  get failed(): number {
+    return this.#state?.failed ?? 0;
+  }
+
+  get timing(): SubscriptionTiming | undefined {
+    return this.#state?.meter?.read();
+  }
+
+  /** Grows by one with each update. */
+  get revision(): number {
+    return this.#state?.revision ?? 0;
+  }
+
+  /** Called once when the bus or the `error` policy ends the subscription. */
+  get onEnd(): SubscriberSetup['onEnd'] {
+    return this.#state?.onEnd;
+  }
+
+  get id(): string {
+    return this.options.id ?? `subscription-${this.order}`;
+  }
+
+  get queued(): number {
+    return this.#state?.queue?.size ?? 0;
+  }
+
+  /** Events taken and not yet done; the strategy `least-pending` compares it. */
+  get inFlight(): number {
+    return (this.#state?.running ?? 0) + this.queued;
+  }
+
+  get stopped(): boolean {
+    return this.#stopped;
+  }
+
+  /** Events it could take now without dropping one, besides the reserved places. */
+  get room(): number {
+    const { concurrencyMax, queueMax } = this.options;
+    const state = this.#state;
+    if (state === undefined) return concurrencyMax + queueMax;
+    return concurrencyMax - state.running + queueMax + state.laneRoom - this.queued - state.reserved;
+  }
+
+  /** True when this node's own programs may add one more event. Places kept for lanes do not count. */
+  get hasRoom(): boolean {
+    return this.room > (this.#state?.laneRoomKept ?? 0);
+  }
+
+  /**
+   * Takes an event; false when the policy dropped it. The handler waits until `before` opens. `done` is held, and
+   * settled exactly once, whatever happens to the event.
+   */
+  offer(event: SharedEvent, before?: Barrier, done?: Barrier): boolean {
+    if (this.#stopped) return false;
+    this.received += 1;
+    done?.hold();
+    const own = this.#takesShared ? event : this.#view(event);
+    if (own === undefined) {
+      done?.settle(false);
+      return false;
+    }
+    const state = this.#state;
+    const mayStart = state === undefined || (state.running < this.options.concurrencyMax && this.queued === 0);
+    if (mayStart && (before === undefined || before.isOpen)) {
+      this.#run(own, done);
+      return true;
+    }
+    return this.#enqueue(
+      {
+        event: own,
+        expiresAt: event.expiresAt,
+        revision: this.revision,
+        arrivedAt: state?.meter?.stamp(),
+        before,
+        done,
+      },
+      event.isPromised,
+    );
+  }
+
+  /** Calls `run` once when there is room again, or when the subscription has stopped. */
+  whenRoom(run: () => void): void {
+    if (this.#stopped || this.hasRoom) run();
+    else (this.state.roomWaiters ??= []).push(run);
+  }
+
+  /** Reports events that were lost before they reached this node to `onGap`. */
+  reportGap(gap: Gap): void {
+    this.#callListener(() => this.options.onGap?.(gap));
+  }
+
+  /** Calls `run` once when no handler runs and no event waits. */
+  whenIdle(run: () => void): void {
+    if (this.inFlight === 0) run();
+    else (this.state.idleWaiters ??= []).push(run);
+  }
+
+  /** Ends the subscription: no handler is called any more, and waiting events count as dropped. */
+  stop(): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    const queue = this.#state?.queue;
+    for (let waiting = queue?.shift(); waiting !== undefined; waiting = queue?.shift()) this.#drop(waiting);
+    this.#notifyRoom();
+    if (this.inFlight === 0) this.#notifyIdle();
+  }
+
+  #view(event: SharedEvent): BusEvent | undefined {
+    const { decode } = this.options;
+    if (decode === undefined) return new OwnEvent(event, event.value, this.filter.patterns);
+    try {
+      return new OwnEvent(event, decode(event.value), this.filter.patterns);
+    } catch (error) {
+      this.#countDropped();
+      this.#fault('decode', error, event.topic);
+      return undefined;
+    }
+  }
+
+  #run(event: BusEvent, done: Barrier | undefined): void {
+    let result: unknown;
+    let isLater: boolean;
+    try {
+      const { tracing } = this.#host;
+      result = tracing === undefined ? this.#handler(event) : this.#runTraced(tracing, event);
+      isLater = isThenable(result);
+    } catch (error) {
+      this.#fail(event, error, done);
+      return;
+    }
+    if (!isLater) {
+      this.handled += 1;
+      done?.settle(true);
+      return;
+    }
+    this.state.running += 1;
+    // A promise of another library may throw in `then`, or settle twice.
+    void Promise.resolve(result).then(
+      () => {
+        this.handled += 1;
+        this.#finish();
+        done?.settle(true);
+        return undefined;
+      },
+      (error: unknown) => {
+        this.#finish();
+        this.#fail(event, error, done);
+      },
+    );
+  }
+
+  #runTraced(tracing: Tracing, event: BusEvent): unknown {
+    return traceHandler(tracing, { kind: 'consumer', id: this.id, filter: this.#filter }, event, this.#handler);
+  }
+
+  #finish(): void {
+    this.state.running -= 1;
+    this.#goOn();
+  }
+
+  /** Starts waiting events and tells others about free places. */
+  #goOn(): void {
+    this.#pump();
+    if (this.hasRoom) this.#notifyRoom();
+    if (this.inFlight === 0) this.#notifyIdle();
+    this.#state?.onProgress?.();
+  }
+
+  #fail({ topic }: BusEvent, error: unknown, done: Barrier | undefined): void {
+    this.state.failed += 1;
+    this.#fault('handler', error, topic);
+    done?.settle(false);
+  }
+
+  #fault(kind: BusFaultKind, thrown: unknown, topic?: string): void {
+    const error = ClusterError.from(thrown, kind === 'decode' ? 'invalid-value' : 'handler-failed');
+    this.#host.onFault({ kind, subscription: this.id, topic, error });
+  }
+
+  #enqueue(waiting: Waiting, isPromised: boolean): boolean {
+    const { overflow, queueMax } = this.options;
+    const queue = (this.state.queue ??= new BoundedQueue(queueMax + (overflow === 'block' ? laneRoomMax : 0)));
+    if (overflow === 'block' ? !isPromised && !this.hasRoom : queue.size >= queueMax) {
+      if (overflow === 'drop-oldest' || overflow === 'latest') {
+        const oldest = queue.shift();
+        if (oldest !== undefined) this.#drop(oldest);
+      } else {
+        this.#drop(waiting);
+        if (overflow === 'error') this.#overflow();
+        return false;
+      }
+    }
+    if (!queue.push(waiting)) {
+      // Only a peer that sends more than its credit allows gets here.
+      this.#drop(waiting);
+      return false;
+    }
+    if (waiting.before !== undefined && !waiting.before.isOpen) waiting.before.whenOpen(() => this.#goOn());
+    return true;
+  }
+
+  #overflow(): void {
+    const { queueMax } = this.options;
+    const error = new ClusterError('overflow', `more than ${queueMax} events waited for subscription ${this.id}`);
+    this.#host.onOverflow(this, error);
+  }
+
+  /** Starts waiting events in order. An event whose barrier is closed holds back those after it. */
+  #pump(): void {
+    const state = this.#state;
+    const queue = state?.queue;
+    if (state === undefined || queue === undefined) return;
+    while (!this.#stopped && state.running < this.options.concurrencyMax) {
+      const next = queue.peek();
+      if (next === undefined || (next.before !== undefined && !next.before.isOpen)) return;
+      queue.shift();
+      if (this.#isStale(next)) {
+        this.#drop(next);
+        continue;
+      }
+      // Counts as running during the call, so that an event which the handler publishes to its own subscription waits.
+      // `offer` needs no such count, because `LocalDelivery` holds back nested events.
+      if (next.arrivedAt !== undefined) state.meter?.waited(next.arrivedAt);
+      state.running += 1;
+      try {
+        this.#run(next.event, next.done);
+      } finally {
+        state.running -= 1;
+      }
+    }
+  }
+
+  #isStale(waiting: Waiting): boolean {
+    if (waiting.expiresAt !== undefined && this.#host.clock.now() > waiting.expiresAt) return true;
+    return waiting.revision !== this.revision && !this.filter.wants(waiting.event.topic);
+  }
+
+  #drop(waiting: Waiting): void {
+    this.#countDropped();
+    waiting.done?.settle(false);
+  }
+
+  #countDropped(): void {
+    const { state } = this;
+    state.dropped += 1;
+    this.#host.dropped?.add();
+    const { onDropped } = this.options;
+    if (onDropped === undefined) return;
+    state.droppedUntold += 1;
+    if (state.droppedUntold > 1) return;
+    // Called once a turn, so that many drops cause few calls.
+    this.#host.clock.afterTurn(() => {
+      const count = state.droppedUntold;
+      state.droppedUntold = 0;
+      this.#callListener(() => onDropped(count));
+    });
+  }
+
+  #callListener(call: () => unknown): void {
+    try {
+      const result = call();
+      if (isThenable(result)) Promise.resolve(result).catch((error: unknown) => this.#fault('listener', error));
+    } catch (error) {
+      this.#fault('listener', error);
+    }
+  }
+
+  #notifyIdle(): void {
+    const state = this.#state;
+    const waiters = state?.idleWaiters;
+    if (state === undefined || waiters === undefined) return;
+    state.idleWaiters = undefined;
+    for (const run of waiters) run();
+  }
+
+  #notifyRoom(): void {
+    const state = this.#state;
+    const waiters = state?.roomWaiters;
+    if (state === undefined || waiters === undefined) return;
+    state.roomWaiters = undefined;
+    for (const run of waiters) run();
+  }
+}
+
+function takesShared({ decode }: ResolvedSubscribeOptions, { hasCaptures }: SubscriptionFilter): boolean {
+  return decode === undefined && !hasCaptures;
+}
+
+/** Dependencies of a subscription. */
+export interface SubscriberSetup {
+  readonly options: ResolvedSubscribeOptions;
+  readonly order: number;
+  readonly filter: SubscriptionFilter;
+  readonly onEnd?: SubscriberState['onEnd'];
+  readonly meter?: HandlerMeter | undefined;
+}
+
+/** Most extra places for lanes: one batch each for a thousand peers. */
+const laneRoomMax = 65_536;

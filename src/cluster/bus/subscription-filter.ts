@@ -1,0 +1,124 @@
+import { ClusterError } from '../../core/errors.js';
+import { checkOptionNames, optionError } from '../../core/option-checks.js';
+import { matchesSegments, parsePattern, PlainPattern, topicToSegments, type TopicPattern } from '../../core/topic.js';
+import type { OnlyValues } from './api.js';
+
+/** Which topics a subscription gets: its patterns, and the set in `only`. Immutable; an update creates a new one. */
+export interface SubscriptionFilter {
+  readonly patterns: readonly TopicPattern[];
+  readonly only: OnlyValues | undefined;
+  readonly hasCaptures: boolean;
+  /** The patterns that match a topic. */
+  matching(topic: string): readonly string[];
+  /** Whether the subscription gets a topic. The index asks this when `only` is set, and the queue after an update. */
+  wants(topic: string): boolean;
+}
+
+/** Reads patterns as a caller gives them; throws `invalid-topic`. */
+export function createSubscriptionFilter(patterns: string | readonly string[], only?: OnlyValues): SubscriptionFilter {
+  const texts = typeof patterns === 'string' ? [patterns] : patterns;
+  // JavaScript callers may pass anything. A mistake must fail here, not later in every publish.
+  if (!Array.isArray(texts) || texts.length === 0 || texts.some((text) => typeof text !== 'string')) {
+    throw new ClusterError('invalid-topic', 'give a pattern or a list of patterns');
+  }
+  if (only !== undefined) checkOnly(only);
+  const parsed = uniquePatterns(texts.flatMap((text) => parsePattern(text)));
+  const [first] = parsed;
+  return parsed.length === 1 && first instanceof PlainPattern && only === undefined
+    ? new OnePattern(first.text)
+    : new Patterns(parsed, only);
+}
+
+function checkOnly(only: OnlyValues): void {
+  checkOptionNames(only, onlyNames, 'only');
+  if (typeof only.capture !== 'string') {
+    throw optionError('only.capture', 'give the name of a captured segment', only.capture);
+  }
+  const values: unknown = only.values;
+  const isSet = typeof values === 'object' && values !== null && 'has' in values && Symbol.iterator in values;
+  if (!isSet) throw optionError('only.values', 'give a Set of texts', values);
+}
+
+const onlyNames: ReadonlySet<string> = new Set(['capture', 'values']);
+
+/** One pattern without captures, the usual case. Only its text is kept, because a node may have a million of them. */
+class OnePattern implements SubscriptionFilter {
+  readonly #text: string;
+
+  constructor(text: string) {
+    this.#text = text;
+  }
+
+  get patterns(): readonly TopicPattern[] {
+    return [new PlainPattern(this.#text)];
+  }
+
+  get only(): undefined {
+    return undefined;
+  }
+
+  get hasCaptures(): boolean {
+    return false;
+  }
+
+  matching(topic: string): readonly string[] {
+    return this.wants(topic) ? [this.#text] : [];
+  }
+
+  wants(topic: string): boolean {
+    return topic === this.#text || matchesSegments(topicToSegments(this.#text), topicToSegments(topic));
+  }
+}
+
+/** Several patterns, or patterns with captures or `only`. */
+class Patterns implements SubscriptionFilter {
+  readonly patterns: readonly TopicPattern[];
+  readonly only: OnlyValues | undefined;
+  readonly hasCaptures: boolean;
+
+  constructor(patterns: readonly TopicPattern[], only: OnlyValues | undefined) {
+    this.patterns = patterns;
+    this.only = only;
+    this.hasCaptures = this.patterns.some((pattern) => pattern.captures.length > 0);
+    if (only !== undefined) for (const pattern of this.patterns) captureIndexOf(pattern, only.capture);
+  }
+
+  matching(topic: string): readonly string[] {
+    const segments = topicToSegments(topic);
+    return this.patterns.filter((pattern) => matchesSegments(pattern.segments, segments)).map(({ text }) => text);
+  }
+
+  wants(topic: string): boolean {
+    const segments = topicToSegments(topic);
+    const only = this.only;
+    for (const pattern of this.patterns) {
+      if (!matchesSegments(pattern.segments, segments)) continue;
+      if (only === undefined) return true;
+      if (only.values.has(segments[captureIndexOf(pattern, only.capture)] ?? '')) return true;
+    }
+    return false;
+  }
+}
+
+/**
+ * The index of the segment that a pattern captures as `name`. Throws `invalid-topic` if there is none, or if `**` comes
+ * before it.
+ */
+export function captureIndexOf(pattern: TopicPattern, name: string): number {
+  const capture = pattern.captures.find((other) => other.name === name);
+  if (capture === undefined) {
+    throw new ClusterError('invalid-topic', `pattern ${pattern.text} does not capture {${name}}, which \`only\` names`);
+  }
+  if (pattern.segments.indexOf('**') !== -1 && pattern.segments.indexOf('**') < capture.index) {
+    throw new ClusterError('invalid-topic', `pattern ${pattern.text} has ** before {${name}}, which \`only\` names`);
+  }
+  return capture.index;
+}
+
+/** Removes duplicates; the first pattern wins, with its captures. */
+function uniquePatterns(patterns: readonly TopicPattern[]): readonly TopicPattern[] {
+  if (patterns.length === 1) return patterns;
+  const byText = new Map<string, TopicPattern>();
+  for (const pattern of patterns) if (!byText.has(pattern.text)) byText.set(pattern.text, pattern);
+  return [...byText.values()];
+}

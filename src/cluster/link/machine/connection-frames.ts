@@ -1,0 +1,144 @@
+import type { PayloadView } from '../../../core/payload-view.js';
+import { bytesToText } from '../../../core/text.js';
+import type { RsocketEffects } from './rsocket-effects.js';
+import * as frame from './frame.js';
+
+import { decodeSetup, isSetupRefusal } from './setup.js';
+import type { RsocketCounters } from './stream.js';
+
+/** What `ConnectionFrames` needs from the engine. */
+export interface ConnectionHost {
+  readonly view: PayloadView;
+  readonly counters: RsocketCounters;
+  /** Scalebus peers have `scalebus`. */
+  readonly metadataForm: 'scalebus' | 'composite';
+  readonly streamCount: number;
+  /** A frame of the peer was read before this one. */
+  readonly isAnswered: boolean;
+  /** The peer's SETUP is accepted, or waits for the owner's decision. */
+  beginOpen(waits: boolean): void;
+  /** Sends an ERROR and ends the connection. */
+  shut(code: number, text: string): void;
+  /** The peer ended the connection with an ERROR. */
+  endByPeer(code: number, text: string): void;
+  /** The peer answered a probe of this side. */
+  onProbe(probe: number): void;
+  /** Sends these bytes back to the peer. */
+  answerKeepAlive(data: Uint8Array): void;
+  /** Counts a frame that cannot be read. */
+  onMalformed(): void;
+}
+
+/** Handles the frames of the connection itself (stream 0). The answers to illegal frames are listed at the top of `rsocket-engine.ts`. */
+export class ConnectionFrames {
+  readonly #host: ConnectionHost;
+  readonly #effects: RsocketEffects;
+
+  readonly #isClient: boolean;
+
+  constructor(host: ConnectionHost, parts: ConnectionParts) {
+    this.#host = host;
+    this.#effects = parts.effects;
+
+    this.#isClient = parts.isClient;
+  }
+
+  /** Handles the first frame, which must be SETUP. */
+  onFirstFrame(id: number, mark: number, bytes: Uint8Array): void {
+    const type = mark >>> 10;
+    if (this.#isClient || id !== 0 || type !== frame.typeSetup) {
+      const { rejectedResume, invalidSetup } = frame.connectionErrorCodes;
+      if (type === frame.typeResume && id === 0) this.#host.shut(rejectedResume, 'resume is not supported');
+      else this.#host.shut(invalidSetup, 'SETUP must come first');
+      return;
+    }
+    const setup = decodeSetup(bytes);
+    const answer = isSetupRefusal(setup) ? setup : this.#effects.onSetup(setup);
+    if (typeof answer !== 'string') {
+      this.#host.counters.refused += 1;
+      this.#host.shut(answer.code, answer.text);
+      return;
+    }
+    this.#host.beginOpen(answer === 'wait');
+  }
+
+  /** Handles a later frame of stream 0. */
+  onFrame(mark: number, bytes: Uint8Array, start: number, end: number): void {
+    const at = start + frame.headerBytes;
+    const host = this.#host;
+    switch (mark >>> 10) {
+      case frame.typeKeepAlive:
+        if (end - at < 8) host.onMalformed();
+        else if ((mark & frame.flagRespond) !== 0) this.#onKeepAlive(bytes.subarray(at + 8, end));
+        else if (end - at === 12) host.onProbe(frame.readI32(bytes, at + 8));
+        return;
+
+      case frame.typeMetadataPush:
+        this.#effects.onMetadataPush(host.view.set(bytes, at, end, end));
+        return;
+      case frame.typeError:
+        this.#onError(bytes, at, end);
+        return;
+      default:
+        this.onUnexpectedFrame(mark);
+    }
+  }
+
+  /** Handles a frame whose type is unknown or not allowed here. */
+  onUnexpectedFrame(mark: number): void {
+    const type = mark >>> 10;
+    const { counters } = this.#host;
+    const isKnown = type >= frame.typeSetup && type <= frame.typeResumeOk;
+    if (isKnown) {
+      counters.ignored += 1;
+      return;
+    }
+    counters.unknown += 1;
+    if ((mark & frame.flagIgnore) === 0) {
+      this.#host.shut(frame.connectionErrorCodes.connectionError, `frame type ${type} is not known here`);
+    }
+  }
+
+  #onKeepAlive(data: Uint8Array): void {
+    if (data.length <= echoMaxBytes) {
+      this.#host.answerKeepAlive(data);
+      return;
+    }
+    this.#host.counters.oversize += 1;
+    const text = `a KEEPALIVE with ${data.length} bytes is too long to be answered`;
+    this.#host.shut(frame.connectionErrorCodes.connectionError, text);
+  }
+
+  #onError(bytes: Uint8Array, at: number, end: number): void {
+    if (end - at < 4) {
+      this.#host.onMalformed();
+      return;
+    }
+    const code = frame.readI32(bytes, at);
+    const { connectionError, connectionClose } = frame.connectionErrorCodes;
+    // SETUP and RESUME errors are for a client that waits for its first answer only (Handling the Unexpected).
+    if (code < connectionError && (!this.#isClient || this.#host.isAnswered)) {
+      this.#host.counters.ignored += 1;
+      return;
+    }
+    // After CONNECTION_CLOSE both sides wait for open streams (Error Codes). Streams between scalebus peers are long-lived, so these
+    // wait before they send it.
+    if (code === connectionClose && this.#host.metadataForm === 'composite' && this.#host.streamCount > 0) {
+      this.#effects.onPeerClosing();
+      return;
+    }
+    this.#host.endByPeer(code, bytesToText(bytes.subarray(at + 4, Math.min(end, at + 4 + endTextMaxBytes))));
+  }
+}
+
+/** The parts of the engine that `ConnectionFrames` uses. */
+export interface ConnectionParts {
+  readonly effects: RsocketEffects;
+
+  readonly isClient: boolean;
+}
+
+const endTextMaxBytes = 256;
+
+/** Most bytes of a KEEPALIVE that are sent back. Other libraries send a few bytes, our probes have four. */
+const echoMaxBytes = 1024;

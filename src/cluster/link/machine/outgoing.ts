@@ -1,0 +1,245 @@
+import { flagRespond, typePayload, writeU32 } from './frame.js';
+import { FrameWriter } from './frame-writer.js';
+import type { MonotonicMs } from '../../../core/clock.js';
+import { LongPayloads, longPayload } from './long-payloads.js';
+import type { EngineOptions } from './rsocket-options.js';
+import { Pace } from './pace.js';
+import { type ByteTarget, SendBuffer, type SlabPool } from './send-buffer.js';
+import type { RsocketStream } from './stream.js';
+
+/**
+ * The sending side of a connection. It encodes frames, asks for one flush in each turn of the event loop, lets long payloads take turns, and
+ * stops producers while the operating system does not keep up.
+ */
+export class Outgoing {
+  readonly #target: ByteTarget;
+  readonly #options: EngineOptions;
+  readonly #flushSoon: () => void;
+  readonly #buffer: SendBuffer;
+  readonly #writer: FrameWriter;
+  readonly #long: LongPayloads<RsocketStream>;
+  readonly #pace: Pace;
+  #waiting: RsocketStream[] = [];
+  #isChoked = false;
+  #isFlushDue = false;
+
+  /** `flushSoon` MUST cause one call of `flush` after this turn of the event loop, never inside the call. */
+  constructor(target: ByteTarget, pool: SlabPool, options: EngineOptions, flushSoon: () => void) {
+    this.#target = target;
+    this.#options = options;
+    this.#flushSoon = flushSoon;
+    this.#buffer = new SendBuffer(target, pool);
+    this.#writer = new FrameWriter(this.#buffer);
+    this.#long = new LongPayloads(this.#buffer, this.#writer, options.fragmentMaxBytes);
+    this.#pace = new Pace(options.longWindowBytes);
+  }
+
+  /** The peer supports the frame that announces the length of a payload, and answers probes. */
+  trust(): void {
+    this.#long.isAnnouncing = true;
+    this.#pace.isOn = true;
+  }
+
+  /** The peer answered a probe of long payloads. */
+  onProbe(now: MonotonicMs, probe: number): void {
+    this.#pace.onAnswer(now, probe);
+    if (!this.#long.isEmpty && this.#mayPump()) this.#askFlush();
+  }
+
+  /** The buffer is above the high-water mark. */
+  get isChoked(): boolean {
+    return this.#isChoked;
+  }
+
+  /** Bytes that the operating system has not taken, including long payloads that are not yet encoded. */
+  get bufferedBytes(): number {
+    return this.#buffer.waitingBytes + this.#long.waitingBytes;
+  }
+
+  /** Too many bytes wait: nothing new may be opened. */
+  get isFull(): boolean {
+    return this.bufferedBytes > this.#options.bufferedMaxBytes;
+  }
+
+  /** The connection has every byte. */
+  get isFlushed(): boolean {
+    return this.#buffer.isEmpty && this.#long.isEmpty;
+  }
+
+  /** Says whether the connection has the whole request of a stream. */
+  wasWritten(stream: RsocketStream): boolean {
+    return stream.requestEnd <= this.#buffer.handedBytes;
+  }
+
+  /** Encodes a request, or queues it when it is long. */
+  // oxlint-disable-next-line max-params -- an options object here would be an object per request
+  request(
+    stream: RsocketStream,
+    type: number,
+    credit: number,
+    prefix: number,
+    metadata: Uint8Array,
+    data: Uint8Array,
+  ): void {
+    if (metadata.length + data.length <= this.#options.longPayloadBytes) {
+      this.#writer.request(stream.id, type, credit, prefix, metadata, data);
+      this.#pace.onShortFrame();
+      stream.requestEnd = this.#buffer.encodedBytes;
+    } else {
+      stream.requestEnd = Infinity;
+      const joined = prefix < 0 ? metadata : withPrefix(prefix, metadata);
+      this.#long.add(stream, longPayload({ type, flags: 0, credit, metadata: joined, data }));
+    }
+    this.#written();
+  }
+
+  /** Encodes a short request without credit. Returns the count of bytes encoded so far: the stream's `requestEnd`. */
+  // oxlint-disable-next-line max-params -- an options object here would be an object per request
+  shortRequest(id: number, type: number, prefix: number, metadata: Uint8Array, data: Uint8Array): number {
+    this.#writer.request(id, type, 0, prefix, metadata, data);
+    this.#pace.onShortFrame();
+    this.#written();
+    return this.#buffer.encodedBytes;
+  }
+
+  /** Says whether a payload of this size is sent by reference, in fragments. */
+  isLong(metadata: Uint8Array, data: Uint8Array): boolean {
+    return metadata.length + data.length > this.#options.longPayloadBytes;
+  }
+
+  payload(stream: RsocketStream, flags: number, metadata: Uint8Array, data: Uint8Array): void {
+    if (stream.longPayloads !== undefined || metadata.length + data.length > this.#options.longPayloadBytes) {
+      this.#long.add(stream, longPayload({ type: typePayload, flags, credit: 0, metadata, data }));
+    } else {
+      this.#writer.payload(stream.id, flags, metadata, data);
+      this.#pace.onShortFrame();
+    }
+    this.#written();
+  }
+
+  requestN(stream: RsocketStream, count: number): void {
+    const first = stream.longPayloads?.[0];
+    if (first !== undefined && first.type !== typePayload) {
+      // Nothing of the request is sent yet: add the credit to its initial request-n.
+      first.credit += count;
+      return;
+    }
+    this.#writer.requestN(stream.id, count);
+    this.#written();
+  }
+
+  cancel(stream: RsocketStream): void {
+    if (stream.requestEnd === neverWritten) return;
+    this.#writer.cancel(stream.id);
+    this.#written();
+  }
+
+  error(id: number, code: number, data: Uint8Array): void {
+    this.#writer.error(id, code, data);
+    this.#written();
+  }
+
+  keepAlive(isRespondWanted: boolean, data: Uint8Array): void {
+    this.#writer.keepAlive(isRespondWanted ? flagRespond : 0, data);
+    this.#written();
+  }
+
+  /** Sends an encoded frame, shorter than half a slab. */
+  raw(bytes: Uint8Array): void {
+    this.#writer.raw(bytes);
+    this.#written();
+  }
+
+  /** Drops the payloads of a stream that are not yet sent. */
+  drop(stream: RsocketStream): void {
+    const first = stream.longPayloads?.[0];
+    if (first === undefined) return;
+    if (first.type !== typePayload) stream.requestEnd = neverWritten;
+    this.#long.drop(stream);
+  }
+
+  /** Remembers a stream whose `credit` was 0 only because too many bytes wait. It is notified later. */
+  wait(stream: RsocketStream): void {
+    if (stream.isWaiting) return;
+    stream.isWaiting = true;
+    this.#waiting.push(stream);
+  }
+
+  /** Sends what is encoded, and the next part of long payloads. `whenSent` is called with each stream whose payloads are all sent. */
+  flush(now: MonotonicMs, whenSent: (stream: RsocketStream) => void): void {
+    this.#isFlushDue = false;
+    if (!this.#long.isEmpty) this.#pump(now, whenSent);
+    this.#buffer.flush();
+    this.#isChoked = this.#target.bufferedBytes > this.#options.highWaterBytes;
+    if (!this.#long.isEmpty && this.#target.bufferedBytes === 0 && this.#pace.isOpen) this.#askFlush();
+    if (!this.#isChoked && this.#waiting.length > 0) this.#relieve();
+  }
+
+  /** The operating system has taken all bytes. */
+  drained(): void {
+    this.#buffer.drained();
+    this.#isChoked = false;
+    if (!this.#long.isEmpty) this.#askFlush();
+    this.#relieve();
+  }
+
+  /** Drops everything that is not yet sent. */
+  close(): void {
+    this.#long.clear();
+    this.#buffer.clear();
+    this.#waiting = [];
+  }
+
+  #pump(now: MonotonicMs, whenSent: (stream: RsocketStream) => void): void {
+    const endBytes = this.#buffer.encodedBytes + this.#options.turnMaxBytes;
+    while (!this.#long.isEmpty && this.#buffer.encodedBytes < endBytes && this.#mayPump()) {
+      const before = this.#buffer.encodedBytes;
+      const sent = this.#long.writeOne();
+      const probe = this.#pace.onWritten(now, this.#buffer.encodedBytes - before);
+      if (probe > 0) this.#writer.keepAlive(flagRespond, probeBytes(probe));
+      if (sent !== undefined) whenSent(sent);
+    }
+  }
+
+  #mayPump(): boolean {
+    return this.#pace.isOpen && this.#target.bufferedBytes < this.#options.turnMaxBytes;
+  }
+
+  #relieve(): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const stream of waiting) {
+      if (!stream.isWaiting) continue;
+      stream.isWaiting = false;
+      // This reads `credit`, which puts the stream back on the list if too many bytes wait again.
+      stream.tellCredit();
+    }
+  }
+
+  #written(): void {
+    if (this.#target.bufferedBytes > this.#options.highWaterBytes) this.#isChoked = true;
+    if (!this.#isFlushDue) this.#askFlush();
+  }
+
+  #askFlush(): void {
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    this.#flushSoon();
+  }
+}
+
+/** `requestEnd` of a request that was dropped before its first byte: the peer does not know this stream. */
+const neverWritten = -1;
+
+function probeBytes(probe: number): Uint8Array {
+  const bytes = new Uint8Array(4);
+  writeU32(bytes, 0, probe);
+  return bytes;
+}
+
+function withPrefix(prefix: number, metadata: Uint8Array): Uint8Array {
+  const joined = new Uint8Array(metadata.length + 1);
+  joined[0] = prefix;
+  joined.set(metadata, 1);
+  return joined;
+}

@@ -1,0 +1,28 @@
+import type { PayloadView } from '../../../core/payload-view.js';
+import type { IncomingStream, StreamSink } from '../api.js';
+import type { Setup, SetupRefusal } from './setup.js';
+
+/** What the engine tells its owner. The methods MUST NOT throw, except `onRequest`: an exception there ends only that stream. */
+export interface RsocketEffects {
+  /** Bytes are encoded: call `flush` once, after this turn of the event loop. Not called again before that `flush`. */
+  flushSoon(): void;
+  /** A client sent SETUP. Accept it, refuse it, or return `'wait'` and call `acceptSetup` or `refuseSetup` later. */
+  onSetup(setup: Setup): 'accept' | 'wait' | SetupRefusal;
+  /** The peer sent a request. `stream.payload` is valid only during the call. Returns the sink that listens to the stream. */
+  onRequest(stream: IncomingStream): StreamSink;
+  /** The peer sent METADATA_PUSH. The payload is valid only during the call. */
+  onMetadataPush(payload: PayloadView): void;
+  /** The peer closes the connection when all streams have ended: open no more, and call `shut` after the last one. */
+  onPeerClosing(): void;
+  /** The protocol has ended: close the connection after everything is sent, and call `ended`, which informs the streams. Called once. */
+  onEnd(end: EngineEnd): void;
+  /** A callback of a stream threw. The stream has been ended, and the failure counted. */
+  onCallbackFailed(error: unknown): void;
+}
+
+/** Which side ended a connection, with code and text of its ERROR. */
+export interface EngineEnd {
+  readonly by: 'self' | 'peer';
+  readonly code: number;
+  readonly text: string;
+}

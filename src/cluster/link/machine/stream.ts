@@ -1,0 +1,349 @@
+/**
+ * The state machine of a stream, for all four interactions (Stream Sequences and Lifetimes). A stream has two directions, each open or done.
+ * The interaction says how they start:
+ *
+ *     interaction      requester sends   requester receives
+ *     fire-and-forget  done              done
+ *     response         done              open, one item
+ *     stream           done              open
+ *     channel          open, no credit   open
+ *
+ * Transitions: an item with COMPLETE ends a direction; ERROR ends both; a requester's CANCEL ends both; a responder's CANCEL ends
+ * the requester's direction of a channel. A stream leaves the table when both are done and its last payload is written.
+ *
+ * Difference from `Stream.cancel`: when the responder of a channel cancels, its sink still hears about the other direction.
+ */
+import { ignoringSink } from '../ignoring-sink.js';
+import { assert } from '../../../core/assert.js';
+import { emptyBytes } from '../../../core/bytes.js';
+import type { PayloadView } from '../../../core/payload-view.js';
+import { plainErrorBody } from '../../../core/error-body.js';
+import { textToBytes } from '../../../core/text.js';
+import {
+  type IncomingStream,
+  type Interaction,
+  type Link,
+  type LinkEnd,
+  type Stream,
+  type StreamSink,
+  streamErrorCodes,
+} from '../api.js';
+import type { Assembly } from './assembly.js';
+import { flagComplete, flagNext, int31Max } from './frame.js';
+import type { LongPayload } from './long-payloads.js';
+
+/** One stream of a connection. Users see it as `Stream` and `IncomingStream`; the other members are for the engine. */
+export class RsocketStream implements Stream, IncomingStream {
+  readonly id: number;
+  readonly interaction: Interaction;
+  readonly isRequester: boolean;
+  /** The kind byte. */
+  tag = 0;
+  sink: StreamSink = ignoringSink;
+  /** Items that this side may still send. */
+  sendCredit = 0;
+  /** Items that the peer may still send. */
+  granted = 0;
+  isSending = false;
+  isReceiving = false;
+  /** The unfinished payload that arrives in fragments. */
+  assembly: Assembly | undefined;
+  /** Long payloads that are being sent, and all payloads after them, in order. */
+  longPayloads: LongPayload[] | undefined;
+  /** The request is sent when this count of bytes is written; infinite until all of it is encoded. */
+  requestEnd = 0;
+  /** The stream is in the engine's table. */
+  isListed = false;
+  /** The stream is in the engine's list of those to notify when fewer bytes wait. */
+  isWaiting = false;
+  readonly #host: StreamHost;
+
+  constructor(host: StreamHost, id: number, interaction: Interaction, isRequester: boolean) {
+    this.#host = host;
+    this.id = id;
+    this.interaction = interaction;
+    this.isRequester = isRequester;
+  }
+
+  get link(): Link {
+    return this.#host.link;
+  }
+
+  get stream(): Stream {
+    return this;
+  }
+
+  get payload(): PayloadView {
+    return this.#host.view;
+  }
+
+  get metadataForm(): 'scalebus' | 'composite' {
+    return this.#host.metadataForm;
+  }
+
+  get isOpen(): boolean {
+    return this.isSending || this.isReceiving;
+  }
+
+  get credit(): number {
+    if (!this.isSending || this.sendCredit === 0) return 0;
+    // An answer is always sent at once. Their number is limited by that of streams.
+    if (this.interaction === 'response') return this.sendCredit;
+    if (!this.#host.isChoked && this.longPayloads === undefined) return this.sendCredit;
+    this.#host.waitForCredit(this);
+    return 0;
+  }
+
+  next(metadata: Uint8Array, data: Uint8Array): void {
+    this.#send(this.interaction === 'response' ? flagNext | flagComplete : flagNext, metadata, data);
+  }
+
+  nextLent(data: Uint8Array): void {
+    this.#send(flagNext, emptyBytes, this.#host.keeps(this, data) ? new Uint8Array(data) : data);
+  }
+
+  nextAndComplete(metadata: Uint8Array, data: Uint8Array): void {
+    this.#send(flagNext | flagComplete, metadata, data);
+  }
+
+  complete(): void {
+    if (!this.isSending) return;
+    this.isSending = false;
+    this.#host.sendPayload(this, flagComplete, emptyBytes, emptyBytes);
+    this.#host.releaseIfDone(this);
+  }
+
+  fail(code: number, data: Uint8Array): void {
+    if (!this.isOpen) return;
+    if (this.isRequester && this.interaction !== 'channel') {
+      this.cancel();
+      return;
+    }
+    this.end();
+    this.#host.sendError(this, code, data);
+  }
+
+  request(count: number): void {
+    if (!this.isReceiving || count < 1 || this.interaction === 'response') return;
+    const more = Math.min(Math.floor(count), int31Max - this.granted);
+    if (more < 1) return;
+    this.granted += more;
+    this.#host.sendRequestN(this, more);
+  }
+
+  cancel(): void {
+    if (this.isRequester) {
+      if (!this.isOpen) return;
+      this.end();
+      this.#host.sendCancel(this);
+    } else if (this.isReceiving) {
+      this.isReceiving = false;
+      this.#host.dropAssembly(this);
+      this.#host.sendCancel(this);
+      this.#host.releaseIfDone(this);
+    }
+  }
+
+  /** A complete payload came. */
+  onPayload(flags: number, payload: PayloadView): void {
+    if (!this.isReceiving) {
+      this.#host.counters.late += 1;
+      return;
+    }
+    // "If a PAYLOAD is received for a REQUEST_RESPONSE without COMPLETE, assume it is set" (Handling the Unexpected, 5).
+    const isLast = (flags & flagComplete) !== 0 || this.interaction === 'response';
+    if ((flags & flagNext) === 0) {
+      if (isLast) this.onRemoteComplete();
+      else this.#host.counters.ignored += 1;
+      return;
+    }
+    if (this.granted === 0) {
+      this.#exceeded();
+      return;
+    }
+    this.granted -= 1;
+    if (isLast) {
+      // Released before the sink is called, so that the sink can open the next stream in its place.
+      this.isReceiving = false;
+      this.#host.releaseIfDone(this);
+    }
+    try {
+      this.sink.onNext(payload);
+      if (isLast) this.sink.onComplete();
+    } catch (error) {
+      this.#caught(error);
+    }
+  }
+
+  /** The peer completed its direction. */
+  onRemoteComplete(): void {
+    this.isReceiving = false;
+    this.#host.releaseIfDone(this);
+    try {
+      this.sink.onComplete();
+    } catch (error) {
+      this.#caught(error);
+    }
+  }
+
+  /** The peer ended the stream with an error. */
+  onError(code: number, data: Uint8Array): void {
+    this.end();
+    this.#tellFault({ kind: 'remote', code, data });
+  }
+
+  /** The peer wants no more. */
+  onCancel(): void {
+    if (this.isRequester && this.interaction !== 'channel') {
+      this.#host.counters.ignored += 1;
+      return;
+    }
+    if (this.isRequester) {
+      this.isSending = false;
+      this.#host.dropPayloads(this);
+      this.#host.releaseIfDone(this);
+    } else {
+      this.end();
+    }
+    try {
+      this.sink.onCancel();
+    } catch (error) {
+      this.#caught(error);
+    }
+  }
+
+  /** The peer allows more. */
+  onRequestN(count: number): void {
+    if (!this.isSending || this.interaction === 'response') return;
+    const before = this.sendCredit;
+    this.sendCredit = Math.min(before + count, int31Max);
+    if (before === 0) this.tellCredit();
+  }
+
+  /** Credit went from 0 to more. */
+  tellCredit(): void {
+    if (this.credit === 0) return;
+    try {
+      this.sink.onCredit();
+    } catch (error) {
+      this.#caught(error);
+    }
+  }
+
+  /** The connection ended. */
+  onLinkEnd(reason: LinkEnd, written: boolean): void {
+    this.end();
+    this.#tellFault({ kind: 'link', reason, written });
+  }
+
+  /** Ends both directions without a frame. */
+  end(): void {
+    this.isSending = false;
+    this.isReceiving = false;
+    this.#host.release(this);
+  }
+
+  /**
+   * The peer broke a rule on this stream: ends it and reports an error to both sides. The code INVALID means that nothing ran, so it is only
+   * used for a request that no acceptor has seen.
+   */
+  refuse(why: 'too-large' | 'protocol', text: string): void {
+    const isBegun = this.sink !== ignoringSink;
+    const code = isBegun ? streamErrorCodes.applicationError : streamErrorCodes.invalid;
+    const data = plainErrorBody(why, text);
+    this.end();
+    if (this.isRequester) this.#host.sendCancel(this);
+    else this.#host.sendError(this, code, data);
+    this.#tellFault({ kind: 'remote', code, data });
+  }
+
+  #send(flags: number, metadata: Uint8Array, data: Uint8Array): void {
+    if (!this.isSending) return;
+    assert(this.sendCredit > 0, 'credit above 0 before an item is sent');
+    this.sendCredit -= 1;
+    if ((flags & flagComplete) !== 0) this.isSending = false;
+    this.#host.sendPayload(this, flags, metadata, data);
+    if (!this.isSending) this.#host.releaseIfDone(this);
+  }
+
+  #exceeded(): void {
+    this.#host.counters.overCredit += 1;
+    this.refuse('protocol', 'more items than were requested');
+  }
+
+  #tellFault(fault: Parameters<StreamSink['onFail']>[0]): void {
+    try {
+      this.sink.onFail(fault);
+    } catch (error) {
+      this.#caught(error);
+    }
+  }
+
+  /** A callback of the sink threw: ends only this stream. */
+  #caught(error: unknown): void {
+    this.#host.caught(error);
+    if (this.isOpen) this.fail(streamErrorCodes.applicationError, callbackFailed);
+  }
+}
+
+/** What a stream needs from the engine. */
+export interface StreamHost {
+  readonly link: Link;
+  readonly view: PayloadView;
+  readonly metadataForm: 'scalebus' | 'composite';
+  readonly counters: RsocketCounters;
+  /** Too many bytes wait: streams must not send items. */
+  readonly isChoked: boolean;
+  waitForCredit(stream: RsocketStream): void;
+  sendPayload(stream: RsocketStream, flags: number, metadata: Uint8Array, data: Uint8Array): void;
+  /** Says whether `sendPayload` would keep a reference to these bytes. */
+  keeps(stream: RsocketStream, data: Uint8Array): boolean;
+  sendError(stream: RsocketStream, code: number, data: Uint8Array): void;
+  sendRequestN(stream: RsocketStream, count: number): void;
+  sendCancel(stream: RsocketStream): void;
+  /** Drops received fragments of an unfinished payload. */
+  dropAssembly(stream: RsocketStream): void;
+  /** Drops payloads that are not yet sent. */
+  dropPayloads(stream: RsocketStream): void;
+  /** Removes the stream from the table, with its fragments and unsent payloads. */
+  release(stream: RsocketStream): void;
+  /** Calls `release` if both directions are done and nothing is left to send. */
+  releaseIfDone(stream: RsocketStream): void;
+  caught(error: unknown): void;
+}
+
+/** Counters of dropped frames and failures of one connection, by cause. */
+export interface RsocketCounters {
+  /** Malformed frames; too many of them end the connection. */
+  malformed: number;
+  /** Frames of streams that have ended. A few are normal: they were sent before the peer knew. */
+  late: number;
+  /** Frames that are not allowed where they came, and that the specification says to ignore. */
+  ignored: number;
+  /** Frames of unknown types. */
+  unknown: number;
+  /** Streams that were refused before they ran. */
+  refused: number;
+  /** Items that were sent without credit. */
+  overCredit: number;
+  /** Frames and payloads above a size limit. */
+  oversize: number;
+  /** Callbacks of stream sinks that threw. */
+  callbackFailures: number;
+}
+
+/** Returns counters that are all 0. */
+export function newCounters(): RsocketCounters {
+  return {
+    malformed: 0,
+    late: 0,
+    ignored: 0,
+    unknown: 0,
+    refused: 0,
+    overCredit: 0,
+    oversize: 0,
+    callbackFailures: 0,
+  };
+}
+
+const callbackFailed = textToBytes('a callback failed');

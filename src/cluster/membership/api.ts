@@ -1,0 +1,167 @@
+import type { NodeId } from '../../core/ids.js';
+import type { Unlisten } from '../../core/listeners.js';
+
+/**
+ * `alive`: the member answers. `suspect`: a node could not reach it; send work elsewhere, but keep its state. `left`:
+ * it left in order. `failed`: it was removed. `left` and `failed` take a member off the list.
+ */
+export type MemberStatus = 'alive' | 'suspect' | 'left' | 'failed';
+
+/** A member of the cluster. */
+export interface Member extends NodeId {
+  /** `host:port` for datagrams and connections. */
+  readonly address: string;
+  readonly status: MemberStatus;
+  /**
+   * The member's own counter within one epoch. It grows when the member objects to a suspicion or changes its
+   * metadata.
+   */
+  readonly incarnation: number;
+  /** Lowest and highest wire version that the member speaks. */
+  readonly wireMin: number;
+  readonly wireMax: number;
+  /**
+   * Delay in milliseconds when this object was created. For a suspect: how long it has been silent. Otherwise: how
+   * late its event loop was when it last answered. Absent or 0 if it is on time or the delay is unknown.
+   */
+  readonly lagMs?: number;
+  /** The application's bytes. `undefined` until they were fetched. */
+  readonly metadata: Uint8Array | undefined;
+  /** Tags of the node and facts about its host. Absent until this node has a link to it. */
+  readonly tags?: Readonly<Record<string, string>>;
+}
+
+/** A change of a member. `member` is its new state. */
+export interface MemberEvent {
+  readonly kind: 'joined' | 'updated' | 'suspect' | 'alive' | 'left' | 'failed';
+  readonly member: Member;
+}
+
+/** What a link observed about a member's health. */
+export interface LinkEvidence {
+  readonly node: NodeId;
+  readonly address: string;
+  /**
+   * `refused`: nothing listens at the member's port. `reset`: the connection broke. `closed`: it ended in order.
+   * `heard`: bytes arrived.
+   */
+  readonly kind: 'refused' | 'reset' | 'closed' | 'heard';
+}
+
+/** Summary of a single-writer table, small enough for every acknowledgement. */
+export interface TableDigest {
+  readonly revision: number;
+  /** Hash over all rows at that revision. */
+  readonly hash: number;
+}
+
+/** A table whose digest travels with gossip. */
+export interface DigestSource {
+  /** The current digest of this node's own rows. */
+  own(): TableDigest;
+  /** Takes another node's digest. Called often, so it MUST be cheap. */
+  heard(from: NodeId, digest: TableDigest): void;
+}
+
+/** The members of the cluster. Implemented by SWIM gossip and by a fixed list. */
+export interface Membership {
+  /** This node. `incarnation` and `metadata` change while it runs, and so may `epoch`. */
+  readonly self: Member;
+  /** All members that were not removed, including this node, in no particular order. */
+  members(): readonly Member[];
+  findMember(name: string): Member | undefined;
+  /**
+   * Calls the listener for events from now on, never inside this call. To miss nothing, read `members()` in the same
+   * turn.
+   */
+  listen(listener: (event: MemberEvent) => void): Unlisten;
+  /** Sends a table's digest with gossip. Use the same name on every node, and at most 16 names. */
+  attachDigest(name: string, source: DigestSource): Unlisten;
+  /** Takes what a link observed. It can shorten or end a suspicion; it never removes a member by itself. */
+  report(evidence: LinkEvidence): void;
+  /**
+   * Optional. The highest epoch of a name whose lives have all ended, however long ago. 0 if it is unknown. A node whose clock was set back
+   * learns it from its peers.
+   */
+  findLastEpoch?(name: string): number;
+  /**
+   * Optional. Takes an epoch of an earlier life of this node, as an authenticated peer knows it. If it is higher than the current one, this
+   * node starts a new life above it, and `self.epoch` changes.
+   */
+  learnOwnEpoch?(epoch: number): void;
+  /** Changes this node's metadata, up to `memberMetadataBytesMax` bytes. Throws `too-large`. */
+  updateMetadata(metadata: Uint8Array): void;
+  /**
+   * Resolves when this node listens and is a member: a seed answered, or it is the first node. Rejects with
+   * `name-taken`, `join-failed` or `incompatible`; then nothing is left running.
+   */
+  start(): Promise<void>;
+  /** Announces that this node leaves, and waits until enough members were told, at most `timeoutMs`. */
+  leave(timeoutMs: number): Promise<void>;
+  /** Stops at once without telling the others. Idempotent. */
+  stop(): Promise<void>;
+}
+
+/** A message that a user sent by gossip. */
+export interface GossipMessage {
+  readonly from: NodeId;
+  readonly topic: string;
+  /** A copy that belongs to the receiver. */
+  readonly bytes: Uint8Array;
+  /** True if it was sent to this node alone. */
+  readonly direct: boolean;
+}
+
+/**
+ * Small messages that travel with gossip, for hints and signals. Delivery is best effort and unordered. For events
+ * and calls use the bus and RPC.
+ */
+export interface Gossip {
+  /**
+   * Sends a message to all other members. Each gets it at most once; nearly all get it, mostly within a second.
+   * Throws `too-large` above `spreadBytesMax` bytes or `spreadTopicBytesMax` bytes of topic, and `overloaded` when
+   * too many messages wait.
+   */
+  spread(topic: string, bytes: Uint8Array): void;
+  /** Sends a message to one member in one datagram. Returns false if that life is not a member. Throws `too-large`. */
+  send(to: NodeId, topic: string, bytes: Uint8Array): boolean;
+  /** Calls the listener for messages on a topic from other members, never inside another call of this membership. */
+  listen(topic: string, listener: (message: GossipMessage) => void): Unlisten;
+}
+
+/** How healthy this node considers itself. */
+export interface MembershipHealth {
+  /**
+   * Lifeguard's local health. 0 is healthy; each step makes this node wait one unit longer before it suspects others.
+   */
+  readonly score: number;
+  /** How late the event loop was at its last stall. 0 once it runs on time again. */
+  readonly lagMs: number;
+  /**
+   * True if nothing at all is heard from two or more peers although timers run on time. Then this node's own network
+   * is at fault.
+   */
+  readonly deaf: boolean;
+}
+
+/** How much of the recently known cluster is out of reach. */
+export interface PartitionState {
+  /** Members that are reachable or failed, including this node. Members that left do not count. */
+  readonly knownCount: number;
+  /** Those of them that failed. Suspects do not count. */
+  readonly lostCount: number;
+  /** Becomes true when half of the known members are lost, and false when only a quarter is. */
+  readonly partitioned: boolean;
+  /** True if more than half of the known members are reachable. */
+  readonly quorum: boolean;
+}
+
+/** The state of the cluster as a whole. Every `Membership` in this package provides it. */
+export interface ClusterWatch {
+  readonly health: MembershipHealth;
+  readonly partition: PartitionState;
+  /** Calls the listener when `partitioned` or `quorum` changes, never inside this call. */
+  listenPartition(listener: (state: PartitionState) => void): Unlisten;
+  /** Throws `quorum-lost` unless more than half of the known members are reachable. */
+  requireQuorum(): void;
+}

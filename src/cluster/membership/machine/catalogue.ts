@@ -1,0 +1,126 @@
+import { hashText } from '../../../core/hash.js';
+import { must } from '../../../core/assert.js';
+
+/** What a member says about itself in one life. Only the member changes it. */
+export interface MemberLife {
+  readonly name: string;
+  readonly epoch: number;
+  /** `host:port`. */
+  readonly address: string;
+  readonly wireMin: number;
+  readonly wireMax: number;
+  /** The incarnation that last changed the metadata. 0 if there was never any. */
+  readonly metadataVersion: number;
+  readonly metadataHash: number;
+  readonly metadataBytes: number;
+}
+
+/**
+ * Gives numbers to names and lives. A member table stores these numbers in typed arrays, 13 bytes per member, and
+ * looks up the rest here. Nodes that are simulated in one process share one catalogue; that is how 10,000 of them fit
+ * into memory.
+ *
+ * A slot is the number of a name; a life number belongs to one `MemberLife`. Both are reference-counted and reused.
+ */
+export class MemberCatalogue {
+  readonly #slots = new Map<string, number>();
+  readonly #names: string[] = [];
+  readonly #hashes: number[] = [];
+  readonly #slotUses: number[] = [];
+  readonly #latest: number[] = [];
+  readonly #freeSlots: number[] = [];
+  readonly #lives: (MemberLife | undefined)[] = [undefined];
+  readonly #lifeUses: number[] = [0];
+  readonly #freeLives: number[] = [];
+
+  /** One more than the largest slot in use. */
+  get capacity(): number {
+    return this.#names.length;
+  }
+
+  /** The slot of a name, or -1. */
+  findSlot(name: string): number {
+    return this.#slots.get(name) ?? -1;
+  }
+
+  nameOf(slot: number): string {
+    return this.#names[slot] ?? '';
+  }
+
+  /** A hash of the name, equal on every node. */
+  hashOf(slot: number): number {
+    return this.#hashes[slot] ?? 0;
+  }
+
+  /** Adds a user to the slot of a name, and creates the slot if needed. */
+  retainSlot(name: string): number {
+    const known = this.#slots.get(name);
+    if (known !== undefined) {
+      this.#slotUses[known] = (this.#slotUses[known] ?? 0) + 1;
+      return known;
+    }
+    const slot = this.#freeSlots.pop() ?? this.#names.length;
+    this.#slots.set(name, slot);
+    this.#names[slot] = name;
+    this.#hashes[slot] = hashText(name);
+    this.#slotUses[slot] = 1;
+    this.#latest[slot] = 0;
+    return slot;
+  }
+
+  releaseSlot(slot: number): void {
+    const uses = (this.#slotUses[slot] ?? 0) - 1;
+    this.#slotUses[slot] = uses;
+    if (uses > 0) return;
+    this.#slots.delete(this.nameOf(slot));
+    this.#names[slot] = '';
+    this.#freeSlots.push(slot);
+  }
+
+  lifeOf(life: number): MemberLife {
+    return must(this.#lives[life], 'a life that is in use');
+  }
+
+  /** Adds a user to a life and returns its number. Equal descriptions share the number of the slot's latest life. */
+  retainLife(slot: number, life: MemberLife): number {
+    const latest = this.#latest[slot] ?? 0;
+    const known = this.#lives[latest];
+    if (known !== undefined && isSameLife(known, life)) {
+      this.#lifeUses[latest] = (this.#lifeUses[latest] ?? 0) + 1;
+      return latest;
+    }
+    const number = this.#freeLives.pop() ?? this.#lives.length;
+    this.#lives[number] = life;
+    this.#lifeUses[number] = 1;
+    this.#latest[slot] = number;
+    return number;
+  }
+
+  /** Adds a user to a slot and a life that another table holds. For tables that start as a copy. */
+  retainBoth(slot: number, life: number): void {
+    this.#slotUses[slot] = (this.#slotUses[slot] ?? 0) + 1;
+    this.#lifeUses[life] = (this.#lifeUses[life] ?? 0) + 1;
+  }
+
+  releaseLife(life: number): void {
+    const uses = (this.#lifeUses[life] ?? 0) - 1;
+    this.#lifeUses[life] = uses;
+    if (uses > 0) return;
+    this.#lives[life] = undefined;
+    this.#freeLives.push(life);
+  }
+}
+
+/** Returns true if two descriptions are equal. */
+export function isSameLife(left: MemberLife, right: MemberLife): boolean {
+  return (
+    left.epoch === right.epoch &&
+    left.name === right.name &&
+    left.address === right.address &&
+    left.wireMin === right.wireMin &&
+    left.wireMax === right.wireMax &&
+    left.metadataVersion === right.metadataVersion &&
+    left.metadataHash === right.metadataHash &&
+    left.metadataBytes === right.metadataBytes
+  );
+}

@@ -1,0 +1,214 @@
+import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import type { MonotonicMs } from '../../../core/clock.js';
+import { hashText } from '../../../core/hash.js';
+import { textToBytes } from '../../../core/text.js';
+import type { Cipher, Secrets } from '../../../core/secrets.js';
+import type { KeyRing } from './gossip-keys.js';
+import { ReplayWindow } from './replay-window.js';
+
+/**
+ * Encrypts datagrams, authenticates them and refuses repeated ones:
+ *
+ *     mark 0x80: u8 | label hash: u32 | key hint: u8 | session: 7 bytes | number: u32 | sealed datagram
+ *
+ * Header and label are associated data of the cipher. A session is a random number that its sender chose; its key is
+ * HMAC-SHA-256 of a cluster key over label and session. Each session may therefore encrypt 2^32 datagrams under
+ * random nonces (NIST SP 800-38D, section 8.3), instead of all nodes together. The sender starts a new session when
+ * they are used up or when the first cluster key changes. Numbers grow by one; a window over them refuses datagrams
+ * that came before.
+ *
+ * A forged datagram costs at most one decryption per key with that hint: label and window are checked first. New
+ * sessions are tried at a limited rate, so a flood of them cannot keep out known senders.
+ */
+export class DatagramSeal {
+  /** Bytes that `seal` adds. */
+  readonly overheadBytes: number;
+  readonly #deps: DatagramSealDeps;
+  readonly #options: DatagramSealOptions;
+  readonly #labelHash: number;
+  readonly #labelBytes: Uint8Array;
+  readonly #sessions = new Map<number, Session>();
+  readonly #head = new ByteWriter(64);
+  readonly #known = new ByteWriter(64);
+  #ringVersion = -1;
+  #hints: readonly number[] = [];
+  #own: { readonly id: number; readonly key: Uint8Array; readonly hint: number } | undefined;
+  #sealed = 0;
+  #tries = triesPerSecond;
+  #triesAt = 0;
+
+  constructor(deps: DatagramSealDeps, options: DatagramSealOptions) {
+    this.#deps = deps;
+    this.#options = options;
+    this.#labelHash = hashText(options.label);
+    this.#labelBytes = textToBytes(options.label);
+    this.overheadBytes = headBytes + deps.cipher.overheadBytes;
+  }
+
+  /** The cluster keys, to change them. */
+  get ring(): KeyRing {
+    return this.#deps.ring;
+  }
+
+  /** Encrypts a datagram. */
+  seal(plain: Uint8Array): Uint8Array {
+    this.#followRing();
+    const own = this.#sealed >= this.#options.sealsMax || this.#own === undefined ? this.#begin() : this.#own;
+    const head = this.#head;
+    head.reset();
+    head.u8(sealedMark);
+    head.u32(this.#labelHash);
+    head.u8(own.hint);
+    writeSession(head, own.id);
+    head.u32(this.#sealed);
+    this.#sealed += 1;
+    const sealed = this.#deps.cipher.seal(own.key, plain, this.#associated(head.view()));
+    head.bytes(sealed);
+    return head.view();
+  }
+
+  /** Returns the decrypted datagram, or why it is dropped. */
+  open(now: MonotonicMs, bytes: Uint8Array): Uint8Array | DatagramDropReason {
+    if (bytes.length < this.overheadBytes) return bytes[0] === sealedMark ? 'malformed' : 'plain';
+    const reader = new ByteReader(bytes);
+    const mark = reader.u8();
+    if (reader.u32() !== this.#labelHash) return 'label';
+    if (mark !== sealedMark) return 'plain';
+    this.#followRing();
+    const hint = reader.u8();
+    const id = readSession(reader);
+    const number = reader.u32();
+    const known = this.#sessions.get(id);
+    if (known !== undefined) return this.#openWith(known, number, bytes) ?? 'unauthentic';
+    return this.#openFirst(now, { id, hint, number }, bytes);
+  }
+
+  #openFirst(now: MonotonicMs, head: SealedHead, bytes: Uint8Array): Uint8Array | DatagramDropReason {
+    const { ring } = this.#deps;
+    const keys = ring.keys.filter((_, index) => this.#hints[index] === head.hint);
+    if (keys.length === 0) return 'unauthentic';
+    if (!this.#mayTry(now)) return 'busy';
+    for (const key of keys) {
+      const session = { ringKey: key, key: this.#sessionKey(key, head.id), window: new ReplayWindow() };
+      const plain = this.#openWith(session, head.number, bytes);
+      if (plain === undefined) continue;
+      if (this.#sessions.size >= this.#options.sessionsMax) this.#forgetOldest();
+      this.#sessions.set(head.id, session);
+      return plain;
+    }
+    return 'unauthentic';
+  }
+
+  #openWith(session: Session, number: number, bytes: Uint8Array): Uint8Array | 'replay' | undefined {
+    if (!session.window.isFresh(number)) return 'replay';
+    const associated = this.#associated(bytes.subarray(0, headBytes));
+    const plain = this.#deps.cipher.open(session.key, bytes.subarray(headBytes), associated);
+    if (plain !== undefined) session.window.take(number);
+    return plain;
+  }
+
+  /** Forgets sessions whose key was removed, and starts a new own session if the first key changed. */
+  #followRing(): void {
+    const { ring } = this.#deps;
+    if (ring.version === this.#ringVersion) return;
+    this.#ringVersion = ring.version;
+    this.#hints = ring.keys.map((key) => this.#hintOf(key));
+    this.#own = undefined;
+    for (const [id, session] of this.#sessions) {
+      if (!ring.keys.includes(session.ringKey)) this.#sessions.delete(id);
+    }
+  }
+
+  #begin(): { readonly id: number; readonly key: Uint8Array; readonly hint: number } {
+    const { secrets, ring } = this.#deps;
+    const id = readSession(new ByteReader(secrets.randomBytes(sessionBytes)));
+    this.#sealed = 0;
+    this.#own = { id, key: this.#sessionKey(ring.first, id), hint: this.#hintOf(ring.first) };
+    return this.#own;
+  }
+
+  #sessionKey(key: Uint8Array, id: number): Uint8Array {
+    const writer = new ByteWriter(96);
+    writer.text('scalebus gossip session');
+    writer.text(this.#options.label);
+    writeSession(writer, id);
+    return this.#deps.secrets.hmac(key, writer.view());
+  }
+
+  /** One byte that mostly tells the cluster keys apart and reveals nothing about them. */
+  #hintOf(key: Uint8Array): number {
+    return this.#deps.secrets.hmac(key, textToBytes('scalebus gossip hint'))[0] ?? 0;
+  }
+
+  #associated(head: Uint8Array): Uint8Array {
+    this.#known.reset();
+    this.#known.bytes(head);
+    this.#known.bytes(this.#labelBytes);
+    return this.#known.view();
+  }
+
+  #mayTry(now: MonotonicMs): boolean {
+    const gained = ((now - this.#triesAt) * triesPerSecond) / 1000;
+    this.#tries = Math.min(triesPerSecond, this.#tries + gained);
+    this.#triesAt = now;
+    if (this.#tries < 1) return false;
+    this.#tries -= 1;
+    return true;
+  }
+
+  #forgetOldest(): void {
+    for (const id of this.#sessions.keys()) {
+      this.#sessions.delete(id);
+      return;
+    }
+  }
+}
+
+/** What `DatagramSeal` works with. */
+export interface DatagramSealDeps {
+  readonly cipher: Cipher;
+  readonly secrets: Secrets;
+  readonly ring: KeyRing;
+}
+
+/** Options of `DatagramSeal`. */
+export interface DatagramSealOptions {
+  readonly label: string;
+  /** Sessions of other nodes that are remembered. The oldest is forgotten first and then treated as new. */
+  readonly sessionsMax: number;
+  /** Datagrams that one session encrypts before the next begins. At most 2^32. */
+  readonly sealsMax: number;
+}
+
+/** Why a datagram was not decrypted. */
+export type DatagramDropReason = 'label' | 'plain' | 'malformed' | 'unauthentic' | 'replay' | 'busy';
+
+/** First byte of an encrypted datagram. Wire versions are lower. */
+export const sealedMark = 0x80;
+
+interface Session {
+  readonly ringKey: Uint8Array;
+  readonly key: Uint8Array;
+  readonly window: ReplayWindow;
+}
+
+interface SealedHead {
+  readonly id: number;
+  readonly hint: number;
+  readonly number: number;
+}
+
+const sessionBytes = 7;
+const headBytes = 1 + 4 + 1 + sessionBytes + 4;
+/** New sessions that are tried per second: far more than any mass start needs, at 1 % of a processor core. */
+const triesPerSecond = 1000;
+
+/** 53 bits, so that a JavaScript number holds them. */
+function readSession(reader: ByteReader): number {
+  return (reader.u24() & 0x1f_ffff) * 0x1_0000_0000 + reader.u32();
+}
+
+function writeSession(writer: ByteWriter, id: number): void {
+  writer.u24(Math.floor(id / 0x1_0000_0000));
+  writer.u32(id >>> 0);
+}

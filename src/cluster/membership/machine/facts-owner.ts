@@ -1,0 +1,20 @@
+import type { MonotonicMs } from '../../../core/clock.js';
+import type { MemberLife } from './catalogue.js';
+import type { SwimEffects } from './swim-effects.js';
+import type { RecordMessage } from './messages.js';
+
+/** What `Facts` reports to the other parts, and asks them. */
+export interface FactsOwner {
+  /** Another node reports a later life of this node's own name. */
+  laterOwnLife(now: MonotonicMs, life: MemberLife, out: SwimEffects): void;
+  /** Returns true if a later life of the member at `slot` must first answer at its address. */
+  isUnconfirmed(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): boolean;
+  /** True while this node answers accusations: from when it is up until it leaves. */
+  answersAccusations(): boolean;
+  /** Metadata of a member, if it has been fetched. */
+  findMetadata(slot: number): Uint8Array | undefined;
+  /** A member joined, for the first time or again. */
+  came(slot: number): void;
+  /** A member is gone. Its slot still holds its name and address. */
+  went(now: MonotonicMs, slot: number, status: 'failed' | 'left'): void;
+}

@@ -1,0 +1,173 @@
+import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { isNodeName } from '../../../core/ids.js';
+import { memberMetadataBytesMax, nodeNameBytesMax } from '../../../core/limits.js';
+import type { MemberStatus } from '../api.js';
+import type { MemberLife } from './catalogue.js';
+import { leafBitsMax } from './member-table.js';
+import type { Accusation, KnownLife, NumberedDigest, SyncMessage } from './messages.js';
+
+/**
+ * Fields that several parts share. A value out of range makes the reader fail, so that the part counts as malformed.
+ */
+
+/** Highest incarnation. A member that reaches it starts a new epoch. Only forged messages get there. */
+export const incarnationMax = 0x7fff_ffff;
+
+/** Most tables whose digests acknowledgements can carry. */
+export const attachedTablesMax = 16;
+
+/** Longest `host:port`: a DNS name of 253 bytes, brackets and a port. */
+const addressBytesMax = 261;
+
+/** Writes name and epoch. */
+export function writeId(writer: ByteWriter, name: string, epoch: number): void {
+  writer.text(name);
+  writeEpoch(writer, epoch);
+}
+
+/** Writes an epoch in seven bytes, which hold any safe integer. A varint would not be shorter. */
+export function writeEpoch(writer: ByteWriter, epoch: number): void {
+  writer.u24(Math.floor(epoch / 0x1_0000_0000));
+  writer.u32(epoch >>> 0);
+}
+
+/** Reads what `writeEpoch` wrote. A larger number makes the reader fail. */
+export function readEpoch(reader: ByteReader): number {
+  const epoch = reader.u24() * 0x1_0000_0000 + reader.u32();
+  if (epoch > Number.MAX_SAFE_INTEGER) failReader(reader);
+  return epoch;
+}
+
+/** Reads a node name. Anything else makes the reader fail. */
+export function readName(reader: ByteReader): string {
+  const name = reader.text(nodeNameBytesMax);
+  if (!isNodeName(name)) failReader(reader);
+  return name;
+}
+
+/** Reads `host:port`. Anything else makes the reader fail. */
+export function readAddress(reader: ByteReader): string {
+  const address = reader.text(addressBytesMax);
+  if (!/^[\x21-\x7e]+:\d{1,5}$/.test(address)) failReader(reader);
+  return address;
+}
+
+/** Reads an incarnation. */
+export function readIncarnation(reader: ByteReader): number {
+  const incarnation = reader.varint();
+  if (incarnation > incarnationMax) failReader(reader);
+  return incarnation;
+}
+
+/** Reads the fields that `failed` and `suspect` share. */
+export function readAccusation(reader: ByteReader): Accusation {
+  return {
+    name: readName(reader),
+    epoch: readEpoch(reader),
+    incarnation: readIncarnation(reader),
+    from: readName(reader),
+  };
+}
+
+/** Writes the fields that `failed` and `suspect` share. */
+export function writeAccusation(writer: ByteWriter, accusation: Accusation): void {
+  writeId(writer, accusation.name, accusation.epoch);
+  writer.varint(accusation.incarnation);
+  writer.text(accusation.from);
+}
+
+/** Writes a life with its incarnation. */
+export function writeLife(writer: ByteWriter, life: MemberLife, incarnation: number): void {
+  writeId(writer, life.name, life.epoch);
+  writer.varint(incarnation);
+  writer.text(life.address);
+  writer.u8(life.wireMin);
+  writer.u8(life.wireMax);
+  writer.varint(life.metadataVersion);
+  if (life.metadataVersion === 0) return;
+  writer.u32(life.metadataHash);
+  writer.varint(life.metadataBytes);
+}
+
+/** Reads what `writeLife` wrote. */
+export function readRecord(reader: ByteReader): { life: MemberLife; incarnation: number } {
+  const name = readName(reader);
+  const epoch = readEpoch(reader);
+  const incarnation = readIncarnation(reader);
+  const address = readAddress(reader);
+  const wireMin = reader.u8();
+  const wireMax = reader.u8();
+  const metadataVersion = readIncarnation(reader);
+  const metadataHash = metadataVersion === 0 ? 0 : reader.u32();
+  const metadataBytes = metadataVersion === 0 ? 0 : reader.varint();
+  if (metadataBytes > memberMetadataBytesMax || metadataVersion > incarnation || wireMin > wireMax) failReader(reader);
+  return {
+    life: { name, epoch, address, wireMin, wireMax, metadataVersion, metadataHash, metadataBytes },
+    incarnation,
+  };
+}
+
+/** Writes the digests of attached tables. */
+export function writeTables(writer: ByteWriter, tables: readonly NumberedDigest[]): void {
+  writer.u8(tables.length);
+  for (const digest of tables) {
+    writer.u16(digest.table);
+    writer.varint(digest.revision);
+    writer.u32(digest.hash);
+  }
+}
+
+/** Reads what `writeTables` wrote. */
+export function readTables(reader: ByteReader): readonly NumberedDigest[] {
+  const count = reader.u8();
+  if (count === 0) return noTables;
+  if (count > attachedTablesMax) failReader(reader);
+  const tables: NumberedDigest[] = [];
+  for (let left = count; left > 0 && reader.ok; left -= 1) {
+    tables.push({ table: reader.u16(), revision: reader.varint(), hash: reader.u32() });
+  }
+  return tables;
+}
+
+const noTables: readonly NumberedDigest[] = [];
+const statuses: readonly MemberStatus[] = ['alive', 'suspect', 'failed', 'left'];
+
+/** Writes what is known about a name. */
+export function writeKnown(writer: ByteWriter, known: KnownLife | undefined): void {
+  writer.u8(known === undefined ? 0 : 1 + statuses.indexOf(known.status));
+  if (known === undefined) return;
+  writeEpoch(writer, known.epoch);
+  writer.varint(known.incarnation);
+  writer.text(known.address);
+}
+
+/** Reads what `writeKnown` wrote. */
+export function readKnown(reader: ByteReader): KnownLife | undefined {
+  const code = reader.u8();
+  if (code === 0) return undefined;
+  const status = statuses[code - 1];
+  if (status === undefined) {
+    failReader(reader);
+    return undefined;
+  }
+  return {
+    status,
+    epoch: readEpoch(reader),
+    incarnation: readIncarnation(reader),
+    address: readAddress(reader),
+  };
+}
+
+/** Reads the leaves of a table request. */
+export function readSync(reader: ByteReader): SyncMessage | undefined {
+  const bits = reader.u8();
+  if (bits > leafBitsMax || reader.remaining < 4 << bits) return undefined;
+  const leaves: number[] = [];
+  for (let left = 1 << bits; left > 0; left -= 1) leaves.push(reader.u32());
+  return { kind: 'sync', bits, leaves };
+}
+
+/** Makes the reader fail from now on, as a field out of range does. */
+function failReader(reader: ByteReader): void {
+  reader.bytes(reader.remaining + 1);
+}

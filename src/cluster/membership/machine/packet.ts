@@ -1,0 +1,178 @@
+import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
+import { hashText } from '../../../core/hash.js';
+import { decodePart, encodePart } from './message-codec.js';
+import { readEpoch, readName, writeEpoch } from './message-fields.js';
+import { sealedMark } from './datagram-seal.js';
+import type { SwimMessage } from './messages.js';
+
+/**
+ * A datagram:
+ *
+ *     version: u8 | label hash: u32 | sender name: text | sender epoch: 7 bytes | parts...
+ *     part: kind u8 | length varint | body
+ *
+ * With a key, all of this is encrypted, see `datagram-seal.ts`. The label hash is at the same position.
+ *
+ * Version 0 is the answer of a node that cannot read the sender's version: `0 | label hash | lowest u8 | highest u8`.
+ * It stays the same in all releases.
+ */
+
+/** The sender of a datagram, as the datagram states it. */
+export interface PacketHead {
+  readonly version: number;
+  readonly name: string;
+  readonly epoch: number;
+}
+
+/** Builds datagrams, one at a time, in one buffer. */
+export class PacketWriter {
+  readonly #labelHash: number;
+  readonly #maxBytes: number;
+  readonly #writer = new ByteWriter(512);
+  readonly #part = new ByteWriter(512);
+
+  constructor(label: string, maxBytes: number) {
+    this.#labelHash = hashText(label);
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Bytes so far. */
+  get length(): number {
+    return this.#writer.length;
+  }
+
+  /** Bytes that still fit. */
+  get room(): number {
+    return this.#maxBytes - this.#writer.length;
+  }
+
+  /** Starts a new datagram. */
+  begin(version: number, name: string, epoch: number): void {
+    this.#writer.reset();
+    this.#writer.u8(version);
+    this.#writer.u32(this.#labelHash);
+    this.#writer.text(name);
+    writeEpoch(this.#writer, epoch);
+  }
+
+  /** Appends a part if it fits. Returns whether it did. */
+  add(message: SwimMessage): boolean {
+    this.#part.reset();
+    encodePart(this.#part, message);
+    return this.addBytes(this.#part.view());
+  }
+
+  /** Appends an encoded part if it fits. Returns whether it did. */
+  addBytes(bytes: Uint8Array): boolean {
+    if (bytes.length > this.room) return false;
+    this.#writer.bytes(bytes);
+    return true;
+  }
+
+  /** Returns the datagram. The bytes are valid until the next `begin`. */
+  finish(): Uint8Array {
+    return this.#writer.view();
+  }
+
+  /** The answer to a datagram with an unreadable version. */
+  versionNotice(wireMin: number, wireMax: number): Uint8Array {
+    this.#writer.reset();
+    this.#writer.u8(0);
+    this.#writer.u32(this.#labelHash);
+    this.#writer.u8(wireMin);
+    this.#writer.u8(wireMax);
+    return this.#writer.view();
+  }
+}
+
+/** Result of opening a datagram. */
+export type PacketOpening = 'ok' | 'label' | 'version' | 'notice' | 'malformed' | 'sealed';
+
+/**
+ * Reads datagrams, one at a time. The label is checked first, so a datagram of another cluster costs only five bytes.
+ */
+export class PacketReader {
+  readonly #labelHash: number;
+  readonly #wireMin: number;
+  readonly #wireMax: number;
+  #bytes: Uint8Array = emptyBytes;
+  #at = 0;
+  #head: PacketHead = noHead;
+  #notice: readonly [number, number] = [0, 0];
+
+  constructor(label: string, wireMin: number, wireMax: number) {
+    this.#labelHash = hashText(label);
+    this.#wireMin = wireMin;
+    this.#wireMax = wireMax;
+  }
+
+  get head(): PacketHead {
+    return this.#head;
+  }
+
+  /** Lowest and highest version of the last version notice. */
+  get notice(): readonly [number, number] {
+    return this.#notice;
+  }
+
+  open(bytes: Uint8Array): PacketOpening {
+    const reader = new ByteReader(bytes);
+    const version = reader.u8();
+    const labelHash = reader.u32();
+    if (isSpoilt(reader)) return 'malformed';
+    if (labelHash !== this.#labelHash) return 'label';
+    if (version === sealedMark) return 'sealed';
+    if (version === 0) {
+      this.#notice = [reader.u8(), reader.u8()];
+      return isSpoilt(reader) ? 'malformed' : 'notice';
+    }
+    if (version < this.#wireMin || version > this.#wireMax) return 'version';
+    const name = readName(reader);
+    const epoch = readEpoch(reader);
+    if (isSpoilt(reader)) return 'malformed';
+    this.#head = { version, name, epoch };
+    this.#bytes = bytes;
+    this.#at = reader.offset;
+    return 'ok';
+  }
+
+  /**
+   * The next part, or `undefined` at the end. If the length of a part is wrong, the rest of the datagram is skipped.
+   */
+  next(): SwimMessage | 'unknown' | 'malformed' | undefined {
+    if (this.#at >= this.#bytes.length) return undefined;
+    const frame = new ByteReader(this.#bytes, this.#at);
+    const kind = frame.u8();
+    const length = frame.varint();
+    if (!frame.ok || length > frame.remaining) {
+      this.#at = this.#bytes.length;
+      return 'malformed';
+    }
+    this.#at = frame.offset + length;
+    return decodePart(kind, new ByteReader(this.#bytes, frame.offset, this.#at));
+  }
+}
+
+/**
+ * Returns true if a datagram that was refused came from another scalebus node, with another label or key. Port scanners and health checks
+ * send other things.
+ */
+export function isFromNode(bytes: Uint8Array): boolean {
+  const reader = new ByteReader(bytes);
+  const version = reader.u8();
+  reader.u32();
+  if (version === sealedMark) return bytes.length > sealedBytesMin;
+  readName(reader);
+  readEpoch(reader);
+  return reader.ok && version > 0 && version < sealedMark;
+}
+
+/** A sealed datagram without content. */
+const sealedBytesMin = 45;
+
+const noHead: PacketHead = { version: 0, name: '', epoch: 0 };
+
+// `ok` changes with every read. The compiler does not expect that of a getter that it has narrowed.
+function isSpoilt(reader: ByteReader): boolean {
+  return !reader.ok;
+}

@@ -1,0 +1,61 @@
+import type { MonotonicMs } from '../../../core/clock.js';
+import type { SwimEffects } from './swim-effects.js';
+import type { Facts } from './facts.js';
+import { deafMembersMin, type SwimParts } from './swim-parts.js';
+
+/**
+ * Suspicions that a node does not spread. If nothing at all was heard while a probe waited (no answer, no nack, no
+ * datagram of anyone), this node's own network is the likely cause. The member becomes suspect here, so that no work
+ * is sent there, but no other node is told. The first datagram that arrives ends these suspicions, and the members
+ * are probed again. A node that stays cut off spreads its result when the suspicions run out.
+ */
+export class PrivateSuspicions {
+  readonly #parts: SwimParts;
+  readonly #facts: Facts;
+  readonly #slots: number[] = [];
+
+  constructor(parts: SwimParts, facts: Facts) {
+    this.#parts = parts;
+    this.#facts = facts;
+  }
+
+  /**
+   * Returns true if a probe that waited since `waitedFrom` proves nothing, because other members could have been
+   * heard and were not.
+   */
+  isOwnFault(waitedFrom: MonotonicMs): boolean {
+    const { options, table, contactCheck } = this.#parts;
+    return options.holdWhenDeaf && table.liveCount >= deafMembersMin && contactCheck.heardAt < waitedFrom;
+  }
+
+  /** Suspects a member without telling other nodes. */
+  suspect(now: MonotonicMs, slot: number, out: SwimEffects): void {
+    const { table, suspicions, self } = this.#parts;
+    if (!table.isAlive(slot) || this.#slots.length >= suspicionsMax) return;
+    const incarnation = table.incarnationOf(slot);
+    const suspicion = suspicions.start(now, { slot, incarnation }, { members: table.liveCount });
+    suspicion.isPrivate = true;
+    suspicion.own = true;
+    suspicions.confirm(suspicion, self.life.name, false);
+    table.mark(slot, 'suspect', incarnation, now);
+    this.#slots.push(slot);
+    this.#facts.emit('suspect', slot, out);
+  }
+
+  /** Ends all private suspicions, because a datagram arrived. */
+  endAll(out: SwimEffects): void {
+    const { table, suspicions, workQueue, counts } = this.#parts;
+    for (const slot of this.#slots.splice(0)) {
+      const suspicion = suspicions.find(slot);
+      if (suspicion?.isPrivate !== true) continue;
+      counts['suspicion-withdrawn'] += 1;
+      suspicions.close(slot);
+      table.mark(slot, 'alive', suspicion.incarnation, suspicion.startedAt);
+      workQueue.wantProbe(slot);
+      this.#facts.emit('alive', slot, out);
+    }
+  }
+}
+
+/** More than the probes that fit into the time for which suspicions are extended. */
+const suspicionsMax = 64;

@@ -1,0 +1,237 @@
+import { after, type MonotonicMs } from '../../../core/clock.js';
+import type { SwimEffects } from './swim-effects.js';
+import type { PrivateSuspicions } from './private-suspicions.js';
+import type { Facts } from './facts.js';
+import type { AskMessage, PingMessage } from './messages.js';
+import type { Outbox } from './outbox.js';
+import type { SwimParts } from './swim-parts.js';
+import { pickSlots, ProbeOrder } from './probe-order.js';
+import { Ring } from './ring.js';
+import { RoundTrips } from './round-trips.js';
+
+/** What the prober works with. */
+export interface ProberDeps {
+  readonly parts: SwimParts;
+  readonly facts: Facts;
+  readonly privateSuspicions: PrivateSuspicions;
+  readonly outbox: Outbox;
+  readonly now: MonotonicMs;
+  drawSeq(): number;
+}
+
+/** The probe in progress. */
+interface Probe {
+  readonly slot: number;
+  readonly epoch: number;
+  readonly seq: number;
+  startedAt: MonotonicMs;
+  timeoutAt: MonotonicMs;
+  deadlineAt: MonotonicMs;
+  readonly timeoutMs: number;
+  phase: 'direct' | 'indirect' | 'answered';
+  nacksDue: number;
+  nacks: number;
+}
+
+/**
+ * SWIM's failure detector (section 3.1). Each period one member is pinged. If it does not answer in time, k other
+ * members ping it too, and a stream is tried. If no answer of any kind comes until the period ends, the member is
+ * accused. A late answer counts.
+ *
+ * Additions of ours: suspected members are probed before their turn, and so are failed members that another node
+ * still counts on. Every second probe goes to the next member on a ring.
+ */
+export class Prober {
+  readonly #parts: SwimParts;
+  readonly #facts: Facts;
+  readonly #privateSuspicions: PrivateSuspicions;
+  readonly #outbox: Outbox;
+  readonly #order: ProbeOrder;
+  readonly #ring: Ring;
+  #isRingTurn = false;
+  readonly #trips = new RoundTrips();
+  readonly #picked: number[] = [];
+  readonly #drawSeq: () => number;
+  #probe: Probe | undefined;
+  #nextProbeAt: MonotonicMs;
+
+  constructor({ parts, facts, privateSuspicions, outbox, ...start }: ProberDeps) {
+    this.#parts = parts;
+    this.#facts = facts;
+    this.#privateSuspicions = privateSuspicions;
+    this.#outbox = outbox;
+    this.#ring = new Ring(parts.table);
+    this.#order = new ProbeOrder(parts.random.fork('probe-order'));
+    this.#drawSeq = () => start.drawSeq();
+    // Nodes that start together must not probe at the same moment.
+    this.#nextProbeAt = after(start.now, parts.random.below(Math.ceil(parts.options.probePeriodMs)));
+  }
+
+  /** When `tick` has work to do. */
+  get nextAt(): number {
+    const probe = this.#probe;
+    if (probe?.phase === 'direct') return Math.min(probe.timeoutAt, probe.deadlineAt, this.#nextProbeAt);
+    if (probe?.phase === 'indirect') return Math.min(probe.deadlineAt, this.#nextProbeAt);
+    return this.#nextProbeAt;
+  }
+
+  /** Length of a period, adjusted to this node's health. */
+  get periodMs(): number {
+    const { options, health } = this.#parts;
+    return options.probePeriodMs * (options.healthScalesProbes ? health.factor : 1);
+  }
+
+  tick(now: MonotonicMs, out: SwimEffects): void {
+    const probe = this.#probe;
+    if (probe?.phase === 'direct' && now >= probe.timeoutAt) this.#askOthers(now, probe, out);
+    if (probe !== undefined && probe.phase !== 'answered' && now >= probe.deadlineAt) this.#fail(now, probe, out);
+    if (now >= this.#nextProbeAt) this.#startNext(now, out);
+  }
+
+  /** Takes an answer. Returns true if it was for this probe. */
+  acked(now: MonotonicMs, seq: number): boolean {
+    const probe = this.#probe;
+    if (probe?.seq !== seq) return false;
+    if (probe.phase === 'answered') return true;
+    if (probe.phase === 'direct') this.#trips.add(now - probe.startedAt);
+    probe.phase = 'answered';
+    const { health, options } = this.#parts;
+    health.change(-1);
+    if (options.healthScalesAnswered) return true;
+    const plainAt = after(probe.startedAt, options.probePeriodMs);
+    if (plainAt < this.#nextProbeAt) this.#nextProbeAt = plainAt > now ? plainAt : now;
+    return true;
+  }
+
+  /** Notes that the member was heard in another way. */
+  heard(slot: number): void {
+    if (this.#probe?.slot === slot) this.#probe.phase = 'answered';
+  }
+
+  /** Starts the next probe at once, because a member needs a look. */
+  hurry(now: MonotonicMs): void {
+    const isBusy = this.#probe !== undefined && this.#probe.phase !== 'answered';
+    if (!isBusy && this.#nextProbeAt > now) this.#nextProbeAt = now;
+  }
+
+  /** Takes a nack: the relay got no answer from the member, but this node's way to the relay works. */
+  nacked(seq: number): void {
+    if (this.#probe?.seq === seq) this.#probe.nacks += 1;
+  }
+
+  /** Takes the answer that another node is at the address. Returns true if the question was for this probe. */
+  gone(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
+    const probe = this.#probe;
+    if (probe?.seq !== seq) return false;
+    if (probe.phase === 'answered') return true;
+    probe.phase = 'answered';
+    const { table, counts } = this.#parts;
+    counts['address-taken'] += 1;
+    // The process at the address is another one. That is as good as a refused connection, unless the table already
+    // has the new process too.
+    if (table.isLive(probe.slot) && table.lifeOf(probe.slot).epoch === probe.epoch) {
+      this.#facts.accuse(now, probe.slot, true, out);
+    }
+    return true;
+  }
+
+  /** Extends all deadlines by a stall of the event loop, during which nothing could be heard. */
+  slip(byMs: number): void {
+    const probe = this.#probe;
+    this.#nextProbeAt = after(this.#nextProbeAt, byMs);
+    if (probe === undefined) return;
+    probe.startedAt = after(probe.startedAt, byMs);
+    probe.timeoutAt = after(probe.timeoutAt, byMs);
+    probe.deadlineAt = after(probe.deadlineAt, byMs);
+  }
+
+  #startNext(now: MonotonicMs, out: SwimEffects): void {
+    const periodMs = this.periodMs;
+    // Periods that were missed are dropped. Catching up would only cause bursts.
+    const next = after(this.#nextProbeAt, periodMs);
+    this.#nextProbeAt = next > now ? next : after(now, periodMs);
+    this.#probe = undefined;
+    const slot = this.#chooseTarget();
+    if (slot < 0) return;
+    const { options, health, counts, table } = this.#parts;
+    const factor = options.healthScalesProbes ? health.factor : 1;
+    const longestMs = options.pingTimeoutMs;
+    const timeoutMs =
+      (options.adaptiveTimeout ? this.#trips.timeoutMs(options.pingTimeoutMinMs, longestMs) : longestMs) * factor;
+    const { name, epoch } = table.lifeOf(slot);
+    const seq = this.#drawSeq();
+    this.#probe = {
+      slot,
+      epoch,
+      seq,
+      startedAt: now,
+      timeoutAt: after(now, timeoutMs),
+      deadlineAt: this.#nextProbeAt,
+      timeoutMs,
+      phase: 'direct',
+      nacksDue: 0,
+      nacks: 0,
+    };
+    counts['probe-started'] += 1;
+    this.#outbox.toMember(slot, [{ kind: 'ping', seq, name, epoch }], out);
+  }
+
+  #chooseTarget(): number {
+    const { workQueue, table, options } = this.#parts;
+    for (let slot = workQueue.takeProbe(); slot !== undefined; slot = workQueue.takeProbe()) {
+      if (table.isLive(slot) || table.findStatus(slot) === 'failed') return slot;
+    }
+    const own = this.#ownSlot();
+    this.#isRingTurn = options.ringProbes && !this.#isRingTurn;
+    if (this.#isRingTurn) return this.#ring.follower(own);
+    return this.#order.next(table.capacity, (slot) => slot !== own && table.isLive(slot));
+  }
+
+  #askOthers(now: MonotonicMs, probe: Probe, out: SwimEffects): void {
+    const { options, table, random, counts } = this.#parts;
+    probe.phase = 'indirect';
+    counts['probe-indirect'] += 1;
+    const own = this.#ownSlot();
+    const isRelay = (slot: number): boolean => slot !== own && slot !== probe.slot && table.isAlive(slot);
+    const { indirectProbes, suspectIndirectProbes } = options;
+    // The node that suspected it has asked others already. One more way is enough to confirm or deny.
+    const count = table.isAlive(probe.slot) ? indirectProbes : Math.min(indirectProbes, suspectIndirectProbes);
+    const wanted = { capacity: table.capacity, count };
+    pickSlots(random, wanted, isRelay, this.#picked);
+    const { name, epoch, address } = table.lifeOf(probe.slot);
+    // The nack must arrive before the deadline, or a healthy node would count it as missing.
+    const roomMs = Math.max(1, probe.deadlineAt - now);
+    const nackMs = Math.floor(Math.min(probe.timeoutMs, roomMs) * options.nackShare);
+    const ask: AskMessage = { kind: 'ask', seq: probe.seq, name, epoch, address, nackMs };
+    for (const relay of this.#picked) this.#outbox.toMember(relay, [ask], out);
+    probe.nacksDue = this.#picked.length;
+    if (!options.streamPing) return;
+    const ping: PingMessage = { kind: 'ping', seq: probe.seq, name, epoch };
+    this.#outbox.overStream(probe.slot, [ping], out);
+  }
+
+  #fail(now: MonotonicMs, probe: Probe, out: SwimEffects): void {
+    const { options, health, counts, table, contactCheck } = this.#parts;
+    this.#probe = undefined;
+    contactCheck.probeUnanswered(probe.startedAt);
+    counts['probe-failed'] += 1;
+    const missed = Math.max(0, probe.nacksDue - probe.nacks);
+    counts['nack-missed'] += missed;
+    // If all nacks came, this node's own network works, so the failure is the member's. The paper lowers our health
+    // all the same.
+    if (!options.healthTrustsNacks || probe.nacksDue === 0) health.change(1);
+    if (missed > 0) health.change(1);
+    const isSameLife = table.findStatus(probe.slot) !== undefined && table.lifeOf(probe.slot).epoch === probe.epoch;
+    if (!isSameLife) return;
+    this.#parts.peerLags.silentFrom(probe.slot, probe.startedAt);
+    if (this.#privateSuspicions.isOwnFault(probe.nacksDue > 0 ? probe.timeoutAt : probe.startedAt)) {
+      this.#privateSuspicions.suspect(now, probe.slot, out);
+    } else {
+      this.#facts.accuse(now, probe.slot, false, out);
+    }
+  }
+
+  #ownSlot(): number {
+    return this.#parts.table.findSlot(this.#parts.self.life.name);
+  }
+}

@@ -1,0 +1,121 @@
+import { after, type MonotonicMs } from '../../../core/clock.js';
+import type { SwimEffects } from './swim-effects.js';
+import type { AskMessage } from './messages.js';
+import type { Outbox } from './outbox.js';
+import type { SwimParts } from './swim-parts.js';
+
+/** A ping that this node sent for another one. */
+interface RelayedPing {
+  readonly asker: string;
+  readonly askerSlot: number;
+  readonly askerSeq: number;
+  nackAt: MonotonicMs;
+  endAt: MonotonicMs;
+  nacked: boolean;
+}
+
+/**
+ * Sends pings for other nodes (SWIM's ping-req) and reports if no answer came in the given time. An answer after that
+ * report still counts.
+ */
+export class Relay {
+  readonly #parts: SwimParts;
+  readonly #outbox: Outbox;
+  readonly #drawSeq: () => number;
+  readonly #pings = new Map<number, RelayedPing>();
+
+  constructor(parts: SwimParts, outbox: Outbox, drawSeq: () => number) {
+    this.#parts = parts;
+    this.#outbox = outbox;
+    this.#drawSeq = drawSeq;
+  }
+
+  /** When `tick` has work to do. */
+  get nextAt(): number {
+    let next = Number.POSITIVE_INFINITY;
+    for (const relayed of this.#pings.values()) next = Math.min(next, relayed.nacked ? relayed.endAt : relayed.nackAt);
+    return next;
+  }
+
+  /**
+   * Takes a request. `asker` is where it came from. Requests of unknown senders are dropped, since they could make
+   * this node ping any address.
+   */
+  ask(
+    now: MonotonicMs,
+    asker: { readonly address: string; readonly slot: number },
+    ask: AskMessage,
+    out: SwimEffects,
+  ): void {
+    const { counts, table } = this.#parts;
+    if (asker.slot < 0) {
+      counts['drop-stranger'] += 1;
+      return;
+    }
+    if (this.#pings.size >= pingsMax) {
+      counts['drop-relay-full'] += 1;
+      return;
+    }
+    const seq = this.#drawSeq();
+    const nackMs = Math.min(ask.nackMs, nackMsMax);
+    this.#pings.set(seq, {
+      asker: asker.address,
+      askerSlot: asker.slot,
+      askerSeq: ask.seq,
+      nackAt: after(now, nackMs),
+      endAt: after(now, nackMs * 3),
+      nacked: false,
+    });
+    const known = table.findSlot(ask.name);
+    const slot = known >= 0 && table.lifeOf(known).epoch === ask.epoch ? known : -1;
+    const ping = { kind: 'ping', seq, name: ask.name, epoch: ask.epoch } as const;
+    // If this life is unknown here, the ping goes to the address in the table, never to the one in the request.
+    if (slot >= 0) this.#outbox.toMember(slot, [ping], out);
+    else if (known >= 0) this.#outbox.toAddress(table.lifeOf(known).address, known, [ping], out);
+    else counts['drop-stranger'] += 1;
+  }
+
+  /** Passes an answer on. Returns true if the ping was sent for another node. */
+  acked(seq: number, out: SwimEffects): boolean {
+    const relayed = this.#pings.get(seq);
+    if (relayed === undefined) return false;
+    this.#pings.delete(seq);
+    const { table } = this.#parts;
+    const { count, hash } = { count: table.liveCount, hash: table.hash };
+    const ack = { kind: 'ack', seq: relayed.askerSeq, count, hash, lagMs: 0, tables: [] } as const;
+    this.#outbox.toAddress(relayed.asker, this.#slotOf(relayed), [ack], out);
+    return true;
+  }
+
+  /** Another node is at the address. The asker gets no answer and decides by the others. */
+  gone(seq: number): boolean {
+    return this.#pings.delete(seq);
+  }
+
+  tick(now: MonotonicMs, out: SwimEffects): void {
+    for (const [seq, relayed] of this.#pings) {
+      if (!relayed.nacked && now >= relayed.nackAt) {
+        relayed.nacked = true;
+        this.#outbox.toAddress(relayed.asker, this.#slotOf(relayed), [{ kind: 'nack', seq: relayed.askerSeq }], out);
+      }
+      if (now >= relayed.endAt) this.#pings.delete(seq);
+    }
+  }
+
+  slip(byMs: number): void {
+    for (const relayed of this.#pings.values()) {
+      relayed.nackAt = after(relayed.nackAt, byMs);
+      relayed.endAt = after(relayed.endAt, byMs);
+    }
+  }
+
+  /** The asker's slot, or -1 if it was removed meanwhile. */
+  #slotOf(relayed: RelayedPing): number {
+    return this.#parts.table.findStatus(relayed.askerSlot) === undefined ? -1 : relayed.askerSlot;
+  }
+}
+
+/** Pings for others in progress. A node with more requests is being flooded, and its nacks would be too late anyway. */
+const pingsMax = 256;
+/** No probe period is longer. */
+const nackMsMax = 60_000;

@@ -1,0 +1,33 @@
+import { after, type MonotonicMs } from '../../../core/clock.js';
+import type { SwimParts } from './swim-parts.js';
+
+/**
+ * Decides when the next gossip round is due: after a gossip period while there is fresh news, after a probe period if
+ * there is only older news. Without news there is no round.
+ */
+export class GossipRounds {
+  readonly #parts: SwimParts;
+  #freshAt: MonotonicMs;
+  #lateAt: MonotonicMs;
+
+  constructor(parts: SwimParts, now: MonotonicMs) {
+    this.#parts = parts;
+    this.#freshAt = now;
+    this.#lateAt = now;
+  }
+
+  /** When the next round is due. `isHurried` treats all news as fresh. */
+  nextAt(isHurried: boolean): number {
+    const { gossip, spreads } = this.#parts;
+    if (gossip.size + spreads.size === 0) return Number.POSITIVE_INFINITY;
+    return isHurried || gossip.hasFresh || spreads.hasFresh ? this.#freshAt : this.#lateAt;
+  }
+
+  /** Notes that a round takes place now. Missed rounds are dropped. */
+  roundStarted(now: MonotonicMs): void {
+    const { gossipPeriodMs, probePeriodMs } = this.#parts.options;
+    const next = after(this.#freshAt, gossipPeriodMs);
+    this.#freshAt = next > now ? next : after(now, gossipPeriodMs);
+    this.#lateAt = after(now, Math.max(gossipPeriodMs, probePeriodMs));
+  }
+}

@@ -1,0 +1,169 @@
+import type { MonotonicMs } from '../../../core/clock.js';
+import type { Random } from '../../../core/random.js';
+import type { GossipMessage } from '../api.js';
+import { AntiEntropy } from './anti-entropy.js';
+import type { DatagramSeal } from './datagram-seal.js';
+import { MemberCatalogue } from './catalogue.js';
+import { NewLifeCheck } from './new-life-check.js';
+import { createSwimCounts } from './counts.js';
+import { Dissemination } from './dissemination.js';
+import { PrivateSuspicions } from './private-suspicions.js';
+import type { FactsOwner } from './facts-owner.js';
+import { Facts } from './facts.js';
+import { SelfState, type SwimIdentity } from './identity.js';
+import { Joiner } from './joiner.js';
+import { PeerLags } from './peer-lags.js';
+import { LastEpochs } from './last-epochs.js';
+import { LocalHealth } from './local-health.js';
+import { MemberTable } from './member-table.js';
+import { Metadata } from './metadata.js';
+import type { SwimOptions } from './swim-options.js';
+import { Outbox } from './outbox.js';
+import { WorkQueue, ContactCheck, type SwimParts } from './swim-parts.js';
+import { Prober } from './probe.js';
+import { Receiver } from './receiver.js';
+import { Reconnect } from './reconnect.js';
+import { Relay } from './relay.js';
+import { Spread } from './spread.js';
+import { WrongVerdicts } from './wrong-verdicts.js';
+import { Suspicions } from './suspicion.js';
+import { TableDigests } from './table-digests.js';
+import { SwimView } from './view.js';
+
+/** What a state machine is made of. */
+export interface SwimSetup {
+  readonly options: SwimOptions;
+  readonly identity: SwimIdentity;
+  readonly random: Random;
+  /** Shared by the nodes of a simulation in one process. @defaultValue a new one */
+  readonly catalogue?: MemberCatalogue;
+  /**
+   * Members known from the start, including this node as `identity` describes it, in the same catalogue. For
+   * simulations of a settled cluster.
+   */
+  readonly known?: MemberTable;
+  /** Encrypts and decrypts datagrams. Without it they are sent in clear text. */
+  readonly datagramSeal?: DatagramSeal;
+  /** Takes messages of users. MUST NOT call the state machine. Without it messages are only passed on. */
+  readonly heard?: (message: GossipMessage) => void;
+}
+
+/** The connected parts of one state machine. */
+export interface SwimEngine {
+  readonly parts: SwimParts;
+  readonly outbox: Outbox;
+  readonly facts: Facts;
+  readonly newLifeCheck: NewLifeCheck;
+  readonly prober: Prober;
+  readonly relay: Relay;
+  readonly joiner: Joiner;
+  readonly metadata: Metadata;
+  readonly antiEntropy: AntiEntropy;
+  readonly reconnect: Reconnect;
+  readonly digests: TableDigests;
+  readonly receiver: Receiver;
+  readonly view: SwimView;
+  readonly spread: Spread;
+}
+
+/** Creates the parts and connects them. */
+export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
+  const parts = buildParts(now, setup);
+  let seq = setup.random.below(0x1000_0000);
+  const start = { now, drawSeq: () => (seq += 1) };
+  const outbox = new Outbox(parts);
+  const reconnect = new Reconnect(parts, now);
+  // `Facts` needs the joiner and the metadata, which need `Facts` in their constructors.
+  const later: { joiner?: Joiner; metadata?: Metadata } = {};
+  const newLifeCheck = new NewLifeCheck(parts, outbox, start.drawSeq);
+  const owner: FactsOwner = {
+    laterOwnLife: (at, life, out) => later.joiner?.laterOwnLife(at, life, out),
+    isUnconfirmed: (at, slot, record, out) => newLifeCheck.isUnconfirmed(at, slot, record, out),
+    answersAccusations: () => later.joiner?.isUp ?? false,
+    findMetadata: (slot) =>
+      parts.table.nameOf(slot) === parts.self.life.name ? parts.self.shownMetadata : later.metadata?.find(slot),
+    came: (slot) => reconnect.found(parts.table.lifeOf(slot).address),
+    went: (at, slot, status) => {
+      later.metadata?.forget(slot);
+      const { address } = parts.table.lifeOf(slot);
+      if (status === 'failed') reconnect.lost(at, address);
+      else reconnect.found(address);
+    },
+  };
+  const facts = new Facts(parts, owner, now);
+  const antiEntropy = new AntiEntropy(parts, facts, outbox, now);
+  const privateSuspicions = new PrivateSuspicions(parts, facts);
+  const prober = new Prober({ parts, facts, privateSuspicions, outbox, ...start });
+  const relay = new Relay(parts, outbox, start.drawSeq);
+  const joiner = new Joiner({ parts, facts, outbox, antiEntropy, ...start });
+  const metadata = new Metadata(parts, facts, outbox);
+  later.joiner = joiner;
+  later.metadata = metadata;
+  const digests = new TableDigests();
+  const spread = new Spread(parts, outbox, setup.heard ?? (() => undefined));
+  const receiver = new Receiver({
+    parts,
+    facts,
+    newLifeCheck,
+    privateSuspicions,
+    outbox,
+    antiEntropy,
+    prober,
+    relay,
+    joiner,
+    metadata,
+    digests,
+    spread,
+  });
+  const view = new SwimView(parts, facts);
+  return {
+    parts,
+    outbox,
+    facts,
+    newLifeCheck,
+    prober,
+    relay,
+    joiner,
+    metadata,
+    antiEntropy,
+    reconnect,
+    digests,
+    receiver,
+    view,
+    spread,
+  };
+}
+
+function buildParts(now: MonotonicMs, setup: SwimSetup): SwimParts {
+  const { options, identity, random } = setup;
+  const self = new SelfState(identity);
+  const table = new MemberTable(setup.catalogue ?? new MemberCatalogue());
+  if (setup.known === undefined) table.put(self.life, self.incarnation);
+  else table.copyFrom(setup.known);
+  const freshness = { share: options.freshShare, least: options.gossipFanout * freshRounds };
+  return {
+    options,
+    random,
+    self,
+    table,
+    gossip: new Dissemination(options.retransmitFactor, options.gossipQueueMax, freshness),
+    spreads: new Dissemination(options.retransmitFactor, spreadsMax, freshness),
+    health: new LocalHealth(options.healthMax),
+    suspicions: new Suspicions(options),
+    workQueue: new WorkQueue(),
+    contactCheck: new ContactCheck(now),
+    peerLags: new PeerLags(now),
+    wrongVerdicts: new WrongVerdicts(),
+    lastEpochs: new LastEpochs(),
+    counts: createSwimCounts(),
+    datagramSeal: setup.datagramSeal,
+  };
+}
+
+/**
+ * In the second round a node reaches the members that did not fit into the first. In a small cluster everyone knows
+ * by then.
+ */
+const freshRounds = 2;
+/** Users' messages that wait to be passed on. 256 of the largest are sent within seconds and take 150 KiB. */
+const spreadsMax = 256;

@@ -1,0 +1,292 @@
+import { ClusterError } from '../../../core/errors.js';
+
+/**
+ * All numbers of the protocol. The defaults fit one data centre (`lan`); `swim-profiles.ts` derives the others. Each
+ * addition of Lifeguard (Dadgar, Phillips, Currey, 2018) and of ours has a switch, so that the configurations of the
+ * papers can be measured.
+ */
+export interface SwimOptions {
+  /**
+   * Time between two probes. A higher value lowers idle traffic in proportion and finds failures later by as much.
+   * @defaultValue 1000 (SWIM on a LAN)
+   */
+  readonly probePeriodMs: number;
+  /**
+   * Longest wait for a direct answer before other members are asked. The adaptive timeout never exceeds it. A lower
+   * value asks others more often, a higher one leaves them less time. At most half a period, so that a nack still
+   * arrives in time (see `nackShare`).
+   * @defaultValue 500
+   */
+  readonly pingTimeoutMs: number;
+  /** Shortest adaptive timeout. Below it, a short delay of the process looks like a lost packet. @defaultValue 50 */
+  readonly pingTimeoutMinMs: number;
+  /**
+   * Derives the ping timeout from measured round trips: 1.5 times the 99th percentile of the last 100. False uses
+   * `pingTimeoutMs`.
+   * @defaultValue true
+   */
+  readonly adaptiveTimeout: boolean;
+  /**
+   * Members that are asked to ping a silent member for this node. Each one costs more messages per missed ping.
+   * @defaultValue 3 (SWIM's k)
+   */
+  readonly indirectProbes: number;
+  /**
+   * The same for a member that is already suspect: the node that suspected it has already asked `indirectProbes`
+   * members. Never more than `indirectProbes`. A higher value costs three more messages for each of about
+   * `dogpileNodes` probes; 0 leaves only the direct way to confirm a suspicion.
+   * @defaultValue 1
+   */
+  readonly suspectIndirectProbes: number;
+  /**
+   * When a relay reports that it got no answer, as a share of the ping timeout.
+   * @defaultValue 0.8 (Lifeguard, section IV-A)
+   */
+  readonly nackShare: number;
+  /** Also asks over a stream when datagrams get no answer. Costs one connection per missed ping. @defaultValue true */
+  readonly streamPing: boolean;
+
+  /**
+   * A suspicion lasts at least alpha * log10(n) periods. A higher value removes members later and forgives longer
+   * silence.
+   * @defaultValue 2 (SWIM and Lifeguard use 5)
+   */
+  readonly suspicionAlpha: number;
+  /** A suspicion lasts at most beta times its minimum. 1 makes the length fixed (plain SWIM). @defaultValue 6 */
+  readonly suspicionBeta: number;
+  /**
+   * Further members that must suspect the same member until the suspicion has its minimum length. Independent of
+   * alpha.
+   * @defaultValue 3
+   */
+  readonly suspicionConfirmations: number;
+  /**
+   * Minimum length of a suspicion, whatever alpha and n give. With the default, a node that stalls for five seconds
+   * is not removed, because the probe that notices it takes another period.
+   * @defaultValue 4200
+   */
+  readonly suspicionMinMs: number;
+  /** Minimum length of a suspicion after two members, or the only other one, saw the machine refuse connections. @defaultValue 500 */
+  readonly suspicionRefusedMs: number;
+
+  /**
+   * Highest local health score (Lifeguard's S). A node with score s waits s + 1 times as long before it suspects
+   * others. 0 switches this off.
+   * @defaultValue 8
+   */
+  readonly healthMax: number;
+  /** Multiplies probe period and timeout by the local health score plus one (LHA-Probe). @defaultValue true */
+  readonly healthScalesProbes: boolean;
+  /**
+   * Also keeps the longer period after a probe that was answered (the paper's rule). False returns to the normal
+   * period after an answer, so that a node recovers one step per period.
+   * @defaultValue false
+   */
+  readonly healthScalesAnswered: boolean;
+  /**
+   * Lowers this node's health for a failed probe only if a relay's nack is missing too. False always lowers it (the
+   * paper's rule).
+   * @defaultValue true
+   */
+  readonly healthTrustsNacks: boolean;
+  /**
+   * Tells a member that it is suspected or considered failed, with any message to it (Lifeguard's buddy system).
+   * @defaultValue true
+   */
+  readonly buddy: boolean;
+  /**
+   * Every second probe goes to the next member on a ring of all members, so that no member stays unprobed for long.
+   * False chooses all targets at random.
+   * @defaultValue true
+   */
+  readonly ringProbes: boolean;
+  /** Probes a newly suspected member next instead of waiting for its turn. @defaultValue true */
+  readonly dogpile: boolean;
+  /** Expected number of nodes that do so. More of them bring no further confirmations. @defaultValue 16 */
+  readonly dogpileNodes: number;
+  /**
+   * Treats another node's word that a member failed as an accusation that needs confirmation. False believes it at
+   * once (SWIM).
+   * @defaultValue true
+   */
+  readonly confirmDeath: boolean;
+  /**
+   * Before a restarted member replaces one that is still alive, asks at the given address whether the new life is
+   * there.
+   * @defaultValue true
+   */
+  readonly proveClaims: boolean;
+  /** Uses the longest suspicion for ten minutes after a member returned from a wrong verdict. @defaultValue true */
+  readonly patientAfterReturn: boolean;
+  /**
+   * Extends suspicions while nothing at all is heard from two or more peers: then this node's own network is at
+   * fault.
+   * @defaultValue true
+   */
+  readonly holdWhenDeaf: boolean;
+
+  /** Time between two gossip rounds. There are rounds only while there is news. @defaultValue 200 */
+  readonly gossipPeriodMs: number;
+  /** Members that get news in each round. @defaultValue 3 */
+  readonly gossipFanout: number;
+  /**
+   * Each piece of news is sent this many times log10(n + 1), rounded up. A higher value reaches more members at first
+   * and costs more messages.
+   * @defaultValue 4
+   */
+  readonly retransmitFactor: number;
+  /**
+   * `retransmitFactor` for news that only confirms an open suspicion: it shortens what all members already know.
+   * Values above `retransmitFactor` have no effect. A higher value costs messages, a lower one removes members later
+   * in large clusters.
+   * @defaultValue 2
+   */
+  readonly confirmationFactor: number;
+  /**
+   * Share of its transmissions for which news counts as fresh, but at least two rounds. Only fresh news starts a
+   * round each `gossipPeriodMs`; later transmissions travel with probes and with one round per `probePeriodMs`. A
+   * higher value costs messages that reach almost only members that already know; a lower one slows news down where
+   * datagrams are lost. 1 treats all transmissions alike.
+   * @defaultValue 0.5
+   */
+  readonly freshShare: number;
+  /** Pieces of news that wait. When the queue is full, the one sent most often is dropped first. @defaultValue 4096 */
+  readonly gossipQueueMax: number;
+  /** How long a failed member still gets gossip, so that it can object. @defaultValue 30000 */
+  readonly gossipToFailedMs: number;
+
+  /** Compares member tables with each acknowledgement and requests what differs. @defaultValue true */
+  readonly digestSync: boolean;
+  /** Shortest time between two requests for differences, while they bring news. @defaultValue 200 */
+  readonly syncPeriodMs: number;
+  /** Datagrams that answer one such request. @defaultValue 8 */
+  readonly syncPacketsMax: number;
+  /** Datagrams per second that a node sends for such answers. @defaultValue 400 */
+  readonly syncPacketsPerSecond: number;
+
+  /** How long a failed or left member is remembered, so that old news does not bring it back. @defaultValue 3600000 */
+  readonly tombstoneMs: number;
+  /** Mean time between two attempts of the whole cluster to reach a lost member. @defaultValue 1000 */
+  readonly reconnectPeriodMs: number;
+  /** Addresses of lost members that are still tried after their tombstones were removed. @defaultValue 64 */
+  readonly reconnectMax: number;
+  /**
+   * Members, including this node and the lost ones. News about further members is dropped and counted.
+   * @defaultValue 20000
+   */
+  readonly membersMax: number;
+  /**
+   * How long the previous address of this node's name may take to answer before it counts as silent.
+   * @defaultValue 1000
+   */
+  readonly nameCheckMs: number;
+
+  /** Clusters with different labels never merge, even on one network. @defaultValue "scalebus" */
+  readonly label: string;
+  /** Largest datagram in bytes. Lower it where a tunnel needs part of each packet. @defaultValue 1400 */
+  readonly datagramMaxBytes: number;
+}
+
+/** Fills in defaults and checks the rest. Throws `invalid-options` with the name of the option. */
+export function resolveSwimOptions(given: Partial<SwimOptions> = {}): SwimOptions {
+  const options: SwimOptions = { ...defaults, ...given };
+  for (const [name, lowest, highest] of ranges) {
+    const value = options[name];
+    if (typeof value !== 'number' || !(value >= lowest && value <= highest)) {
+      throw new ClusterError('invalid-options', `${name} is ${String(value)}; it must be ${lowest} to ${highest}`);
+    }
+  }
+  if (options.pingTimeoutMs * (1 + options.nackShare) > options.probePeriodMs) {
+    throw new ClusterError(
+      'invalid-options',
+      `pingTimeoutMs ${options.pingTimeoutMs} leaves no room for a nack in a period of ${options.probePeriodMs} ms`,
+    );
+  }
+  if (options.label === '' || options.label.length > 255) {
+    throw new ClusterError('invalid-options', 'label must have 1 to 255 characters');
+  }
+  return options;
+}
+
+const defaults: SwimOptions = {
+  probePeriodMs: 1000,
+  pingTimeoutMs: 500,
+  pingTimeoutMinMs: 50,
+  adaptiveTimeout: true,
+  indirectProbes: 3,
+  suspectIndirectProbes: 1,
+  nackShare: 0.8,
+  streamPing: true,
+  suspicionAlpha: 2,
+  suspicionBeta: 6,
+  suspicionConfirmations: 3,
+  suspicionMinMs: 4200,
+  suspicionRefusedMs: 500,
+  healthMax: 8,
+  healthScalesProbes: true,
+  healthScalesAnswered: false,
+  healthTrustsNacks: true,
+  buddy: true,
+  ringProbes: true,
+  dogpile: true,
+  dogpileNodes: 16,
+  confirmDeath: true,
+  proveClaims: true,
+  patientAfterReturn: true,
+  holdWhenDeaf: true,
+  gossipPeriodMs: 200,
+  gossipFanout: 3,
+  retransmitFactor: 4,
+  confirmationFactor: 2,
+  freshShare: 0.5,
+  gossipQueueMax: 4096,
+  gossipToFailedMs: 30_000,
+  digestSync: true,
+  syncPeriodMs: 200,
+  syncPacketsMax: 8,
+  syncPacketsPerSecond: 400,
+  tombstoneMs: 3_600_000,
+  reconnectPeriodMs: 1000,
+  reconnectMax: 64,
+  membersMax: 20_000,
+  nameCheckMs: 1000,
+  label: 'scalebus',
+  datagramMaxBytes: 1400,
+};
+
+type NumberOption = {
+  [Name in keyof SwimOptions]: SwimOptions[Name] extends number ? Name : never;
+}[keyof SwimOptions];
+
+/** Option, lowest, highest. The highest value limits what one mistake can cost; no real setup comes near it. */
+const ranges: readonly (readonly [NumberOption, number, number])[] = [
+  ['probePeriodMs', 10, 600_000],
+  ['pingTimeoutMs', 1, 300_000],
+  ['pingTimeoutMinMs', 1, 300_000],
+  ['indirectProbes', 0, 16],
+  ['suspectIndirectProbes', 0, 16],
+  ['nackShare', 0.1, 1],
+  ['suspicionAlpha', 0, 100],
+  ['suspicionBeta', 1, 100],
+  ['suspicionConfirmations', 0, 32],
+  ['suspicionMinMs', 0, 3_600_000],
+  ['suspicionRefusedMs', 0, 3_600_000],
+  ['healthMax', 0, 64],
+  ['dogpileNodes', 0, 1_000_000],
+  ['gossipPeriodMs', 5, 60_000],
+  ['gossipFanout', 1, 64],
+  ['retransmitFactor', 1, 64],
+  ['confirmationFactor', 1, 64],
+  ['freshShare', 0, 1],
+  ['gossipQueueMax', 16, 1_000_000],
+  ['gossipToFailedMs', 0, 86_400_000],
+  ['syncPeriodMs', 10, 600_000],
+  ['syncPacketsMax', 1, 64],
+  ['syncPacketsPerSecond', 1, 100_000],
+  ['tombstoneMs', 1000, 31_536_000_000],
+  ['reconnectPeriodMs', 100, 86_400_000],
+  ['reconnectMax', 0, 4096],
+  ['membersMax', 2, 1_000_000],
+  ['nameCheckMs', 1, 60_000],
+  ['datagramMaxBytes', 512, 1400],
+];

@@ -1,0 +1,50 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { NodeId } from '../../../core/ids.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { DigestSource } from '../api.js';
+import { tableNumber } from './message-codec.js';
+import { attachedTablesMax } from './message-fields.js';
+import type { NumberedDigest } from './messages.js';
+
+/** Digests of attached tables: sends our own in acknowledgements and passes those of other nodes to the tables. */
+export class TableDigests {
+  readonly #sources = new Map<number, { readonly name: string; readonly source: DigestSource }>();
+
+  /** Throws `invalid-options` for more than 16 tables, a repeated name, or a name whose number is taken. */
+  attach(name: string, source: DigestSource): Unlisten {
+    const number = tableNumber(name);
+    const other = this.#sources.get(number);
+    if (other !== undefined) {
+      throw new ClusterError('invalid-options', `table ${name} cannot ride on gossip beside ${other.name}; rename it`);
+    }
+    if (this.#sources.size >= attachedTablesMax) {
+      throw new ClusterError(
+        'invalid-options',
+        `table ${name} is more than the ${attachedTablesMax} that ride on gossip`,
+      );
+    }
+    const entry = { name, source };
+    this.#sources.set(number, entry);
+    return () => {
+      if (this.#sources.get(number) === entry) this.#sources.delete(number);
+    };
+  }
+
+  /** What the next acknowledgement carries. */
+  own(): readonly NumberedDigest[] {
+    if (this.#sources.size === 0) return noDigests;
+    const digests: NumberedDigest[] = [];
+    for (const [table, { source }] of this.#sources) {
+      const { revision, hash } = source.own();
+      digests.push({ table, revision, hash });
+    }
+    return digests;
+  }
+
+  /** Passes another node's digests on. Tables that are not attached here are skipped. */
+  heard(from: NodeId, digests: readonly NumberedDigest[]): void {
+    for (const { table, revision, hash } of digests) this.#sources.get(table)?.source.heard(from, { revision, hash });
+  }
+}
+
+const noDigests: readonly NumberedDigest[] = [];

@@ -1,0 +1,85 @@
+import type { Member } from '../api.js';
+import type { Facts } from './facts.js';
+import type { SwimParts } from './swim-parts.js';
+
+/** What the state machine knows, read-only. */
+export class SwimView {
+  readonly #parts: SwimParts;
+  readonly #facts: Facts;
+
+  constructor(parts: SwimParts, facts: Facts) {
+    this.#parts = parts;
+    this.#facts = facts;
+  }
+
+  /** This node. */
+  get self(): Member {
+    return this.#facts.toMember(this.#parts.table.findSlot(this.#parts.self.life.name));
+  }
+
+  /** All members that are alive or suspect, including this node. Each call creates a new list. */
+  members(): Member[] {
+    const { table } = this.#parts;
+    const members: Member[] = [];
+    for (let slot = 0; slot < table.capacity; slot += 1) {
+      if (table.isLive(slot)) members.push(this.#facts.toMember(slot));
+    }
+    return members;
+  }
+
+  findMember(name: string): Member | undefined {
+    const slot = this.#parts.table.findSlot(name);
+    return slot >= 0 && this.#parts.table.isLive(slot) ? this.#facts.toMember(slot) : undefined;
+  }
+
+  /** The highest epoch of a name whose lives have all ended. 0 if it is unknown, or if it is a member now. */
+  findLastEpoch(name: string): number {
+    const { table, lastEpochs } = this.#parts;
+    const slot = table.findSlot(name);
+    if (slot < 0) return lastEpochs.find(name);
+    return table.isLive(slot) ? 0 : table.lifeOf(slot).epoch;
+  }
+
+  /** Returns true if an alive member has this address. Looks at all members, so use it rarely. */
+  isMemberAt(address: string): boolean {
+    const { table } = this.#parts;
+    for (let slot = 0; slot < table.capacity; slot += 1) {
+      if (table.isAlive(slot) && table.lifeOf(slot).address === address) return true;
+    }
+    return false;
+  }
+
+  /** True if nothing is heard from two or more peers while timers run on time. */
+  get isDeaf(): boolean {
+    return this.#parts.table.liveCount >= 3 && this.#parts.contactCheck.isDeaf;
+  }
+
+  /** Members that are alive or suspect, including this node. */
+  get liveCount(): number {
+    return this.#parts.table.liveCount;
+  }
+
+  get suspectCount(): number {
+    return this.#parts.table.suspectCount;
+  }
+
+  /** Members that failed or left and are still remembered. */
+  get goneCount(): number {
+    return this.#parts.table.goneCount;
+  }
+
+  /** Equal tables have equal hashes. */
+  get tableHash(): number {
+    return this.#parts.table.hash;
+  }
+
+  /** Lifeguard's local health: 0 is healthy. */
+  get healthScore(): number {
+    return this.#parts.health.score;
+  }
+
+  /** Pieces of news that are still being sent. */
+  get newsCount(): number {
+    return this.#parts.gossip.size;
+  }
+}

@@ -1,0 +1,61 @@
+import type { CancelToken } from '../../core/cancel.js';
+import type { Unlisten } from '../../core/listeners.js';
+
+/** How one method of a contract works: one answer, many items, items in both directions, or no answer. */
+export type MethodKind = 'call' | 'stream' | 'channel' | 'one-way';
+
+/** One method of a service, without its types. */
+export interface MethodDescription {
+  readonly kind: MethodKind;
+  /** May be tried again even when it may have run already. */
+  readonly idempotent: boolean;
+  /** Input and output are bytes, sent without a codec. */
+  readonly raw: boolean;
+}
+
+/** A contract without its types, as nodes exchange it. */
+export interface ServiceDescription {
+  readonly name: string;
+  /** Semantic version. Callers can use instances of the same major version. */
+  readonly version: string;
+  readonly methods: Readonly<Record<string, MethodDescription>>;
+  /** Hash over name, major version, methods and schemas. */
+  readonly hash: number;
+}
+
+/** A service that one node serves. */
+export interface ServiceInstance {
+  readonly service: ServiceDescription;
+  readonly node: string;
+  readonly epoch: number;
+  readonly id: string;
+  readonly tags: Readonly<Record<string, string>>;
+}
+
+/** An instance was added or removed. */
+export interface InstanceEvent {
+  readonly kind: 'added' | 'removed';
+  readonly instance: ServiceInstance;
+}
+
+/** Calls by name, without types: for the command line, bridges and tests. */
+export interface RpcApi {
+  /** Calls a method of any node that serves it; this node comes first. `options.node` names one node. */
+  invoke(service: string, method: string, input: unknown, options?: InvokeOptions): Promise<unknown>;
+  /** Calls a method with many items. It sends no faster than the items are read. */
+  invokeStream(service: string, method: string, input: unknown, options?: InvokeOptions): AsyncIterable<unknown>;
+  instances(service?: string): readonly ServiceInstance[];
+  listen(listener: (event: InstanceEvent) => void): Unlisten;
+}
+
+/** Options of a call by name. */
+export interface InvokeOptions {
+  /** Calls only the node of this name. @defaultValue any */
+  readonly node?: string;
+  /** Milliseconds until the call fails. @defaultValue 10000 */
+  readonly timeoutMs?: number;
+  /** Texts for the handler. */
+  readonly headers?: Readonly<Record<string, string>>;
+  /** Cancels the call. */
+  readonly cancel?: CancelToken;
+}

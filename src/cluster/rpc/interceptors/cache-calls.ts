@@ -1,0 +1,140 @@
+import { createHash } from 'node:crypto';
+import type { ClientInterceptor, OutgoingCall } from '../service-types.js';
+import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
+import { readField } from '../../../core/errors.js';
+import { checkFunction, checkNumber, checkOptionNames } from '../../../core/option-checks.js';
+import { createMethodFilter, type MethodSelection } from './method-filter.js';
+
+/** Options of `cacheCalls`. */
+export interface CacheCallsOptions extends MethodSelection {
+  /** How long an answer is used, in milliseconds from the start of its call. */
+  readonly ttlMs: number;
+  /** Memory for answers. Above it, the oldest answers are removed. @defaultValue 16 MiB */
+  readonly bytesMax?: number;
+  /** The clock, in milliseconds. Give the node's clock in a simulation. @defaultValue `performance.now` */
+  readonly now?: () => number;
+}
+
+/** A client interceptor that remembers answers. */
+export interface CallCache extends ClientInterceptor {
+  /** Forgets all answers, also those of calls that are still running. */
+  clear(): void;
+  /** `hits` were answered without a call of their own. */
+  stats(): { readonly hits: number; readonly misses: number; readonly bytes: number };
+}
+
+/**
+ * Answers a repeated call from memory. Calls are equal if method, input, headers and the chosen instances are. Errors and streams are
+ * not cached. Throws `invalid-options`.
+ */
+export function cacheCalls(options: CacheCallsOptions): CallCache {
+  checkOptionNames(options, optionNames, 'cacheCalls');
+  const { methods, ttlMs, bytesMax = 16 * 1024 * 1024, now = () => performance.now() } = options;
+  const isSelected = createMethodFilter(methods);
+  checkNumber('ttlMs', ttlMs, 1, Number.MAX_SAFE_INTEGER);
+  checkNumber('bytesMax', bytesMax, 1, Number.MAX_SAFE_INTEGER);
+  checkFunction('now', now);
+  const answers = new Answers({ ttlMs, bytesMax, now });
+  const interceptor: ClientInterceptor = (call, next) =>
+    call.kind === 'call' && isSelected(call) && call.options.signal?.aborted !== true
+      ? answers.get(call, next)
+      : next(call);
+  return Object.assign(interceptor, { clear: () => answers.clear(), stats: () => answers.stats() });
+}
+
+const optionNames = new Set<keyof CacheCallsOptions>(['methods', 'ttlMs', 'bytesMax', 'now']);
+/** An estimate of the memory of an entry beside its key and answer. */
+const entryBytes = 400;
+
+type Settings = Required<Omit<CacheCallsOptions, 'methods'>>;
+type Next = Parameters<ClientInterceptor>[1];
+
+interface Entry {
+  readonly expiresAt: number;
+  /** Answers are kept as bytes, so that no caller can change the answer of another. */
+  readonly answer: Promise<Uint8Array>;
+  /** 0 while the call runs. */
+  bytes: number;
+}
+
+class Answers {
+  readonly #settings: Settings;
+  readonly #codec = createMsgpackCodec();
+  /** In the order in which they expire. */
+  readonly #entries = new Map<string, Entry>();
+  readonly #stats = { hits: 0, misses: 0, bytes: 0 };
+
+  constructor(settings: Settings) {
+    this.#settings = settings;
+  }
+
+  async get(call: OutgoingCall, next: Next): Promise<unknown> {
+    const key = this.#keyOf(call);
+    const entry = this.#entries.get(key);
+    // A running call cannot obey the deadline or the signal of a second caller.
+    const mayWait = call.options.signal === undefined && call.options.timeoutMs === undefined;
+    const isUsable = entry !== undefined && entry.expiresAt > this.#settings.now() && (entry.bytes > 0 || mayWait);
+    const bytes = await (isUsable
+      ? this.#share(entry, () => this.#load(key, call, next))
+      : this.#load(key, call, next));
+    return this.#codec.decode(new Uint8Array(bytes));
+  }
+
+  clear(): void {
+    this.#entries.clear();
+    this.#stats.bytes = 0;
+  }
+
+  stats(): ReturnType<CallCache['stats']> {
+    return { ...this.#stats };
+  }
+
+  #keyOf({ service, method, input, options }: OutgoingCall): string {
+    const { headers, node, instanceId, tags, key } = options;
+    const bytes = this.#codec.encode([service, method, input, headers, node, instanceId, tags, key]);
+    return createHash('sha256').update(bytes).digest('base64');
+  }
+
+  async #share(entry: Entry, load: () => Promise<Uint8Array>): Promise<Uint8Array> {
+    try {
+      const answer = await entry.answer;
+      this.#stats.hits += 1;
+      return answer;
+    } catch (error) {
+      // The first caller gave up. That is no reason to fail the second one.
+      if (readField(error, 'code') === 'cancelled') return load();
+      throw error;
+    }
+  }
+
+  async #load(key: string, call: OutgoingCall, next: Next): Promise<Uint8Array> {
+    this.#stats.misses += 1;
+    const expiresAt = this.#settings.now() + this.#settings.ttlMs;
+    const answer = Promise.resolve(next(call)).then((value) => new Uint8Array(this.#codec.encode(value)));
+    const entry = { expiresAt, answer, bytes: 0 };
+    this.#remove(key);
+    this.#entries.set(key, entry);
+    const [result] = await Promise.allSettled([answer]);
+    if (this.#entries.get(key) !== entry) return answer;
+    const bytes = result.status === 'fulfilled' ? entryBytes + key.length + result.value.length : Infinity;
+    if (bytes > this.#settings.bytesMax) this.#remove(key);
+    else this.#keep(entry, bytes);
+    return answer;
+  }
+
+  #keep(entry: Entry, bytes: number): void {
+    entry.bytes = bytes;
+    this.#stats.bytes += bytes;
+    if (this.#stats.bytes <= this.#settings.bytesMax) return;
+    // Many entries go at once, because each new walk of a Map passes its deleted entries again.
+    for (const key of this.#entries.keys()) {
+      if (this.#stats.bytes <= this.#settings.bytesMax * 0.9) return;
+      this.#remove(key);
+    }
+  }
+
+  #remove(key: string): void {
+    this.#stats.bytes -= this.#entries.get(key)?.bytes ?? 0;
+    this.#entries.delete(key);
+  }
+}

@@ -1,0 +1,78 @@
+import type { CallContext, ServerInterceptor } from '../service-types.js';
+import { ClusterError } from '../../../core/errors.js';
+import { checkFunction, checkInteger, checkNumber, checkOptionNames } from '../../../core/option-checks.js';
+import { createMethodFilter, type MethodSelection } from './method-filter.js';
+
+/** Options of `limitCalls`. */
+export interface LimitCallsOptions extends MethodSelection {
+  /** Calls in a second that this node accepts, for all selected methods together. It may be below 1. */
+  readonly perSecond: number;
+  /** Calls that are accepted at once after a pause. @defaultValue `perSecond`, rounded up */
+  readonly burst?: number;
+  /** Gives each returned key its own limit, such as `({ caller }) => caller`. @defaultValue one limit for all calls */
+  readonly by?: (context: CallContext) => string;
+  /** Most keys that are in use at the same time. Further keys share one limit. @defaultValue 10000 */
+  readonly keysMax?: number;
+  /** The clock, in milliseconds. Give the node's clock in a simulation. @defaultValue `performance.now` */
+  readonly now?: () => number;
+}
+
+/** A server interceptor that refuses calls above a rate with `overloaded` and `details.retryAfterMs`. Throws `invalid-options`. */
+export function limitCalls(options: LimitCallsOptions): ServerInterceptor {
+  checkOptionNames(options, optionNames, 'limitCalls');
+  const { methods, perSecond, burst = Math.ceil(perSecond), keysMax = 10_000 } = options;
+  const { by = () => '', now = () => performance.now() } = options;
+  const isSelected = createMethodFilter(methods);
+  checkNumber('perSecond', perSecond, 0.000_01, 1e9);
+  checkInteger('burst', burst, 1, 1e9);
+  checkInteger('keysMax', keysMax, 1, 1e7);
+  checkFunction('by', by);
+  checkFunction('now', now);
+  const buckets = new Buckets(perSecond, burst, keysMax);
+  return (input, context, next) => {
+    const retryAfterMs = isSelected(context) ? buckets.take(by(context), now()) : 0;
+    if (retryAfterMs === 0) return next(input);
+    const text = `${context.service}/${context.method} accepts ${perSecond} calls a second; try again in ${retryAfterMs} ms`;
+    throw new ClusterError('overloaded', text, { details: { retryAfterMs } });
+  };
+}
+
+const optionNames = new Set<keyof LimitCallsOptions>(['methods', 'perSecond', 'burst', 'by', 'keysMax', 'now']);
+const sweepPeriodMs = 1000;
+
+/** A token bucket for each key. A full bucket needs no entry. */
+class Buckets {
+  readonly #perMs: number;
+  readonly #burst: number;
+  readonly #keysMax: number;
+  /** `undefined` is the key that all keys above the limit share. */
+  readonly #buckets = new Map<string | undefined, { readonly tokens: number; readonly atMs: number }>();
+  #sweptAtMs = -Infinity;
+
+  constructor(perSecond: number, burst: number, keysMax: number) {
+    this.#perMs = perSecond / 1000;
+    this.#burst = burst;
+    this.#keysMax = keysMax;
+  }
+
+  /** Takes a token and returns 0, or returns the milliseconds until there is one. */
+  take(given: string, nowMs: number): number {
+    if (nowMs - this.#sweptAtMs >= sweepPeriodMs) this.#sweep(nowMs);
+    const key = this.#buckets.size < this.#keysMax || this.#buckets.has(given) ? given : undefined;
+    const tokens = this.#tokensOf(key, nowMs);
+    if (tokens < 1) return Math.ceil((1 - tokens) / this.#perMs);
+    this.#buckets.set(key, { tokens: tokens - 1, atMs: nowMs });
+    return 0;
+  }
+
+  #tokensOf(key: string | undefined, nowMs: number): number {
+    const bucket = this.#buckets.get(key);
+    if (bucket === undefined) return this.#burst;
+    return Math.min(this.#burst, bucket.tokens + (nowMs - bucket.atMs) * this.#perMs);
+  }
+
+  #sweep(nowMs: number): void {
+    this.#sweptAtMs = nowMs;
+    for (const key of this.#buckets.keys()) if (this.#tokensOf(key, nowMs) === this.#burst) this.#buckets.delete(key);
+  }
+}

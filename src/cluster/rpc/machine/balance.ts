@@ -1,0 +1,95 @@
+import { unreachable } from '../../../core/assert.js';
+import type { Random } from '../../../core/random.js';
+import { findRendezvous } from '../../../core/rendezvous.js';
+
+/** An instance that can be called, as a balancer sees it. */
+export interface Candidate {
+  readonly node: string;
+  readonly isLocal: boolean;
+  /** Calls of this node that the instance has not answered yet. */
+  readonly pending: number;
+  /** Moving average of its response time; 0 before the first answer. */
+  readonly latencyMs: number;
+}
+
+/** The built-in strategies. `rendezvous` is the old name of `by-key`. */
+export const strategies = [
+  'local-first',
+  'random',
+  'round-robin',
+  'least-pending',
+  'lowest-latency',
+  'by-key',
+  'rendezvous',
+] as const;
+
+/**
+ * How an instance is chosen: this node if it serves the method, else as `least-pending`; at random; in turn; the one with fewer open calls of
+ * two random ones; the faster of two random ones; or the same node for the same key. `rendezvous` is the deprecated name of `by-key`.
+ */
+export type Strategy = (typeof strategies)[number];
+
+/** Chooses an instance from a list. */
+export class Balancer {
+  readonly #random: Random;
+  #turn = 0;
+
+  constructor(random: Random) {
+    this.#random = random;
+  }
+
+  choose<T extends Candidate>(strategy: Strategy, from: readonly T[], key: string | undefined): T | undefined {
+    if (from.length < 2) return from[0];
+    switch (strategy) {
+      case 'local-first':
+        return findLocal(from) ?? this.#twoChoices(from, isLessPending);
+      case 'random':
+        return from[this.#random.below(from.length)];
+      case 'round-robin':
+        this.#turn = (this.#turn + 1) % 0x4000_0000;
+        return from[this.#turn % from.length];
+      case 'least-pending':
+        return this.#twoChoices(from, isLessPending);
+      case 'lowest-latency':
+        return this.#twoChoices(from, isFaster);
+      case 'by-key':
+      case 'rendezvous':
+        return from[
+          findRendezvous(
+            key ?? '',
+            from.map((one) => one.node),
+          )
+        ];
+      default:
+        return unreachable(strategy);
+    }
+  }
+
+  /** The better of two random ones (Mitzenmacher, 2001). When all callers choose the best of all, they all choose the same one. */
+  #twoChoices<T extends Candidate>(from: readonly T[], isBetter: (left: T, right: T) => boolean): T | undefined {
+    const first = this.#random.below(from.length);
+    const second = (first + 1 + this.#random.below(from.length - 1)) % from.length;
+    const [left, right] = [from[first], from[second]];
+    return left === undefined || (right !== undefined && isBetter(right, left)) ? right : left;
+  }
+}
+
+function findLocal<T extends Candidate>(from: readonly T[]): T | undefined {
+  for (const one of from) if (one.isLocal) return one;
+  return undefined;
+}
+
+function isLessPending(left: Candidate, right: Candidate): boolean {
+  return left.pending < right.pending;
+}
+
+/** Compares response times, multiplied by the open calls. An instance without an answer so far is tried first. */
+function isFaster(left: Candidate, right: Candidate): boolean {
+  return left.latencyMs * (left.pending + 1) < right.latencyMs * (right.pending + 1);
+}
+
+/** A moving average over about the last ten answers. It rises faster than it falls. */
+export function moveLatency(averageMs: number, sampleMs: number): number {
+  if (averageMs === 0) return sampleMs;
+  return averageMs + (sampleMs - averageMs) * (sampleMs > averageMs ? 0.3 : 0.1);
+}

@@ -1,0 +1,79 @@
+import { type ErrorCode, mayHaveRun } from '../../../core/errors.js';
+import { drawUnit, type Random } from '../../../core/random.js';
+
+/** How failed calls are repeated. */
+export interface RetryOptions {
+  /** Number of attempts, the first included. 1 means no retries. */
+  readonly attemptsMax: number;
+  /** Delay before the first retry. It doubles with each further one. */
+  readonly baseMs: number;
+  /** Longest delay. */
+  readonly delayMaxMs: number;
+  /** Most retries as a percentage of calls, so that retries cannot make an overload much worse. */
+  readonly budgetPercent: number;
+  /** Most retries that unused budget may add up to. */
+  readonly budgetMax: number;
+}
+
+/** Defaults: four attempts within a few hundred milliseconds, and at most 20 % more traffic. */
+export const retryDefaults: RetryOptions = {
+  attemptsMax: 4,
+  baseMs: 20,
+  delayMaxMs: 1000,
+  budgetPercent: 20,
+  budgetMax: 64,
+};
+
+/** How one attempt failed. */
+export interface AttemptFailure {
+  readonly code: ErrorCode;
+  /** True when the work certainly did not begin: the call was refused or never sent. */
+  readonly notExecuted: boolean;
+  readonly idempotent: boolean;
+  /** Number of attempts so far, this one included. */
+  readonly attempt: number;
+}
+
+/** The codes for which another attempt may help. */
+const retryableCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'not-executed',
+  'link-lost',
+  'unavailable',
+  'overloaded',
+]);
+
+/**
+ * Decides about retries. Only work that certainly did not run, or that may run twice, is tried again. Retries of work that did not run are
+ * outside of the budget, because they added no load, unless the peer was overloaded.
+ */
+export class RetryPolicy {
+  readonly #options: RetryOptions;
+  readonly #random: Random;
+  #saved: number;
+
+  constructor(options: RetryOptions, random: Random) {
+    this.#options = options;
+    this.#random = random;
+    this.#saved = options.budgetMax;
+  }
+
+  /** A new call begins. */
+  earn(): void {
+    if (this.#saved < this.#options.budgetMax) this.#saved += this.#options.budgetPercent / 100;
+  }
+
+  /** Returns the delay before the next attempt, or `undefined` when there is to be none. */
+  decide(failure: AttemptFailure): number | undefined {
+    if (failure.attempt >= this.#options.attemptsMax || !retryableCodes.has(failure.code)) return undefined;
+    if (!failure.notExecuted && !failure.idempotent) return undefined;
+    const free = failure.notExecuted && failure.code !== 'overloaded' && !mayHaveRun(failure.code);
+    if (!free) {
+      if (this.#saved < 1) return undefined;
+      this.#saved -= 1;
+    }
+    // One node refused, others may accept: the first retry goes to another one at once.
+    if (failure.code === 'not-executed' && failure.attempt === 1) return 0;
+    const full = Math.min(this.#options.delayMaxMs, this.#options.baseMs * 2 ** (failure.attempt - 1));
+    return full * (0.5 + drawUnit(this.#random) / 2);
+  }
+}

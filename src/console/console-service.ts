@@ -1,0 +1,45 @@
+import { call, defineService } from '../cluster/rpc/contract.js';
+import type { SessionUser } from './access/logins.js';
+import { SessionTable } from './access/session-table.js';
+import { ClusterSample } from './cluster-sample.js';
+import { consoleService } from './console-node.js';
+import type { ClusterNode } from '../node/cluster-node.js';
+import { SchemaRounds } from './clients/schema-rounds.js';
+
+/** What all consoles of one node share. */
+export interface ConsoleState {
+  readonly sessions: SessionTable;
+  readonly sample: ClusterSample;
+  readonly schemas: SchemaRounds;
+}
+
+const contract = defineService(consoleService, {
+  version: '1.0.0',
+  methods: {
+    findSession: call<string, readonly SessionUser[]>({ idempotent: true }),
+    endSession: call<string>({ idempotent: true }),
+  },
+});
+
+const states = new WeakMap<ClusterNode, ConsoleState>();
+
+/** Offers the sessions of a node to the consoles of other nodes, until the node stops. */
+export function serveConsole(node: ClusterNode): ConsoleState {
+  const known = states.get(node);
+  if (known !== undefined) return known;
+  const { clock } = node.parts;
+  const state = {
+    sessions: new SessionTable(clock),
+    sample: new ClusterSample(node, clock),
+    schemas: new SchemaRounds(node, clock),
+  };
+  node.rpc.register(contract, {
+    findSession: (token) => [state.sessions.find(token) ?? []].flat(),
+    endSession: (token) => state.sessions.end(token),
+  });
+  node.members$.subscribe((event) => {
+    if (event.kind === 'left' || event.kind === 'failed') state.sample.noteGone(event.member);
+  });
+  states.set(node, state);
+  return state;
+}

@@ -1,0 +1,173 @@
+import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../core/address.js';
+import { after } from '../core/clock.js';
+import { ClusterError } from '../core/errors.js';
+import type { Unlisten } from '../core/listeners.js';
+import { bindError } from '../io/transport/transport-errors.js';
+import type { ClusterNode } from '../node/cluster-node.js';
+import { type ConsoleOptions, hasLogin } from './console-options.js';
+import type { OpenConsole } from './open-console.js';
+import { checkConsoleOptions } from '../config/option-kinds.js';
+import { checkRunning } from '../host/running-node.js';
+
+/** The console of one node. */
+export interface NodeConsole {
+  /** `http://host:port/`. Throws `not-started` before `start` has resolved. */
+  readonly url: string;
+  /** Answers requests in a server of the program: `app.use('/console', console.handler)`. It needs no `start`. */
+  readonly handler: RequestListener;
+  /** Takes the clients of `scalebus/browser` in a server of the program: `server.on('upgrade', console.upgrade)`. */
+  readonly upgrade: (request: IncomingMessage, socket: Duplex, head: Uint8Array) => void;
+  /** Starts to listen. Rejects with `address-in-use`. */
+  start(): Promise<void>;
+  /** Ends all answers and stops listening. Idempotent. The node does it when it stops. */
+  stop(): Promise<void>;
+}
+
+/** Time for running requests when the console stops. */
+const lastAnswersMs = 2000;
+
+/**
+ * Creates the console of a running node: its state for people, programs, probes and Prometheus. Throws `invalid-options`, `insecure-address`, `not-started`
+ * or `stopped`.
+ */
+export function createConsole(node: ClusterNode, options: ConsoleOptions = {}): NodeConsole {
+  checkRunning(node);
+  checkConsoleOptions(options);
+  return new ConsoleOnNode(node, checkListen(node, options), options);
+}
+
+class ConsoleOnNode implements NodeConsole {
+  readonly #node: ClusterNode;
+  readonly #listen: Address;
+  readonly #options: ConsoleOptions;
+  readonly #forget: Unlisten;
+  #loading: Promise<OpenConsole> | undefined;
+  #server: Server | undefined;
+  #starting: Promise<void> | undefined;
+  #stopping: Promise<void> | undefined;
+
+  constructor(node: ClusterNode, listen: Address, options: ConsoleOptions) {
+    this.#node = node;
+    this.#listen = listen;
+    this.#options = options;
+    // Probes get answers until the node has stopped.
+    const forgetModule = node.parts.onStop('console', () => this.#endLiveAnswers());
+    const end = node.members$.subscribe({ complete: () => void this.stop() });
+    this.#forget = () => {
+      forgetModule();
+      end.unsubscribe();
+    };
+  }
+
+  get url(): string {
+    const bound = this.#server?.address();
+    if (bound === undefined || bound === null || typeof bound === 'string') {
+      throw new ClusterError('not-started', 'the console has no address yet; await start() first');
+    }
+    const scheme = this.#options.tls === undefined ? 'http' : 'https';
+    return `${scheme}://${addressToText({ host: bound.address, port: bound.port })}/`;
+  }
+
+  readonly handler: RequestListener = (request, response) => void this.#handle(request, response);
+
+  readonly upgrade: NodeConsole['upgrade'] = (request, socket, head) => {
+    // Node's server has removed its own listener, and a reset would end the process.
+    socket.on('error', () => socket.destroy());
+    if (this.#stopping === undefined) {
+      this.#load()
+        .then(({ sockets }) => sockets.upgrade(request, socket, head))
+        .catch((error: unknown) => {
+          this.#node.parts.logger.error('the console could not take a WebSocket client', { error });
+          socket.destroy();
+        });
+    } else socket.destroy();
+  };
+
+  start(): Promise<void> {
+    this.#starting ??= this.#start();
+    return this.#starting;
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const [loaded] = this.#stopping === undefined ? await Promise.allSettled([this.#load()]) : [];
+    if (loaded?.status === 'fulfilled') return loaded.value.listener.handle(request, response);
+    if (loaded !== undefined) {
+      this.#node.parts.logger.error('the console could not be loaded', { error: loaded.reason });
+    }
+    response.writeHead(503, { connection: 'close' }).end('the console does not run\n');
+    return undefined;
+  }
+
+  async #start(): Promise<void> {
+    checkRunning(this.#node);
+    const server = await (await this.#load()).createServer();
+    server.on('request', this.handler).on('upgrade', this.upgrade);
+    await bind(server, this.#listen);
+    server.on('error', (error) =>
+      this.#node.parts.logger.warn('the console could not accept a connection: check the limit of open files', {
+        error,
+      }),
+    );
+    this.#server = server;
+  }
+
+  async #endLiveAnswers(): Promise<void> {
+    // If the start failed, its caller has got the error.
+    const [loaded] = await Promise.allSettled([this.#loading, this.#starting]);
+    if (loaded.status === 'fulfilled') loaded.value?.stop();
+  }
+
+  async #stop(): Promise<void> {
+    this.#forget();
+    await this.#endLiveAnswers();
+    const server = this.#server;
+    if (server === undefined) return;
+    const { clock } = this.#node.parts;
+    // Browsers open connections in advance, which never count as idle.
+    const cancel = clock.setTimer(after(clock.now(), this.#node.state === 'stopped' ? 0 : lastAnswersMs), () =>
+      server.closeAllConnections(),
+    );
+    await new Promise<void>((resolve) => {
+      server.close(() => resolve());
+      server.closeIdleConnections();
+    });
+    cancel();
+  }
+
+  /** Only nodes with a console load its modules. */
+  #load(): Promise<OpenConsole> {
+    this.#loading ??= import('./open-console.js').then(({ openConsole }) => openConsole(this.#node, this.#options));
+    return this.#loading;
+  }
+}
+
+function bind(server: Server, listen: Address): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const fail = (error: Error): void => reject(bindError(listen, error));
+    server.once('error', fail);
+    server.listen(listen.port, listen.host, () => {
+      server.off('error', fail);
+      resolve();
+    });
+  });
+}
+
+function checkListen(node: ClusterNode, options: ConsoleOptions): Address {
+  const { listen: text = '127.0.0.1:7780' } = options;
+  const address = findAddress(text);
+  if (address === undefined) {
+    throw new ClusterError('invalid-options', `option listen is ${JSON.stringify(text)}: give host:port`);
+  }
+  if (isLoopbackHost(address.host) || hasLogin(options, node.parts.access)) return address;
+  throw new ClusterError(
+    'insecure-address',
+    `other machines can reach ${text}, and everybody there could use the console: give an account the right view, or give users, or a loopback address`,
+  );
+}

@@ -1,0 +1,113 @@
+import { createHash } from 'node:crypto';
+import { createServer as createHttpServer, type IncomingMessage, type Server } from 'node:http';
+import { createServer as createHttpsServer } from 'node:https';
+import { gunzipSync } from 'node:zlib';
+import { Logins } from './access/logins.js';
+import { SessionCookies } from './access/session-cookies.js';
+import { SocketListener, WebSocketOnlyMessage } from './clients/socket-listener.js';
+import { ConsoleApp } from './console-app.js';
+import { HttpListener } from './http-listener.js';
+import type { PageFile } from './page-answer.js';
+import { allRoutes } from './routes/all-routes.js';
+import { base64ToBytes } from '../core/base64.js';
+import { ClusterError } from '../core/errors.js';
+import { WatchedFiles } from '../io/nodejs/watched-files.js';
+import type { ClusterNode } from '../node/cluster-node.js';
+import { NodeSecrets } from '../io/nodejs/node-secrets.js';
+import { type ConsoleOptions, hasLogin } from './console-options.js';
+import { readGroupMetrics } from '../node/processes/group-metrics.js';
+import { serveConsole } from './console-service.js';
+import { readPackedPage } from './packed-page.js';
+import { auditOf } from '../host/node-audit.js';
+import { productRoutes } from './product-routes.js';
+
+/** A console that can answer requests. */
+export interface OpenConsole {
+  readonly app: ConsoleApp;
+  readonly listener: HttpListener;
+  readonly sockets: SocketListener;
+  /** A server with limits and certificates. It does not listen yet. */
+  createServer(): Promise<Server>;
+  stop(): void;
+}
+
+/** Time of a client to send a whole request. */
+const requestMs = 30_000;
+const connectionsMax = 1000;
+
+let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
+
+/** Creates the parts of a console and connects them. */
+export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenConsole {
+  const { clock, logger, metrics, access } = node.parts;
+  const { users = {}, login, authenticate } = options;
+  const { sessions, sample, schemas } = serveConsole(node);
+  const audit = auditOf(node);
+  const secrets = new NodeSecrets();
+  const logins = new Logins({
+    users: login === undefined ? users : {},
+    login,
+    accounts: options.accounts === false ? undefined : access,
+    secrets,
+    sha256: (bytes) => createHash('sha256').update(bytes).digest(),
+  });
+  // It never turns false: deleting the last account must not open the console.
+  let needsLogin = hasLogin(options, access);
+  const unlisten = access.listen((account) => void (needsLogin ||= hasLogin(options, access, [account])));
+  const app = new ConsoleApp({
+    node,
+    clock,
+    logger,
+    metrics,
+    access,
+    logins,
+    audit,
+    authenticate,
+    needsLogin: () => needsLogin,
+    cookies: new SessionCookies({ node, secrets, logins, sessions }),
+    routes: [...allRoutes({ node, clock, sample, schemas }), ...productRoutes],
+    schemas,
+    readMetrics: () => readGroupMetrics(node),
+    page: () => (page ??= loadPage()),
+  });
+  const listener = new HttpListener(app, logger);
+  const { origins = [], socketsMax = 10_000 } = options;
+  const sockets = new SocketListener({ node, clock, logger, metrics, audit, guard: app.guard, origins, socketsMax });
+  const files = new WatchedFiles(node.parts);
+  return {
+    app,
+    listener,
+    sockets,
+    createServer: async () =>
+      Object.assign(await createServer(options.tls, files), { maxConnections: connectionsMax + socketsMax }),
+    stop: () => {
+      unlisten();
+      files.stop();
+      listener.stop();
+      sockets.stop();
+    },
+  };
+}
+
+async function loadPage(): Promise<ReadonlyMap<string, PageFile>> {
+  const files = Object.entries(await readPackedPage()).map(([name, text]) => {
+    const gzip = base64ToBytes(text);
+    return [name, { gzip, body: gunzipSync(gzip) }] as const;
+  });
+  return new Map(files);
+}
+
+async function createServer(tls: ConsoleOptions['tls'], files: WatchedFiles): Promise<Server> {
+  const limits = {
+    IncomingMessage: WebSocketOnlyMessage as typeof IncomingMessage,
+    requestTimeout: requestMs,
+    headersTimeout: requestMs,
+    keepAliveTimeout: 5000,
+  };
+  if (tls === undefined) return createHttpServer(limits);
+  const given: readonly unknown[] = [tls.cert, tls.key];
+  if (given.includes(undefined)) throw new ClusterError('invalid-options', 'option tls: give cert and key');
+  const server = createHttpsServer({ ...limits, handshakeTimeout: requestMs });
+  await files.watchPem(given.map(String), (cert, key) => server.setSecureContext({ cert, key }));
+  return server;
+}

@@ -1,0 +1,150 @@
+import type { ASTNode } from '@marcbachmann/cel-js';
+import type { RuleMessage } from '../features/rules/api.js';
+
+/** Gives what the library would give, or `undefined`: then the library decides, and finds the words for an error. */
+export type FastValue = (message: RuleMessage) => unknown;
+
+/** Compiles the common part of CEL to closures: fields, comparisons, logic and the arithmetic of doubles. `undefined` if an expression has more. */
+export function compileFast(node: ASTNode, nameToValue: (name: string) => FastValue): FastValue | undefined {
+  let isComplete = true;
+  const compile = (part: ASTNode): FastValue => {
+    const compiled = part.op === 'id' ? nameToValue(part.args) : compileNode(part, compile);
+    isComplete &&= compiled !== undefined;
+    return compiled ?? (() => undefined);
+  };
+  const whole = compile(node);
+  // oxlint-disable-next-line typescript/no-unnecessary-condition -- `compile` sets it
+  return isComplete ? whole : undefined;
+}
+
+/** Adds all names that an expression uses. */
+export function collectNames(node: unknown, names: Set<string>): void {
+  if (Array.isArray(node)) for (const part of node) collectNames(part, names);
+  else if (typeof node === 'object' && node !== null && 'op' in node && 'args' in node) {
+    if (node.op === 'id') names.add(String(node.args));
+    else collectNames(node.args, names);
+  }
+}
+
+type Compile = (node: ASTNode) => FastValue;
+
+function compileNode({ op, args }: ASTNode, compile: Compile): FastValue | undefined {
+  if (op === 'value') return literal(args);
+  if (op === '.') return args[1] in Object.prototype ? undefined : field(compile(args[0]), args[1]);
+  if (op === '!_') {
+    return choose(
+      compile(args),
+      () => false,
+      () => true,
+    );
+  }
+  if (op === '?:') return choose(compile(args[0]), compile(args[1]), compile(args[2]));
+  if (op === '&&' || op === '||') return logic(op === '||', compile(args[0]), compile(args[1]));
+  if (op === '==' || op === '!=') return equal(op === '==', compile(args[0]), compile(args[1]));
+  if (op === '-_') {
+    return args.op === 'value' && typeof args.args === 'bigint'
+      ? literal(-args.args)
+      : calculate('*', compile(args), () => -1, [args]);
+  }
+  if (op === 'call') return args[0] === 'has' ? has(args[1][0], compile) : undefined;
+  return compileOperator({ op, args }, compile);
+}
+
+function compileOperator({ op, args }: { op: string; args: unknown }, compile: Compile): FastValue | undefined {
+  return isPair(args) && op in operators ? calculate(op, compile(args[0]), compile(args[1]), args) : undefined;
+}
+
+function isPair(args: unknown): args is [ASTNode, ASTNode] {
+  return Array.isArray(args) && args.length === 2;
+}
+
+function literal(given: unknown): FastValue | undefined {
+  const value = typeof given === 'bigint' && Number.isSafeInteger(Number(given)) ? Number(given) : given;
+  return value === null || isScalar(value) ? () => value : undefined;
+}
+
+function field(parent: FastValue, name: string): FastValue {
+  return (message) => {
+    const object = parent(message);
+    return isRecord(object) ? object[name] : undefined;
+  };
+}
+
+function has(node: ASTNode | undefined, compile: Compile): FastValue | undefined {
+  if (node?.op !== '.' || node.args[1] in Object.prototype) return undefined;
+  const [parent, name] = [compile(node.args[0]), node.args[1]];
+  return (message) => {
+    const object = parent(message);
+    return isRecord(object) ? object[name] !== undefined : undefined;
+  };
+}
+
+function choose(condition: FastValue, whenTrue: FastValue, whenFalse: FastValue): FastValue {
+  return (message) => {
+    const holds = condition(message);
+    if (holds === true) return whenTrue(message);
+    return holds === false ? whenFalse(message) : undefined;
+  };
+}
+
+function logic(decisive: boolean, left: FastValue, right: FastValue): FastValue {
+  return (message) => {
+    const first = left(message);
+    const result = first === !decisive ? right(message) : first;
+    return typeof result === 'boolean' ? result : undefined;
+  };
+}
+
+function equal(wanted: boolean, left: FastValue, right: FastValue): FastValue {
+  return (message) => {
+    const first = left(message);
+    const second = right(message);
+    const isKnown =
+      second === null
+        ? first === null || isScalar(first) || isRecord(first)
+        : isScalar(first) && typeof first === typeof second;
+    return isKnown ? (first === second) === wanted : undefined;
+  };
+}
+
+const operators: Readonly<Record<string, (left: number, right: number) => unknown>> = {
+  '<': (left, right) => left < right,
+  '<=': (left, right) => left <= right,
+  '>': (left, right) => left > right,
+  '>=': (left, right) => left >= right,
+  '+': (left, right) => left + right,
+  '-': (left, right) => left - right,
+  '*': (left, right) => left * right,
+  '/': (left, right) => left / right,
+};
+
+function calculate(
+  sign: string,
+  left: FastValue,
+  right: FastValue,
+  operands: readonly ASTNode[],
+): FastValue | undefined {
+  const operator = operators[sign];
+  // Integers among themselves divide without a fraction, and can overflow.
+  if (operator === undefined || operands.every((operand) => mayBeInteger(operand))) return undefined;
+  return (message) => {
+    const first = left(message);
+    const second = right(message);
+    if (typeof first === 'number' && typeof second === 'number') return operator(first, second);
+    return sign === '+' && typeof first === 'string' && typeof second === 'string' ? first + second : undefined;
+  };
+}
+
+function mayBeInteger({ op, args }: ASTNode): boolean {
+  if (op === '?:') return mayBeInteger(args[1]) || mayBeInteger(args[2]);
+  return op === '-_' ? mayBeInteger(args) : op === 'value' && typeof args === 'bigint';
+}
+
+/** True for a text, a number, true and false. */
+export function isScalar(value: unknown): boolean {
+  return typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean';
+}
+
+function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value?.constructor === Object;
+}

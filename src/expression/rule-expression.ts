@@ -1,0 +1,216 @@
+import { Environment } from '@marcbachmann/cel-js';
+import type { Clock } from '../core/clock.js';
+import { ClusterError, errorText } from '../core/errors.js';
+import { isThenable } from '../core/thenable.js';
+import type { RuleFunctions, RuleMessage, RuleValue } from '../features/rules/api.js';
+import { builtInFunctions } from './built-in-functions.js';
+import { collectNames, compileFast, type FastValue, isScalar } from './fast-expression.js';
+import { findMistake, repairSpaces, runtimeHint } from './expression-mistakes.js';
+import type { PlacedText, ReportFault } from './rule-fault.js';
+import { toData, toReadable } from './rule-values.js';
+
+/** What the expressions of one rule can use. */
+export interface ExpressionScope {
+  /** Names that every pattern of the rule captures; `undefined` if a pattern is wrong: then every name is accepted. */
+  readonly captures: readonly string[] | undefined;
+  /** Names whose values are in `variables` of the message. */
+  readonly variables?: readonly string[];
+  readonly functions: RuleFunctions;
+  readonly clock: Clock;
+}
+
+/**
+ * Compiles the expressions of one rule. The language is CEL, the Common Expression Language. An expression knows `value`, `topic`, `headers`,
+ * `source`, `nowMs` and the names that the rule's patterns capture.
+ */
+export class ExpressionCompiler {
+  /** The names in the expressions so far, also in those of `withVariables`. */
+  readonly used: Set<string>;
+  readonly #environment: Environment;
+  readonly #scope: ExpressionScope;
+  readonly #report: ReportFault;
+  readonly #clock: Clock;
+  readonly #names: readonly string[];
+
+  constructor(scope: ExpressionScope, report: ReportFault, used: Set<string> = new Set()) {
+    this.used = used;
+    const { captures = [], variables = [], functions, clock } = scope;
+    this.#scope = scope;
+    this.#report = report;
+    this.#clock = clock;
+    this.#names = [...new Set([...builtInNames, ...captures, ...variables])];
+    this.#environment = createEnvironment(scope.captures === undefined);
+    for (const name of this.#names.slice(builtInNames.length)) {
+      this.#environment.registerVariable(name, variables.includes(name) ? 'dyn' : 'string');
+    }
+    const builtIn = builtInFunctions.filter(([name]) => !Object.hasOwn(functions, name));
+    for (const [name, run] of [...builtIn, ...Object.entries(functions)]) addFunction(this.#environment, name, run);
+  }
+
+  /** The names that expressions can use. */
+  get names(): readonly string[] {
+    return this.#names;
+  }
+
+  /** A compiler that knows these names too. Their values are in `variables` of the message. */
+  withVariables(names: readonly string[]): ExpressionCompiler {
+    const { variables = [] } = this.#scope;
+    return new ExpressionCompiler({ ...this.#scope, variables: [...variables, ...names] }, this.#report, this.used);
+  }
+
+  /** Returns the expression. If it is wrong, reports where and why, and returns `undefined`. */
+  compile(given: PlacedText): RuleValue | undefined {
+    const placed = { ...given, text: repairSpaces(given.text) };
+    return this.#check(placed) === undefined ? undefined : this.#run(placed.text);
+  }
+
+  /** The same for an expression that must give true or false. Another result fails the message. */
+  compileCondition(condition: PlacedText): RuleValue<boolean> | undefined {
+    const text = repairSpaces(condition.text);
+    const placed = { ...condition, text };
+    const type = this.#check(placed);
+    if (type === undefined) return undefined;
+    if (type !== 'bool' && type !== 'dyn') {
+      this.#report(placed.place(0), 'a condition, which is true or false', `an expression that gives ${type}`);
+      return undefined;
+    }
+    const run = this.#run(text);
+    return (message) => {
+      const result = run(message);
+      if (typeof result === 'boolean') return result;
+      const given = typeof result === 'object' ? 'an object' : JSON.stringify(result);
+      throw new ClusterError('handler-failed', `${text}: a condition gives true or false, this one gives ${given}`);
+    };
+  }
+
+  /** The type of a correct expression. */
+  #check(placed: PlacedText): string | undefined {
+    const { text } = placed;
+    const { valid, error, type = 'dyn' } = this.#environment.check(text);
+    const fault = valid ? undefined : { code: error?.code ?? '', summary: error?.summary ?? 'something else' };
+    const mistake = findMistake(text, { ...fault, offset: error?.range?.start ?? 0, names: this.#names });
+    if (mistake === undefined) return type;
+    this.#report(placed.place(mistake.offset), mistake.expected, mistake.found);
+    return undefined;
+  }
+
+  #run(text: string): RuleValue {
+    const run = this.#environment.parse(text);
+    collectNames(run.ast, this.used);
+    const fast = compileFast(run.ast, (name) => this.#nameToValue(name));
+    const full = this.#runInLibrary(text, run);
+    if (fast === undefined) return full;
+    return (message) => {
+      const result = fast(message);
+      return isScalar(result) ? result : full(message);
+    };
+  }
+
+  #nameToValue(name: string): FastValue {
+    const clock = this.#clock;
+    if (name === 'value') return (message) => message.value;
+    if (name === 'nowMs') return () => clock.wallMs();
+    if (name === 'topic' || name === 'headers' || name === 'source') return (message) => message[name];
+    if (this.#scope.variables?.includes(name) === true) return (message) => message.variables?.[name];
+    return (message) => message.captures[name];
+  }
+
+  #runInLibrary(text: string, run: (context: Record<string, unknown>) => unknown): RuleValue {
+    const evaluate = (message: RuleMessage): unknown => toData(run(toContext(message, this.#clock)));
+    return (message) => {
+      try {
+        return evaluate(message);
+      } catch (error) {
+        const value = toReadable(message.value);
+        const variables = Object.entries(message.variables ?? {}).map(
+          ([name, one]) => [name, toReadable(one)] as const,
+        );
+        if (value !== message.value || variables.some(([name, one]) => one !== message.variables?.[name])) {
+          return this.#retry(text, () => evaluate({ ...message, value, variables: Object.fromEntries(variables) }));
+        }
+        throw toFailure(text, error, value);
+      }
+    };
+  }
+
+  #retry(text: string, evaluate: () => unknown): unknown {
+    try {
+      return evaluate();
+    } catch (error) {
+      throw toFailure(text, error);
+    }
+  }
+}
+
+/** Names that a pattern may not capture, because expressions use them already. */
+export const builtInNames: readonly string[] = ['value', 'topic', 'headers', 'source', 'nowMs'];
+
+function createEnvironment(acceptsEveryName: boolean): Environment {
+  const environment = new Environment({
+    homogeneousAggregateLiterals: false,
+    unlistedVariablesAreDyn: acceptsEveryName,
+    limits: { maxAstNodes: 2000, maxDepth: 64 },
+  })
+    .registerVariable('value', 'dyn')
+    .registerVariable('topic', 'string')
+    .registerVariable('headers', 'map<string, string>')
+    .registerVariable('source', 'string')
+    .registerVariable('nowMs', 'double');
+  for (const [sign, calculate] of Object.entries(numberOperators)) {
+    environment.registerOperator(`double ${sign} int: double`, calculate);
+    environment.registerOperator(`int ${sign} double: double`, calculate);
+  }
+  environment.registerOperator('double % double: double', numberOperators['%']);
+  return environment;
+}
+
+/** Numbers in messages are doubles, whole numbers in expressions are integers, and CEL has no operators between the two. */
+const numberOperators = {
+  '+': (left: Operand, right: Operand) => Number(left) + Number(right),
+  '-': (left: Operand, right: Operand) => Number(left) - Number(right),
+  '*': (left: Operand, right: Operand) => Number(left) * Number(right),
+  '/': (left: Operand, right: Operand) => Number(left) / Number(right),
+  '%': (left: Operand, right: Operand) => Number(left) % Number(right),
+} as const;
+
+type Operand = number | bigint;
+
+/** Throws `invalid-options` for a name that the language does not allow or already has. */
+function addFunction(environment: Environment, name: string, run: (...values: never[]) => unknown): void {
+  const call = (...values: unknown[]): unknown => {
+    const result: unknown = Reflect.apply(
+      run,
+      undefined,
+      values.map((value) => toData(value)),
+    );
+    if (isThenable(result)) throw new Error(`${name} returned a promise; a function of rules returns at once`);
+    return result ?? null;
+  };
+  const parameters = Array.from({ length: run.length }, () => 'dyn').join(', ');
+  try {
+    environment.registerFunction(`${name}(${parameters}): dyn`, call);
+  } catch (cause) {
+    const why = `option functions: ${JSON.stringify(name)} cannot be a function of expressions: ${firstLine(cause)}`;
+    throw new ClusterError('invalid-options', why, { cause });
+  }
+}
+
+function toContext(message: RuleMessage, clock: Clock): Record<string, unknown> {
+  const { value, topic, headers, source, captures } = message;
+  return { ...captures, ...message.variables, value, topic, headers, source, nowMs: clock.wallMs() };
+}
+
+function toFailure(text: string, cause: unknown, value?: unknown): ClusterError {
+  const why = firstLine(cause);
+  return new ClusterError(
+    'handler-failed',
+    `${text}: ${why}${runtimeHint(why, /\bvalue\b(?!\))/.test(text) ? value : undefined)}`,
+    { cause },
+  );
+}
+
+/** The first line says what is wrong; the others repeat the expression. */
+function firstLine(error: unknown): string {
+  const text = errorText(error);
+  return text.split('\n', 1)[0] ?? text;
+}

@@ -1,0 +1,83 @@
+import type { Clock } from '../../core/clock.js';
+import type { ClusterError } from '../../core/errors.js';
+import type { LimitedLog } from '../../core/limited-log.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import type { Random } from '../../core/random.js';
+import type { BridgeServer } from './api/bridge.js';
+import type { BridgeIntakeCounters, BridgeReceiveCounters } from './api.js';
+import type { BusApi } from '../../cluster/bus/api.js';
+import type { Connection } from '../../io/transport/connections.js';
+import type { Log } from '../../io/storage/log.js';
+import type { StreamDefinition, StreamEvent, StreamGap, Streams } from '../../state/streams/api.js';
+
+/** A record for a queue or its dead letters. */
+export interface QueueRecord {
+  readonly topic: string;
+  readonly source: string;
+  readonly id: string;
+  readonly key: string | undefined;
+  readonly headers: Readonly<Record<string, string>>;
+  /** The result of `Queues.encode`. */
+  readonly value: Uint8Array;
+}
+
+/** The records that a stream did not take, by their index. */
+export type Refusals = ReadonlyMap<number, ClusterError>;
+
+/** A queue whose home is this node. */
+export interface QueueHome {
+  readonly log: Pick<Log, 'id' | 'first' | 'end' | 'next' | 'trim'>;
+  /** Reads in chunks. `next` waits for records, and resolves with `undefined` after `close`. */
+  read(from: number): { next(): Promise<readonly (StreamEvent | StreamGap)[] | undefined>; close(): void };
+  loadProgress(): Uint8Array | undefined;
+  /** Resolves when every copy of the queue has it. */
+  saveProgress(bytes: Uint8Array): Promise<void>;
+}
+
+/** The streams of the cluster, as bridges use them. */
+export interface Queues extends Pick<Streams, 'open'> {
+  has(stream: string): boolean;
+  /** Makes the stream on this node if it is new. At its home, it changes the definition. */
+  define(stream: string, definition: StreamDefinition): Promise<void>;
+  /** The nodes with a data folder, sorted. */
+  dataNodes(): readonly string[];
+  /** The same object as long as the stream stays open on this node. */
+  findHome(stream: string): QueueHome | undefined;
+  listen(onChange: () => void): Unlisten;
+  encode(value: unknown): Uint8Array;
+  /** With `mayRepeat`, ids that the stream has are not stored again. Without it, the home does not look. */
+  append(stream: string, records: readonly QueueRecord[], mayRepeat: boolean): Promise<Refusals>;
+}
+
+/** The id of a record that is finished, and why if it was not delivered. */
+export type Receipt = readonly [id: string, failure?: string];
+
+/** What a bridge takes from its node. */
+export interface BridgeDeps {
+  readonly self: string;
+  readonly bus: BusApi;
+  readonly queues: Queues;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** False while the node starts or stops: its rules and listeners would miss a received message. */
+  readonly canPublish: () => boolean;
+  readonly newId: () => string;
+  readonly dial: (server: BridgeServer, defaultPort: number, timeoutMs: number) => Promise<Connection>;
+  readonly sendReceipts: (node: string, bridge: string, receipts: readonly Receipt[]) => Promise<void>;
+}
+
+/** What all parts of one bridge on one node share. */
+export interface BridgeParts extends BridgeDeps {
+  readonly name: string;
+  /** For warnings that each message can cause. */
+  readonly log: LimitedLog;
+  readonly intake: Record<keyof BridgeIntakeCounters, number>;
+  readonly received: Record<keyof BridgeReceiveCounters, number>;
+}
+
+/** The stream of one part. */
+export function queueName(bridge: string, part: number): string {
+  return part === 0 ? `bridge.${bridge}` : `bridge.${bridge}.${part}`;
+}

@@ -1,0 +1,129 @@
+import type { Receipt } from './bridge-parts.js';
+import { joinReports, type NodeReport } from './bridge-reports.js';
+import type { RunningBridge } from './running-bridge.js';
+import { call, defineService } from '../../cluster/rpc/contract.js';
+import { ClusterError } from '../../core/errors.js';
+import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
+import { normalizeTopic } from '../../core/topic.js';
+import type { BridgeInfo, BridgePage, BridgeSendOptions } from './api.js';
+import { checkAppendOptions } from '../../state/streams/append-options.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+
+type Command = 'pause' | 'resume' | 'replay';
+
+/** A message for `send`. */
+export interface SentMessage {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly options: BridgeSendOptions;
+}
+
+/** Each node has one instance for each bridge that it runs, with the name of the bridge as its id. */
+const peersContract = defineService('scalebus.bridge-peers', {
+  version: '1.0.0',
+  methods: {
+    report: call<void, NodeReport>({ idempotent: true }),
+    command: call<Command, number>(),
+    send: call<SentMessage>(),
+    receipts: call<readonly Receipt[]>({ idempotent: true }),
+  },
+});
+
+const sendOptionNames = new Set(['id', 'key', 'headers']);
+
+/** Checks a message and gives it to a bridge of this node. */
+export function sendHere({ intake }: RunningBridge, { topic, value, options }: SentMessage): Promise<void> {
+  checkOptionNames(options, sendOptionNames, 'send');
+  // The id is stored as a header.
+  checkAppendOptions({ ...options, topic, headers: { ...options.headers, 'scalebus-id': '' } });
+  return intake.send(normalizeTopic(topic), value, options);
+}
+
+/** The bridges of all nodes. */
+export class BridgePeers {
+  readonly #rpc: ClusterNode['rpc'];
+  readonly #client;
+
+  constructor({ rpc }: ClusterNode) {
+    this.#rpc = rpc;
+    this.#client = rpc.client(peersContract);
+  }
+
+  /** Returns what ends the offer. */
+  offer(bridge: RunningBridge): () => void {
+    const run = async (command: Command): Promise<number> => {
+      let count = 0;
+      for (const runner of bridge.runners.values()) {
+        if (command === 'replay') count += await runner.replay();
+        else await runner.setPaused(command === 'pause');
+      }
+      return count;
+    };
+    const registration = this.#rpc.register(
+      peersContract,
+      {
+        report: () => bridge.report(),
+        command: run,
+        send: (message) => sendHere(bridge, message),
+        receipts: (receipts) => bridge.intake.onReceipts(receipts),
+      },
+      { id: bridge.file.name },
+    );
+    return () => registration.stop();
+  }
+
+  async list({ after = '', limit = 100 }: BridgePage = {}): Promise<readonly BridgeInfo[]> {
+    checkInteger('limit', limit, 1, 1000);
+    const names = [...new Set(this.#rpc.instances(peersContract).map(({ id }) => id))];
+    return Promise.all(
+      names
+        .filter((name) => name > after)
+        .toSorted()
+        .slice(0, limit)
+        .map((name) => this.info(name)),
+    );
+  }
+
+  /** The parts of a node that does not answer are `away`. */
+  async info(name: string): Promise<BridgeInfo> {
+    const answers = await Promise.allSettled(
+      this.#nodesOf(name).map((node) => this.#client.report(undefined, { node, instanceId: name, timeoutMs: 2000 })),
+    );
+    return joinReports(
+      name,
+      answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : [])),
+    );
+  }
+
+  async command(name: string, command: Command): Promise<number> {
+    const { parts, state } = await this.info(name);
+    const nodes = [...new Set(parts.map(({ node }) => node))];
+    const counts = await Promise.all(
+      nodes.map((node) => this.#client.command(command, { node, instanceId: name, timeoutMs: 600_000 })),
+    );
+    if (state === 'away') {
+      throw new ClusterError('unavailable', `a part of bridge ${name} is away: ${command} again when it is back`);
+    }
+    return counts.reduce((sum, count) => sum + count, 0);
+  }
+
+  /** Always through the same node, which keeps the order. */
+  send(name: string, message: SentMessage): Promise<void> {
+    return this.#client.send(message, { node: this.#nodesOf(name)[0], instanceId: name, timeoutMs: 60_000 });
+  }
+
+  sendReceipts(node: string, name: string, receipts: readonly Receipt[]): Promise<void> {
+    return this.#client.receipts(receipts, { node, instanceId: name });
+  }
+
+  #nodesOf(name: string): readonly [string, ...string[]] {
+    const [first, ...others] = this.#rpc
+      .instances(peersContract)
+      .flatMap(({ id, node }) => (id === name ? [node] : []))
+      .toSorted();
+    if (first === undefined) {
+      throw new ClusterError('not-found', `no node runs a bridge ${name}; see scalebus bridge ls`);
+    }
+    return [first, ...others];
+  }
+}

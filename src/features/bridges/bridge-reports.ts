@@ -1,0 +1,57 @@
+import { noProgress } from './machine/progress.js';
+import type { BridgeInfo, BridgeState } from './api.js';
+
+/** A bridge as one node sees it. */
+export interface NodeReport extends Omit<BridgeInfo, 'state' | 'counters'> {
+  /** The parts that the bridge should have. */
+  readonly count: number;
+}
+
+/** The counters of a bridge that has just started on a node. */
+export function createNodeCounters(): Pick<BridgeInfo, 'intake' | 'received'> {
+  return {
+    intake: { arriving: 0, filtered: 0, looped: 0, missed: 0 },
+    received: { published: 0, unheard: 0, filtered: 0, looped: 0, repeated: 0, dead: 0 },
+  };
+}
+
+const worstFirst: readonly BridgeState[] = ['away', 'connecting', 'paused', 'backup', 'connected'];
+
+/** Adds up the reports of all nodes. */
+export function joinReports(name: string, reports: readonly NodeReport[]): BridgeInfo {
+  const [first = { ...createNodeCounters(), type: 'unknown', count: 1 }, ...others] = reports;
+  const parts = reports.flatMap((report) => report.parts).toSorted((left, right) => left.part - right.part);
+  const present = new Set(parts.map(({ part }) => part).filter((part) => part < first.count));
+  const worst = worstFirst.find((state) => parts.some((part) => part.state === state));
+  const counters = parts.map((part) => part.counters);
+  return {
+    name,
+    type: first.type,
+    state: worst === undefined || present.size < first.count ? 'away' : worst,
+    counters: {
+      ...addUp({ taken: 0, delivered: 0, waiting: 0, inFlight: 0, repeated: 0 }, counters),
+      dropped: addUp(
+        noProgress.dropped,
+        counters.map(({ dropped }) => dropped),
+      ),
+    },
+    intake: addUp(
+      first.intake,
+      others.map(({ intake }) => intake),
+    ),
+    received: addUp(
+      first.received,
+      others.map(({ received }) => received),
+    ),
+    parts,
+  };
+}
+
+function addUp<Name extends string>(
+  first: Record<Name, number>,
+  others: readonly Record<NoInfer<Name>, number>[],
+): Record<Name, number> {
+  const sum: Record<Name, number> = { ...first };
+  for (const other of others) for (const name in sum) sum[name] += other[name];
+  return sum;
+}

@@ -1,0 +1,95 @@
+import { readField } from '../../core/errors.js';
+import { textToBytes } from '../../core/text.js';
+import { routeHeader, viaHeader, withoutHeaders } from './machine/marks.js';
+import type { Progress } from './machine/progress.js';
+import type { StreamDefinition, StreamEvent } from '../../state/streams/api.js';
+import type { BridgeParts } from './bridge-parts.js';
+import { QueueWriter } from './queue-writer.js';
+
+const reasonHeader = 'dead-letter-reason';
+const cutHeadersBytesMax = 32 * 1024;
+
+/** The stream with the messages that one part of a bridge has given up. It is made by the first one. */
+export class DeadLetters {
+  readonly name: string;
+  readonly #parts: BridgeParts;
+  readonly #definition: StreamDefinition;
+  readonly #writer: QueueWriter;
+  #defining: Promise<void> | undefined;
+
+  constructor(queue: string, { copies = 1 }: StreamDefinition, parts: BridgeParts) {
+    this.name = `${queue}.dead`;
+    this.#parts = parts;
+    this.#definition = { copies, retention: { bytes: 1024 ** 3 } };
+    // These records are counted elsewhere.
+    this.#writer = new QueueWriter(this.name, { ...parts, intake: { arriving: 0, filtered: 0, looped: 0, missed: 0 } });
+  }
+
+  /** Resolves when the letter is stored. */
+  async add(
+    letter: Pick<StreamEvent, 'topic' | 'value' | 'headers' | 'source' | 'id' | 'key'>,
+    reason: string,
+  ): Promise<void> {
+    const { queues, log, newId, name: bridge } = this.#parts;
+    const { topic, source, key } = letter;
+    if (this.#defining === undefined && !queues.has(this.name)) {
+      this.#defining = queues.define(this.name, this.#definition).finally(() => (this.#defining = undefined));
+    }
+    await this.#defining;
+    // A stream stores an id once, and a replayed message can fail again.
+    const id = `${letter.id ?? newId()} ${newId()}`;
+    const record = { topic, source, key, id, value: queues.encode(letter.value) };
+    try {
+      await this.#writer.write({ ...record, headers: { ...letter.headers, [reasonHeader]: reason } });
+    } catch (error) {
+      if (readField(error, 'code') !== 'too-large') throw error;
+      const headers = { ...cutHeaders(letter.headers), [reasonHeader]: `${reason}; some headers are not kept` };
+      await this.#writer.write({ ...record, headers });
+    }
+    log.warn('a bridge has given up a message; it is in the dead letters', {
+      bridge,
+      topic,
+      reason,
+      stream: this.name,
+    });
+  }
+
+  /** The letters from a position until now, as they were before, in groups. */
+  async *read([known, position]: Progress['replay']): AsyncGenerator<{
+    readonly letters: readonly StreamEvent[];
+    readonly next: Progress['replay'];
+  }> {
+    const { queues } = this.#parts;
+    if (!queues.has(this.name)) return;
+    const stream = await queues.open(this.name);
+    const { id = '', next: end = 0 } = await stream.info();
+    const letters: StreamEvent[] = [];
+    for await (const letter of stream.read({ from: id === known ? { sequence: position } : 'start', untilNow: true })) {
+      if (letter.sequence >= end) break;
+      letters.push({
+        ...letter,
+        id: (letter.id ?? '').replace(/ \S+$/, ''),
+        headers: withoutHeaders(letter.headers, [reasonHeader]),
+      });
+      if (letters.length === 256) yield { letters: letters.splice(0), next: [id, letter.sequence + 1] };
+    }
+    if (letters.length > 0) yield { letters, next: [id, end] };
+  }
+
+  stop(): void {
+    this.#writer.stop();
+  }
+}
+
+/** Makes room for the reason. A replay needs the marks of the bridge, so they stay. */
+function cutHeaders(headers: StreamEvent['headers']): StreamEvent['headers'] {
+  let room = cutHeadersBytesMax;
+  const kept = Object.entries(headers).filter(([name, value]) => {
+    if (name === routeHeader || name === viaHeader) return true;
+    const size = textToBytes(name + value).length;
+    if (size > room) return false;
+    room -= size;
+    return true;
+  });
+  return Object.fromEntries(kept);
+}

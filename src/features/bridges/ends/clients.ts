@@ -1,0 +1,73 @@
+/** Helpers for the client libraries of outside systems. */
+import { ClusterError, readField } from '../../../core/errors.js';
+import type { BridgeContext, BridgeMessage, BridgePlan, BridgeServer, BridgeSettings } from '../api/bridge.js';
+
+/** Turns the failure of an `import()` into an error that says what to install. */
+export function notInstalled(packages: string): (cause: unknown) => never {
+  return (cause) => {
+    if (!String(readField(cause, 'code')).endsWith('MODULE_NOT_FOUND')) throw cause;
+    throw new ClusterError('invalid-options', `this bridge needs a client library: npm install ${packages}`, { cause });
+  };
+}
+
+/** The same memory as a Buffer. */
+export function toBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/** The first host of a server. */
+export function firstHost({ hosts: [first] }: BridgeServer, defaultPort: number): { host: string; port: number } {
+  if (first === undefined) throw new ClusterError('internal', 'a server has no host');
+  return { host: first.host, port: first.port ?? defaultPort };
+}
+
+/** `host:port`, with brackets around an IPv6 address. */
+export function hostToText({ host, port }: { host: string; port: number }): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+/** Refuses addresses with several hosts, for clients that use one. */
+export function requireOneHost({ urls, settings }: BridgePlan): void {
+  if (urls.some((url) => /:\/\/[^/?]*,/.test(url.split('?', 1).join()))) {
+    throw settings.fault('server', 'give one host, and the others in backup_server');
+  }
+}
+
+/** Refuses subscriptions, for ends that only send. */
+export function requireNoSubscriptions({ subscriptions, settings, type }: BridgePlan): void {
+  if (subscriptions.length > 0) {
+    throw settings.fault('subscription', `remove it: a bridge of the type ${type} only sends`);
+  }
+}
+
+/** A text field that must be there. */
+export function requireText(settings: BridgeSettings, name: string, todo: string): string {
+  const text = settings.text(name);
+  if (text === undefined || text === '') throw settings.fault(name, todo);
+  return text;
+}
+
+/** The settings of the item in `forwards` that a message belongs to. */
+export function routeOf<Route>(routes: readonly Route[], { route }: BridgeMessage): Route {
+  const found = routes[route];
+  if (found === undefined) throw new ClusterError('internal', `the bridge has no forward ${route}`);
+  return found;
+}
+
+/** The header with the id of a message. */
+export const idHeader = 'scalebus-id';
+
+/** The header with the queue of a message and its position there. */
+export const positionHeader = 'scalebus-position';
+
+/** What stands before the number in a position. */
+export function positionPrefixOf({ origin = '', part }: BridgeContext): string {
+  return `${origin}/${part}:`;
+}
+
+/** The headers of a message, with its id and position. */
+export function headersOf({ headers, id, sequence }: BridgeMessage, context: BridgeContext): Map<string, string> {
+  return new Map(Object.entries(headers))
+    .set(idHeader, id)
+    .set(positionHeader, `${positionPrefixOf(context)}${sequence}`);
+}

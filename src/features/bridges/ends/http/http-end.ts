@@ -1,0 +1,170 @@
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
+import { ClusterError } from '../../../../core/errors.js';
+import type { BridgeContext, BridgeEnd, BridgeLink, BridgePlan, BridgeServer } from '../../api/bridge.js';
+import { requireNoSubscriptions, requireOneHost } from '../clients.js';
+import { type Item, Outcome, type Refusal } from '../outcome.js';
+import { type HttpAnswer, HttpClient } from '../../../../io/http-client/http-client.js';
+import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
+import { createInfluxFormat } from './influx-format.js';
+import { signWebhook } from './webhook-signature.js';
+
+type Secret = (() => Promise<string>) | undefined;
+
+interface HttpSettings {
+  readonly format: HttpFormat;
+  readonly headers: readonly (readonly [name: string, value: Secret])[];
+  readonly secret: Secret;
+  readonly isCompressed: boolean;
+  readonly healthPath: string | undefined;
+}
+
+const formats = {
+  json: createJsonFormat,
+  ndjson: createNdjsonFormat,
+  elasticsearch: createElasticsearchFormat,
+  influx: createInfluxFormat,
+};
+const compress = promisify(gzip);
+/** ClickHouse gives some errors in a row the status 500. These are its codes for values that it cannot read. */
+const clickHouseRowError = /^Code: (?:6|25|26|27|38|41|53|69|70|72|117|130|131|349|376|469|691)\b/;
+
+/** Posts batches to a webhook or to the HTTP interface of a database. */
+export const httpEnd: BridgeEnd = {
+  configure(plan) {
+    const settings = readSettings(plan);
+    return {
+      async connect(server, context) {
+        // A webhook may expect nothing but its posts.
+        if (settings.healthPath === undefined) {
+          (await context.dial(server, server.tls === undefined ? 80 : 443)).destroy();
+        } else await checkHealth(settings, server, context);
+        return openLink(settings, server, context);
+      },
+      probe: (server, context) => checkHealth(settings, server, context),
+    };
+  },
+};
+
+function readSettings(plan: BridgePlan): HttpSettings {
+  const { settings } = plan;
+  requireOneHost(plan);
+  requireNoSubscriptions(plan);
+  const group = settings.group('headers');
+  const headers = group?.names().map((name) => {
+    if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name)) throw group.fault(name, 'give the name of an HTTP header');
+    return [name.toLowerCase(), group.secret(name)] as const;
+  });
+  return {
+    format: formats[settings.word('format', ['json', 'ndjson', 'elasticsearch', 'influx']) ?? 'json'](plan),
+    headers: headers ?? [],
+    secret: settings.secret('secret'),
+    isCompressed: settings.word('compression', ['none', 'gzip']) === 'gzip',
+    healthPath: settings.text('health_path'),
+  };
+}
+
+async function readHeaders(
+  settings: HttpSettings,
+  { username, password }: BridgeServer,
+): Promise<Record<string, string>> {
+  const headers: Record<string, string> = { 'user-agent': 'scalebus' };
+  if (username !== undefined) {
+    headers['authorization'] = `Basic ${Buffer.from(`${username}:${password ?? ''}`).toString('base64')}`;
+  } else if (password !== undefined) headers['authorization'] = `Bearer ${password}`;
+  for (const [name, read] of settings.headers) headers[name] = (await read?.()) ?? '';
+  return headers;
+}
+
+async function checkHealth(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<void> {
+  const { healthPath } = settings;
+  const client = new HttpClient(server);
+  context.cancel.listen(() => client.close());
+  try {
+    const headers = await readHeaders(settings, server);
+    const answer = await client.request({
+      method: healthPath === undefined ? 'HEAD' : 'GET',
+      path: escapePath(healthPath ?? server.path),
+      headers,
+    });
+    const isDown = healthPath === undefined ? [429, 502, 503, 504].includes(answer.status) : answer.status >= 300;
+    if (isDown) throw toError(answer);
+  } finally {
+    client.close();
+  }
+}
+
+async function openLink(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<BridgeLink> {
+  const { format, isCompressed } = settings;
+  const encoding = isCompressed ? { 'content-encoding': 'gzip' } : {};
+  const headers = { 'content-type': format.contentType, ...encoding, ...(await readHeaders(settings, server)) };
+  const secret = await settings.secret?.();
+  const path = escapePath(server.path);
+  const query = new URLSearchParams(path.split('?')[1]);
+  const client = new HttpClient(server);
+  context.cancel.listen(() => client.close());
+
+  const post = async (items: readonly Item<string>[], outcome: Outcome): Promise<Refusal | undefined> => {
+    const plain = Buffer.from(format.join(items.map(({ data }) => data)));
+    const signature =
+      secret === undefined
+        ? {}
+        : signWebhook(
+            plain,
+            items.map(({ message }) => message.id),
+            secret,
+            context.clock.wallMs(),
+          );
+    const body = isCompressed ? await compress(plain) : plain;
+    const answer = await client.request({ method: 'POST', path, headers: { ...headers, ...signature }, body });
+    if (answer.status >= 300) return toRefusal(answer);
+    for (const [at, refusal] of format.readResults?.(answer.text, items.length).entries() ?? []) {
+      if (refusal !== undefined) outcome.fail(items.slice(at, at + 1), refusal);
+    }
+    return undefined;
+  };
+  return {
+    async send(batch) {
+      const outcome = new Outcome(batch, context);
+      await outcome.send(
+        outcome.encode((message) => format.encode(message, query)),
+        (items) => post(items, outcome),
+      );
+      return outcome.failures();
+    },
+    close: () => Promise.resolve(client.close()),
+  };
+}
+
+/** People write the query of ClickHouse with spaces. */
+function escapePath(path: string): string {
+  return (path.startsWith('/') ? path : `/${path}`).replaceAll(/[^!-~]+/g, encodeURIComponent);
+}
+
+/** Throws unless the content of the request is the reason. */
+function toRefusal(answer: HttpAnswer): Refusal {
+  const { status, text } = answer;
+  if (status === 413) return { kind: 'too-large', reason: describe(answer) };
+  if (status === 400 || status === 422 || clickHouseRowError.test(text)) {
+    return { kind: 'refused', reason: describe(answer) };
+  }
+  throw toError(answer);
+}
+
+function toError(answer: HttpAnswer): ClusterError {
+  return new ClusterError(
+    answer.status === 401 || answer.status === 403 ? 'unauthorized' : 'unavailable',
+    describe(answer),
+  );
+}
+
+function describe({ status, text }: HttpAnswer): string {
+  const detail =
+    status < 400
+      ? 'a bridge follows no redirect, so give the final address'
+      : text
+          .slice(0, 300)
+          .replaceAll(/[\s\p{Cc}]+/gu, ' ')
+          .trim();
+  return detail === '' ? `status ${status}` : `status ${status}: ${detail}`;
+}

@@ -1,0 +1,82 @@
+import { ClusterError, readField } from '../../../../core/errors.js';
+import { toJson } from '../../../../core/plain-json.js';
+import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
+import { requireText, routeOf } from '../clients.js';
+import type { Refusal } from '../outcome.js';
+import { fieldsOf, timeToText } from '../values.js';
+
+/** How messages become the body of a request. */
+export interface HttpFormat {
+  readonly contentType: string;
+  /** Throws if the message does not fit the format. `query` is that of the server's address. */
+  encode(message: BridgeMessage, query: URLSearchParams): string;
+  join(parts: readonly string[]): string;
+  /** Reads the result for each of `count` messages from a successful answer. */
+  readResults?(text: string, count: number): (Refusal | undefined)[];
+}
+
+/** Ends each part with a line break. */
+export function joinLines(parts: readonly string[]): string {
+  return `${parts.join('\n')}\n`;
+}
+
+/** A JSON array with one object for each message. */
+export function createJsonFormat(): HttpFormat {
+  return {
+    contentType: 'application/json',
+    encode: ({ id, topic, key, timeMs, headers, value }) => toJson({ id, topic, key, timeMs, headers, value }),
+    join: (parts) => `[${parts.join()}]`,
+  };
+}
+
+/** One line of JSON for each value. */
+export function createNdjsonFormat({ forwards }: BridgePlan): HttpFormat {
+  const routes = forwards.map((forward) => ({ idField: forward.text('id_field') }));
+  return {
+    contentType: 'application/x-ndjson',
+    encode(message) {
+      const { idField } = routeOf(routes, message);
+      return toJson(idField === undefined ? message.value : { ...toDocument(message), [idField]: message.id });
+    },
+    join: joinLines,
+  };
+}
+
+/** The bulk requests of Elasticsearch and OpenSearch. The id of a message is the id of its document, so a repetition adds nothing. */
+export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat {
+  const routes = forwards.map((forward) => {
+    requireText(forward, 'remote_topic', 'give the name of the index or data stream');
+    return { documentId: forward.template('document_id') };
+  });
+  return {
+    contentType: 'application/x-ndjson',
+    encode(message) {
+      const id = routeOf(routes, message).documentId?.(message.event);
+      const action = { [id === undefined ? 'create' : 'index']: { _index: message.topic, _id: id ?? message.id } };
+      return `${JSON.stringify(action)}\n${toJson({ '@timestamp': timeToText(message.timeMs), ...toDocument(message) })}`;
+    },
+    join: joinLines,
+    readResults(text, count) {
+      const answer: unknown = text.trimStart().startsWith('{') ? JSON.parse(text) : undefined;
+      if (readField(answer, 'errors') === false) return [];
+      const items = readField(answer, 'items');
+      if (Array.isArray(items) && items.length === count) return items.map(readBulkItem);
+      throw new ClusterError('protocol', 'this is not the answer to a bulk request: the address must end with /_bulk');
+    },
+  };
+}
+
+function toDocument({ value }: BridgeMessage): Record<string, unknown> {
+  return Object.fromEntries(fieldsOf(value, 'the value'));
+}
+
+function readBulkItem(item: unknown): Refusal | undefined {
+  const created = readField(item, 'create');
+  const result = created ?? readField(item, 'index');
+  const status = Number(readField(result, 'status'));
+  if (status < 300 || (status === 409 && created !== undefined)) return undefined;
+  const reason = `status ${status}: ${toJson(readField(result, 'error')).slice(0, 300)}`;
+  // A busy or full server is no fault of the message, so it must not use up its attempts.
+  if (status === 429 || status >= 500) throw new ClusterError('unavailable', reason);
+  return { kind: status === 400 ? 'refused' : 'retry', reason };
+}

@@ -1,0 +1,245 @@
+import { createHash } from 'node:crypto';
+import { connect } from 'node:net';
+import type * as JetStream from '@nats-io/jetstream';
+import type * as Nats from '@nats-io/transport-node';
+import { after } from '../../../core/clock.js';
+import { ClusterError, errorText, readField } from '../../../core/errors.js';
+import { textToBytes, utf8Length } from '../../../core/text.js';
+import type {
+  BridgeContext,
+  BridgeEnd,
+  BridgeFailure,
+  BridgeMessage,
+  BridgeServer,
+  ReceivedMessage,
+} from '../api/bridge.js';
+import { firstHost, headersOf, hostToText, notInstalled, requireOneHost, requireText } from './clients.js';
+import { Outcome, type Refusal } from './outcome.js';
+
+interface Session {
+  readonly nats: typeof Nats;
+  readonly jetstream: typeof JetStream;
+  readonly connection: Nats.NatsConnection;
+  readonly context: BridgeContext;
+}
+
+interface Source {
+  readonly route: number;
+  readonly subject: string;
+  readonly stream: string | undefined;
+  readonly consumer: string;
+  readonly start: 'all' | 'new';
+}
+
+const packages = '@nats-io/transport-node@3.4 @nats-io/jetstream@3.4';
+const unconfirmedMax = 1000;
+const ackWaitMs = 10_000;
+/** The server closes the connection at a line of 4096 bytes. */
+const subjectBytesMax = 3900;
+/** The codes of JetStream for a message and for headers above the limit. */
+const tooLargeCodes = new Set<unknown>([10_054, 10_097]);
+
+/** Publishes to NATS JetStream with message ids, and reads with durable consumers. */
+export const jetstreamEnd: BridgeEnd = {
+  async configure(plan) {
+    requireOneHost(plan);
+    const credentials = plan.settings.secret('credentials');
+    const start = plan.settings.word('start', ['earliest', 'latest']) === 'latest' ? 'new' : 'all';
+    const sources = plan.subscriptions.map((item, route): Source => {
+      const subject = requireText(item, 'remote_topic', 'give a subject, such as orders.>');
+      const hash = createHash('sha256').update(`${plan.name} ${subject}`).digest('hex').slice(0, 8);
+      return {
+        route,
+        subject,
+        start,
+        stream: item.text('stream'),
+        consumer: item.text('consumer') ?? `scalebus-${plan.name.replaceAll(/\W/g, '-')}-${hash}`,
+      };
+    });
+    if (new Set(sources.map(({ consumer }) => consumer)).size < sources.length) {
+      throw plan.settings.fault('subscription', 'give each item its own consumer');
+    }
+    const nats = await import('@nats-io/transport-node').catch(notInstalled(packages));
+    const jetstream = await import('@nats-io/jetstream').catch(notInstalled(packages));
+    return {
+      async connect(server, context) {
+        const login =
+          credentials === undefined
+            ? toLogin(server)
+            : { authenticator: nats.credsAuthenticator(textToBytes(`${await credentials()}\n`)) };
+        await waitForGreeting(server, context);
+        const connection = await nats.connect({
+          servers: hostToText(firstHost(server, 4222)),
+          name: `scalebus-${plan.name}`,
+          reconnect: false,
+          noAsyncTraces: true,
+          timeout: context.connectTimeoutMs,
+          pingInterval: 5000,
+          ...login,
+          ...(server.tls === undefined ? {} : { tls: server.tls }),
+        });
+        let isClosed = false;
+        const close = (): Promise<void> => {
+          isClosed = true;
+          return connection.close();
+        };
+        const onLost = (error: unknown): void => {
+          if (!isClosed) context.onLost(error ?? new ClusterError('link-lost', 'NATS closed the connection'));
+        };
+        context.cancel.listen(() => void close().catch(onLost));
+        connection.closed().then(onLost, onLost);
+        const session = { nats, jetstream, connection, context: { ...context, onLost } };
+        return {
+          hasDeadlines: true,
+          send: (batch) => publish(session, batch),
+          async receive(deliver) {
+            for (const source of sources) await consume(session, source, deliver);
+          },
+          close: () => (connection.isClosed() ? close() : connection.flush().then(close)),
+        };
+      },
+    };
+  },
+};
+
+function toLogin({ username, password }: BridgeServer): { user?: string; pass?: string; token?: string } {
+  if (username !== undefined && password !== undefined) return { user: username, pass: password };
+  const token = username ?? password;
+  return token === undefined ? {} : { token };
+}
+
+/** The client cannot close a socket whose server has not greeted. Each attempt at a server that hangs would leave one open. */
+function waitForGreeting(server: BridgeServer, { cancel }: BridgeContext): Promise<unknown> {
+  const socket = connect(firstHost(server, 4222));
+  cancel.listen(() => socket.destroy());
+  return new Promise((resolve, reject) => {
+    socket.on('data', resolve).on('error', reject);
+    socket.on('close', () => reject(new ClusterError('unavailable', 'NATS did not greet')));
+  }).finally(() => socket.destroy());
+}
+
+async function publish(session: Session, batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
+  const { nats, jetstream, connection, context } = session;
+  const client = jetstream.jetstream(connection, { timeout: context.sendTimeoutMs });
+  const outcome = new Outcome(batch, context);
+  const items = outcome.encode((message) => {
+    const headers = nats.headers();
+    // Headers of NATS are commands: one of them deletes the stream's messages.
+    for (const [name, value] of headersOf(message, context)) if (!/^nats-/i.test(name)) headers.set(name, value);
+    return { subject: toSubject(message.topic), headers };
+  });
+  await Promise.all(
+    items.map(async (item) => {
+      const { subject, headers } = item.data;
+      try {
+        await client.publish(subject, item.message.payload, { msgID: item.message.id, headers });
+      } catch (error) {
+        outcome.fail([item], await toRefusal(session, error, subject));
+      }
+    }),
+  );
+  return outcome.failures();
+}
+
+function toSubject(topic: string): string {
+  const subject = topic.replaceAll('/', '.');
+  const isWrong = /^\$|[\s\p{Cc}]|(?:^|\.)[*>]?(?:\.|$)/u.test(subject) || utf8Length(subject) > subjectBytesMax;
+  if (isWrong) {
+    throw new ClusterError(
+      'invalid-topic',
+      `${JSON.stringify(subject.slice(0, 100))} is no subject that a bridge may publish to`,
+    );
+  }
+  return subject;
+}
+
+/** Throws the error again if it concerns the link. */
+async function toRefusal(session: Session, error: unknown, subject: string): Promise<Refusal> {
+  const reason = errorText(error);
+  if (tooLargeCodes.has(readField(error, 'code')) || reason.includes('max_payload')) {
+    return { kind: 'too-large', reason };
+  }
+  const isSilent = error instanceof session.nats.TimeoutError;
+  if (isSilent ? await hasNoStream(session, subject) : readField(error, 'name') === 'JetStreamNotEnabled') {
+    return { kind: 'retry', reason: `no stream of JetStream has the subject ${subject}` };
+  }
+  if (/permissions violation for publish/i.test(reason)) return { kind: 'retry', reason };
+  throw isSilent
+    ? new ClusterError('deadline-exceeded', `no answer within ${session.context.sendTimeoutMs} ms`)
+    : error;
+}
+
+/** While a plain subscriber listens to a subject without a stream, a message gets no answer at all. */
+async function hasNoStream({ jetstream, connection, context }: Session, subject: string): Promise<boolean> {
+  const manager = await jetstream.jetstreamManager(connection, { checkAPI: false, timeout: context.connectTimeoutMs });
+  return manager.streams.find(subject).then(
+    () => false,
+    (error: unknown) => readField(error, 'name') === 'StreamNotFoundError',
+  );
+}
+
+/** The server is told that the messages in this set are still being handled. Otherwise it would repeat all that wait for a slow handler. */
+function trackWaiting(
+  { connection, context: { clock, cancel } }: Session,
+  ackWaitNs = ackWaitMs * 1e6,
+): Set<JetStream.JsMsg> {
+  const waiting = new Set<JetStream.JsMsg>();
+  const renew = (): void => {
+    if (connection.isClosed()) return;
+    for (const message of waiting) message.working();
+    cancelTimer = clock.setTimer(after(clock.now(), Math.max(100, ackWaitNs / 4e6)), renew);
+  };
+  let cancelTimer = clock.setTimer(clock.now(), renew);
+  cancel.listen(() => cancelTimer());
+  return waiting;
+}
+
+async function consume(
+  session: Session,
+  source: Source,
+  deliver: (batch: readonly ReceivedMessage[]) => Promise<void>,
+): Promise<void> {
+  const { jetstream, connection, context } = session;
+  const manager = await jetstream.jetstreamManager(connection, { checkAPI: false });
+  const stream = source.stream ?? (await manager.streams.find(source.subject));
+  const info = await manager.consumers.info(stream, source.consumer).catch((error: unknown) => {
+    if (readField(error, 'code') !== jetstream.JetStreamApiCodes.ConsumerNotFound) throw error;
+    return manager.consumers.add(stream, {
+      durable_name: source.consumer,
+      filter_subject: source.subject,
+      deliver_policy: source.start,
+      ack_policy: 'explicit',
+      ack_wait: ackWaitMs * 1e6,
+      max_ack_pending: unconfirmedMax,
+    });
+  });
+  const messages = await manager
+    .jetstream()
+    .consumers.getConsumerFromInfo(info)
+    .consume({ max_messages: unconfirmedMax, abort_on_missing_resource: true });
+  const waiting = trackWaiting(session, info.config.ack_wait);
+  const read = async (): Promise<void> => {
+    for await (const message of messages) {
+      waiting.add(message);
+      const delivered = deliver([toMessage(source.route, message)])
+        .then(() => message.ack())
+        .catch(context.onLost)
+        .finally(() => waiting.delete(message));
+      // A consumer that the user has made may have no limit.
+      if (waiting.size > unconfirmedMax) await delivered;
+    }
+  };
+  context.cancel.listen(() => messages.stop());
+  read().then(context.onLost, context.onLost);
+}
+
+function toMessage(route: number, { subject, data, headers, info }: JetStream.JsMsg): ReceivedMessage {
+  return {
+    route,
+    topic: subject.replaceAll('.', '/'),
+    payload: data,
+    // With the time, because a stream of the same name at another server has the same numbers.
+    id: `${info.stream}-${info.streamSequence}-${info.timestampNanos}`,
+    headers: Object.fromEntries(Array.from(headers ?? [], ([name, values]) => [name, values.join(', ')])),
+  };
+}

@@ -1,0 +1,235 @@
+import type { Broker, ConnectionPool, Consumer, fetchV12, KafkaRecord } from '@platformatic/kafka';
+import { ClusterError } from '../../../../core/errors.js';
+import type { ReceivedMessage } from '../../api/bridge.js';
+import { pause } from '../../timing.js';
+import { groupBy } from '../outcome.js';
+import { committedBatches } from './committed-batches.js';
+import { destroyOnCancel, explain, type KafkaClient } from './kafka-client.js';
+
+/** How records are read. */
+export interface ReaderSettings {
+  readonly group: string;
+  readonly start: 'earliest' | 'latest';
+  readonly sessionTimeoutMs: number;
+  /** The topic of each subscription. */
+  readonly topics: readonly string[];
+}
+
+interface Position {
+  readonly topic: string;
+  readonly partition: number;
+  /** The next record to read. */
+  offset: bigint;
+}
+
+type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;
+
+const fetchBytesMax = 1_048_576;
+const idleWaitMs = 200;
+const deliverCountMax = 1000;
+const readCommitted = 1;
+
+/**
+ * A member of a consumer group. It fetches, delivers, and then commits. The client keeps the membership. Its own stream of messages is not used,
+ * because that knows only one aborted transaction of each producer in a fetch, and fails for ever at an offset that was deleted.
+ */
+export class KafkaReader {
+  readonly #client: KafkaClient;
+  readonly #settings: ReaderSettings;
+  readonly #consumer: Consumer;
+  /** A fetch that waits blocks its connection, so heartbeats have other ones. */
+  readonly #fetchPool: ConnectionPool;
+  #positions: Position[] = [];
+  #isReassigned = false;
+  #isClosed = false;
+  #partitionCounts: string | undefined;
+  #running: Promise<void> | undefined;
+
+  constructor(client: KafkaClient, settings: ReaderSettings) {
+    const { kafka, options, context } = client;
+    const { group, sessionTimeoutMs } = settings;
+    this.#client = client;
+    this.#settings = settings;
+    this.#consumer = new kafka.Consumer({
+      ...options,
+      groupId: group,
+      sessionTimeout: sessionTimeoutMs,
+      rebalanceTimeout: sessionTimeoutMs,
+      heartbeatInterval: Math.min(1000, Math.floor(sessionTimeoutMs / 3)),
+      // To join takes until a dead member has timed out.
+      requestTimeout: sessionTimeoutMs + context.sendTimeoutMs,
+      retries: 10,
+      retryDelay: 300,
+    });
+    this.#fetchPool = new kafka.ConnectionPool(options.clientId, {
+      ...options,
+      requestTimeout: idleWaitMs + context.sendTimeoutMs,
+    });
+    this.#consumer.on('consumer:group:join', () => (this.#isReassigned = true));
+    this.#consumer.on('consumer:heartbeat:error', ({ error }) => this.#lose(error));
+    this.#consumer.on('error', (error) => this.#lose(error));
+    destroyOnCancel(this.#consumer.connections, context);
+    destroyOnCancel(this.#fetchPool, context);
+    context.cancel.listen(() => {
+      this.#isClosed = true;
+      // This only ends the heartbeats: without sockets it cannot leave the group.
+      this.#consumer.close(true, () => undefined);
+    });
+  }
+
+  /** Resolves when the topics are found. */
+  async start(deliver: Deliver): Promise<void> {
+    this.#consumer.topics.trackAll(...this.#settings.topics);
+    await this.#consumer.metadata({ topics: this.#consumer.topics.current });
+    this.#running = this.#run(deliver).catch((error: unknown) => this.#lose(error));
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#running;
+    await Promise.all([this.#consumer.close(), this.#fetchPool.close()]);
+  }
+
+  #lose(error: unknown): void {
+    if (!this.#isClosed) this.#client.context.onLost(explain(error));
+  }
+
+  async #run(deliver: Deliver): Promise<void> {
+    const { clock } = this.#client.context;
+    let waitMs = 0;
+    while (!this.#isClosed) {
+      const { id, topics, brokers } = await this.#consumer.metadata({ topics: this.#consumer.topics.current });
+      // New partitions get a reader only when a member joins again.
+      const counts = this.#settings.topics.map((topic) => topics.get(topic)?.partitionsCount).join();
+      if (counts !== this.#partitionCounts) await this.#consumer.joinGroup({});
+      this.#partitionCounts = counts;
+      if (this.#isReassigned) {
+        await this.#findPositions();
+        continue;
+      }
+      const byLeader = groupBy(
+        this.#positions,
+        ({ topic, partition }) => topics.get(topic)?.partitions[partition]?.leader ?? -1,
+      );
+      if (byLeader.size === 0) {
+        await pause(clock, idleWaitMs);
+      }
+      const moved = await Promise.all(
+        Array.from(byLeader, async ([leader, positions]) => {
+          const answers = await this.#fetch(brokers.get(leader), positions, waitMs);
+          for (const [position, answer] of answers) {
+            await this.#deliver(position, answer, topics.get(position.topic)?.id ?? id, deliver);
+          }
+          return answers.map(([position]) => position);
+        }),
+      );
+      const served = new Set(moved.flat());
+      await this.#commit([...served]);
+      // Kafka fills a fetch in the order of the request, so the partitions that got nothing go first.
+      this.#positions.sort((one, other) => Number(served.has(one)) - Number(served.has(other)));
+      waitMs = served.size === 0 ? idleWaitMs : 0;
+    }
+  }
+
+  async #findPositions(): Promise<void> {
+    this.#isReassigned = false;
+    this.#positions = [];
+    const assignments = this.#consumer.assignments ?? [];
+    if (assignments.length === 0) return;
+    const topics = assignments.map(({ topic }) => topic);
+    this.#consumer.clearMetadata();
+    const committed = await this.#consumer.listCommittedOffsets({ topics: assignments });
+    const firsts = await this.#consumer.listOffsets({ topics, timestamp: -2n });
+    const ends = await this.#consumer.listOffsets({ topics, timestamp: -1n, isolationLevel: 0 });
+    this.#positions = assignments.flatMap(({ topic, partitions }) =>
+      partitions.map((partition) => {
+        const [offset = -1n, first = 0n, end = 0n] = [committed, firsts, ends].map(
+          (offsets) => offsets.get(topic)?.[partition],
+        );
+        if (offset < 0n) return { topic, partition, offset: this.#settings.start === 'latest' ? end : first };
+        if (offset >= first && offset <= end) return { topic, partition, offset };
+        this.#client.context.logger.warn(
+          `Kafka no longer has offset ${offset} of ${topic}, partition ${partition}; the bridge continues at ${first}`,
+        );
+        return { topic, partition, offset: first };
+      }),
+    );
+    // Otherwise `latest` would skip what arrives between this link and the next one.
+    await this.#commit(this.#positions);
+  }
+
+  /** Resolves with the partitions that have records. */
+  async #fetch(
+    broker: Broker | undefined,
+    positions: Position[],
+    waitMs: number,
+  ): Promise<[Position, fetchV12.FetchResponsePartition][]> {
+    if (broker === undefined) throw new ClusterError('unavailable', 'Kafka: a partition has no leader');
+    const wanted = positions.map(({ topic, partition, offset }) => ({
+      topicId: topic,
+      partitions: [
+        {
+          partition,
+          fetchOffset: offset,
+          currentLeaderEpoch: -1,
+          lastFetchedEpoch: -1,
+          partitionMaxBytes: fetchBytesMax,
+        },
+      ],
+    }));
+    const connection = await this.#fetchPool.get(broker);
+    const { api } = this.#client.kafka.fetchV12;
+    const { responses } = await api.async(connection, waitMs, 1, fetchBytesMax, readCommitted, 0, -1, wanted, [], '');
+    const answers = new Map(
+      responses.flatMap(({ topicId, partitions }) =>
+        partitions.map((one) => [`${topicId}:${one.partitionIndex}`, one]),
+      ),
+    );
+    return positions.flatMap((position) => {
+      const answer = answers.get(`${position.topic}:${position.partition}`);
+      return answer?.records?.[0] === undefined ? [] : [[position, answer]];
+    });
+  }
+
+  /** `topicId` differs between clusters, and after a topic was deleted and created again. */
+  async #deliver(
+    position: Position,
+    answer: fetchV12.FetchResponsePartition,
+    topicId: string,
+    deliver: Deliver,
+  ): Promise<void> {
+    const { topic, partition } = position;
+    const routes = this.#settings.topics.flatMap((name, route) => (name === topic ? [route] : []));
+    const messages = committedBatches(answer).flatMap(({ firstOffset, records }) =>
+      records.flatMap((record) => {
+        const offset = firstOffset + BigInt(record.offsetDelta);
+        return offset < position.offset
+          ? []
+          : routes.map((route) => toMessage(record, route, topic, `${topicId}-${partition}-${offset}`));
+      }),
+    );
+    for (let at = 0; at < messages.length; at += deliverCountMax) {
+      await deliver(messages.slice(at, at + deliverCountMax));
+    }
+    const last = answer.records?.at(-1);
+    if (last !== undefined) position.offset = last.firstOffset + BigInt(last.lastOffsetDelta + 1);
+  }
+
+  async #commit(positions: readonly Position[]): Promise<void> {
+    if (positions.length === 0) return;
+    await this.#consumer.commit({
+      offsets: positions.map(({ topic, partition, offset }) => ({ topic, partition, offset, leaderEpoch: -1 })),
+    });
+  }
+}
+
+function toMessage({ key, value, headers }: KafkaRecord, route: number, topic: string, id: string): ReceivedMessage {
+  return {
+    route,
+    topic,
+    id,
+    payload: value ?? new Uint8Array(),
+    headers: Object.fromEntries(headers.map(([name, text]) => [String(name ?? ''), String(text ?? '')])),
+    ...(key === null ? {} : { key: key.toString() }),
+  };
+}

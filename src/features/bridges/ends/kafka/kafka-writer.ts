@@ -1,0 +1,224 @@
+import { crc32 } from 'node:zlib';
+import type { Broker, CompressionAlgorithmValue, Producer, ProducerInfo } from '@platformatic/kafka';
+import { ClusterError, errorText, readField, withoutCode } from '../../../../core/errors.js';
+import type { BridgeFailure, BridgeMessage } from '../../api/bridge.js';
+import { pause } from '../../timing.js';
+import { positionPrefixOf } from '../clients.js';
+import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
+import { type Expression, valueToText } from '../values.js';
+import { destroyOnCancel, explain, isKafkaTopic, type KafkaClient, nestedErrors } from './kafka-client.js';
+import { murmur2 } from './murmur2.js';
+import { type PartitionBatch, produce } from './produce.js';
+import { recordsToBatch } from './record-batch.js';
+
+/** How records are written. */
+export interface WriterSettings {
+  readonly compression: CompressionAlgorithmValue;
+  readonly idempotent: boolean;
+  readonly createsTopics: boolean;
+  readonly partitioner: 'murmur2' | 'crc32' | 'round-robin';
+  /** The field `partition` of each forward. */
+  readonly partitions: readonly (Expression | undefined)[];
+}
+
+type Placed = Item<{ readonly key: Buffer; readonly partition: number }>;
+
+/** The records of one partition. */
+interface Group {
+  readonly topic: string;
+  readonly partition: number;
+  readonly items: readonly Placed[];
+}
+
+interface Request extends Group, PartitionBatch {
+  result?: 'stored' | Refusal;
+}
+
+/** Errors that concern records or one topic. All others concern the link. */
+const refusalKinds = new Map<unknown, Refusal['kind']>([
+  ['MESSAGE_TOO_LARGE', 'too-large'],
+  ['RECORD_LIST_TOO_LARGE', 'too-large'],
+  ['INVALID_RECORD', 'refused'],
+  ['INVALID_TIMESTAMP', 'refused'],
+  ['INVALID_TOPIC_EXCEPTION', 'refused'],
+  ['TOPIC_AUTHORIZATION_FAILED', 'retry'],
+]);
+
+const attemptsMax = 4;
+const retryMs = 100;
+
+/** The producer of one link. Calls of `send` must not overlap, and after a rejection it must not be used again. */
+export class KafkaWriter {
+  readonly #client: KafkaClient;
+  readonly #settings: WriterSettings;
+  /** For connections, metadata and the producer id. Its own `send` loses count of the sequence numbers when one partition refuses a request. */
+  readonly #producer: Producer;
+  readonly #sequences = new Map<string, number>();
+  #identity: ProducerInfo | undefined;
+
+  constructor(client: KafkaClient, settings: WriterSettings) {
+    this.#client = client;
+    this.#settings = settings;
+    this.#producer = new client.kafka.Producer({ ...client.options, autocreateTopics: settings.createsTopics });
+    destroyOnCancel(this.#producer.connections, client.context);
+  }
+
+  async open(): Promise<void> {
+    try {
+      await this.#producer.metadata({ topics: [] });
+    } catch (error) {
+      await this.close();
+      throw error;
+    }
+  }
+
+  async send(batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
+    const outcome = new Outcome(batch, this.#client.context);
+    const { counts, missing } = await this.#lookUp(batch);
+    if (this.#settings.idempotent) {
+      this.#identity ??= await this.#producer.initIdempotentProducer({ producerId: -1n, producerEpoch: -1 });
+    }
+    const placed = outcome.encode((message) => {
+      const key = Buffer.from(message.key);
+      const count = counts.get(message.topic);
+      return { key, partition: count === undefined ? 0 : this.#choosePartition(message, key, count) };
+    });
+    const groups = [...groupBy(placed, ({ message }) => message.topic)].flatMap(([topic, ofTopic]) => {
+      const refusal = missing.get(topic);
+      if (refusal === undefined) {
+        return Array.from(
+          groupBy(ofTopic, ({ data }) => data.partition),
+          ([partition, items]) => ({ topic, partition, items }),
+        );
+      }
+      outcome.fail(ofTopic, refusal);
+      return [];
+    });
+    const refusals = await this.#store(groups);
+    for (const [at, group] of groups.entries()) {
+      const refusal = refusals[at];
+      if (refusal !== undefined) {
+        await outcome.split(group.items, refusal, async (items) => (await this.#store([{ ...group, items }]))[0]);
+      }
+    }
+    return outcome.failures();
+  }
+
+  close(): Promise<void> {
+    return this.#producer.close();
+  }
+
+  /** Asks for each topic alone, so that a missing one does not stop the others. The client keeps the answers for some seconds. */
+  async #lookUp(
+    batch: readonly BridgeMessage[],
+  ): Promise<{ counts: Map<string, number>; missing: Map<string, Refusal> }> {
+    const counts = new Map<string, number>();
+    const missing = new Map<string, Refusal>();
+    const lookUp = async (topic: string): Promise<void> => {
+      try {
+        const { topics } = await this.#producer.metadata({ topics: [topic] });
+        counts.set(topic, topics.get(topic)?.partitionsCount ?? 1);
+      } catch (error) {
+        missing.set(topic, toTopicRefusal(topic, error));
+      }
+    };
+    await Promise.all(
+      [...new Set(batch.map(({ topic }) => topic))].map(async (topic) => {
+        if (isKafkaTopic(topic)) await lookUp(topic);
+        else {
+          missing.set(topic, {
+            kind: 'refused',
+            reason: `Kafka does not allow the topic name ${JSON.stringify(topic)}`,
+          });
+        }
+      }),
+    );
+    return { counts, missing };
+  }
+
+  #choosePartition(message: BridgeMessage, key: Buffer, count: number): number {
+    const { partitions, partitioner } = this.#settings;
+    const expression = partitions[message.route];
+    if (expression !== undefined) {
+      const chosen = valueToText(expression(message.event));
+      if (/^\d+$/.test(chosen) && Number(chosen) < count) return Number(chosen);
+      throw new ClusterError('invalid-value', `the topic ${message.topic} has no partition ${chosen.slice(0, 40)}`);
+    }
+    if (partitioner === 'round-robin') return message.sequence % count;
+    return (partitioner === 'crc32' ? crc32(key) : murmur2(key)) % count;
+  }
+
+  /** Resolves with the refusal of each group that is not stored. A repetition has the same bytes, so Kafka recognises it. */
+  async #store(groups: readonly Group[]): Promise<(Refusal | undefined)[]> {
+    const { kafka, context } = this.#client;
+    const head = {
+      compression: this.#settings.compression,
+      producer: this.#identity,
+      positionPrefix: positionPrefixOf(context),
+    };
+    const requests = groups.map((group): Request => {
+      const { topic, partition, items } = group;
+      return {
+        topic,
+        partition,
+        items,
+        bytes: recordsToBatch(kafka, items, { ...head, firstSequence: this.#sequences.get(placeOf(group)) ?? 0 }),
+      };
+    });
+    for (let attempt = 1; ; attempt += 1) {
+      const open = requests.filter(({ result }) => result === undefined);
+      const { topics, brokers } = await this.#producer.metadata({
+        topics: [...new Set(open.map(({ topic }) => topic))],
+        forceUpdate: attempt > 1,
+      });
+      const byLeader = groupBy(open, ({ topic, partition }) =>
+        brokers.get(topics.get(topic)?.partitions[partition]?.leader ?? -1),
+      );
+      const results = await Promise.allSettled(
+        Array.from(byLeader, ([leader, some]) => this.#sendTo(leader, some, attempt === 1)),
+      );
+      const failed = results.find((result) => result.status === 'rejected');
+      if (failed === undefined) return requests.map(({ result }) => (result === 'stored' ? undefined : result));
+      if (attempt === attemptsMax || context.cancel.cancelled) throw failed.reason;
+      await pause(context.clock, retryMs);
+    }
+  }
+
+  /** Rejects unless each request has a result afterwards. */
+  async #sendTo(leader: Broker | undefined, requests: readonly Request[], isFirst: boolean): Promise<void> {
+    if (leader === undefined) throw new ClusterError('unavailable', 'Kafka: a partition has no leader');
+    const { protocolErrors, protocolErrorsCodesById } = this.#client.kafka;
+    const codes = await produce(this.#client, await this.#producer.connections.get(leader), requests);
+    let failure: string | undefined;
+    for (const [at, request] of requests.entries()) {
+      if (codes[at] === 0) {
+        request.result = 'stored';
+        this.#sequences.set(
+          placeOf(request),
+          ((this.#sequences.get(placeOf(request)) ?? 0) + request.items.length) % 2 ** 31,
+        );
+        continue;
+      }
+      const id = protocolErrorsCodesById[codes[at] ?? -1] ?? `error ${codes[at]}`;
+      const reason = `Kafka: ${protocolErrors[id]?.message ?? id}`;
+      // An earlier attempt may be stored. Then its sequence numbers must not be used for other records.
+      const kind = isFirst ? refusalKinds.get(id) : undefined;
+      if (kind === undefined) failure = reason;
+      else request.result = { kind, reason };
+    }
+    if (failure !== undefined) throw new ClusterError('unavailable', failure);
+  }
+}
+
+function toTopicRefusal(topic: string, error: unknown): Refusal {
+  if (errorText(error).startsWith('Unknown topic')) {
+    return { kind: 'retry', reason: `Kafka has no topic ${topic}: create it, or set create_topics` };
+  }
+  const kind = refusalKinds.get(readField(nestedErrors(error).at(-1), 'apiId'));
+  if (kind === undefined) throw error;
+  return { kind, reason: `${withoutCode(explain(error).message)} (${topic})` };
+}
+
+function placeOf({ topic, partition }: Group): string {
+  return `${topic}:${partition}`;
+}

@@ -1,0 +1,108 @@
+/** Writes Kafka's record batches, version 2. The client library needs several times as long, because it allocates a buffer for each field. */
+import type { CompressionAlgorithmValue, ProducerInfo } from '@platformatic/kafka';
+import { ByteWriter } from '../../../../core/bytes.js';
+import type { BridgeMessage } from '../../api/bridge.js';
+import { idHeader, positionHeader, toBuffer } from '../clients.js';
+import type { Kafka } from './kafka-client.js';
+
+/** A message with its key as bytes. */
+export interface KafkaRecord {
+  readonly message: Pick<BridgeMessage, 'id' | 'sequence' | 'timeMs' | 'payload' | 'headers'>;
+  readonly data: { readonly key: Uint8Array };
+}
+
+/** What a batch says besides its records. */
+export interface BatchHead {
+  readonly compression: CompressionAlgorithmValue;
+  /** Missing without idempotence. */
+  readonly producer: ProducerInfo | undefined;
+  readonly firstSequence: number;
+  readonly positionPrefix: string;
+}
+
+const headBytes = 61;
+const idName = Buffer.from(idHeader);
+const positionName = Buffer.from(positionHeader);
+
+/** Encodes at least one record. */
+export function recordsToBatch(kafka: Kafka, records: readonly KafkaRecord[], head: BatchHead): Buffer {
+  const firstMs = records.reduce((least, { message }) => Math.min(least, Math.floor(message.timeMs)), Infinity);
+  const lastMs = records.reduce((most, { message }) => Math.max(most, Math.floor(message.timeMs)), 0);
+  const all = new ByteWriter(records.length * 320);
+  const one = new ByteWriter();
+  let index = 0;
+  for (const { message, data } of records) {
+    // Kafka writes a positive number as the varint of its double.
+    one.reset();
+    one.u8(0);
+    one.varint(2 * (Math.floor(message.timeMs) - firstMs));
+    one.varint(2 * index);
+    writeBytes(one, data.key);
+    writeBytes(one, message.payload);
+    writeHeaders(one, message, head.positionPrefix);
+    writeBytes(all, one.view());
+    index += 1;
+  }
+  const { bitmask, compressSync } = kafka.compressionsAlgorithms[head.compression];
+  const batch = Buffer.concat([Buffer.alloc(headBytes), compressSync(toBuffer(all.view()))]);
+  const [leaderEpoch, version] = [-1, 2];
+  batch.writeInt32BE(batch.length - 12, 8);
+  batch.writeInt32BE(leaderEpoch, 12);
+  batch.writeInt8(version, 16);
+  batch.writeInt16BE(bitmask, 21);
+  batch.writeInt32BE(records.length - 1, 23);
+  batch.writeBigInt64BE(BigInt(firstMs), 27);
+  batch.writeBigInt64BE(BigInt(lastMs), 35);
+  batch.writeBigInt64BE(head.producer?.producerId ?? -1n, 43);
+  batch.writeInt16BE(head.producer?.producerEpoch ?? -1, 51);
+  batch.writeInt32BE(head.producer === undefined ? -1 : head.firstSequence, 53);
+  batch.writeInt32BE(records.length, 57);
+  batch.writeUInt32BE(kafka.crc32c(batch.subarray(21)) >>> 0, 17);
+  return batch;
+}
+
+function writeHeaders(
+  writer: ByteWriter,
+  { id, sequence, headers }: KafkaRecord['message'],
+  positionPrefix: string,
+): void {
+  const names = Object.keys(headers).filter(isForeign);
+  writer.varint(2 * (names.length + 2));
+  for (const name of names) {
+    writeText(writer, name);
+    writeText(writer, headers[name] ?? '');
+  }
+  writeBytes(writer, idName);
+  writeText(writer, id);
+  writeBytes(writer, positionName);
+  writeText(writer, `${positionPrefix}${sequence}`);
+}
+
+function isForeign(name: string): boolean {
+  return name !== idHeader && name !== positionHeader;
+}
+
+function writeBytes(writer: ByteWriter, bytes: Uint8Array): void {
+  writer.varint(2 * bytes.length);
+  writer.bytes(bytes);
+}
+
+/** Short ASCII texts, which most headers are, need no call of an encoder. */
+function writeText(writer: ByteWriter, text: string): void {
+  if (text.length < 64) {
+    const start = writer.open(text.length + 1);
+    const { buffer } = writer;
+    let bits = 0;
+    buffer[start] = 2 * text.length;
+    for (let at = 0; at < text.length; at += 1) {
+      const code = text.charCodeAt(at);
+      bits |= code;
+      buffer[start + 1 + at] = code;
+    }
+    if (bits < 0x80) {
+      writer.close(start + 1 + text.length);
+      return;
+    }
+  }
+  writeBytes(writer, Buffer.from(text));
+}

@@ -1,0 +1,99 @@
+import { type Clock, type MonotonicMs, after } from '../../../core/clock.js';
+import { errorText, withoutCode } from '../../../core/errors.js';
+import type { BridgeContext, BridgeFailure, BridgeMessage } from '../api/bridge.js';
+
+/** Why a server did not take something. */
+export type Refusal = Omit<BridgeFailure, 'index'>;
+
+/** A message in the form that its client needs, with its place in the batch. */
+export interface Item<Data> {
+  readonly index: number;
+  readonly message: BridgeMessage;
+  readonly data: Data;
+}
+
+/** Sends items as one request. Resolves with the reason if the server refuses the request because of its content. */
+export type Attempt<Data> = (items: readonly Item<Data>[]) => Promise<Refusal | undefined>;
+
+/** Collects the messages of one batch that the server did not take. */
+export class Outcome {
+  readonly #batch: readonly BridgeMessage[];
+  readonly #refusals = new Map<number, Refusal>();
+  readonly #clock: Clock;
+  readonly #searchEnd: MonotonicMs;
+  #hasStored = false;
+
+  constructor(
+    batch: readonly BridgeMessage[],
+    { clock, sendTimeoutMs }: Pick<BridgeContext, 'clock' | 'sendTimeoutMs'>,
+  ) {
+    this.#batch = batch;
+    this.#clock = clock;
+    this.#searchEnd = after(clock.now(), sendTimeoutMs / 2);
+  }
+
+  /** Converts each message. If that throws, only this message is refused. */
+  encode<Data>(convert: (message: BridgeMessage) => Data): Item<Data>[] {
+    const items: Item<Data>[] = [];
+    for (const [index, message] of this.#batch.entries()) {
+      try {
+        items.push({ index, message, data: convert(message) });
+      } catch (error) {
+        this.#refusals.set(index, { kind: 'refused', reason: withoutCode(errorText(error)) });
+      }
+    }
+    return items;
+  }
+
+  fail(items: readonly Item<unknown>[], refusal: Refusal): void {
+    for (const { index } of items) this.#refusals.set(index, refusal);
+  }
+
+  /** Sends items. If the server refuses them together, it sends halves, in order, until the bad ones are found. */
+  async send<Data>(items: readonly Item<Data>[], attempt: Attempt<Data>): Promise<void> {
+    if (items.length === 0) return;
+    // A batch that needs many requests would miss its deadline again and again.
+    if ((this.#hasStored || this.#refusals.size > 0) && this.#clock.now() > this.#searchEnd) {
+      this.fail(items, { kind: 'retry', reason: 'the batch needs too many requests: lower batch.messages' });
+      return;
+    }
+    const refusal = await attempt(items);
+    if (refusal === undefined) this.#hasStored = true;
+    else await this.split(items, refusal, attempt);
+  }
+
+  /** Continues like `send` with items that were refused together. */
+  async split<Data>(items: readonly Item<Data>[], refusal: Refusal, attempt: Attempt<Data>): Promise<void> {
+    if (items.length === 1 || refusal.kind === 'retry') {
+      this.fail(items, refusal);
+      return;
+    }
+    const half = items.length >> 1;
+    await this.send(items.slice(0, half), attempt);
+    await this.send(items.slice(half), attempt);
+  }
+
+  /** The result of the batch. After a message that comes again, the later ones of its key and topic come again too, so the last one arrives last. */
+  failures(): BridgeFailure[] {
+    if (this.#refusals.size === 0) return [];
+    const waiting = new Map<string, Refusal>();
+    return this.#batch.flatMap(({ route, topic, key }, index) => {
+      const lane = JSON.stringify([route, topic, key]);
+      const refusal = this.#refusals.get(index) ?? waiting.get(lane);
+      if (refusal?.kind === 'retry') waiting.set(lane, refusal);
+      return refusal === undefined ? [] : [{ index, ...refusal }];
+    });
+  }
+}
+
+/** Groups values by a key, and keeps their order. */
+export function groupBy<Value, Key>(values: Iterable<Value>, keyOf: (value: Value) => Key): Map<Key, Value[]> {
+  const groups = new Map<Key, Value[]>();
+  for (const value of values) {
+    const key = keyOf(value);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [value]);
+    else group.push(value);
+  }
+  return groups;
+}

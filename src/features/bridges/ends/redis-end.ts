@@ -1,0 +1,279 @@
+import { isIP } from 'node:net';
+import type * as Redis from '@redis/client';
+import { after } from '../../../core/clock.js';
+import { ClusterError, errorText } from '../../../core/errors.js';
+import type {
+  BridgeContext,
+  BridgeEnd,
+  BridgeFailure,
+  BridgeLink,
+  BridgeMessage,
+  BridgePlan,
+  BridgeServer,
+  ReceivedMessage,
+} from '../api/bridge.js';
+import { within } from '../timing.js';
+import { firstHost, headersOf, notInstalled, requireOneHost, requireText, routeOf, toBuffer } from './clients.js';
+import { Outcome } from './outcome.js';
+
+interface RedisSettings {
+  readonly group: string;
+  readonly start: '0' | '$';
+  readonly forwards: readonly { readonly isChannel: boolean; readonly lengthMax: number | undefined }[];
+  readonly subscriptions: readonly { readonly isChannel: boolean; readonly name: string }[];
+}
+
+interface Client {
+  run<Reply>(...command: (string | Buffer)[]): Promise<Reply>;
+  subscribe(pattern: string, listener: (payload: Buffer, channel: Buffer) => void): Promise<void>;
+}
+
+/** An entry that was deleted has no fields. */
+type Entry = [id: Buffer, fields: Buffer[] | null];
+type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;
+
+const modes = ['stream', 'channel'] as const;
+const readCount = '500';
+const pingPeriodMs = 5000;
+/** Entries that another consumer has not confirmed for this time are taken over. */
+const abandonedMs = 60_000;
+/** Redis cannot be told to send the messages of a channel more slowly. */
+const waitingBytesMax = 32 * 1024 * 1024;
+
+/** Writes to streams and channels of Redis or Valkey, and reads from them. */
+export const redisEnd: BridgeEnd = {
+  async configure(plan) {
+    const settings = readSettings(plan);
+    const redis = await import('@redis/client').catch(notInstalled('@redis/client@6'));
+    return { connect: (server, context) => new RedisLink(redis, settings, server, context).open() };
+  },
+};
+
+function readSettings(plan: BridgePlan): RedisSettings {
+  const { name, settings, urls, forwards, subscriptions } = plan;
+  requireOneHost(plan);
+  if (!urls.every((url) => /:\/\/[^/?]+(?:\/\d*)?$/.test(url))) {
+    throw settings.fault('server', 'give only the number of the database after the host, as in redis://cache/0');
+  }
+  return {
+    group: settings.text('group') ?? `scalebus-${name}`,
+    start: settings.word('start', ['earliest', 'latest']) === 'latest' ? '$' : '0',
+    forwards: forwards.map((item) => ({
+      isChannel: item.word('mode', modes) === 'channel',
+      lengthMax: item.integer('max_length', 1, Number.MAX_SAFE_INTEGER),
+    })),
+    subscriptions: subscriptions.map((item) => ({
+      isChannel: item.word('mode', modes) === 'channel',
+      name: requireText(item, 'remote_topic', 'give the key of a stream, or a pattern of channels'),
+    })),
+  };
+}
+
+class RedisLink {
+  readonly #redis: typeof Redis;
+  readonly #settings: RedisSettings;
+  readonly #server: BridgeServer;
+  readonly #context: BridgeContext;
+  readonly #closed = new AbortController();
+  #waitingBytes = 0;
+
+  constructor(redis: typeof Redis, settings: RedisSettings, server: BridgeServer, context: BridgeContext) {
+    this.#redis = redis;
+    this.#settings = settings;
+    this.#server = server;
+    this.#context = context;
+    context.cancel.listen(() => this.#closed.abort());
+  }
+
+  async open(): Promise<BridgeLink> {
+    try {
+      const client = await this.#connect();
+      return {
+        send: (batch) => this.#send(client, batch),
+        receive: (deliver) => this.#receive(deliver),
+        close: () => Promise.resolve(this.#closed.abort()),
+      };
+    } catch (error) {
+      this.#closed.abort();
+      throw error;
+    }
+  }
+
+  readonly #lose = (error: unknown): void => {
+    if (!this.#closed.signal.aborted) this.#context.onLost(error);
+  };
+
+  async #connect(): Promise<Client> {
+    const { tls, username, password, path } = this.#server;
+    const address = firstHost(this.#server, 6379);
+    const signal = AbortSignal.any([this.#closed.signal]);
+    const socket = {
+      ...address,
+      signal,
+      reconnectStrategy: false as const,
+      connectTimeout: this.#context.connectTimeoutMs,
+    };
+    const client = this.#redis.createClient({
+      RESP: 2,
+      socket:
+        tls === undefined
+          ? socket
+          : { ...socket, ...(isIP(address.host) === 0 ? { servername: address.host } : {}), ...tls, tls: true },
+      database: Number(path.slice(1)),
+      ...(username === undefined ? {} : { username }),
+      ...(password === undefined ? {} : { password }),
+    });
+    client.on('error', this.#lose);
+    await client.connect();
+    await client.ping();
+    const options = { typeMapping: { [this.#redis.RESP_TYPES.BLOB_STRING]: Buffer } };
+    return {
+      run: (...command) => client.sendCommand(command, options),
+      subscribe: (pattern, listener) => client.pSubscribe(pattern, listener, true),
+    };
+  }
+
+  async #send(client: Client, batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
+    const outcome = new Outcome(batch, this.#context);
+    const sent = outcome
+      .encode((message) => this.#toCommand(message))
+      .map(async (item) => {
+        try {
+          await client.run(...item.data);
+        } catch (error) {
+          const reason = errorText(error);
+          if (!/^(?:WRONGTYPE|NOPERM.*(?:key|channel))/.test(reason)) throw error;
+          outcome.fail([item], { kind: reason.startsWith('NOPERM') ? 'retry' : 'refused', reason });
+        }
+      });
+    await Promise.all(sent);
+    return outcome.failures();
+  }
+
+  #toCommand(message: BridgeMessage): (string | Buffer)[] {
+    const { isChannel, lengthMax } = routeOf(this.#settings.forwards, message);
+    const payload = toBuffer(message.payload);
+    if (isChannel) return ['PUBLISH', message.topic, payload];
+    const fields = new Map<string, string | Buffer>(headersOf(message, this.#context))
+      .set('key', message.key)
+      .set('payload', payload);
+    return [
+      'XADD',
+      message.topic,
+      ...(lengthMax === undefined ? [] : ['MAXLEN', '~', String(lengthMax)]),
+      '*',
+      ...[...fields].flat(),
+    ];
+  }
+
+  async #receive(deliver: Deliver): Promise<void> {
+    const { subscriptions, group, start } = this.#settings;
+    for (const [route, { isChannel, name }] of subscriptions.entries()) {
+      // Each subscriber of a channel gets every message, so only one part subscribes.
+      if (isChannel && this.#context.part > 0) continue;
+      if (!isChannel && this.#routesOf(name)[0] !== route) continue;
+      const client = await within(
+        this.#context.clock,
+        this.#context.connectTimeoutMs,
+        this.#connect(),
+        'no connection',
+      );
+      this.#watch(client);
+      if (isChannel) {
+        await client.subscribe(name, (payload, channel) =>
+          this.#take({ route, topic: channel.toString(), payload }, deliver),
+        );
+        continue;
+      }
+      await client.run('XGROUP', 'CREATE', name, group, start, 'MKSTREAM').catch((error: unknown) => {
+        if (!errorText(error).startsWith('BUSYGROUP')) throw error;
+      });
+      this.#readStream(client, name, deliver).catch(this.#lose);
+    }
+  }
+
+  #routesOf(stream: string): number[] {
+    return this.#settings.subscriptions.flatMap(({ isChannel, name }, route) =>
+      !isChannel && name === stream ? [route] : [],
+    );
+  }
+
+  /** Without pings, a server that hangs looks like a server without messages. */
+  #watch(client: Client): void {
+    const { clock, sendTimeoutMs } = this.#context;
+    clock.setTimer(after(clock.now(), pingPeriodMs), () => {
+      if (this.#closed.signal.aborted) return;
+      within(clock, 1000 + sendTimeoutMs, client.run('PING')).then(() => this.#watch(client), this.#lose);
+    });
+  }
+
+  #take(message: ReceivedMessage, deliver: Deliver): void {
+    const bytes = message.payload.length + 200;
+    this.#waitingBytes += bytes;
+    if (this.#waitingBytes <= waitingBytesMax) deliver([message]).then(() => (this.#waitingBytes -= bytes), this.#lose);
+    else {
+      this.#lose(
+        new ClusterError('overflow', 'messages of a Redis channel were lost because they came too fast: use a stream'),
+      );
+    }
+  }
+
+  async #readStream(client: Client, stream: string, deliver: Deliver): Promise<void> {
+    const { group } = this.#settings;
+    const consumer = `part-${this.#context.part}`;
+    const routes = this.#routesOf(stream);
+    // First come the entries that this consumer has got and not confirmed.
+    let position = '0';
+    while (!this.#closed.signal.aborted) {
+      const reply = await client.run<[[Buffer, Entry[]]] | null>(
+        'XREADGROUP',
+        'GROUP',
+        group,
+        consumer,
+        'COUNT',
+        readCount,
+        'BLOCK',
+        '1000',
+        'STREAMS',
+        stream,
+        position,
+      );
+      const entries = reply?.[0][1] ?? [];
+      if (entries.length === 0) {
+        const [, claimed] = await client.run<[Buffer, Buffer[]]>(
+          'XAUTOCLAIM',
+          stream,
+          group,
+          consumer,
+          String(abandonedMs),
+          '0',
+          'COUNT',
+          readCount,
+          'JUSTID',
+        );
+        position = claimed.length > 0 ? '0' : '>';
+        continue;
+      }
+      const kept = entries.filter(([, fields]) => fields !== null);
+      if (kept.length < entries.length) {
+        this.#context.logger.warn(
+          `Redis deleted ${entries.length - kept.length} entries of ${stream} before they were confirmed`,
+        );
+      }
+      await deliver(kept.flatMap((entry) => routes.map((route) => toMessage(route, stream, entry))));
+      await client.run('XACK', stream, group, ...entries.map(([id]) => id));
+    }
+  }
+}
+
+/** An entry without the field `payload` becomes an object of its fields. */
+function toMessage(route: number, topic: string, [entryId, list]: Entry): ReceivedMessage {
+  const fields = new Map(list?.flatMap((value, at) => (at % 2 === 0 ? [] : [[String(list[at - 1]), value] as const])));
+  const payload = fields.get('payload');
+  fields.delete('payload');
+  const texts = Object.fromEntries(Array.from(fields, ([name, value]) => [name, value.toString()]));
+  const id = `${topic}-${entryId.toString()}`;
+  if (payload === undefined) return { route, topic, id, payload: Buffer.from(JSON.stringify(texts)) };
+  const { key, ...headers } = texts;
+  return { route, topic, id, payload, headers, ...(key === undefined ? {} : { key }) };
+}

@@ -1,0 +1,80 @@
+import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
+import { connect as connectTcp, isIP, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import type { Clock } from '../../../../core/clock.js';
+import { ClusterError, errorText, readField } from '../../../../core/errors.js';
+import type { BridgeTls } from '../../api/bridge.js';
+import { hostToText } from '../clients.js';
+
+/** A flag for compression, and the length. */
+const prefixBytes = 5;
+const answerBytesMax = 4 * 1024 * 1024;
+
+/** Single gRPC calls over one socket. `@grpc/grpc-js` is not used, because it leaves the socket to a silent server open. */
+export class GrpcConnection {
+  readonly #clock: Clock;
+  readonly #open: () => ClientHttp2Session;
+  readonly #sockets = new Set<Socket>();
+  #session: ClientHttp2Session | undefined;
+  #isClosed = false;
+
+  constructor(address: { host: string; port: number }, tls: BridgeTls | undefined, clock: Clock) {
+    this.#clock = clock;
+    const name = isIP(address.host) === 0 ? { servername: address.host } : {};
+    const createConnection = (): Socket => {
+      const socket: Socket =
+        tls === undefined ? connectTcp(address) : connectTls({ ...address, ...name, ...tls, ALPNProtocols: ['h2'] });
+      this.#sockets.add(socket);
+      return socket.once('close', () => this.#sockets.delete(socket));
+    };
+    const url = `${tls === undefined ? 'http' : 'https'}://${hostToText(address)}`;
+    // Each call gets the error of its session too.
+    this.#open = () => connect(url, { createConnection, maxSessionMemory: 256 }).on('error', () => undefined);
+  }
+
+  call(path: string, metadata: Readonly<Record<string, string>>, request: Uint8Array): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      if (this.#isClosed) throw new ClusterError('cancelled', 'the connection was closed');
+      // Servers close connections that are idle.
+      if (this.#session === undefined || this.#session.closed || this.#session.destroyed) this.#session = this.#open();
+      const stream = this.#session.request({
+        ':method': 'POST',
+        ':path': path,
+        'content-type': 'application/grpc',
+        te: 'trailers',
+        ...metadata,
+      });
+      const fail = (text: string): void => reject(new ClusterError('unavailable', `gRPC: ${text}`));
+      const chunks: Buffer[] = [];
+      let size = 0;
+      let status: IncomingHttpHeaders = {};
+      const keep = (headers: IncomingHttpHeaders): void => void (status = headers);
+      stream.on('response', keep).on('trailers', keep);
+      stream.on('data', (chunk: Buffer) => {
+        size += chunk.length;
+        if (size <= answerBytesMax) chunks.push(chunk);
+        else stream.destroy(new ClusterError('too-large', `an answer has more than ${answerBytesMax} bytes`));
+      });
+      stream.on('error', (error) => fail(errorText(readField(error, 'cause') ?? error)));
+      stream.on('close', () => {
+        const answer = Buffer.concat(chunks);
+        const isWhole =
+          answer.length >= prefixBytes && answer[0] === 0 && answer.readUInt32BE(1) === size - prefixBytes;
+        if (status['grpc-status'] === '0' && isWhole) resolve(new Uint8Array(answer.subarray(prefixBytes)));
+        else fail(String(status['grpc-message'] ?? 'no complete answer; check that this is the port for gRPC'));
+      });
+      const frame = Buffer.concat([Buffer.alloc(prefixBytes), request]);
+      frame.writeUInt32BE(request.length, 1);
+      stream.end(frame);
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    // A failed call leads here while Node still walks through the streams of a GOAWAY. Destroying them now crashes the process.
+    this.#clock.setTimer(this.#clock.now(), () => {
+      this.#session?.destroy();
+      for (const socket of this.#sockets) socket.destroy();
+    });
+  }
+}

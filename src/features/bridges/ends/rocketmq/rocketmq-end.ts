@@ -1,0 +1,91 @@
+import { ClusterError } from '../../../../core/errors.js';
+import type { BridgeEnd } from '../../api/bridge.js';
+import { requireNoSubscriptions, requireOneHost, requireText, routeOf } from '../clients.js';
+import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
+import { loadRocketmq, RocketmqProxy, type RocketmqStatus } from './rocketmq-proxy.js';
+
+const ok = 20_000;
+const unauthorized = 40_100;
+/** Codes that concern one message or topic. All others concern the link. */
+const refusalKinds = new Map<number, Refusal['kind']>([
+  // A wrong topic, tag, key, group, property or type, and an empty body.
+  ...[40_002, 40_004, 40_005, 40_006, 40_007, 40_014, 40_016, 41_302].map((code) => [code, 'refused'] as const),
+  ...[41_300, 41_301, 43_101].map((code) => [code, 'too-large'] as const),
+]);
+const topicNotFound = 40_402;
+const callsMax = 64;
+
+/** Sends to RocketMQ 5 through its gRPC proxy. */
+export const rocketmqEnd: BridgeEnd = {
+  async configure(plan) {
+    requireOneHost(plan);
+    requireNoSubscriptions(plan);
+    const namespace = plan.settings.text('namespace') ?? '';
+    const routes = plan.forwards.map((forward) => {
+      // While a broker is down, its topics are "not found". Only with fixed names does that surely mean that the bridge should wait.
+      const todo = 'give the fixed name of a RocketMQ topic, and put what varies into tag';
+      const topic = requireText(forward, 'remote_topic', todo);
+      if (!/^[\w%|-]{1,127}$/.test(topic)) throw forward.fault('remote_topic', todo);
+      return {
+        topic: `${forward.text('prefix') ?? ''}${topic}${forward.text('suffix') ?? ''}`,
+        tag: forward.template('tag'),
+      };
+    });
+    const libraries = await loadRocketmq();
+    return {
+      async connect(server, context) {
+        const proxy = new RocketmqProxy(libraries, server, context, namespace);
+        const fifoTopics = await findFifoTopics(proxy, new Set(routes.map(({ topic }) => topic)));
+        const sendKeys = async (keys: Iterable<Item<string>[]>, outcome: Outcome): Promise<void> => {
+          for (const items of keys) {
+            for (const item of items) {
+              const status = await proxy.send(item.message, {
+                tag: item.data,
+                isFifo: fifoTopics.has(item.message.topic),
+              });
+              const kind = refusalKinds.get(status.code);
+              if (kind === undefined) check(status, item.message.topic);
+              else outcome.fail([item], { kind, reason: `RocketMQ: ${status.message}` });
+            }
+          }
+        };
+        return {
+          // A batch of one key takes a round trip for each message.
+          hasDeadlines: true,
+          async send(batch) {
+            const outcome = new Outcome(batch, context);
+            const items = outcome.encode((message) => routeOf(routes, message).tag?.(message.event) ?? '');
+            // The senders share one iterator, so each key has one sender.
+            const keys = groupBy(items, ({ message }) => message.key).values();
+            await Promise.all(Array.from({ length: Math.min(callsMax, items.length) }, () => sendKeys(keys, outcome)));
+            return outcome.failures();
+          },
+          close: () => Promise.resolve(proxy.close()),
+        };
+      },
+    };
+  },
+};
+
+async function findFifoTopics(proxy: RocketmqProxy, topics: Iterable<string>): Promise<Set<string>> {
+  const found = new Set<string>();
+  try {
+    for (const topic of topics) {
+      const route = await proxy.queryRoute(topic);
+      check(route, topic);
+      if (route.isFifo) found.add(topic);
+    }
+    return found;
+  } catch (error) {
+    proxy.close();
+    throw error;
+  }
+}
+
+function check({ code, message }: RocketmqStatus, topic: string): void {
+  if (code === ok) return;
+  if (code === topicNotFound) {
+    throw new ClusterError('unavailable', `RocketMQ has no topic ${topic}: create it, or start its broker`);
+  }
+  throw new ClusterError(code === unauthorized ? 'unauthorized' : 'unavailable', `RocketMQ: ${message} (code ${code})`);
+}

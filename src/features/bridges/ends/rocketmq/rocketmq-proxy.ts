@@ -1,0 +1,151 @@
+import { createHash, createHmac, randomUUID } from 'node:crypto';
+import { isIP } from 'node:net';
+import type Times from 'google-protobuf/google/protobuf/timestamp_pb.js';
+import type Definitions from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js';
+import type Services from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_pb.js';
+import type { BridgeContext, BridgeMessage, BridgeServer } from '../../api/bridge.js';
+import { within } from '../../timing.js';
+import { firstHost, headersOf, notInstalled } from '../clients.js';
+import { timeToText } from '../values.js';
+import { GrpcConnection } from './grpc-connection.js';
+
+/** The message classes of Apache's client. */
+export interface RocketmqLibraries {
+  readonly definitions: typeof Definitions;
+  readonly services: typeof Services;
+  readonly times: typeof Times;
+}
+
+/** The result of a call, with a code of RocketMQ. */
+export interface RocketmqStatus {
+  readonly code: number;
+  readonly message: string;
+}
+
+const defaultPort = 8081;
+
+/** Throws `invalid-options` if a package is missing. */
+export async function loadRocketmq(): Promise<RocketmqLibraries> {
+  // Each import has its own `catch`. Otherwise bundlers demand these packages from every user.
+  const missing = notInstalled('rocketmq-client-nodejs@1 google-protobuf@3');
+  const [definitions, services, times] = await Promise.all([
+    import('rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js').catch(missing),
+    import('rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_pb.js').catch(missing),
+    import('google-protobuf/google/protobuf/timestamp_pb.js').catch(missing),
+  ]);
+  return { definitions: definitions.default, services: services.default, times: times.default };
+}
+
+/**
+ * The two calls of a producer to the proxy of RocketMQ 5. The `Producer` of Apache's client is not used: it cannot be closed while its server is
+ * down, takes no certificate, and gives each repetition a new id.
+ */
+export class RocketmqProxy {
+  readonly #libraries: RocketmqLibraries;
+  readonly #server: BridgeServer;
+  readonly #context: BridgeContext;
+  readonly #namespace: string;
+  readonly #client: GrpcConnection;
+  readonly #clientId = `scalebus@${randomUUID()}`;
+
+  constructor(libraries: RocketmqLibraries, server: BridgeServer, context: BridgeContext, namespace: string) {
+    this.#libraries = libraries;
+    this.#server = server;
+    this.#context = context;
+    this.#namespace = namespace;
+    this.#client = new GrpcConnection(firstHost(server, defaultPort), server.tls, context.clock);
+    context.cancel.listen(() => this.close());
+  }
+
+  /** Asks whether a topic exists and whether it keeps the order. */
+  async queryRoute(topic: string): Promise<RocketmqStatus & { readonly isFifo: boolean }> {
+    const { Endpoints, Address, AddressScheme, MessageType } = this.#libraries.definitions;
+    const { QueryRouteRequest, QueryRouteResponse } = this.#libraries.services;
+    const { host, port } = firstHost(this.#server, defaultPort);
+    const scheme = { 4: AddressScheme.IPV4, 6: AddressScheme.IPV6 }[isIP(host)] ?? AddressScheme.DOMAIN_NAME;
+    const endpoints = new Endpoints().setScheme(scheme).setAddressesList([new Address().setHost(host).setPort(port)]);
+    const request = new QueryRouteRequest().setTopic(this.#resource(topic)).setEndpoints(endpoints);
+    const answer = QueryRouteResponse.deserializeBinary(await this.#call('QueryRoute', request.serializeBinary()));
+    const isFifo = answer
+      .getMessageQueuesList()
+      .some((queue) => queue.getAcceptMessageTypesList().includes(MessageType.FIFO));
+    return { ...toStatus(answer.getStatus()), isFifo };
+  }
+
+  /** One message in a call, because the proxy ignores the group of several. */
+  async send(
+    message: BridgeMessage,
+    extra: { readonly tag: string; readonly isFifo: boolean },
+  ): Promise<RocketmqStatus> {
+    const { Message, SystemProperties, MessageType, Encoding } = this.#libraries.definitions;
+    const { SendMessageRequest, SendMessageResponse } = this.#libraries.services;
+    const key = message.key.trim() === '' ? '-' : message.key;
+    const system = new SystemProperties()
+      .setMessageId(`01${digest(message.id)}`)
+      .setKeysList([key])
+      .setBodyEncoding(Encoding.IDENTITY);
+    system.setMessageType(extra.isFifo ? MessageType.FIFO : MessageType.NORMAL);
+    system.setBornTimestamp(this.#libraries.times.Timestamp.fromDate(new Date(message.timeMs)));
+    if (extra.isFifo) system.setMessageGroup(toGroup(key));
+    if (extra.tag !== '') system.setTag(extra.tag);
+    const sent = new Message()
+      .setTopic(this.#resource(message.topic))
+      .setSystemProperties(system)
+      .setBody(message.payload);
+    for (const [name, value] of headersOf(message, this.#context)) sent.getUserPropertiesMap().set(name, value);
+    const request = new SendMessageRequest().setMessagesList([sent]);
+    const answer = SendMessageResponse.deserializeBinary(await this.#call('SendMessage', request.serializeBinary()));
+    return toStatus(answer.getEntriesList()[0]?.getStatus() ?? answer.getStatus());
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+
+  #resource(name: string): Definitions.Resource {
+    return new this.#libraries.definitions.Resource().setName(name).setResourceNamespace(this.#namespace);
+  }
+
+  #call(method: string, request: Uint8Array): Promise<Uint8Array> {
+    const path = `/apache.rocketmq.v2.MessagingService/${method}`;
+    return within(this.#context.clock, this.#context.sendTimeoutMs, this.#client.call(path, this.#metadata(), request));
+  }
+
+  #metadata(): Record<string, string> {
+    const { username, password = '' } = this.#server;
+    const time = timeToText(this.#context.clock.wallMs()).replaceAll(/[-:]|\.\d+/g, '');
+    const metadata = new Map([
+      ['user-agent', 'scalebus'],
+      ['grpc-timeout', `${Math.ceil(this.#context.sendTimeoutMs)}m`],
+    ]);
+    metadata.set('x-mq-protocol', 'v2');
+    // Apache's client for Node.js says this too: older proxies do not know its language.
+    metadata.set('x-mq-language', 'HTTP');
+    metadata.set('x-mq-client-version', '5.0.0');
+    metadata.set('x-mq-client-id', this.#clientId);
+    metadata.set('x-mq-request-id', randomUUID());
+    metadata.set('x-mq-date-time', time);
+    if (this.#namespace !== '') metadata.set('x-mq-namespace', this.#namespace);
+    if (username !== undefined) {
+      const signature = createHmac('sha1', password).update(time).digest('hex').toUpperCase();
+      metadata.set(
+        'authorization',
+        `MQv2-HMAC-SHA1 Credential=${username}, SignedHeaders=x-mq-date-time, Signature=${signature}`,
+      );
+    }
+    return Object.fromEntries(metadata);
+  }
+}
+
+/** The proxy refuses a group of 64 bytes or more, and many topics of devices are longer. */
+function toGroup(key: string): string {
+  return Buffer.byteLength(key) < 64 ? key : digest(key);
+}
+
+function digest(text: string): string {
+  return createHash('sha256').update(text).digest('hex').slice(0, 32).toUpperCase();
+}
+
+function toStatus(status: Definitions.Status | undefined): RocketmqStatus {
+  return status?.toObject() ?? { code: 0, message: 'an answer without a status' };
+}

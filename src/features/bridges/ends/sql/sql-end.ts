@@ -1,0 +1,116 @@
+import { Socket } from 'node:net';
+import { findTlsMode, readDatabaseParameters } from '../../../../io/sql/database-parameters.js';
+import { ClusterError, errorText } from '../../../../core/errors.js';
+import type {
+  BridgeConnector,
+  BridgeContext,
+  BridgeEnd,
+  BridgeFailure,
+  BridgeMessage,
+  BridgeServer,
+} from '../../api/bridge.js';
+import { firstHost, requireNoSubscriptions, requireOneHost, routeOf } from '../clients.js';
+import { groupBy, Outcome } from '../outcome.js';
+import type { Database, DatabaseLogin, Dialect } from './database.js';
+import { loadMysql } from './mysql.js';
+import { loadPostgresql } from './postgresql.js';
+import { readRowMapping, type RowMapping } from './row-mapping.js';
+import { SqlTable } from './sql-table.js';
+
+/** Writes rows to PostgreSQL or TimescaleDB. */
+export const postgresqlEnd: BridgeEnd = createSqlEnd(loadPostgresql);
+
+/** Writes rows to MySQL or MariaDB. */
+export const mysqlEnd: BridgeEnd = createSqlEnd(loadMysql);
+
+function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
+  return {
+    async configure(plan) {
+      requireOneHost(plan);
+      requireNoSubscriptions(plan);
+      for (const url of plan.urls) {
+        if (!/:\/\/[^/?]+\/[^?]/.test(url)) {
+          throw plan.settings.fault('server', `add the database, as in ${plan.type}://db/plant`);
+        }
+      }
+      const mappings = plan.forwards.map(readRowMapping);
+      const dialect = await load();
+      const connect: BridgeConnector['connect'] = async (server, context) => {
+        const { database, tables } = await open(dialect, mappings, server, context);
+        return { send: (batch) => write(tables, batch, context), close: () => database.close() };
+      };
+      const [mapping, another] = mappings.filter(({ history }) => history !== undefined);
+      if (another !== undefined) throw plan.settings.fault('forwards', 'give history in one forward only');
+      if (mapping?.history === undefined) return { connect };
+      const columns = mapping.history;
+      return {
+        connect,
+        async history(server, cancel) {
+          // The query reports a broken connection.
+          const { database, tables } = await open(dialect, [mapping], server, { cancel, onLost: () => undefined });
+          return async function* read(device, range) {
+            for (const table of tables) yield* table.history(columns, device, range);
+            await database.close();
+          };
+        },
+      };
+    },
+  };
+}
+
+async function open(
+  dialect: Dialect,
+  mappings: readonly RowMapping[],
+  server: BridgeServer,
+  context: Pick<BridgeContext, 'cancel' | 'onLost'>,
+): Promise<{ database: Database; tables: SqlTable[] }> {
+  const socket = new Socket().setNoDelay().setKeepAlive(true, 30_000);
+  try {
+    const connecting = dialect.connect(toLogin(server, dialect), socket, context.onLost);
+    context.cancel.listen(() => socket.destroy());
+    const database = await connecting;
+    const tables = mappings.map((mapping) => new SqlTable(mapping, database, dialect));
+    for (const table of tables) await table.open();
+    return { database, tables };
+  } catch (error) {
+    socket.destroy();
+    throw error instanceof AggregateError
+      ? new ClusterError('unavailable', errorText(error.errors[0]), { cause: error })
+      : error;
+  }
+}
+
+function toLogin(server: BridgeServer, dialect: Dialect): DatabaseLogin {
+  const [path = '', query] = server.path.split('?');
+  const parameters = readDatabaseParameters(new URLSearchParams(query));
+  const verifies = findTlsMode(parameters);
+  return {
+    ...firstHost(server, dialect.defaultPort),
+    database: decodeURIComponent(path.slice(1)),
+    user: server.username ?? parameters.get('user') ?? '',
+    password: server.password ?? parameters.get('password') ?? '',
+    schema: parameters.get('currentschema'),
+    tls: server.tls ?? (verifies === undefined ? undefined : { rejectUnauthorized: verifies }),
+  };
+}
+
+async function write(
+  tables: readonly SqlTable[],
+  batch: readonly BridgeMessage[],
+  context: BridgeContext,
+): Promise<BridgeFailure[]> {
+  const outcome = new Outcome(batch, context);
+  const all = outcome.encode((message) => routeOf(tables, message).toRows(message));
+  for (const items of groupBy(all, ({ message }) => routeOf(tables, message).mapping.table).values()) {
+    // Two forwards may write the same table, so only neighbours share a statement.
+    let start = 0;
+    for (const [at, { message }] of items.entries()) {
+      if (items[at + 1]?.message.route === message.route) continue;
+      await outcome.send(items.slice(start, at + 1), (some) =>
+        routeOf(tables, message).insert(some.flatMap(({ data }) => data)),
+      );
+      start = at + 1;
+    }
+  }
+  return outcome.failures();
+}

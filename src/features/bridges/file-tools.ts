@@ -1,0 +1,62 @@
+import { readFile } from 'node:fs/promises';
+import { resolve, sep } from 'node:path';
+import type { FieldTools, Language } from './file/fields.js';
+import { SecretKeeper, type SecretSource } from './file/secret-keeper.js';
+import { must } from '../../core/assert.js';
+import type { Clock } from '../../core/clock.js';
+import { decodeTextFile } from '../../config/text-file.js';
+import { ExpressionCompiler } from '../../expression/rule-expression.js';
+import type { PlacedText, ReportFault } from '../../expression/rule-fault.js';
+import { TemplateCompiler } from '../../expression/rule-template.js';
+import type { RuleFunctions } from '../rules/api.js';
+
+/** The rule language and the secrets for one bridge file. `isApplied`: it is a resource, not a part of the program. */
+export function createFileTools(clock: Clock, functions: RuleFunctions, isApplied: boolean): FieldTools {
+  const language = (captures: readonly string[]): Language => {
+    const expressions = new ExpressionCompiler({ captures: [...new Set(captures)], functions, clock }, throwFault);
+    const templates = new TemplateCompiler(expressions, throwFault);
+    return {
+      expression: (text) => must(expressions.compile(toPlaced(text)), 'an expression'),
+      condition: (text) => must(expressions.compileCondition(toPlaced(text)), 'a condition'),
+      text: (text) => must(templates.compileText(toPlaced(text)), 'a template'),
+      topic: (text) => must(templates.compileTopic(toPlaced(text)), 'a topic'),
+    };
+  };
+  return { language, secrets: new SecretKeeper(isApplied ? limitedSource : anySource) };
+}
+
+const throwFault: ReportFault = (_place, expected, found) => {
+  throw new Error(`expected ${expected}, found ${found}`);
+};
+
+function toPlaced(text: string): PlacedText {
+  return { text, place: (offset) => ({ line: 1, column: offset + 1 }) };
+}
+
+const anySource: SecretSource = (kind, name) => async () => {
+  if (kind === 'env') {
+    const value = process.env[name];
+    if (value === undefined) throw new Error(`the variable ${name} is not set on this node`);
+    return value;
+  }
+  const read = decodeTextFile(await readFile(name));
+  if (read.kind !== 'text') throw new Error(`the file ${name} is no text`);
+  return read.text.replace(/[\r\n]+$/, '');
+};
+
+/** A resource chooses its server. Without this limit, its author could send any secret of a node there. */
+const limitedSource: SecretSource = (kind, name) => {
+  if (kind === 'env') {
+    if (!name.startsWith('BRIDGE_')) throw new Error('a resource reads only variables that begin with BRIDGE_');
+    return anySource(kind, name);
+  }
+  const given = process.env['SCALEBUS_BRIDGE_SECRETS'] ?? '';
+  const folder = resolve(given === '' ? '/run/secrets/bridges' : given);
+  const path = resolve(folder, name);
+  if (!path.startsWith(folder + sep)) {
+    throw new Error(
+      `a resource reads only files in ${folder}; the variable SCALEBUS_BRIDGE_SECRETS of the node names this folder`,
+    );
+  }
+  return anySource(kind, path);
+};

@@ -1,0 +1,33 @@
+import { errorText, readField, withoutCode } from '../../../core/errors.js';
+
+/** Returns what reads a variable or a file of the node. Throws if the bridge may not read it. */
+export type SecretSource = (kind: 'env' | 'file', name: string) => () => Promise<string>;
+
+const secretsMax = 256;
+
+/** Knows the secrets that a bridge has used, because errors of servers and clients may quote them. */
+export class SecretKeeper {
+  readonly source: SecretSource;
+  readonly #known = new Set<string>();
+
+  constructor(source: SecretSource) {
+    this.source = source;
+  }
+
+  keep(secret: string): string {
+    this.#known.delete(secret);
+    if (secret !== '') this.#known.add(secret);
+    if (this.#known.size > secretsMax) this.#known.delete(this.#known.values().next().value ?? '');
+    return secret;
+  }
+
+  /** A short text for an error, without secrets. */
+  describe(error: unknown): string {
+    // If all addresses of a host fail, the error of Node has only a code.
+    let text = withoutCode(errorText(error)) || String(readField(error, 'code'));
+    for (const secret of this.#known) {
+      text = text.replaceAll(secret, '***').replaceAll(encodeURIComponent(secret), '***');
+    }
+    return text.slice(0, 500);
+  }
+}

@@ -1,0 +1,175 @@
+import { isPlainObject } from '../../core/data.js';
+import { toJson } from '../../core/plain-json.js';
+import { textInto, utf8Length } from '../../core/text.js';
+import { matchesSegments, readCaptures, segmentToText, topicToSegments } from '../../core/topic.js';
+import {
+  fromHeader,
+  idHeader,
+  loopMark,
+  readHops,
+  readRouteMark,
+  routeHeader,
+  viaHeader,
+  withoutHeaders,
+} from './machine/marks.js';
+import type { WindowItem } from './machine/send-window.js';
+import { shortLivedBytes } from '../../io/mqtt/machine/short-lived-bytes.js';
+import type { BridgeMessage } from './api/bridge.js';
+import type { BusEvent } from '../../cluster/bus/api.js';
+import { traceTopicHeader } from '../../io/metrics/tracing.js';
+import type { StreamEvent } from '../../state/streams/api.js';
+import type { Forward } from './file/read-routes.js';
+
+type Texts = BusEvent['headers'];
+
+/** What follows from the topic and the headers of an event. */
+interface Address extends Pick<BridgeMessage, 'topic' | 'key' | 'headers'> {
+  readonly given: Texts;
+}
+
+/** A forward that takes a topic. */
+export interface Match {
+  readonly route: number;
+  readonly forward: Forward;
+  readonly captures: Texts;
+  /** That of the last message. Most messages of a topic have the same. */
+  address?: Address;
+}
+
+/** A record of the queue, ready to send. */
+export interface Outgoing extends WindowItem {
+  readonly record: StreamEvent;
+  /** Missing if the mapping has failed. */
+  readonly message: BridgeMessage | undefined;
+}
+
+const topicsMax = 100_000;
+
+/** Finds the forwards of a topic, and maps records to messages. */
+export class Forwards {
+  readonly #forwards: readonly Forward[];
+  readonly #known = new Map<string, readonly Match[]>();
+
+  constructor(forwards: readonly Forward[]) {
+    this.#forwards = forwards;
+  }
+
+  /** A message that `isSent` to the bridge and matches no pattern takes the first forward without patterns, or else the first one. */
+  match(topic: string, isSent: boolean): readonly Match[] {
+    const matches = this.#known.get(topic) ?? this.#learn(topic);
+    if (matches.length > 0 || !isSent) return matches;
+    const route = Math.max(
+      0,
+      this.#forwards.findIndex(({ patterns }) => patterns.length === 0),
+    );
+    const forward = this.#forwards[route];
+    return forward === undefined ? [] : [{ route, forward, captures: {} }];
+  }
+
+  /** Throws if the mapping fails. */
+  toMessage(record: StreamEvent, origin: string): BridgeMessage {
+    const { kind, index } = readRouteMark(record.headers);
+    const match = this.match(record.topic, kind === 'sent')[index];
+    if (match === undefined) throw new Error('no forward matches its topic any more');
+    const { sequence, timeMs } = record;
+    const id =
+      (kind === 'sent' ? findGivenId(record.headers, index) : undefined) ??
+      record.id ??
+      `${origin}-${timeMs}-${sequence}`;
+    const { route, forward } = match;
+    const event = toEvent(record, match, id);
+    const { topic, key, headers } = addressOf(match, event, origin);
+    const value = forward.value === undefined ? event.value : forward.value(event);
+    // Bytes that were decoded only for a condition travel unchanged.
+    const payload = toPayload(forward.value === undefined ? record.value : value);
+    return { id, sequence, timeMs, route, topic, key: record.key ?? key, value, payload, headers, event };
+  }
+
+  #learn(topic: string): readonly Match[] {
+    const segments = topicToSegments(topic);
+    const matches = this.#forwards.flatMap((forward, route) => {
+      const pattern = forward.patterns.find((each) => matchesSegments(each.segments, segments));
+      if (pattern === undefined) return [];
+      const captures = Object.entries(readCaptures(pattern, topic)).map(
+        ([name, segment]) => [name, segmentToText(segment)] as const,
+      );
+      return [{ route, forward, captures: Object.fromEntries([...captures, ['messageId', '']]) }];
+    });
+    if (this.#known.size >= topicsMax) this.#known.clear();
+    this.#known.set(topic, matches);
+    return matches;
+  }
+}
+
+/** The event as the expressions of a forward see it. */
+export function toEvent(
+  { topic, value, headers, source }: BusEvent,
+  { forward, captures }: Match,
+  messageId: string,
+): BusEvent {
+  const decoded = forward.decode !== undefined && value instanceof Uint8Array ? forward.decode(value) : value;
+  return { topic, value: decoded, headers, source, captures: { ...captures, messageId } };
+}
+
+/** Throws if the expression fails. */
+export function keyOf(forward: Forward, event: BusEvent): string {
+  const key = forward.key === undefined ? event.topic : forward.key(event);
+  return typeof key === 'string' ? key : toJson(key);
+}
+
+/** Each forward needs its own id, or a server would drop the second message as a repetition. */
+function findGivenId(headers: Texts, index: number): string | undefined {
+  const id = headers[idHeader];
+  return id === undefined || index === 0 ? id : `${id}#${index + 1}`;
+}
+
+/** About how much memory a value takes. */
+export function estimateBytes(value: unknown): number {
+  if (typeof value === 'string') return value.length;
+  if (typeof value !== 'object' || value === null) return 8;
+  if (ArrayBuffer.isView(value)) return value.byteLength;
+  let bytes = 16;
+  for (const part of value instanceof Map || value instanceof Set ? value : Object.values(value)) {
+    bytes += 8 + estimateBytes(part);
+  }
+  return bytes;
+}
+
+function addressOf(match: Match, event: BusEvent, origin: string): Address {
+  const { forward, address } = match;
+  const given = event.headers;
+  const isKnown = address !== undefined && forward.isFixedByTopic;
+  if (isKnown && forward.headers.length === 0 && isSame(address.given, given)) return address;
+  const topic = isKnown ? address.topic : forward.topic(event);
+  const headers = withoutHeaders(given, [routeHeader, fromHeader, idHeader, traceTopicHeader]);
+  for (const [name, read] of forward.headers) headers[name] = read(event);
+  headers[viaHeader] = [...readHops(given), loopMark(origin, topic)].join(',');
+  match.address = { given, topic, key: isKnown ? address.key : keyOf(forward, event), headers };
+  return match.address;
+}
+
+function isSame(left: Texts, right: Texts): boolean {
+  if (left === right) return true;
+  for (const name in left) if (left[name] !== right[name]) return false;
+  for (const name in right) if (left[name] === undefined) return false;
+  return true;
+}
+
+function toPayload(value: unknown): Uint8Array {
+  if (value instanceof Uint8Array) return value;
+  if (value === undefined) return new Uint8Array(0);
+  if (typeof value === 'string') return textToPayload(value);
+  // Several times faster without the conversions of `toJson`.
+  return textToPayload(isPlainJson(value) ? JSON.stringify(value) : toJson(value));
+}
+
+function isPlainJson(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return typeof value !== 'bigint';
+  return (Array.isArray(value) || isPlainObject(value)) && Object.values(value).every(isPlainJson);
+}
+
+function textToPayload(text: string): Uint8Array {
+  const bytes = shortLivedBytes(utf8Length(text));
+  textInto(text, bytes);
+  return bytes;
+}

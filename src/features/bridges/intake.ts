@@ -1,0 +1,189 @@
+import { ClusterError, errorText } from '../../core/errors.js';
+import { hashText } from '../../core/hash.js';
+import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
+import type { BridgeSendOptions } from './api.js';
+import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
+import { type BridgeParts, queueName, type Receipt } from './bridge-parts.js';
+import type { BridgeFile } from './file/read-bridge.js';
+import { Forwards, keyOf, type Match, toEvent } from './forwards.js';
+import { QueueWriter } from './queue-writer.js';
+import { Pending, within } from './timing.js';
+
+/** Takes the events of a bridge from the bus. It runs on each node, so an event does not depend on the node that sends. */
+export class Intake {
+  readonly #parts: BridgeParts;
+  readonly #writers: QueueWriter[] = [];
+  readonly #awaited = new Map<string, Pending>();
+  #file: BridgeFile;
+  #forwards = new Forwards([]);
+  #subscription: BusSubscription | undefined;
+
+  constructor(file: BridgeFile, parts: BridgeParts) {
+    this.#file = file;
+    this.#parts = parts;
+  }
+
+  /** Events that both versions forward are not missed. */
+  async use(file: BridgeFile): Promise<void> {
+    const patterns = [...new Set(file.forwards.flatMap((forward) => forward.patterns.map(({ text }) => text)))];
+    if (patterns.length === 0 || file.intake !== this.#file.intake) {
+      this.#subscription?.stop();
+      this.#subscription = undefined;
+    }
+    this.#file = file;
+    this.#forwards = new Forwards(file.forwards);
+    if (patterns.length === 0) return;
+    const { bus, logger, name } = this.#parts;
+    this.#subscription?.update(patterns);
+    this.#subscription ??= bus.subscribe(patterns, (event) => this.#onEvent(event), {
+      id: `bridge ${name}`,
+      group: { name: `bridge-${name}-${file.intake}`, strategy: file.intake },
+      concurrencyMax: 1_000_000,
+      onDropped: (count) => this.#miss(count, 'too many events wait for their acknowledgement'),
+      onGap: ({ node }) => this.#miss(0, `events of node ${node} were lost on their way to this node`),
+    });
+    await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
+      logger.info('a node does not know a new bridge yet', { bridge: name, error });
+    });
+  }
+
+  async send(topic: string, value: unknown, options: BridgeSendOptions): Promise<void> {
+    const { self, clock, name } = this.#parts;
+    if (this.#file.forwards.length === 0) {
+      throw new ClusterError('not-found', `bridge ${name} cannot send: add an item to its forwards`);
+    }
+    const headers = { ...options.headers };
+    if (options.id === undefined) Reflect.deleteProperty(headers, idHeader);
+    else headers[idHeader] = options.id;
+    const taken = this.#take({ topic, value, headers, source: self, captures: {} }, options);
+    if (taken !== undefined) {
+      await within(
+        clock,
+        this.#file.ackTimeoutMs,
+        taken,
+        `bridge ${name} still has the message, but it was not ${this.#file.ack}`,
+      );
+    }
+  }
+
+  onReceipts(receipts: readonly Receipt[]): void {
+    for (const [id, failure] of receipts) {
+      if (failure === undefined) this.#awaited.get(id)?.resolve();
+      else {
+        this.#awaited.get(id)?.reject(new ClusterError('rejected', `the message went to the dead letters: ${failure}`));
+      }
+    }
+  }
+
+  /** Takes no more events, and stores those that it has. */
+  async stop(): Promise<void> {
+    const { clock, logger, intake, name: bridge } = this.#parts;
+    this.#subscription?.stop();
+    await within(clock, 3000, Promise.all(this.#writers.map((writer) => writer.drained()))).catch(() => {
+      logger.error('a bridge stops with messages that have not reached its queue', { bridge, count: intake.arriving });
+    });
+    for (const writer of this.#writers) writer.stop();
+  }
+
+  /** No more receipts will come. */
+  abandon(): void {
+    for (const awaited of this.#awaited.values()) {
+      awaited.reject(new ClusterError('stopped', 'the bridge has stopped before the delivery'));
+    }
+  }
+
+  #onEvent(event: BusEvent): Promise<unknown> | undefined {
+    const from = event.headers[fromHeader];
+    if (from === undefined || from !== loopMark(this.#parts.name, event.topic)) return this.#take(event, undefined);
+    this.#parts.intake.looped += 1;
+    return undefined;
+  }
+
+  #take(event: BusEvent, sent: BridgeSendOptions | undefined): Promise<unknown> | undefined {
+    if (readHops(event.headers).length >= this.#file.hopsMax) {
+      const { intake, log, name: bridge } = this.#parts;
+      intake.looped += 1;
+      log.warn('a message has passed too many bridges: remove the loop, or raise hops_max', {
+        bridge,
+        topic: event.topic,
+      });
+      return undefined;
+    }
+    let all: Promise<unknown> | undefined;
+    let index = 0;
+    for (const match of this.#forwards.match(event.topic, sent !== undefined)) {
+      const one = this.#takeOne(event, match, index, sent);
+      all = all === undefined ? one : Promise.all([all, one]);
+      index += 1;
+    }
+    return all;
+  }
+
+  #takeOne(
+    event: BusEvent,
+    match: Match,
+    index: number,
+    sent: BridgeSendOptions | undefined,
+  ): Promise<unknown> | undefined {
+    const { queues, newId, intake } = this.#parts;
+    const { topic, source } = event;
+    try {
+      const id = newId();
+      if (match.forward.where?.(toEvent(event, match, id)) === false) {
+        intake.filtered += 1;
+        return undefined;
+      }
+      const key = sent?.key;
+      const { parts, name } = this.#file;
+      const part = parts === 1 ? 0 : hashText(key ?? findKey(event, match, id)) % parts;
+      while (this.#writers.length <= part) {
+        this.#writers.push(new QueueWriter(queueName(name, this.#writers.length), this.#parts));
+      }
+      const headers = this.#mark(event.headers, index, sent !== undefined);
+      return this.#acknowledge(
+        id,
+        this.#writers[part]?.write({ topic, source, id, key, headers, value: queues.encode(event.value) }),
+      );
+    } catch (error) {
+      this.#miss(1, `${topic}: ${errorText(error)}`);
+      return Promise.reject(ClusterError.from(error, 'invalid-value'));
+    }
+  }
+
+  /** A mark that a publisher has set is replaced. */
+  #mark(headers: BusEvent['headers'], index: number, isSent: boolean): BusEvent['headers'] {
+    const waiter = this.#file.ack === 'delivered' ? this.#parts.self : '';
+    if (index === 0 && !isSent && waiter === '' && headers[routeHeader] === undefined) return headers;
+    return { ...headers, [routeHeader]: routeMarkToText({ kind: isSent ? 'sent' : 'event', index, waiter }) };
+  }
+
+  #acknowledge(id: string, stored: Promise<void> | undefined): Promise<unknown> | undefined {
+    const { ack, ackTimeoutMs, name } = this.#file;
+    if (ack === 'stored') return stored;
+    if (ack === 'received') {
+      // The writer counts and logs a failure.
+      stored?.catch(() => undefined);
+      return undefined;
+    }
+    const delivered = new Pending();
+    this.#awaited.set(id, delivered);
+    stored?.catch(delivered.reject);
+    const what = `bridge ${name} still has the message, but it was not delivered`;
+    return within(this.#parts.clock, ackTimeoutMs, delivered.promise, what).finally(() => this.#awaited.delete(id));
+  }
+
+  #miss(count: number, reason: string): void {
+    const { intake, log, name: bridge } = this.#parts;
+    intake.missed += count;
+    log.warn('a bridge misses events', { bridge, reason });
+  }
+}
+
+function findKey(event: BusEvent, match: Match, id: string): string {
+  try {
+    return keyOf(match.forward, toEvent(event, match, id));
+  } catch {
+    // The sender meets the same error, and makes a dead letter.
+    return event.topic;
+  }
+}

@@ -1,0 +1,54 @@
+import { hashText } from '../../../core/hash.js';
+
+/** The id of a message. */
+export const idHeader = 'scalebus-id';
+/** One mark for each bridge that a message has left through, separated by commas. Their number is the hop count. */
+export const viaHeader = 'scalebus-via';
+/** On the bus: the bridge that has received the event. That bridge does not forward it. */
+export const fromHeader = 'scalebus-from';
+/** In the queue and the dead letters: a `RouteMark`. */
+export const routeHeader = 'scalebus-route';
+
+/** The mark includes the topic, because an answer on another topic often keeps the headers of its request, and is no loop. */
+export function loopMark(origin: string, topic: string): string {
+  return hashText(topic, hashText(origin)).toString(36);
+}
+
+/** The marks of a message. */
+export function readHops(headers: Readonly<Record<string, string>>): readonly string[] {
+  return headers[viaHeader]?.split(',') ?? noHops;
+}
+
+const noHops: readonly string[] = [];
+
+/** How a record came to its bridge. */
+export interface RouteMark {
+  readonly kind: 'event' | 'sent' | 'received';
+  /** Which of the forwards that match its topic. So the record keeps its meaning when other forwards are added. For `received`, the subscription. */
+  readonly index: number;
+  /** The node that waits for the delivery, or the empty text. */
+  readonly waiter: string;
+}
+
+const usualMark: RouteMark = { kind: 'event', index: 0, waiter: '' };
+
+/** The value of `routeHeader`. */
+export function routeMarkToText({ kind, index, waiter }: RouteMark): string {
+  return `${kind} ${index} ${waiter}`;
+}
+
+/** Most records have no such header. */
+export function readRouteMark(headers: Readonly<Record<string, string>>): RouteMark {
+  const text = headers[routeHeader];
+  if (text === undefined) return usualMark;
+  const [kind, index, waiter = ''] = text.split(' ');
+  return { kind: kind === 'sent' || kind === 'received' ? kind : 'event', index: Number(index), waiter };
+}
+
+/** A copy without some headers. */
+export function withoutHeaders(
+  headers: Readonly<Record<string, string>>,
+  names: readonly string[],
+): Record<string, string> {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => !names.includes(name)));
+}

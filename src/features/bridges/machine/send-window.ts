@@ -1,0 +1,271 @@
+import type { BridgeCounters, BridgeDropReason, BridgeFailure } from '../api/bridge-results.js';
+import { countSpans, type SendProgress, type Span } from './progress.js';
+
+/** Limits of batches, rate and attempts. */
+export interface SendRules {
+  readonly batchMessages: number;
+  readonly batchBytes: number;
+  readonly batchWaitMs: number;
+  /** Messages a second; may be infinite. */
+  readonly rate: number;
+  readonly attempts: number;
+  readonly retryMs: number;
+  readonly retryMaxMs: number;
+}
+
+/** A message in the window. Only the window changes its fields. */
+export interface WindowItem {
+  readonly sequence: number;
+  readonly key: string;
+  readonly bytes: number;
+  /** Memory that it holds beside what is sent, such as its value before the mapping. */
+  readonly keptBytes?: number;
+  attempts: number;
+  stage: 'new' | 'sent' | 'finished';
+}
+
+/** A message for the dead letters. It counts as waiting until `drop`. */
+export interface GivenUp<Item> {
+  readonly item: Item;
+  readonly reason: BridgeDropReason;
+  readonly text: string;
+}
+
+/** What is kept in memory. Above this, all keys wait behind those that are being tried again. */
+const itemsMax = 100_000;
+const bytesMax = 64 * 1024 * 1024;
+
+/** The part of a queue that is in memory. It makes batches, keeps the order of each key, and counts what becomes of each record. */
+export class SendWindow<Item extends WindowItem> {
+  readonly #rules: SendRules;
+  readonly #counts: { delivered: number; repeated: number; readonly dropped: Record<BridgeDropReason, number> };
+  readonly #stored: SendProgress;
+  /** What the last sender has left open and this one has not read yet, the newest first. */
+  readonly #unread: [first: number, next: number][];
+  readonly #flying = new Set<readonly Item[]>();
+  readonly #held = new Map<string, { readonly untilMs: number; readonly items: Item[] }>();
+  /** By sequence. Finished items are removed from time to time. */
+  #items: Item[] = [];
+  #ready: Item[] = [];
+  #readyAt = 0;
+  #readyBytes = 0;
+  #readySinceMs = 0;
+  #heldUntilMs = Infinity;
+  #rateAtMs = -Infinity;
+  #size = 0;
+  #bytes = 0;
+  #position: number;
+  #sent: number;
+
+  constructor(rules: SendRules, stored: SendProgress) {
+    this.#rules = { ...rules, batchMessages: Math.min(rules.batchMessages, Math.ceil(rules.rate / 10)) };
+    this.#stored = stored;
+    this.#counts = { delivered: stored.delivered, repeated: stored.repeated, dropped: { ...stored.dropped } };
+    this.#unread = stored.open.toReversed().map(([first, next]) => [first, next]);
+    this.#position = stored.position;
+    this.#sent = stored.sent;
+  }
+
+  /** The next record for `add`. Those before it are finished or in the window. */
+  get wanted(): number {
+    return this.#unread.at(-1)?.[0] ?? this.#position;
+  }
+
+  get hasRoom(): boolean {
+    return (
+      this.#size < itemsMax &&
+      this.#bytes < bytesMax &&
+      this.#readyCount < Math.max(1000, 2 * this.#rules.batchMessages)
+    );
+  }
+
+  get batchesInFlight(): number {
+    return this.#flying.size;
+  }
+
+  /** When `take` may have a batch. */
+  get nextMs(): number {
+    return Math.min(this.#heldUntilMs, this.#batchAtMs);
+  }
+
+  /** Takes the record `wanted`. If it cannot be sent, `drop` must follow. */
+  add(nowMs: number, item: Item, canBeSent: boolean): void {
+    this.#advance(item.sequence + 1);
+    if (item.sequence < this.#stored.sent) item.stage = 'sent';
+    if (this.#items.length > 2 * this.#size + 1000) this.#forgetFinished();
+    this.#items.push(item);
+    this.#size += 1;
+    this.#bytes += item.bytes + (item.keptBytes ?? 0);
+    if (!canBeSent) return;
+    if (this.#readyCount === 0) this.#readySinceMs = nowMs;
+    this.#ready.push(item);
+    this.#readyBytes += item.bytes;
+  }
+
+  /** The queue has lost its records before `next`. Returns how many of them were waiting. */
+  skip(next: number, reason: BridgeDropReason): number {
+    const count = this.#advance(next);
+    this.#counts.dropped[reason] += count;
+    return count;
+  }
+
+  /** The next batch, if one is due. It is in flight until `settle` or `recall`. */
+  take(nowMs: number): readonly Item[] | undefined {
+    if (nowMs >= this.#heldUntilMs) this.#release(nowMs);
+    if (nowMs < this.#batchAtMs) return undefined;
+    const batch = this.#cutBatch();
+    if (batch.length === 0) return undefined;
+    for (const item of batch) {
+      if (item.stage === 'sent') this.#counts.repeated += 1;
+      item.stage = 'sent';
+      this.#sent = Math.max(this.#sent, item.sequence + 1);
+    }
+    // A late timer may catch up a little.
+    this.#rateAtMs = Math.max(this.#rateAtMs, nowMs - 10) + (batch.length * 1000) / this.#rules.rate;
+    this.#flying.add(batch);
+    return batch;
+  }
+
+  /** The server has answered. The answer for a recalled batch changes nothing. */
+  settle(nowMs: number, batch: readonly Item[], failures: readonly BridgeFailure[]): readonly GivenUp<Item>[] {
+    if (!this.#flying.delete(batch)) return [];
+    const failed = new Map(failures.map((failure) => [batch[failure.index], failure]));
+    const givenUp: GivenUp<Item>[] = [];
+    for (const item of batch) {
+      const failure = failed.size === 0 ? undefined : failed.get(item);
+      if (failure === undefined) {
+        this.#finish(item);
+        this.#counts.delivered += 1;
+      } else if (failure.kind !== 'retry') givenUp.push({ item, reason: failure.kind, text: failure.reason });
+      else if (!this.#hold(nowMs, item)) givenUp.push({ item, reason: 'attempts', text: failure.reason });
+    }
+    return givenUp;
+  }
+
+  /** The connection is lost: what was in flight waits again. */
+  recall(): void {
+    if (this.#flying.size > 0) this.#putBack([...this.#flying].flat());
+    this.#flying.clear();
+  }
+
+  /** The dead letters have the message. */
+  drop(item: Item, reason: BridgeDropReason): void {
+    this.#finish(item);
+    this.#counts.dropped[reason] += 1;
+  }
+
+  /** `end` is the sequence after the last record of the queue. */
+  counters(end: number): BridgeCounters {
+    const next = Math.max(end, this.#position);
+    const inFlight = [...this.#flying].reduce((sum, { length }) => sum + length, 0);
+    const waiting = next - this.#position + countSpans(this.#unread) + this.#size - inFlight;
+    const { delivered, dropped, repeated } = this.#counts;
+    return { taken: next - 1 + this.#stored.cut, delivered, waiting, inFlight, dropped: { ...dropped }, repeated };
+  }
+
+  progress(): SendProgress {
+    this.#forgetFinished();
+    const spans: [number, number][] = [];
+    for (const { sequence } of this.#items) {
+      const last = spans.at(-1);
+      if (last?.[1] === sequence) last[1] += 1;
+      else spans.push([sequence, sequence + 1]);
+    }
+    const open = [...spans, ...this.#unread.toReversed().map(([first, next]): Span => [first, next])];
+    return {
+      ...this.#counts,
+      dropped: { ...this.#counts.dropped },
+      open,
+      position: this.#position,
+      sent: this.#sent,
+      cut: this.#stored.cut,
+    };
+  }
+
+  get #readyCount(): number {
+    return this.#ready.length - this.#readyAt;
+  }
+
+  get #batchAtMs(): number {
+    if (this.#readyCount === 0) return Infinity;
+    const { batchMessages, batchBytes, batchWaitMs } = this.#rules;
+    const isFull = this.#readyCount >= batchMessages || this.#readyBytes >= batchBytes;
+    return isFull ? this.#rateAtMs : Math.max(this.#rateAtMs, this.#readySinceMs + batchWaitMs);
+  }
+
+  #cutBatch(): readonly Item[] {
+    const { batchMessages, batchBytes } = this.#rules;
+    const batch: Item[] = [];
+    for (let bytes = 0; batch.length < batchMessages; this.#readyAt += 1) {
+      const item = this.#ready[this.#readyAt];
+      if (item === undefined || (batch.length > 0 && bytes + item.bytes > batchBytes)) break;
+      this.#readyBytes -= item.bytes;
+      const held = this.#held.size === 0 ? undefined : this.#held.get(item.key);
+      (held?.items ?? batch).push(item);
+      if (held === undefined) bytes += item.bytes;
+    }
+    if (this.#readyAt >= this.#readyCount) {
+      this.#ready = this.#ready.slice(this.#readyAt);
+      this.#readyAt = 0;
+    }
+    return batch;
+  }
+
+  /** Returns false after the last attempt. Only the first message of a key uses up attempts: the others may have failed because of it. */
+  #hold(nowMs: number, item: Item): boolean {
+    const held = this.#held.get(item.key);
+    held?.items.push(item);
+    if (held !== undefined) return true;
+    const { attempts, retryMs, retryMaxMs } = this.#rules;
+    const untilMs = nowMs + Math.min(retryMaxMs, retryMs * 2 ** item.attempts);
+    item.attempts += 1;
+    if (item.attempts >= attempts) return false;
+    this.#held.set(item.key, { untilMs, items: [item] });
+    this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs);
+    return true;
+  }
+
+  #release(nowMs: number): void {
+    const released: Item[][] = [];
+    this.#heldUntilMs = Infinity;
+    for (const [key, { untilMs, items }] of this.#held) {
+      if (untilMs > nowMs) this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs);
+      else {
+        released.push(items);
+        this.#held.delete(key);
+      }
+    }
+    this.#putBack(released.flat());
+  }
+
+  #putBack(items: readonly Item[]): void {
+    for (const { bytes } of items) this.#readyBytes += bytes;
+    this.#ready = [...items, ...this.#ready.slice(this.#readyAt)].toSorted(
+      (left, right) => left.sequence - right.sequence,
+    );
+    this.#readyAt = 0;
+    this.#readySinceMs = -Infinity;
+  }
+
+  /** Returns the number of unfinished records that were passed. */
+  #advance(next: number): number {
+    let count = Math.max(0, next - this.#position);
+    this.#position += count;
+    for (let span = this.#unread.at(-1); span !== undefined && span[0] < next; span = this.#unread.at(-1)) {
+      count += Math.min(span[1], next) - span[0];
+      span[0] = next;
+      if (next >= span[1]) this.#unread.pop();
+    }
+    return count;
+  }
+
+  #finish(item: Item): void {
+    item.stage = 'finished';
+    this.#size -= 1;
+    this.#bytes -= item.bytes + (item.keptBytes ?? 0);
+  }
+
+  #forgetFinished(): void {
+    this.#items = this.#items.filter(({ stage }) => stage !== 'finished');
+  }
+}

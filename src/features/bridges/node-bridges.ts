@@ -1,0 +1,171 @@
+import { type BridgeDeps, queueName } from './bridge-parts.js';
+import { type BridgeFile, type BridgeSource, type EndEntry, readBridge } from './file/read-bridge.js';
+import { readHistory } from './read-history.js';
+import { RunningBridge } from './running-bridge.js';
+import { must } from '../../core/assert.js';
+import { ClusterError } from '../../core/errors.js';
+import type { BridgeEnd } from './api/bridge.js';
+import type { ReadDeviceHistory } from '../devices/api.js';
+import { noMetrics } from '../../io/metrics/no-metrics.js';
+import type { RuleFunctions } from '../rules/api.js';
+import type { Secrets } from '../../core/secrets.js';
+import { checkDefinition } from '../../state/streams/definition.js';
+import type { NodeStreams } from '../../state/streams/node-streams.js';
+import { TlsConnections } from '../../io/transport/tls-connections.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import { checkRunning } from '../../host/running-node.js';
+import { bridgeEnds } from './bridge-ends.js';
+import { showBridge } from './bridge-metrics.js';
+import { BridgePeers, sendHere, type SentMessage } from './bridge-peers.js';
+import { bridgesContract } from './bridges-contract.js';
+import { createFileTools } from './file-tools.js';
+import { createQueues } from './stream-queues.js';
+
+interface NodeBridgesDeps {
+  readonly node: ClusterNode;
+  readonly streams: NodeStreams;
+  readonly secrets: Secrets;
+  readonly functions: RuleFunctions;
+  /** The ends that the program has defined. */
+  readonly ends: ReadonlyMap<string, BridgeEnd>;
+}
+
+/** The bridges that run on one node. */
+export class NodeBridges {
+  readonly peers: BridgePeers;
+  readonly #deps: NodeBridgesDeps;
+  readonly #shared: BridgeDeps;
+  readonly #running = new Map<string, { readonly bridge: RunningBridge; readonly stop: () => Promise<void> }>();
+  readonly #stopping = new Map<string, Promise<void>>();
+
+  constructor(deps: NodeBridgesDeps) {
+    const { node } = deps;
+    checkRunning(node);
+    const peers = new BridgePeers(node);
+    this.peers = peers;
+    this.#deps = deps;
+    this.#shared = createShared(deps, peers);
+    node.rpc.register(
+      bridgesContract,
+      {
+        list: (page) => peers.list(page),
+        info: (name) => peers.info(name),
+        pause: async (name) => void (await peers.command(name, 'pause')),
+        resume: async (name) => void (await peers.command(name, 'resume')),
+        replay: (name) => peers.command(name, 'replay'),
+      },
+      { id: 'node' },
+    );
+  }
+
+  async stopAll(): Promise<void> {
+    await Promise.all([...this.#running.keys(), ...this.#stopping.keys()].map((name) => this.stop(name)));
+  }
+
+  /** Checks a bridge, and changes nothing. */
+  async read(source: BridgeSource, isApplied: boolean): Promise<BridgeFile> {
+    const { node, streams, functions } = this.#deps;
+    const ends = new Map<string, EndEntry>(Object.entries(bridgeEnds));
+    for (const [type, end] of this.#deps.ends) {
+      ends.set(type, { schemes: [type], tlsSchemes: [], load: () => Promise.resolve(end) });
+    }
+    const file = await readBridge(source, ends, createFileTools(node.parts.clock, functions, isApplied));
+    const queue = queueName(file.name, 0);
+    const wanted = checkDefinition(file.queue);
+    const known = streams.definitionOf(queue) ?? wanted;
+    if (known.copies === wanted.copies && known.strict === wanted.strict) return file;
+    throw new ClusterError(
+      'invalid-options',
+      `queue.copies and when_split cannot change while the stream ${queue} exists: use a new name for the bridge`,
+    );
+  }
+
+  /** Starts a bridge, or gives it a new version. */
+  async run(file: BridgeFile): Promise<void> {
+    const { node } = this.#deps;
+    await this.#stopping.get(file.name);
+    checkRunning(node);
+    const known = this.#running.get(file.name);
+    try {
+      await (known?.bridge ?? this.#add(file)).use(file);
+    } catch (error) {
+      if (known === undefined) await this.stop(file.name);
+      throw error;
+    }
+  }
+
+  /** Does nothing for a bridge that does not run here. */
+  async stop(name: string): Promise<void> {
+    const running = this.#running.get(name);
+    this.#running.delete(name);
+    if (running !== undefined) {
+      this.#stopping.set(
+        name,
+        running.stop().finally(() => this.#stopping.delete(name)),
+      );
+    }
+    await this.#stopping.get(name);
+  }
+
+  send(name: string, message: SentMessage): Promise<void> {
+    const running = this.#running.get(name);
+    return running === undefined ? this.peers.send(name, message) : sendHere(running.bridge, message);
+  }
+
+  /** Reads the database that a bridge of this node writes. */
+  history(name: string, ...query: Parameters<ReadDeviceHistory>): ReturnType<ReadDeviceHistory> {
+    const running = this.#running.get(name);
+    if (running === undefined) throw new ClusterError('not-found', `this node has no bridge ${name}`);
+    return readHistory(running.bridge.file, this.#shared.clock, ...query);
+  }
+
+  #add(file: BridgeFile): RunningBridge {
+    const { parts } = this.#deps.node;
+    const bridge = new RunningBridge(file, this.#shared);
+    const withdraw = this.peers.offer(bridge);
+    const hide = parts.metrics === noMetrics ? undefined : showBridge(parts, () => bridge.report());
+    const stop = async (): Promise<void> => {
+      await bridge.stop();
+      hide?.();
+      withdraw();
+    };
+    this.#running.set(file.name, { bridge, stop });
+    return bridge;
+  }
+}
+
+/** Listeners begin when all parts of the start are ready, and get this time. */
+const listenersMs = 2000;
+
+function watchStartup(node: ClusterNode): () => boolean {
+  const { clock } = node.parts;
+  let changedMs = -Infinity;
+  node.startup.listen(() => (changedMs = clock.now()));
+  return () =>
+    node.state === 'running' &&
+    clock.now() - changedMs >= listenersMs &&
+    node.startup.parts().every(({ state }) => state !== 'starting');
+}
+
+function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: BridgePeers): BridgeDeps {
+  const { clock, random, logger, deviceConnections } = node.parts;
+  // Random, because many clusters with the same names may send to one server.
+  const prefix = `${Array.from(secrets.randomBytes(12), (byte) => (byte % 36).toString(36)).join('')}-`;
+  let count = 0;
+  return {
+    self: node.name,
+    bus: node.bus,
+    queues: createQueues(streams),
+    clock,
+    random: random.fork('bridges'),
+    logger,
+    canPublish: watchStartup(node),
+    newId: () => `${prefix}${(count += 1)}`,
+    sendReceipts: (to, name, receipts) => peers.sendReceipts(to, name, receipts),
+    dial: ({ hosts, tls }, defaultPort, timeoutMs) => {
+      const { host, port = defaultPort } = must(hosts[0], 'the host of a server');
+      const connections = tls === undefined ? deviceConnections : new TlsConnections({ clock, outside: tls });
+      return connections.dial({ host, port }, { timeoutMs });
+    },
+  };
+}

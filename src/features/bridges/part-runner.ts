@@ -1,0 +1,219 @@
+import { ClusterError } from '../../core/errors.js';
+import { readRouteMark } from './machine/marks.js';
+import { type Progress, progressToBytes } from './machine/progress.js';
+import type { BridgePartInfo, BridgeState } from './api.js';
+import type { StreamEvent } from '../../state/streams/api.js';
+import { type BridgeParts, type QueueHome, queueName } from './bridge-parts.js';
+import { DeadLetters } from './dead-letters.js';
+import type { BridgeFile } from './file/read-bridge.js';
+import { Receiver } from './receiver.js';
+import { Sender } from './sender.js';
+import { ServerLinks } from './server-links.js';
+import { Alarm, within } from './timing.js';
+
+/** After a crash, what was delivered in this time is sent again. */
+const saveMs = 100;
+const lookMs = 1000;
+/** With `when_split: one`, a node sends for this time after its copy has confirmed it as the home. The next home waits longer. */
+const leaseMs = 4000;
+const drainMs = 2000;
+
+/** One part of a bridge, on the home of its queue. It stores the progress, and decides whether the part may be connected. */
+export class PartRunner {
+  readonly file: BridgeFile;
+  readonly home: QueueHome;
+  readonly #part: number;
+  readonly #parts: BridgeParts;
+  readonly #dead: DeadLetters;
+  readonly #sender: Sender;
+  readonly #receiver: Receiver;
+  readonly #alarm: Alarm;
+  readonly #leaseFromMs: number;
+  #leaseUntilMs = 0;
+  #progress: Progress;
+  #links: ServerLinks | undefined;
+  #closing: Promise<void> | undefined;
+  #isChanged = true;
+  #isSaving = false;
+  #isReplaying = false;
+  #isStopped = false;
+
+  /** Begins at once. */
+  constructor(
+    file: BridgeFile,
+    parts: BridgeParts,
+    { part, home }: { readonly part: number; readonly home: QueueHome },
+    progress: Progress,
+  ) {
+    const { clock, self } = parts;
+    this.file = file;
+    this.home = home;
+    this.#part = part;
+    this.#parts = parts;
+    this.#progress = progress;
+    this.#leaseFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + lookMs;
+    const dead = new DeadLetters(queueName(file.name, part), file.queue, parts);
+    this.#dead = dead;
+    this.#receiver = new Receiver(file, parts, dead, progress.origin);
+    this.#alarm = new Alarm(clock, () => this.#look());
+    const findLinks = (): ServerLinks | undefined => (this.#hasLease() ? this.#links : undefined);
+    const onProgress = (): void => {
+      this.#isChanged = true;
+      this.#alarm.set(clock.now() + saveMs);
+    };
+    this.#sender = new Sender(file, { ...parts, home, dead, findLinks, onProgress }, progress);
+    this.#look();
+  }
+
+  info(): BridgePartInfo {
+    const health = this.#links?.failover.health();
+    return {
+      part: this.#part,
+      node: this.#parts.self,
+      state: this.#state(),
+      queue: queueName(this.file.name, this.#part),
+      deadLetters: this.#dead.name,
+      counters: this.#sender.window.counters(this.home.log.end),
+      servers: this.file.servers.map(({ label }, index) => ({
+        url: label,
+        state: 'standby',
+        failures: 0,
+        ...health?.[index],
+      })),
+    };
+  }
+
+  async setPaused(paused: boolean): Promise<void> {
+    this.#progress = { ...this.#progress, paused };
+    this.#connectOrClose();
+    await this.#closing;
+    await this.#save();
+  }
+
+  async replay(): Promise<number> {
+    if (this.#isReplaying) {
+      throw new ClusterError('conflict', `bridge ${this.file.name} replays its dead letters already`);
+    }
+    this.#isReplaying = true;
+    let count = 0;
+    try {
+      for await (const { letters, next } of this.#dead.read(this.#progress.replay)) {
+        await this.#replayGroup(letters);
+        this.#progress = { ...this.#progress, replay: next };
+        await this.#save();
+        count += letters.length;
+      }
+    } finally {
+      this.#isReplaying = false;
+    }
+    return count;
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#alarm.stop();
+    this.#connectOrClose();
+    await this.#closing;
+    this.#sender.stop();
+    this.#receiver.stop();
+    this.#dead.stop();
+    if (this.#isHome()) {
+      await within(this.#parts.clock, drainMs, this.#save()).catch((error: unknown) => this.#warnUnsaved(error));
+    }
+  }
+
+  async #replayGroup(letters: readonly StreamEvent[]): Promise<void> {
+    const { queues, name } = this.#parts;
+    const records = letters
+      .filter((letter) => !isReceived(letter))
+      .map(({ topic, source, id = '', key, headers, value }) => ({
+        topic,
+        source,
+        id,
+        key,
+        headers,
+        value: queues.encode(value),
+      }));
+    const [refusal] = (await queues.append(queueName(name, this.#part), records, false)).values();
+    if (refusal !== undefined) throw refusal;
+    await this.#receiver.replay(letters.filter(isReceived));
+    if (this.#isStopped) throw new ClusterError('unavailable', `bridge ${name} has moved or changed: replay again`);
+  }
+
+  #look(): void {
+    this.#alarm.set(this.#parts.clock.now() + lookMs);
+    this.#sender.skip(this.home.log.first, 'queue-limit');
+    this.#connectOrClose();
+    if (this.#isSaving || !this.#isHome() || !(this.#isChanged || this.file.queue.strict === true)) return;
+    this.#isSaving = true;
+    void this.#save()
+      .catch((error: unknown) => this.#warnUnsaved(error))
+      .finally(() => (this.#isSaving = false));
+  }
+
+  async #save(): Promise<void> {
+    const { clock, self } = this.#parts;
+    const beganMs = clock.now();
+    if (beganMs >= this.#leaseFromMs) this.#progress = { ...this.#progress, node: self };
+    const progress = { ...this.#progress, ...this.#sender.window.progress() };
+    this.#isChanged = false;
+    await this.home.saveProgress(progressToBytes(progress));
+    if (!this.#isHome()) return;
+    this.home.log.trim(progress.open[0]?.[0] ?? progress.position);
+    if (beganMs >= this.#leaseFromMs) this.#leaseUntilMs = beganMs + leaseMs;
+    this.#connectOrClose();
+    this.#sender.run();
+  }
+
+  #warnUnsaved(error: unknown): void {
+    this.#isChanged = true;
+    if (this.#isHome()) {
+      this.#parts.log.warn('a bridge cannot store its position, so it may repeat messages', {
+        bridge: this.file.name,
+        error,
+      });
+    }
+  }
+
+  #connectOrClose(): void {
+    const isOwner = this.#hasLease() && this.#isHome();
+    if (isOwner && !this.#isStopped && !this.#progress.paused) {
+      if (this.#closing === undefined) this.#links ??= this.#connect();
+      return;
+    }
+    this.#closing ??= this.#links?.stop(isOwner ? drainMs : 0).finally(() => (this.#closing = undefined));
+    this.#links = undefined;
+  }
+
+  #connect(): ServerLinks {
+    const { file } = this;
+    const receives = file.subscriptions.length > 0 && this.#part < file.parts;
+    return new ServerLinks(file, this.#parts, {
+      part: this.#part,
+      origin: this.#progress.origin,
+      deliver: receives ? (batch) => this.#receiver.deliver(batch) : undefined,
+      onOpen: () => this.#sender.run(),
+      onClosed: () => this.#sender.window.recall(),
+    });
+  }
+
+  #isHome(): boolean {
+    return this.#parts.queues.findHome(queueName(this.file.name, this.#part)) === this.home;
+  }
+
+  #hasLease(): boolean {
+    return this.file.queue.strict !== true || this.#parts.clock.now() < this.#leaseUntilMs;
+  }
+
+  #state(): BridgeState {
+    if (this.#progress.paused) return 'paused';
+    if (!this.#hasLease()) return 'away';
+    const active = this.#links?.failover.active;
+    if (active === undefined) return 'connecting';
+    return active === 0 ? 'connected' : 'backup';
+  }
+}
+
+function isReceived({ headers }: StreamEvent): boolean {
+  return readRouteMark(headers).kind === 'received';
+}

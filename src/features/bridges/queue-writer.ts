@@ -1,0 +1,111 @@
+import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import type { BridgeParts, QueueRecord, Refusals } from './bridge-parts.js';
+import { pause, Pending } from './timing.js';
+
+/** Records that are stored together. */
+interface Group {
+  readonly records: QueueRecord[];
+  readonly done: Pending<Refusals>;
+  bytes: number;
+}
+
+const groupRecordsMax = 4096;
+const groupBytesMax = 1024 * 1024;
+/** What waits in memory while the queue is away or slow. More is refused. */
+const waitingMax = 200_000;
+const waitingBytesMax = 128 * 1024 * 1024;
+/** Another attempt would not help. */
+const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'disk-full',
+  'disk-failed',
+  'too-large',
+  'invalid-value',
+  'invalid-options',
+  'invalid-topic',
+]);
+
+/** Brings records to one queue, in order. It keeps them while the queue changes its home. */
+export class QueueWriter {
+  readonly #stream: string;
+  readonly #parts: BridgeParts;
+  readonly #groups: Group[] = [];
+  #bytes = 0;
+  #writing: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor(stream: string, parts: BridgeParts) {
+    this.#stream = stream;
+    this.#parts = parts;
+  }
+
+  /** Resolves when the record is stored. Throws `overloaded`. */
+  write(record: QueueRecord): Promise<void> {
+    const { intake } = this.#parts;
+    if (intake.arriving >= waitingMax || this.#bytes >= waitingBytesMax) {
+      throw new ClusterError(
+        'overloaded',
+        `${intake.arriving} messages wait for the queue ${this.#stream}: check its node and its disk`,
+      );
+    }
+    const bytes = record.value.length;
+    let group = this.#groups.at(-1);
+    if (group === undefined || group.records.length >= groupRecordsMax || group.bytes + bytes > groupBytesMax) {
+      group = { records: [], done: new Pending(), bytes: 0 };
+      this.#groups.push(group);
+    }
+    const index = group.records.push(record) - 1;
+    group.bytes += bytes;
+    this.#bytes += bytes;
+    intake.arriving += 1;
+    this.#writing ??= this.#writeAll();
+    return group.done.promise.then((refusals) => throwRefusal(refusals, index));
+  }
+
+  async drained(): Promise<void> {
+    await this.#writing;
+  }
+
+  /** Gives up what is not stored. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  async #writeAll(): Promise<void> {
+    const { intake, log, name: bridge } = this.#parts;
+    // Records of the same turn go together.
+    await Promise.resolve();
+    for (let group = this.#groups.shift(); group !== undefined; group = this.#groups.shift()) {
+      const refusals = await this.#store(group.records);
+      this.#bytes -= group.bytes;
+      intake.arriving -= group.records.length;
+      intake.missed += refusals.size;
+      const [error] = refusals.values();
+      if (error !== undefined) {
+        log.warn('the queue of a bridge did not take messages', { bridge, count: refusals.size, error: error.message });
+      }
+      group.done.resolve(refusals);
+    }
+    this.#writing = undefined;
+  }
+
+  async #store(records: readonly QueueRecord[]): Promise<Refusals> {
+    const { queues, clock, log, name: bridge } = this.#parts;
+    const refuseAll = (error: unknown): Refusals =>
+      new Map(records.map((_, index) => [index, ClusterError.from(error, 'unavailable')]));
+    for (let attempt = 0; !this.#isStopped; attempt += 1) {
+      const refusals = await queues.append(this.#stream, records, attempt > 0).catch(refuseAll);
+      const passing = [...refusals.values()].find(({ code }) => !finalCodes.has(code));
+      if (passing === undefined) return refusals;
+      if (attempt === 100) {
+        log.warn('messages wait in memory for the queue of a bridge', { bridge, error: passing.message });
+      }
+      await pause(clock, 200);
+    }
+    return refuseAll(new ClusterError('stopped', `bridge ${bridge} has stopped`));
+  }
+}
+
+function throwRefusal(refusals: Refusals, index: number): void {
+  const error = refusals.get(index);
+  if (error !== undefined) throw error;
+}

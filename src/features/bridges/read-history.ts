@@ -1,0 +1,43 @@
+import { CancelSource } from '../../core/cancel.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { ReadDeviceHistory } from '../devices/api.js';
+import type { BridgeFile } from './file/read-bridge.js';
+import { within } from './timing.js';
+
+/** Reads the reports of a device from the first server of a bridge that answers. */
+export async function* readHistory(
+  file: BridgeFile,
+  clock: Clock,
+  ...query: Parameters<ReadDeviceHistory>
+): ReturnType<ReadDeviceHistory> {
+  const { name, connector, connectTimeoutMs, sendTimeoutMs } = file;
+  if (connector.history === undefined) {
+    throw new ClusterError(
+      'not-found',
+      `bridge ${name} has no history: it needs a database, and a forward with the field history`,
+    );
+  }
+  const errors: string[] = [];
+  let hasBegun = false;
+  for (const entry of file.servers) {
+    const cancel = new CancelSource();
+    try {
+      const server = await entry.open(file.tlsSchemes.includes(entry.scheme));
+      const read = await within(clock, connectTimeoutMs, connector.history(server, cancel), 'no connection');
+      const points = read(...query)[Symbol.asyncIterator]();
+      for (;;) {
+        const next = await within(clock, sendTimeoutMs, points.next());
+        if (next.done === true) return;
+        hasBegun = true;
+        yield next.value;
+      }
+    } catch (error) {
+      errors.push(`${entry.label}: ${file.secrets.describe(error)}`);
+      if (hasBegun) break;
+    } finally {
+      cancel.cancel();
+    }
+  }
+  throw new ClusterError('unavailable', `bridge ${name} cannot read the history: ${errors.join('; ')}`);
+}

@@ -1,0 +1,194 @@
+import { ClusterError } from '../../core/errors.js';
+import { headersBytesMax, headersMax } from '../../core/limits.js';
+import { utf8Length } from '../../core/text.js';
+import {
+  fromHeader,
+  idHeader,
+  loopMark,
+  readHops,
+  readRouteMark,
+  routeHeader,
+  routeMarkToText,
+  withoutHeaders,
+} from './machine/marks.js';
+import { valueBytesMax } from '../../io/storage/machine/record-writer.js';
+import type { ReceivedMessage } from './api/bridge.js';
+import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.js';
+import type { StreamEvent } from '../../state/streams/api.js';
+import type { BridgeParts } from './bridge-parts.js';
+import type { DeadLetters } from './dead-letters.js';
+import type { BridgeFile } from './file/read-bridge.js';
+import type { Route } from './file/read-routes.js';
+import { pause } from './timing.js';
+
+/** Fits into the queue of a subscription with default options. */
+const togetherMax = 256;
+/** Ids in each of two generations. */
+const idsMax = 50_000;
+/** What a record of the dead letters can hold, with room for our marks. A letter that does not fit would stop its subscription for ever. */
+const letterHeadersBytesMax = 32 * 1024;
+const letterBytesMax = valueBytesMax - 1024;
+const topicHeader = 'scalebus-remote-topic';
+
+/** Publishes the messages of subscriptions on the bus. */
+export class Receiver {
+  readonly #file: BridgeFile;
+  readonly #parts: BridgeParts;
+  readonly #dead: DeadLetters;
+  readonly #origin: string;
+  #ids = [new Set<string>(), new Set<string>()] as const;
+  #last: Promise<unknown> = Promise.resolve();
+  #isStopped = false;
+
+  constructor(file: BridgeFile, parts: BridgeParts, dead: DeadLetters, origin: string) {
+    this.#file = file;
+    this.#parts = parts;
+    this.#dead = dead;
+    this.#origin = origin;
+  }
+
+  /** Resolves when the server may forget the messages. */
+  deliver(batch: readonly ReceivedMessage[]): Promise<void> {
+    const delivered = this.#last.then(() => this.#deliverAll(batch));
+    this.#last = Promise.allSettled([delivered]);
+    return delivered;
+  }
+
+  replay(letters: readonly StreamEvent[]): Promise<void> {
+    return this.deliver(
+      letters.map(({ headers, value, key }) => ({
+        route: readRouteMark(headers).index,
+        topic: headers[topicHeader] ?? '',
+        payload: value instanceof Uint8Array ? value : new Uint8Array(0),
+        headers: withoutHeaders(headers, [routeHeader, topicHeader]),
+        ...(key === undefined ? {} : { key }),
+      })),
+    );
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  async #deliverAll(batch: readonly ReceivedMessage[]): Promise<void> {
+    for (let start = 0; start < batch.length; start += togetherMax) {
+      while (!this.#isStopped && !this.#parts.canPublish()) await pause(this.#parts.clock, 100);
+      this.#checkRunning();
+      await Promise.all(batch.slice(start, start + togetherMax).map((message) => this.#take(message)));
+    }
+  }
+
+  async #take(message: ReceivedMessage): Promise<void> {
+    const { received } = this.#parts;
+    const { topic, headers = {} } = message;
+    // Ids of servers are not compared: two servers of a list may use the same.
+    const id = headers[idHeader] === undefined ? undefined : `${message.route} ${topic} ${headers[idHeader]}`;
+    const route = this.#file.subscriptions[message.route];
+    if (route === undefined) received.filtered += 1;
+    else if (readHops(headers).includes(loopMark(this.#origin, topic))) received.looped += 1;
+    else if (id !== undefined && !this.#remember(id)) received.repeated += 1;
+    else {
+      try {
+        const outcome = await this.#publish(route, message);
+        received[outcome] += 1;
+      } catch (error) {
+        for (const ids of this.#ids) ids.delete(id ?? '');
+        this.#checkRunning();
+        await this.#bury(message, error);
+      }
+    }
+  }
+
+  async #publish(route: Route, message: ReceivedMessage): Promise<'filtered' | 'published' | 'unheard'> {
+    const { self, name } = this.#parts;
+    const { payload, key } = message;
+    const headers = headersOf(message);
+    const decoded = route.decode === undefined ? payload : route.decode(payload);
+    const event: BusEvent = {
+      topic: message.topic,
+      value: decoded,
+      headers,
+      source: self,
+      captures: { key: key ?? '', messageId: headers[idHeader] ?? '' },
+    };
+    if (route.where?.(event) === false) return 'filtered';
+    const topic = route.topic(event);
+    headers[fromHeader] = loopMark(name, topic);
+    const plain = topic.startsWith('/mqtt/') ? payload : decoded;
+    const value = route.value === undefined ? plain : route.value(event);
+    const { local, nodes, groups } = await this.#confirm(
+      topic,
+      value,
+      key === undefined ? { headers } : { headers, key },
+    );
+    return local + nodes + groups > 0 ? 'published' : 'unheard';
+  }
+
+  /** A lost node gets more attempts. A handler that throws does not, because all later messages would wait. */
+  async #confirm(topic: string, value: unknown, options: PublishOptions): Promise<Receipt> {
+    const { bus, clock } = this.#parts;
+    const { ack, ackTimeoutMs, sending } = this.#file;
+    if (ack === 'received') return bus.publish(topic, value, options);
+    for (let attempt = 1; ; attempt += 1) {
+      const report = await bus.publishConfirmed(topic, value, {
+        ...options,
+        level: 'handled',
+        timeoutMs: ackTimeoutMs,
+      });
+      const { missing, dropped, confirmed } = report;
+      const isHeard = attempt === 1 || confirmed.length + report.local > 0;
+      if (missing.length + dropped === 0 && isHeard) return report;
+      if (attempt >= sending.attempts || missing.some(({ why }) => why === 'handler-failed')) {
+        throw new Error(`${topic} was not handled${missing.map(({ node, why }) => `; ${node}: ${why}`).join('')}`);
+      }
+      await pause(clock, Math.min(sending.retryMaxMs, sending.retryMs * 2 ** (attempt - 1)));
+      this.#checkRunning();
+    }
+  }
+
+  async #bury(message: ReceivedMessage, error: unknown): Promise<void> {
+    const { self, name, received } = this.#parts;
+    const { key, route, topic, payload } = message;
+    // The message may be here because of its headers.
+    let bytes = 0;
+    const kept = Object.entries(headersOf(message))
+      .filter((pair) => pair.every(fits) && (bytes += utf8Length(pair.join(''))) <= letterHeadersBytesMax)
+      .slice(0, headersMax - 1);
+    // Without a route, a replay does not publish it.
+    const isCut = payload.length > letterBytesMax;
+    const mark = routeMarkToText({ kind: 'received', index: isCut ? -1 : route, waiter: '' });
+    const headers = { ...Object.fromEntries(kept), [routeHeader]: mark, [topicHeader]: topic.slice(0, 2048) };
+    const letter = {
+      topic: `/bridge/${name}/received`,
+      value: isCut ? payload.subarray(0, 1024) : payload,
+      source: self,
+      headers,
+    };
+    await this.#dead.add(
+      key !== undefined && fits(key) ? { ...letter, key } : letter,
+      this.#file.secrets.describe(error) + (isCut ? `; only the beginning of its ${payload.length} bytes is kept` : ''),
+    );
+    received.dead += 1;
+  }
+
+  /** Returns false for a known id. */
+  #remember(id: string): boolean {
+    const [young, old] = this.#ids;
+    if (young.has(id) || old.has(id)) return false;
+    if (id.length <= 512) young.add(id);
+    if (young.size >= idsMax) this.#ids = [new Set(), young];
+    return true;
+  }
+
+  #checkRunning(): void {
+    if (this.#isStopped) throw new ClusterError('stopped', 'the bridge has stopped');
+  }
+}
+
+function headersOf({ id, headers }: ReceivedMessage): Record<string, string> {
+  return id === undefined ? { ...headers } : { [idHeader]: id, ...headers };
+}
+
+function fits(text: string): boolean {
+  return utf8Length(text) <= headersBytesMax;
+}

@@ -1,0 +1,136 @@
+import { ClusterError } from '../../core/errors.js';
+import { hashText } from '../../core/hash.js';
+import { LimitedLog } from '../../core/limited-log.js';
+import type { Unlisten } from '../../core/listeners.js';
+import { bytesToProgress, fitProgress, noProgress, type Progress } from './machine/progress.js';
+import { type BridgeDeps, type BridgeParts, type QueueHome, queueName } from './bridge-parts.js';
+import { createNodeCounters, type NodeReport } from './bridge-reports.js';
+import type { BridgeFile } from './file/read-bridge.js';
+import { Intake } from './intake.js';
+import { PartRunner } from './part-runner.js';
+import { Alarm, pause } from './timing.js';
+
+/** Time that a node leaves to each node before it to make a new queue. */
+const turnMs = 400;
+const turnsMax = 5;
+
+/** One bridge on one node: its intake, and a runner for each queue whose home is here. */
+export class RunningBridge {
+  readonly intake: Intake;
+  readonly runners: Map<number, PartRunner> = new Map();
+  readonly #parts: BridgeParts;
+  readonly #alarm: Alarm;
+  readonly #unlisten: Unlisten;
+  #file: BridgeFile;
+  #following: Promise<unknown> = Promise.resolve();
+  #isStopped = false;
+
+  constructor(file: BridgeFile, deps: BridgeDeps) {
+    const { logger, clock, queues } = deps;
+    this.#file = file;
+    this.#parts = {
+      ...deps,
+      name: file.name,
+      log: new LimitedLog(logger, clock),
+      ...createNodeCounters(),
+    };
+    this.intake = new Intake(file, this.#parts);
+    this.#alarm = new Alarm(clock, () => void this.#follow());
+    this.#unlisten = queues.listen(() => this.#alarm.set(clock.now()));
+  }
+
+  get file(): BridgeFile {
+    return this.#file;
+  }
+
+  /** Runs the first version of the file, or a new one. */
+  async use(file: BridgeFile): Promise<void> {
+    const { queues, name } = this.#parts;
+    if (queues.dataNodes().length === 0 && !queues.has(queueName(name, 0))) {
+      throw new ClusterError(
+        'unavailable',
+        `bridge ${name} needs a node with a data folder for its queue: give --data FOLDER, or the option data`,
+      );
+    }
+    this.#file = file;
+    await Promise.all([this.intake.use(file), this.#follow()]);
+  }
+
+  report(): NodeReport {
+    const { name, type, parts: count } = this.#file;
+    const { intake, received } = this.#parts;
+    return {
+      name,
+      type,
+      count,
+      intake: { ...intake },
+      received: { ...received },
+      parts: [...this.runners.values()].map((runner) => runner.info()),
+    };
+  }
+
+  async stop(): Promise<void> {
+    await this.intake.stop();
+    this.#isStopped = true;
+    this.#alarm.stop();
+    this.#unlisten();
+    await Promise.all([...this.runners.values()].map((runner) => runner.stop()));
+    this.runners.clear();
+    this.intake.abandon();
+  }
+
+  #follow(): Promise<unknown> {
+    this.#following = this.#following.then(() => this.#followAll());
+    return this.#following;
+  }
+
+  async #followAll(): Promise<void> {
+    const { queues, clock, log, name } = this.#parts;
+    // Queues of a version with more parts are still emptied.
+    let length = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;
+    while (queues.has(queueName(name, length))) length += 1;
+    const made = await Promise.allSettled(Array.from({ length: this.#file.parts }, (_, part) => this.#makeQueue(part)));
+    const followed = await Promise.allSettled(Array.from({ length }, (_, part) => this.#followPart(part)));
+    const failed = [...made, ...followed].find((result) => result.status === 'rejected');
+    if (failed === undefined || this.#isStopped) return;
+    log.warn('a bridge cannot use its queue, and tries again', { bridge: name, error: failed.reason });
+    this.#alarm.set(clock.now() + 2000);
+  }
+
+  /** Each part prefers another node, so that the parts are spread. */
+  async #makeQueue(part: number): Promise<void> {
+    const { queues, clock, self, name } = this.#parts;
+    const stream = queueName(name, part);
+    const isNeeded = (): boolean => !this.#isStopped && !queues.has(stream);
+    const nodes = queues.dataNodes();
+    if (!nodes.includes(self)) return;
+    const turns = Math.min(turnsMax, (nodes.indexOf(self) + hashText(name) + part) % nodes.length);
+    for (let turn = 0; turn < turns && isNeeded(); turn += 1) await pause(clock, turnMs);
+    if (isNeeded()) await queues.define(stream, this.#file.queue);
+  }
+
+  async #followPart(part: number): Promise<void> {
+    const { queues, name } = this.#parts;
+    const file = this.#file;
+    const stream = queueName(name, part);
+    const findHome = (): QueueHome | undefined => (this.#isStopped ? undefined : queues.findHome(stream));
+    const old = this.runners.get(part);
+    if (old?.file === file && old.home === findHome()) return;
+    await old?.stop();
+    this.runners.delete(part);
+    if (findHome() !== undefined) await queues.define(stream, file.queue);
+    const home = findHome();
+    if (home === undefined) return;
+    const progress = await this.#loadProgress(home);
+    if (home === findHome()) this.runners.set(part, new PartRunner(file, this.#parts, { part, home }, progress));
+  }
+
+  async #loadProgress(home: QueueHome): Promise<Progress> {
+    const { queues, name } = this.#parts;
+    const bytes = home.loadProgress();
+    const stored = bytes === undefined ? undefined : bytesToProgress(bytes);
+    if (stored?.queue === home.log.id) return fitProgress(stored, home.log.next);
+    const { id = home.log.id } = await (await queues.open(queueName(name, 0))).info();
+    return { ...noProgress, queue: home.log.id, origin: id.slice(0, 12) };
+  }
+}

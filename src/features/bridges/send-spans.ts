@@ -1,0 +1,27 @@
+import { ClusterError } from '../../core/errors.js';
+import type { BridgeFailure, BridgeMessage } from './api/bridge.js';
+import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.js';
+
+/** Gives each message of a batch that is part of a trace a span, until the server has answered. */
+export async function traceBatch(
+  tracing: Tracing,
+  bridge: string,
+  batch: readonly BridgeMessage[],
+  answer: Promise<readonly BridgeFailure[]>,
+): Promise<readonly BridgeFailure[]> {
+  const spans = batch.map(({ id, topic: remote, event: { topic, headers } }) => {
+    if (headers['traceparent'] === undefined) return undefined;
+    const attributes = { ...messagingAttributes('send', 'send', remote), 'messaging.message.id': id };
+    return tracing.start({ name: `send ${bridge}`, kind: 'client', topic, headers, attributes });
+  });
+  const failures = await answer.catch((error: unknown) => {
+    for (const span of spans) span?.end(error);
+    throw error;
+  });
+  const reasons = new Map(failures.map(({ index, reason }) => [index, reason]));
+  for (const [index, span] of spans.entries()) {
+    const reason = reasons.get(index);
+    span?.end(reason === undefined ? undefined : new ClusterError('rejected', reason));
+  }
+  return failures;
+}

@@ -1,0 +1,188 @@
+import { must } from '../../core/assert.js';
+import { readRouteMark } from './machine/marks.js';
+import type { Progress } from './machine/progress.js';
+import { type GivenUp, SendWindow } from './machine/send-window.js';
+import type { BridgeFailure } from './api/bridge.js';
+import type { StreamEvent } from '../../state/streams/api.js';
+import type { BridgeParts, QueueHome, Receipt } from './bridge-parts.js';
+import type { DeadLetters } from './dead-letters.js';
+import type { BridgeFile } from './file/read-bridge.js';
+import { estimateBytes, Forwards, type Outgoing } from './forwards.js';
+import type { ServerLinks } from './server-links.js';
+import { Alarm, pause } from './timing.js';
+
+/** What a sender gets from its part. */
+export interface SenderParts extends BridgeParts {
+  readonly home: QueueHome;
+  readonly dead: DeadLetters;
+  /** `undefined` while this node may not send. */
+  readonly findLinks: () => ServerLinks | undefined;
+  readonly onProgress: () => void;
+}
+
+const againMs = 2000;
+
+/** Runs the send window: reads the queue, and gives batches to the link. */
+export class Sender {
+  readonly window: SendWindow<Outgoing>;
+  readonly #file: BridgeFile;
+  readonly #parts: SenderParts;
+  readonly #forwards: Forwards;
+  readonly #origin: string;
+  readonly #alarm: Alarm;
+  #reader: ReturnType<QueueHome['read']> | undefined;
+  #isReading = false;
+  #isStopped = false;
+
+  constructor(file: BridgeFile, parts: SenderParts, progress: Progress) {
+    this.#file = file;
+    this.#parts = parts;
+    this.#origin = progress.origin;
+    this.#forwards = new Forwards(file.forwards);
+    this.window = new SendWindow(file.sending, progress);
+    this.#alarm = new Alarm(parts.clock, () => this.run());
+  }
+
+  /** Sends what is due. */
+  run(): void {
+    const { window } = this;
+    const { clock, findLinks, onProgress } = this.#parts;
+    const links = findLinks();
+    if (links === undefined || links.batchesMax === 0) return;
+    while (window.batchesInFlight < links.batchesMax) {
+      const batch = window.take(clock.now());
+      if (batch === undefined) {
+        this.#alarm.set(window.nextMs);
+        break;
+      }
+      onProgress();
+      links.send(
+        batch.map(({ message }) => must(message, 'the message of a batch')),
+        (failures) => this.#settle(batch, failures),
+      );
+    }
+    if (window.hasRoom && !this.#isReading) void this.#read();
+  }
+
+  /** Counts the records before `next` that the queue no longer has. */
+  skip(next: number, reason: 'queue-limit' | 'damaged'): void {
+    const { log, name: bridge, onProgress } = this.#parts;
+    const count = this.window.skip(next, reason);
+    if (count === 0) return;
+    log.warn('the queue of a bridge has lost messages before they were sent', { bridge, count, reason });
+    onProgress();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#alarm.stop();
+    this.#reader?.close();
+  }
+
+  async #read(): Promise<void> {
+    const { home, clock, log, name: bridge } = this.#parts;
+    this.#isReading = true;
+    try {
+      const chunk = await (this.#reader ??= home.read(this.window.wanted)).next();
+      if (chunk === undefined || this.#isStopped) return;
+      const nowMs = clock.now();
+      for (const entry of chunk) {
+        if (!('sequence' in entry)) {
+          this.skip(Math.max(entry.to, entry.from + 1), entry.reason === 'removed' ? 'queue-limit' : 'damaged');
+        } else if (entry.sequence >= this.window.wanted) this.#add(nowMs, entry);
+      }
+    } catch (error) {
+      if (this.#isStopped) return;
+      log.error('a bridge cannot read its queue, and tries again', { bridge, error });
+      this.#reader?.close();
+      this.#reader = undefined;
+      await pause(clock, againMs);
+    }
+    this.#isReading = false;
+    this.run();
+  }
+
+  #add(nowMs: number, record: StreamEvent): void {
+    const { sequence } = record;
+    try {
+      const message = this.#forwards.toMessage(record, this.#origin);
+      const keptBytes = message.value === record.value ? 0 : estimateBytes(record.value);
+      this.window.add(
+        nowMs,
+        {
+          sequence,
+          key: message.key,
+          bytes: message.payload.length,
+          keptBytes,
+          attempts: 0,
+          stage: 'new',
+          record,
+          message,
+        },
+        true,
+      );
+    } catch (error) {
+      const item: Outgoing = {
+        sequence,
+        key: '',
+        bytes: 4096 + estimateBytes(record.value),
+        attempts: 0,
+        stage: 'new',
+        record,
+        message: undefined,
+      };
+      this.window.add(nowMs, item, false);
+      void this.#bury({ item, reason: 'mapping', text: this.#file.secrets.describe(error) });
+    }
+  }
+
+  #settle(batch: readonly Outgoing[], failures: readonly BridgeFailure[]): void {
+    const { clock, log, name: bridge, onProgress } = this.#parts;
+    const retry = failures.find(({ kind }) => kind === 'retry');
+    if (retry !== undefined) {
+      log.warn('a server cannot take a message of a bridge now', {
+        bridge,
+        reason: this.#file.secrets.describe(retry.reason),
+      });
+    }
+    for (const givenUp of this.window.settle(clock.now(), batch, failures)) void this.#bury(givenUp);
+    if (this.#file.ack === 'delivered') this.#report(batch.filter(({ stage }) => stage === 'finished'));
+    onProgress();
+    this.run();
+  }
+
+  async #bury({ item, reason, text }: GivenUp<Outgoing>): Promise<void> {
+    const { dead, clock, log, name: bridge, onProgress } = this.#parts;
+    const failure = `${reason}: ${this.#file.secrets.describe(text)}`;
+    while (!this.#isStopped && item.stage !== 'finished') {
+      try {
+        await dead.add(item.record, failure);
+        this.window.drop(item, reason);
+        this.#report([item], failure);
+      } catch (error) {
+        log.error('a bridge cannot store a dead letter, and tries again', { bridge, error });
+        await pause(clock, againMs);
+      }
+    }
+    onProgress();
+    this.run();
+  }
+
+  #report(items: readonly Outgoing[], failure?: string): void {
+    const { sendReceipts, logger, name: bridge } = this.#parts;
+    const byNode = new Map<string, Receipt[]>();
+    for (const { record } of items) {
+      const { waiter } = readRouteMark(record.headers);
+      if (waiter === '' || record.id === undefined) continue;
+      const receipts = byNode.get(waiter) ?? [];
+      byNode.set(waiter, receipts);
+      receipts.push(failure === undefined ? [record.id] : [record.id, failure]);
+    }
+    for (const [node, receipts] of byNode) {
+      // The node that waits has a deadline.
+      sendReceipts(node, bridge, receipts).catch((error: unknown) =>
+        logger.debug('a node did not get the receipts of a bridge', { bridge, node, error }),
+      );
+    }
+  }
+}

@@ -1,0 +1,224 @@
+import { must } from '../../core/assert.js';
+import { CancelSource } from '../../core/cancel.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { LimitedLog } from '../../core/limited-log.js';
+import { Failover, type FailoverEffects } from './machine/failover.js';
+import type {
+  BridgeContext,
+  BridgeFailure,
+  BridgeLink,
+  BridgeMessage,
+  BridgeServer,
+  ReceivedMessage,
+} from './api/bridge.js';
+import type { BridgeParts } from './bridge-parts.js';
+import { traceBatch } from './send-spans.js';
+import type { BridgeFile } from './file/read-bridge.js';
+import { Alarm, within } from './timing.js';
+
+/** The part of a bridge that uses the link. */
+export interface LinkUser {
+  readonly part: number;
+  readonly origin: string;
+  /** Missing if the part has no subscriptions. */
+  readonly deliver: ((batch: readonly ReceivedMessage[]) => Promise<void>) | undefined;
+  onOpen(): void;
+  /** Nothing that is in flight will be answered. */
+  onClosed(): void;
+}
+
+interface Attempt {
+  readonly server: number;
+  readonly cancel: CancelSource;
+  readonly working: Set<Promise<unknown>>;
+  link?: BridgeLink;
+  isLeaving?: boolean;
+  hasSent?: boolean;
+}
+
+const closeMs = 1000;
+
+/** Runs the failover: keeps one link open, and probes better servers. */
+export class ServerLinks {
+  readonly failover: Failover;
+  readonly #file: BridgeFile;
+  readonly #parts: BridgeParts;
+  readonly #user: LinkUser;
+  readonly #alarm: Alarm;
+  readonly #log: LimitedLog;
+  readonly #stopped = new CancelSource();
+  readonly #effects: FailoverEffects = {
+    connect: (server) => void this.#connect(server),
+    probe: (server) => void this.#probe(server),
+    leave: () => void this.#leave(this.#file.sendTimeoutMs),
+  };
+  #attempt: Attempt | undefined;
+  /** Links that have sent and failed since the last answer. */
+  #failedSenders = 0;
+
+  /** Begins to connect. */
+  constructor(file: BridgeFile, parts: BridgeParts, user: LinkUser) {
+    this.#file = file;
+    this.#parts = parts;
+    this.#user = user;
+    this.failover = new Failover(file.servers.length, file.failover, parts.random);
+    this.#log = new LimitedLog(parts.logger, parts.clock, 2 * file.servers.length);
+    this.#alarm = new Alarm(parts.clock, () => this.#tick());
+    this.#tick();
+  }
+
+  /** Batches that may be in flight now. */
+  get batchesMax(): number {
+    const { link, isLeaving } = this.#attempt ?? {};
+    return link === undefined || isLeaving === true ? 0 : (link.batchesMax ?? 1);
+  }
+
+  /** Either `onAnswer` or `onClosed` follows. */
+  send(batch: readonly BridgeMessage[], onAnswer: (failures: readonly BridgeFailure[]) => void): void {
+    const attempt = must(this.#attempt, 'the attempt of an open link');
+    const link = must(attempt.link, 'an open link');
+    const send = async (): Promise<void> => {
+      attempt.hasSent = true;
+      const sent = link.send(batch);
+      const { bus, clock, name } = this.#parts;
+      const answer = link.hasDeadlines === true ? sent : within(clock, this.#file.sendTimeoutMs, sent);
+      onAnswer(await (bus.tracing === undefined ? answer : traceBatch(bus.tracing, name, batch, answer)));
+      this.#failedSenders = 0;
+    };
+    this.#watch(attempt, send());
+  }
+
+  /** What is in flight gets `drainMs` to finish. */
+  async stop(drainMs: number): Promise<void> {
+    this.#stopped.cancel();
+    this.#alarm.stop();
+    await this.#leave(drainMs);
+  }
+
+  #tick(): void {
+    if (this.#stopped.cancelled) return;
+    this.failover.tick(this.#parts.clock.now(), this.#effects);
+    this.#alarm.set(this.failover.nextMs);
+  }
+
+  async #connect(server: number): Promise<void> {
+    const { clock, logger } = this.#parts;
+    const attempt: Attempt = { server, cancel: new CancelSource(), working: new Set() };
+    this.#attempt = attempt;
+    const open = async (): Promise<void> => {
+      const context = this.#context(attempt.cancel, (error) => this.#fail(attempt, error));
+      attempt.link = await this.#file.connector.connect(await this.#open(server), context);
+      if (this.#attempt !== attempt) await this.#close(attempt);
+    };
+    await within(clock, this.#file.connectTimeoutMs, open(), 'no connection').catch((error: unknown) =>
+      this.#fail(attempt, error),
+    );
+    if (this.#attempt !== attempt || attempt.isLeaving === true) return;
+    logger.info('a bridge is connected', this.#describe(server));
+    this.failover.connected(clock.now());
+    this.#tick();
+    this.#receive(attempt).catch((error: unknown) => this.#fail(attempt, error));
+    this.#user.onOpen();
+  }
+
+  async #receive(attempt: Attempt): Promise<void> {
+    const { deliver } = this.#user;
+    if (deliver === undefined) return;
+    await attempt.link?.receive?.((batch) => {
+      const delivered = deliver(batch);
+      this.#watch(attempt, delivered);
+      return delivered;
+    });
+  }
+
+  #watch(attempt: Attempt, work: Promise<unknown>): void {
+    attempt.working.add(work);
+    work.then(
+      () => attempt.working.delete(work),
+      (error: unknown) => this.#fail(attempt, error),
+    );
+  }
+
+  #fail(attempt: Attempt, cause: unknown): void {
+    if (this.#attempt !== attempt) return;
+    this.#attempt = undefined;
+    const error = this.#file.secrets.describe(cause);
+    this.#log.warn('a server of a bridge has failed; the messages stay in the queue', {
+      ...this.#describe(attempt.server),
+      error,
+    });
+    if (attempt.hasSent === true) this.#failedSenders += 1;
+    // A server that is slow to fail each batch looks like one that has worked for a while.
+    const isSilent = this.#failedSenders > 1 || readField(cause, 'code') === 'deadline-exceeded';
+    this.failover.failed(this.#parts.clock.now(), error, isSilent);
+    attempt.cancel.cancel();
+    void this.#close(attempt);
+    this.#user.onClosed();
+    this.#tick();
+  }
+
+  async #leave(drainMs: number): Promise<void> {
+    const attempt = this.#attempt;
+    if (attempt === undefined) return;
+    attempt.isLeaving = true;
+    // What does not finish is sent again.
+    if (drainMs > 0) await Promise.allSettled([within(this.#parts.clock, drainMs, Promise.all(attempt.working))]);
+    if (this.#attempt !== attempt) return;
+    this.#attempt = undefined;
+    this.#user.onClosed();
+    await this.#close(attempt);
+    this.failover.left();
+    this.#tick();
+  }
+
+  async #close({ link, cancel, server }: Attempt): Promise<void> {
+    try {
+      if (link !== undefined) await within(this.#parts.clock, closeMs, link.close());
+    } catch (error) {
+      this.#parts.logger.debug('a link of a bridge did not close in order', {
+        ...this.#describe(server),
+        error: this.#file.secrets.describe(error),
+      });
+    }
+    cancel.cancel();
+  }
+
+  async #probe(index: number): Promise<void> {
+    const { connector, connectTimeoutMs, secrets } = this.#file;
+    const { clock } = this.#parts;
+    const cancel = new CancelSource();
+    const unlisten = this.#stopped.listen(() => cancel.cancel());
+    const probe = async (): Promise<undefined> => {
+      const server = await this.#open(index);
+      const context = this.#context(cancel, () => undefined);
+      await (connector.probe?.(server, context) ?? (await connector.connect(server, context)).close());
+    };
+    const error = await within(clock, connectTimeoutMs, probe()).catch((cause: unknown) => secrets.describe(cause));
+    unlisten();
+    cancel.cancel();
+    if (!this.#stopped.cancelled) this.failover.probed(clock.now(), index, error, this.#effects);
+    this.#tick();
+  }
+
+  #open(index: number): Promise<BridgeServer> {
+    const entry = must(this.#file.servers[index], 'a server of the list');
+    return entry.open(this.#file.tlsSchemes.includes(entry.scheme));
+  }
+
+  #context(cancel: CancelSource, onLost: BridgeContext['onLost']): BridgeContext {
+    const { clock, logger } = this.#parts;
+    const { parts, connectTimeoutMs, sendTimeoutMs } = this.#file;
+    const { part, origin } = this.#user;
+    const dial: BridgeContext['dial'] = async (server, port) => {
+      const connection = await this.#parts.dial(server, port, connectTimeoutMs);
+      cancel.listen(() => connection.destroy());
+      if (cancel.cancelled) throw new ClusterError('cancelled', 'the connection is no longer needed');
+      return connection;
+    };
+    return { clock, logger, part, parts, origin, connectTimeoutMs, sendTimeoutMs, cancel, onLost, dial };
+  }
+
+  #describe(server: number): Record<string, unknown> {
+    return { bridge: this.#file.name, part: this.#user.part, server: this.#file.servers[server]?.label };
+  }
+}

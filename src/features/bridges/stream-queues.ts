@@ -1,0 +1,88 @@
+import type { QueueHome, QueueRecord, Queues, Refusals } from './bridge-parts.js';
+import { ClusterError } from '../../core/errors.js';
+import type { StreamEvent, StreamGap } from '../../state/streams/api.js';
+import { checkDefinition, textOf } from '../../state/streams/definition.js';
+import { EventReader, type ValueDecoder } from '../../state/streams/reading/event-reader.js';
+import type { HostedStream } from '../../state/streams/hosted-stream.js';
+import { LogSource } from '../../state/streams/reading/log-source.js';
+import type { NodeStreams } from '../../state/streams/node-streams.js';
+import type { NewRecord } from '../../state/streams/stream-host.js';
+
+/** The queues of bridges, on the streams of a node. */
+export function createQueues(streams: NodeStreams): Queues {
+  const { self, directory, local, codec, decoder } = streams.parts;
+  const homes = new WeakMap<HostedStream, QueueHome>();
+  return {
+    open: (name) => streams.open(name),
+    has: (name) => streams.definitionOf(name) !== undefined,
+    define: async (name, definition) => {
+      const own = local?.definitionOf(name);
+      if (own === undefined) await streams.define(name, definition);
+      else if (textOf(own) !== textOf(checkDefinition(definition))) await streams.update(name, definition);
+    },
+    dataNodes: () =>
+      [...directory.dataNodes().map(({ name }) => name), ...(local === undefined ? [] : [self])].toSorted(),
+    findHome: (name) => {
+      const hosted = local?.findHosted(name);
+      if (hosted === undefined) return undefined;
+      if (!homes.has(hosted)) homes.set(hosted, createHome(hosted, decoder));
+      return homes.get(hosted);
+    },
+    listen: (onChange) =>
+      directory.listen((name) => {
+        if (name.startsWith('bridge.')) onChange();
+      }),
+    encode: (value) => codec.encode(value),
+    append: async (name, records, mayRepeat) => {
+      const hosted = mayRepeat ? undefined : local?.findHosted(name);
+      if (hosted !== undefined) return writeHere(hosted, records);
+      const results = await streams.hostOf(name).append(name, records.map(toNewRecord));
+      return new Map(results.flatMap((result, index) => ('error' in result ? [[index, result.error]] : [])));
+    },
+  };
+}
+
+/** Needs neither the index of ids nor a promise for each record. */
+async function writeHere({ home }: HostedStream, records: readonly QueueRecord[]): Promise<Refusals> {
+  const refusals = new Map<number, ClusterError>();
+  records.forEach((record, index) => {
+    try {
+      home.write(toNewRecord(record));
+    } catch (error) {
+      refusals.set(index, ClusterError.from(error, 'disk-failed'));
+    }
+  });
+  await home.stored();
+  return refusals;
+}
+
+function toNewRecord({ topic, value, source, id, key, headers }: QueueRecord): NewRecord {
+  return { topic, value, head: { source, id, key, headers, edge: undefined, missed: undefined } };
+}
+
+function createHome(hosted: HostedStream, decoder: ValueDecoder): QueueHome {
+  const { log, name } = hosted.home;
+  return {
+    log,
+    loadProgress: () => hosted.loadOwnerState(),
+    saveProgress: (bytes) => hosted.saveOwnerState(bytes),
+    read: (sequence) => {
+      const source = new LogSource(log, {
+        stream: name,
+        from: { kind: 'sequence', sequence },
+        patterns: undefined,
+        untilNow: false,
+      });
+      const reader = new EventReader(decoder, 'gap');
+      const next = async (): Promise<(StreamEvent | StreamGap)[] | undefined> => {
+        const chunk = await source.next();
+        if (chunk === undefined) return undefined;
+        const entries: (StreamEvent | StreamGap)[] = [];
+        const add = (entry: StreamEvent | StreamGap): void => void entries.push(entry);
+        for (const batch of chunk.batches) reader.read(batch, add, add);
+        return entries;
+      };
+      return { next, close: () => source.close() };
+    },
+  };
+}

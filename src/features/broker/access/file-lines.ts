@@ -1,0 +1,14 @@
+import { ClusterError } from '../../../core/errors.js';
+
+/** The lines of a file with their numbers, without empty lines and comments. */
+export function* readLines(text: string): Generator<readonly [number, string]> {
+  for (const [index, raw] of text.split(/\r\n|\n|\r/).entries()) {
+    const line = raw.trim();
+    if (line !== '' && !line.startsWith('#')) yield [index + 1, line];
+  }
+}
+
+/** The error for a line that cannot be read. */
+export function lineError(number: number, expected: string): ClusterError {
+  return new ClusterError('invalid-options', `line ${number}: expected ${expected}`);
+}

@@ -1,0 +1,155 @@
+import { emptyBytes } from '../../../core/bytes.js';
+import { after, type MonotonicMs } from '../../../core/clock.js';
+import { headersBytesMax, headersMax, waitMaxMs } from '../../../core/limits.js';
+import { textToBytes, utf8Length } from '../../../core/text.js';
+import { Message } from '../../../io/mqtt/machine/message.js';
+import type { MessageProperties, Qos, UserProperty } from '../../../io/mqtt/machine/packets.js';
+import type { BusEvent, PublishOptions } from '../../../cluster/bus/api.js';
+import { traceTopicHeader } from '../../../io/metrics/tracing.js';
+
+/** The group by which one broker takes each message of a program. Messages of clients leave it out: their own broker has them. */
+export const intakeGroup = 'mqtt-intake';
+const exceptGroups = [intakeGroup];
+
+/** The options of the event that carries a message, or `undefined` if its properties exceed the limits of headers. */
+export function messageToOptions(message: Message, now: MonotonicMs): PublishOptions | undefined {
+  const { qos, retain, properties, expiresAt } = message;
+  if (properties === undefined && expiresAt === undefined) {
+    return sharedOptions[qos + (retain ? 3 : 0)];
+  }
+  const headers = { ...sharedOptions[qos + (retain ? 3 : 0)]?.headers, ...propertiesToHeaders(properties ?? {}) };
+  if (!isWithinLimits(headers)) return undefined;
+  if (expiresAt === undefined) return { headers, exceptGroups };
+  const ttlMs = Math.min(waitMaxMs, Math.max(0, Math.round(expiresAt - now)));
+  return { headers: { ...headers, 'mqtt-expiry-ms': String(ttlMs) }, ttlMs, exceptGroups };
+}
+
+/** The options for a message that any node may publish, also a second time: a will, or a QoS 2 message of a stored session. */
+export function withMessageId(options: PublishOptions, id: string, publisher: string): PublishOptions {
+  const headers = { ...options.headers, 'mqtt-id': id, 'mqtt-publisher': publisher };
+  return isWithinLimits(headers) ? { ...options, headers } : options;
+}
+
+/** By quality of service, without and with the retain flag. */
+const sharedOptions: readonly PublishOptions[] = [
+  { exceptGroups },
+  { headers: { 'mqtt-qos': '1' }, exceptGroups },
+  { headers: { 'mqtt-qos': '2' }, exceptGroups },
+  { headers: { 'mqtt-retain': '1' }, exceptGroups },
+  { headers: { 'mqtt-qos': '1', 'mqtt-retain': '1' }, exceptGroups },
+  { headers: { 'mqtt-qos': '2', 'mqtt-retain': '1' }, exceptGroups },
+];
+
+/** The headers that carry the properties of a message. */
+export function propertiesToHeaders(properties: MessageProperties): Record<string, string> {
+  const { payloadFormat, contentType, responseTopic, correlationData, userProperties = [] } = properties;
+  const headers: Record<string, string> = Object.fromEntries(
+    userProperties.filter(([name]) => !name.startsWith('mqtt-')),
+  );
+  if (!isObjectEnough(userProperties)) headers['mqtt-user-properties'] = JSON.stringify(userProperties);
+  if (payloadFormat !== undefined) headers['mqtt-payload-format'] = String(payloadFormat);
+  if (contentType !== undefined) headers['mqtt-content-type'] = contentType;
+  if (responseTopic !== undefined) headers['mqtt-response-topic'] = responseTopic;
+  if (correlationData !== undefined) headers['mqtt-correlation-data'] = bytesToHex(correlationData);
+  return headers;
+}
+
+/** False if an object would lose the order or a repeated name, or mix them up with our headers. */
+function isObjectEnough(properties: readonly UserProperty[]): boolean {
+  const names = new Set(properties.map(([name]) => name));
+  if (names.size !== properties.length) return false;
+  return properties.every(([name]) => !name.startsWith('mqtt-') && !/^\d+$/.test(name) && name !== '__proto__');
+}
+
+function isWithinLimits(headers: Readonly<Record<string, string>>): boolean {
+  const all = Object.entries(headers);
+  let bytes = 0;
+  for (const [name, value] of all) bytes += utf8Length(name) + utf8Length(value);
+  return all.length <= headersMax && bytes <= headersBytesMax;
+}
+
+/** The message of an event that a program or another node published. */
+export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs): Message {
+  const { headers, value } = event;
+  const qos = textToQos(headers['mqtt-qos']);
+  const expiry = Number(headers['mqtt-expiry-ms'] ?? Number.NaN);
+  return new Message({
+    topic,
+    // Nobody keeps a message at QoS 0, so its bytes need no copy.
+    payload: qos === 0 && value instanceof Uint8Array ? value : valueToPayload(value),
+    qos,
+    retain: headers['mqtt-retain'] === '1',
+    properties: hasProperties(headers) ? headersToProperties(headers) : undefined,
+    expiresAt: expiry >= 0 ? after(now, Math.min(expiry, expiryMaxMs)) : undefined,
+    publisher: headers['mqtt-publisher'] ?? '',
+  });
+}
+
+/** The longest expiry of MQTT. */
+const expiryMaxMs = 0xffff_ffff * 1000;
+
+/** Bytes stay as they are, a text becomes UTF-8, nothing becomes an empty payload, and anything else JSON. */
+export function valueToPayload(value: unknown): Uint8Array {
+  // A copy, because the bytes may be a small part of a large buffer.
+  if (value instanceof Uint8Array) return new Uint8Array(value);
+  if (typeof value === 'string') return textToBytes(value);
+  return value === undefined ? emptyBytes : textToBytes(JSON.stringify(value));
+}
+
+function textToQos(text: string | undefined): Qos {
+  if (text === '1') return 1;
+  return text === '2' ? 2 : 0;
+}
+
+function hasProperties(headers: Readonly<Record<string, string>>): boolean {
+  for (const name in headers) if (name !== 'mqtt-qos' && name !== 'mqtt-retain') return true;
+  return false;
+}
+
+/** The properties that headers carry. */
+export function headersToProperties(headers: Readonly<Record<string, string>>): MessageProperties | undefined {
+  const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = {};
+  const user: UserProperty[] = [];
+  for (const [name, value] of Object.entries(headers)) {
+    // It may name a topic that this client must not see.
+    if (name === traceTopicHeader) continue;
+    if (!name.startsWith('mqtt-')) user.push([name, value]);
+    else if (name === 'mqtt-payload-format' && (value === '0' || value === '1')) found.payloadFormat = Number(value);
+    else if (name === 'mqtt-content-type') found.contentType = value;
+    else if (name === 'mqtt-response-topic') found.responseTopic = value;
+    else if (name === 'mqtt-correlation-data') found.correlationData = hexToBytes(value);
+  }
+  const ordered = textToPairs(headers['mqtt-user-properties']) ?? user;
+  if (ordered.length > 0) found.userProperties = ordered;
+  return Object.keys(found).length === 0 ? undefined : found;
+}
+
+/** A program may have written anything there. */
+function textToPairs(text: string | undefined): readonly UserProperty[] | undefined {
+  if (text === undefined) return undefined;
+  try {
+    const parsed: unknown = JSON.parse(text);
+    return Array.isArray(parsed) && parsed.every(isPair) ? parsed : undefined;
+  } catch {
+    // Not JSON: the plain headers count.
+    return undefined;
+  }
+}
+
+function isPair(value: unknown): value is UserProperty {
+  return Array.isArray(value) && value.length === 2 && value.every((item) => typeof item === 'string');
+}
+
+function bytesToHex(bytes: Uint8Array): string {
+  let text = '';
+  for (const byte of bytes) text += byte.toString(16).padStart(2, '0');
+  return text;
+}
+
+function hexToBytes(text: string): Uint8Array {
+  const bytes = new Uint8Array(Math.floor(text.length / 2));
+  for (let index = 0; index < bytes.length; index += 1) {
+    bytes[index] = Number.parseInt(text.slice(index * 2, index * 2 + 2), 16);
+  }
+  return bytes;
+}

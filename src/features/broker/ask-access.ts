@@ -1,0 +1,122 @@
+import { readField } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import type { Logger } from '../../core/logger.js';
+import type { ConnectAttempt } from '../devices/api/device.js';
+import {
+  type BrokerAdmission,
+  type BrokerAuthenticate,
+  type BrokerAuthExchange,
+  type BrokerAuthStep,
+  type BrokerLoginAnswer,
+  nextLogin,
+} from './access.js';
+
+/** Asks the hook of a program. Whatever it returns or throws, the result is an admission or a refusal. */
+export async function askAccess(
+  authenticate: BrokerAuthenticate,
+  attempt: ConnectAttempt,
+  logger: Pick<Logger, 'error'>,
+): Promise<BrokerLoginAnswer> {
+  const answer = await ask(() => authenticate(attempt), attempt, logger);
+  if (readField(answer, 'kind') === 'next') return nextLogin;
+  return isAdmission(answer) ? guard(answer, attempt, logger) : refuse(answer, attempt, logger);
+}
+
+/** Asks an exchange of enhanced authentication for its next step, in the same way. */
+export async function askExchange(
+  exchange: BrokerAuthExchange,
+  data: Uint8Array | undefined,
+  attempt: ConnectAttempt,
+  logger: Pick<Logger, 'error'>,
+): Promise<BrokerAuthStep> {
+  const answer = await ask(() => exchange(data), attempt, logger);
+  if (isContinuation(answer)) return answer;
+  if (!isAdmission(answer)) return refuse(answer, attempt, logger);
+  const last: unknown = Reflect.get(answer, 'data');
+  return { ...guard(answer, attempt, logger), ...(last instanceof Uint8Array ? { data: last } : {}) };
+}
+
+/** The answer of a hook, or `failed`. */
+async function ask(
+  hook: () => unknown,
+  { clientId, remote }: ConnectAttempt,
+  logger: Pick<Logger, 'error'>,
+): Promise<unknown> {
+  try {
+    return await hook();
+  } catch (error) {
+    logger.error('a login failed, so the MQTT client is refused', { clientId, remote, error });
+    return failed;
+  }
+}
+
+const failed = Symbol('failed');
+
+function refuse(answer: unknown, { clientId, remote }: ConnectAttempt, logger: Pick<Logger, 'error'>): BrokerAdmission {
+  if (answer !== failed) {
+    logger.error('the authenticate hook returned neither an admission nor a refusal', { clientId, remote });
+  }
+  return { kind: 'refused', reason: 'unavailable' };
+}
+
+/** An error in a function of the program must not end the process, so it counts as a no. */
+function guard(
+  admission: BrokerAdmission,
+  { clientId, remote }: ConnectAttempt,
+  logger: Pick<Logger, 'error'>,
+): BrokerAdmission {
+  if (admission.kind === 'refused') return admission;
+  const protect = (name: (typeof rights)[number]): object => {
+    const decide = admission[name];
+    if (decide === undefined) return {};
+    const safe = (subject: unknown, group?: unknown): boolean => {
+      try {
+        const answer: unknown = Reflect.apply(decide, admission, [subject, group]);
+        if (typeof answer === 'boolean') return answer;
+        // A promise would count as a yes for every topic.
+        logger.error('a function of an admission must return true or false at once', { name, clientId, remote });
+      } catch (error) {
+        logger.error('a function of an admission failed', { name, clientId, remote, error });
+      }
+      return false;
+    };
+    return { [name]: safe };
+  };
+  const { user, untilMs, packetsPerSecondMax, bytesPerSecondMax } = admission;
+  const facts = withoutUndefined({ user, untilMs, packetsPerSecondMax, bytesPerSecondMax });
+  return {
+    kind: 'admitted',
+    ...facts,
+    ...protect('mayPublish'),
+    ...protect('maySubscribe'),
+    ...protect('mayRead'),
+    ...protect('allows'),
+  };
+}
+
+/** A hook in JavaScript can return anything, for example nothing for an unknown user. */
+function isAdmission(answer: unknown): answer is BrokerAdmission {
+  if (typeof answer !== 'object' || answer === null || !('kind' in answer)) return false;
+  if (answer.kind === 'refused') return 'reason' in answer && refusals.has(answer.reason);
+  const user = readField(answer, 'user');
+  if (user !== undefined && typeof user !== 'string') return false;
+  if (!numbers.every((name) => isOptionalAmount(readField(answer, name)))) return false;
+  return answer.kind === 'admitted' && rights.every((name) => isOptionalFunction(Reflect.get(answer, name)));
+}
+
+function isContinuation(answer: unknown): answer is BrokerAuthStep & { readonly kind: 'continue' } {
+  if (typeof answer !== 'object' || answer === null || !('kind' in answer) || !('data' in answer)) return false;
+  return answer.kind === 'continue' && answer.data instanceof Uint8Array;
+}
+
+const rights = ['mayPublish', 'maySubscribe', 'mayRead', 'allows'] as const;
+const numbers = ['untilMs', 'packetsPerSecondMax', 'bytesPerSecondMax'] as const;
+const refusals: ReadonlySet<unknown> = new Set(['bad-credentials', 'not-authorized', 'unavailable', 'banned']);
+
+function isOptionalFunction(value: unknown): boolean {
+  return value === undefined || typeof value === 'function';
+}
+
+function isOptionalAmount(value: unknown): boolean {
+  return value === undefined || (typeof value === 'number' && value >= 0);
+}

@@ -1,0 +1,378 @@
+import { assert } from '../../core/assert.js';
+import { after, type CancelTimer, type MonotonicMs } from '../../core/clock.js';
+import type { Delivery } from './machine/delivery.js';
+import type { AcknowledgePacket, ConnectPacket, Properties, ReasonPacket } from '../../io/mqtt/machine/packets.js';
+import { readPacket } from '../../io/mqtt/machine/read-packet.js';
+import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import { packetIdMax, type SessionLink } from './machine/session.js';
+import { OutgoingAliases } from '../../io/mqtt/machine/topic-aliases.js';
+import { pingresp, writeAcknowledgement, writeReason } from '../../io/mqtt/machine/write-packet.js';
+import { writePublish } from '../../io/mqtt/machine/write-publish.js';
+import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
+import type { BrokerGrant } from './access.js';
+import { AuthExchange } from './auth-exchange.js';
+import type { BrokerContext, ConnectedClient } from './broker-context.js';
+import { type ClientTerms, expiryToMs } from './client-terms.js';
+import { type ClientPartDeps, IncomingMessages } from './incoming-messages.js';
+import { SubscriptionRequests } from './subscription-requests.js';
+import type { SessionClient, SessionEntry } from './session-entry.js';
+import { RateLimit } from './access/rate-limit.js';
+import { DeviceView } from './devices/device-view.js';
+
+/** What an admitted client needs. */
+export interface BrokerClientDeps {
+  readonly context: BrokerContext;
+  readonly connection: PacketConnection;
+  readonly connect: ConnectPacket;
+  readonly terms: ClientTerms;
+  readonly rights: BrokerGrant;
+  readonly clientId: string;
+}
+
+/** One connected client: carries out its packets, and sends it what its session has for it. */
+export class BrokerClient implements PacketHandlers, SessionLink, SessionClient, ConnectedClient {
+  readonly clientId: string;
+  readonly user: string | undefined;
+  readonly remote: string;
+  readonly level: number;
+  readonly connectedAt: MonotonicMs;
+  readonly #deps: BrokerClientDeps;
+  readonly #aliases: OutgoingAliases | undefined;
+  readonly #device: DeviceView | undefined;
+  readonly #rate: RateLimit | undefined;
+  /** Set while the client waits, because it sent more than its rate. */
+  #cancelPause: CancelTimer | undefined;
+  #cancelExpiry: CancelTimer | undefined;
+  #entry: SessionEntry | undefined;
+  #incoming: IncomingMessages | undefined;
+  #requests: SubscriptionRequests | undefined;
+  #exchange: AuthExchange | undefined;
+  #isOver = false;
+
+  constructor(deps: BrokerClientDeps) {
+    const { context, connect, connection, terms, clientId, rights } = deps;
+    this.#deps = deps;
+    this.clientId = clientId;
+    this.user = connect.user;
+    this.remote = connection.remote;
+    this.level = connect.level;
+    this.connectedAt = context.clock.now();
+    this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax) : undefined;
+    this.#device = context.devices && new DeviceView(this, rights, context.devices);
+    const { packetsPerSecondMax: packets = context.limits.packetsPerSecondMax } = rights;
+    const { bytesPerSecondMax: bytes = context.limits.bytesPerSecondMax } = rights;
+    this.#rate = packets + bytes > 0 ? new RateLimit(packets, bytes) : undefined;
+  }
+
+  get scheme(): string {
+    return this.#deps.connection.scheme;
+  }
+
+  /** What the commands of a device leave of the client's Receive Maximum. They go first, because their callers wait. */
+  get receiveMax(): number {
+    return this.#deps.terms.receiveMax - (this.#device?.commandCount ?? 0);
+  }
+
+  /** What the messages of the session leave of it. */
+  get commandsMax(): number {
+    return this.#deps.terms.receiveMax - (this.#entry?.session.sentCount ?? 0);
+  }
+
+  get isFull(): boolean {
+    return this.#deps.connection.isFull;
+  }
+
+  /** Continues the session, after CONNACK. */
+  open(entry: SessionEntry): void {
+    const { context, rights } = this.#deps;
+    const { session } = entry;
+    this.#entry = entry;
+    session.attach(this, context.clock.now());
+    context.onClient('connected', this);
+    // A client that finds its session does not subscribe again.
+    for (const { text, qos } of session.subscriptions.values()) this.#device?.onSubscribe(text, qos);
+    // The list may have changed while the session was opened.
+    if (context.gate.denyList.denies(this)) this.close(codes.notAuthorized, 'it is on the deny list');
+    this.#expireAt(rights.untilMs);
+  }
+
+  onPacket(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
+    const answer = this.#carryOut(bytes);
+    const type = (bytes[0] ?? 0) >> 4;
+    // The types 4 to 7 are acknowledgements: a client does not choose how many of them it sends.
+    if (this.#rate === undefined || answer === 'stop' || (type >= 4 && type <= 7)) return answer;
+    const { clock, counters } = this.#deps.context;
+    const waitMs = this.#rate.take(bytes.length, clock.now());
+    if (waitMs === 0) return answer;
+    counters.throttled += 1;
+    this.#cancelPause = clock.setTimer(after(clock.now(), waitMs), () => {
+      this.#cancelPause = undefined;
+      this.#proceed();
+    });
+    return 'wait';
+  }
+
+  /** The parts are made by their first packet, because many clients only publish, only subscribe, or wait. */
+  #createPartDeps(): ClientPartDeps & { readonly isOpen: () => boolean } {
+    const { context, terms, rights } = this.#deps;
+    const entry = this.#entry;
+    assert(entry !== undefined, 'a session before the first packet');
+    return {
+      context,
+      entry,
+      session: entry.session,
+      terms,
+      rights: this.#device === undefined ? rights : { ...rights, mayRead: (topic) => this.mayRead(topic) },
+      device: this.#device,
+      proceed: () => this.#proceed(),
+      isOpen: () => !this.#isOver,
+      close: (code: number, why: string) => this.close(code, why),
+      send: (packet: Uint8Array) => this.#send(packet),
+      violate: (code: number, why: string) => this.#violate(code, why),
+    };
+  }
+
+  #openIncoming(): IncomingMessages {
+    return (this.#incoming ??= new IncomingMessages(this.#createPartDeps()));
+  }
+
+  #openRequests(): SubscriptionRequests {
+    return (this.#requests ??= new SubscriptionRequests(this.#createPartDeps()));
+  }
+
+  #proceed(): void {
+    if (this.#cancelPause === undefined && this.#incoming?.isFull !== true && this.#requests?.isWaiting !== true) {
+      this.#deps.connection.proceed();
+    }
+  }
+
+  #expireAt(untilMs: number | undefined): void {
+    this.#cancelExpiry?.();
+    if (untilMs === undefined || this.#isOver) return;
+    const { clock } = this.#deps.context;
+    const leftMs = untilMs - clock.wallMs();
+    if (leftMs <= 0) return this.close(codes.connectTime, 'its login has expired');
+    // The wall clock can be set, so it is read again every hour.
+    this.#cancelExpiry = clock.setTimer(after(clock.now(), Math.min(leftMs, 3_600_000)), () => this.#expireAt(untilMs));
+  }
+
+  #carryOut(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
+    const { terms } = this.#deps;
+    const packet = readPacket(bytes, terms.level);
+    if (typeof packet === 'string') {
+      const code = packet === 'malformed' ? codes.malformed : codes.protocolError;
+      return this.#violate(code, `a packet of type ${(bytes[0] ?? 0) >> 4} is ${packet}`);
+    }
+    if (packet.kind === 'publish') return this.#openIncoming().onPublish(packet);
+    if (packet.kind === 'subscribe') return this.#openRequests().subscribe(packet);
+    if (packet.kind === 'unsubscribe') return this.#openRequests().unsubscribe(packet);
+    if (packet.kind === 'pingreq') return this.#send(pingresp);
+    if ('packetId' in packet) return this.#onAcknowledgement(packet);
+    return this.#onReason(packet);
+  }
+
+  onLarge(start: Uint8Array): 'more' | 'stop' {
+    return this.#openIncoming().onLarge(start);
+  }
+
+  onFault(fault: 'malformed' | 'too-large'): void {
+    const code = fault === 'malformed' ? codes.malformed : codes.tooLarge;
+    this.#violate(code, fault === 'malformed' ? 'its bytes are not MQTT' : 'a packet is too large');
+  }
+
+  onSilence(): void {
+    this.#end({ code: codes.keepAlive, why: 'it sent nothing for too long', how: this.isFull ? 'destroy' : 'end' });
+  }
+
+  onDrain(): void {
+    this.#entry?.session.proceed(this.#deps.context.clock.now());
+    this.#requests?.proceed();
+  }
+
+  onClosed(): void {
+    this.#end({ code: undefined, why: 'the connection was lost', how: 'none' });
+  }
+
+  mayRead(topic: string): boolean {
+    return (this.#device ?? this.#deps.rights).mayRead?.(topic) !== false;
+  }
+
+  /** Disconnects the client with a reason. */
+  close(code: number, why: string, properties: Properties = {}): void {
+    this.#end({ code, why, how: 'end', properties });
+  }
+
+  publish(delivery: Delivery, dup: boolean): boolean {
+    const { terms, context } = this.#deps;
+    const { message, qos, packetId, retain } = delivery;
+    const own = terms.level === 5 ? this.#ownProperties(delivery) : undefined;
+    const omitTopic = own?.topicAlias !== undefined && own.isAliasKnown;
+    const packet = writePublish(terms.level, message, {
+      qos,
+      packetId,
+      dup,
+      retain,
+      own: own?.properties,
+      omitTopic,
+    });
+    if (packet.length > terms.packetBytesMax) {
+      if (own?.topicAlias !== undefined && !omitTopic) this.#aliases?.forget(message.topic);
+      return false;
+    }
+    if (dup) context.counters.repeated += 1;
+    else context.counters.messagesOut += 1;
+    this.#deps.connection.send(packet);
+    return true;
+  }
+
+  release(packetId: number): void {
+    this.#send(writeAcknowledgement('pubrel', packetId));
+  }
+
+  /** The properties that only this client gets; `undefined` if there are none, so that its packet can be shared. */
+  #ownProperties({ message, subscriptionIds }: Delivery): OwnProperties | undefined {
+    const { expiresAt, templates, topic } = message;
+    const alias = templates === undefined ? this.#aliases?.find(topic) : undefined;
+    if (expiresAt === undefined && subscriptionIds === undefined && alias === undefined) return undefined;
+    const leftMs = expiresAt === undefined ? 0 : expiresAt - this.#deps.context.clock.now();
+    return {
+      properties: {
+        ...(expiresAt === undefined ? {} : { messageExpiry: Math.max(0, Math.ceil(leftMs / 1000)) }),
+        ...(subscriptionIds === undefined ? {} : { subscriptionIds }),
+        ...(alias === undefined ? {} : { topicAlias: alias.alias }),
+      },
+      topicAlias: alias?.alias,
+      isAliasKnown: alias?.isKnown === true,
+    };
+  }
+
+  #onAcknowledgement(packet: AcknowledgePacket): 'more' | 'stop' {
+    const { kind, packetId, code } = packet;
+    if (kind === 'pubrel') this.#openIncoming().onPubrel(packetId);
+    else if (kind === 'puback' && packetId > packetIdMax) {
+      this.#device?.onPuback(packetId, code);
+      this.onDrain();
+    } else if (this.#giveToSession(packet)) {
+      if (this.#device?.proceed() === true) this.onDrain();
+      else this.#requests?.proceed();
+    } else if (this.#entry?.session.hasSent(packetId) === true) {
+      return this.#violate(
+        codes.protocolError,
+        `${kind.toUpperCase()} does not fit the message with its packet identifier`,
+      );
+    } else if (kind === 'pubrec' && code < 0x80) {
+      // The client must forget a message that this session does not know (4.3.3).
+      this.#send(writeAcknowledgement('pubrel', packetId, this.level === 5 ? codes.packetIdUnknown : 0));
+    }
+    return 'more';
+  }
+
+  /** Returns false if the session does not wait for this acknowledgement. */
+  #giveToSession({ kind, packetId, code }: AcknowledgePacket): boolean {
+    const session = this.#entry?.session;
+    const now = this.#deps.context.clock.now();
+    if (session === undefined) return false;
+    if (kind === 'puback') return session.onPuback(packetId, code, now);
+    return kind === 'pubrec' ? session.onPubrec(packetId, code, now) : session.onPubcomp(packetId, now);
+  }
+
+  #onReason(packet: ReasonPacket): 'more' | 'stop' {
+    return packet.kind === 'auth' ? this.#onAuth(packet) : this.#onDisconnect(packet);
+  }
+
+  /** A client may authenticate again at any time, by the method of its CONNECT; its other packets go on meanwhile (4.12.1). */
+  #onAuth(packet: ReasonPacket): 'more' | 'stop' {
+    const { context, connect, connection, clientId } = this.#deps;
+    const { authMethod: method } = connect.properties;
+    if (this.#exchange?.onAuth(packet) === true) return 'more';
+    const isNew = packet.code === codes.authenticateAgain && this.#exchange?.isOver !== false;
+    if (!isNew || method === undefined || packet.properties.authMethod !== method) {
+      return this.#violate(codes.protocolError, 'an AUTH packet that nobody waits for');
+    }
+    const { remote, certificate } = connection;
+    const { user, password } = connect;
+    const ask = context.gate.beginExchange(method, { clientId, user, password, remote, certificate });
+    if (ask === undefined) return this.#violate(codes.authMethod, 'its authentication method is not known any more');
+    this.#exchange = new AuthExchange({
+      method,
+      ask,
+      send: (answer) => this.#send(answer),
+      onEnd: (outcome) => {
+        const data = outcome.data === undefined ? {} : { authData: outcome.data };
+        if (outcome.kind === 'admitted' && (outcome.user ?? user) === user) {
+          this.#send(writeReason('auth', 0, { authMethod: method, ...data }));
+          this.#expireAt(outcome.untilMs);
+        } else this.close(codes.notAuthorized, 'it did not authenticate again');
+      },
+    });
+    void this.#exchange.begin(packet.properties.authData);
+    return 'more';
+  }
+
+  #onDisconnect({ code, properties }: ReasonPacket): 'stop' {
+    const { terms, context } = this.#deps;
+    const session = this.#entry?.session;
+    if (properties.sessionExpiry !== undefined && session !== undefined) {
+      if (terms.expiryMs === 0 && properties.sessionExpiry > 0) {
+        return this.#violate(codes.protocolError, 'DISCONNECT prolongs a session that ends with its connection');
+      }
+      session.expiryMs = Math.min(context.limits.sessionExpiryMaxMs, expiryToMs(properties.sessionExpiry));
+    }
+    this.#end({ code: undefined, why: 'it disconnected', how: 'end', dropsWill: code === 0 });
+    return 'stop';
+  }
+
+  #send(packet: Uint8Array): 'more' {
+    const { connection, terms } = this.#deps;
+    // Nothing above the client's limit may be sent (3.1.2.11.4), and without the answer it would wait for ever.
+    if (packet.length <= terms.packetBytesMax) connection.send(packet);
+    else this.#end({ code: codes.tooLarge, why: 'it accepts no packet as large as its answer', how: 'end' });
+    return 'more';
+  }
+
+  #violate(code: number, why: string): 'stop' {
+    const { context } = this.#deps;
+    if (this.#isOver) return 'stop';
+    context.counters.violations += 1;
+    const fields = { clientId: this.clientId, remote: this.remote, reason: why };
+    context.log.warn('an MQTT client was disconnected because it broke a rule of MQTT', fields);
+    this.#end({ code, why, how: 'end' });
+    return 'stop';
+  }
+
+  #end({ code, why, how, properties = {}, dropsWill = false }: ClientEnd): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    const { connection, context, terms } = this.#deps;
+    if (code !== undefined && terms.level === 5) {
+      const reason = terms.wantsReasons ? { ...properties, reasonString: why } : properties;
+      const packets = [writeReason('disconnect', code, reason), writeReason('disconnect', code)];
+      const packet = packets.find(({ length }) => length <= terms.packetBytesMax);
+      if (packet !== undefined) connection.send(packet);
+    }
+    if (how === 'end') connection.end();
+    else if (how === 'destroy') connection.destroy();
+    this.#requests?.end();
+    this.#cancelPause?.();
+    this.#cancelExpiry?.();
+    this.#device?.end(code, dropsWill, this.#deps.connect.will);
+    context.onClient('disconnected', this);
+    if (this.#entry !== undefined) context.leaveSession(this.#entry, why, !dropsWill);
+  }
+}
+
+interface OwnProperties {
+  readonly properties: Properties;
+  readonly topicAlias: number | undefined;
+  readonly isAliasKnown: boolean;
+}
+
+/** How a client is disconnected. */
+interface ClientEnd {
+  /** What an MQTT 5 client gets; `undefined` if it has disconnected itself. */
+  readonly code: number | undefined;
+  readonly why: string;
+  readonly how: 'end' | 'destroy' | 'none';
+  readonly properties?: Properties;
+  readonly dropsWill?: boolean;
+}

@@ -1,0 +1,50 @@
+import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { LimitedLog } from '../../core/limited-log.js';
+import type { Message } from '../../io/mqtt/machine/message.js';
+import type { Properties } from '../../io/mqtt/machine/packets.js';
+import type { ClientGate } from './access/client-gate.js';
+import type { BrokerDevices } from './devices/device-view.js';
+import type { BrokerCounters } from './broker-counters.js';
+import type { ResolvedBrokerLimits } from './broker-options.js';
+import type { OnOpened, SessionWish } from './broker-sessions.js';
+import type { SessionClient, SessionEntry } from './session-entry.js';
+
+/** What the client of a connection gets from its broker. */
+export interface BrokerContext {
+  readonly clock: Clock;
+  readonly log: LimitedLog;
+  readonly limits: ResolvedBrokerLimits;
+  readonly counters: BrokerCounters;
+  /** Largest packet that clients may send. */
+  readonly packetBytesMax: number;
+  /** Says who a client is and what it may do. */
+  readonly gate: ClientGate;
+  /** The device gateway on the same listeners, if there is one. */
+  readonly devices?: BrokerDevices | undefined;
+  /** A client id for a client without one. */
+  readonly drawClientId: () => string;
+  /** Gives a client its session, now or later. */
+  readonly openSession: (client: SessionClient, wish: SessionWish, onOpened: OnOpened) => void;
+  readonly leaveSession: (entry: SessionEntry, reason: string, keepsWill: boolean) => void;
+  /** The retained messages for a new subscription, in pages. */
+  readonly readRetained: (filter: string) => AsyncIterable<Iterable<Message>>;
+  /** A client is connected, or has gone. */
+  readonly onClient: (kind: 'connected' | 'disconnected', client: ConnectedClient) => void;
+}
+
+/** What others may know of a client. */
+export interface ClientFacts {
+  readonly clientId: string;
+  readonly user: string | undefined;
+  readonly remote: string;
+  readonly level: number;
+}
+
+/** A client that can be disconnected. */
+export interface ConnectedClient extends ClientFacts {
+  /** The kind of its listener, such as `wss`. */
+  readonly scheme: string;
+  readonly connectedAt: MonotonicMs;
+  /** Disconnects the client. MQTT 5 clients get the reason code, the text and the properties. */
+  close(code: number, why: string, properties?: Properties): void;
+}

@@ -1,0 +1,128 @@
+import type { DropReason } from './machine/session.js';
+
+/** Counters of the broker on one node. Sessions and retained messages count on the node that owns them. From `connected` on, the counters only grow. */
+export interface BrokerCounters {
+  /** Clients that are connected now. */
+  clients: number;
+  /** Sessions, with those whose client is away. */
+  sessions: number;
+  /** Subscriptions of all sessions. */
+  subscriptions: number;
+  /** Retained messages. */
+  retained: number;
+  /** Bytes of the retained messages, with their topics. */
+  retainedBytes: number;
+  /** Sessions whose client is away. */
+  sessionsAway: number;
+  /** Clients that were admitted. */
+  connected: number;
+  /** Clients that were refused. */
+  refused: number;
+  /** Clients that were disconnected by the deny list, or because their account or rights changed. */
+  revoked: number;
+  /** Connections that had to wait, because their client connects in a loop. */
+  connectsDelayed: number;
+  /** Times that a client had to wait, because it sent more than its rate. */
+  throttled: number;
+  /** Filters that were refused. */
+  filtersRefused: number;
+  /** Clients that were disconnected because another one came with their client id. */
+  takenOver: number;
+  /** Clients that were disconnected because they broke a rule of MQTT. */
+  violations: number;
+  /** Messages of clients. */
+  messagesIn: number;
+  /** Messages to clients, without repetitions. */
+  messagesOut: number;
+  /** Messages that were sent again after a client came back. */
+  repeated: number;
+  /** Messages of clients that were not accepted: no permission, a limit, or a topic that cannot be used. */
+  messagesRefused: number;
+  /** Messages that another node did not confirm in time. */
+  unconfirmed: number;
+  /** Messages that a client did not get, because its queue was full. */
+  droppedFull: number;
+  /** Messages that became too old while they waited. */
+  droppedExpired: number;
+  /** Messages above the size that their client accepts. */
+  droppedTooLarge: number;
+  /** QoS 0 messages for a client that does not read. */
+  droppedNotReading: number;
+  /** Messages that a client refused. */
+  droppedRefused: number;
+  /** Retained messages that were not kept, because the limit is reached. */
+  retainRefused: number;
+  /** Sessions that ended because their time was over. */
+  sessionsExpired: number;
+  /** Wills that were published. */
+  wills: number;
+  /** Messages for a client that had gone without a session, or for a shared subscription without another member. */
+  droppedNotConnected: number;
+  /** Queued or direct messages on a topic that their client may not read. */
+  droppedNotAllowed: number;
+  /** Clients that were reported as offline because their node was lost. */
+  clientsLost: number;
+  /** Writes that were confirmed without a second copy, because no other broker was there. */
+  storedOnOneNode: number;
+  /** Requests to the owner of a slot that had to be repeated. */
+  slotRetries: number;
+  /** Commands that their slot did not confirm within a minute. */
+  slotTimeouts: number;
+  /** Stored records that could not be read. */
+  unreadable: number;
+}
+
+/** All counters at 0. */
+export function createBrokerCounters(): BrokerCounters {
+  return {
+    clients: 0,
+    sessions: 0,
+    subscriptions: 0,
+    retained: 0,
+    connected: 0,
+    refused: 0,
+    revoked: 0,
+    connectsDelayed: 0,
+    throttled: 0,
+    filtersRefused: 0,
+    takenOver: 0,
+    violations: 0,
+    messagesIn: 0,
+    messagesOut: 0,
+    repeated: 0,
+    messagesRefused: 0,
+    unconfirmed: 0,
+    droppedFull: 0,
+    droppedExpired: 0,
+    droppedTooLarge: 0,
+    droppedNotReading: 0,
+    droppedRefused: 0,
+    retainRefused: 0,
+    sessionsExpired: 0,
+    wills: 0,
+    retainedBytes: 0,
+    sessionsAway: 0,
+    droppedNotConnected: 0,
+    droppedNotAllowed: 0,
+    clientsLost: 0,
+    storedOnOneNode: 0,
+    slotRetries: 0,
+    slotTimeouts: 0,
+    unreadable: 0,
+  };
+}
+
+/** Counts a message that does not reach its client. */
+export function countDropped(counters: BrokerCounters, why: DropReason): void {
+  counters[dropCounters[why]] += 1;
+}
+
+const dropCounters: Readonly<Record<DropReason, keyof BrokerCounters>> = {
+  'queue-full': 'droppedFull',
+  expired: 'droppedExpired',
+  'too-large': 'droppedTooLarge',
+  'not-connected': 'droppedNotConnected',
+  'not-reading': 'droppedNotReading',
+  'not-allowed': 'droppedNotAllowed',
+  refused: 'droppedRefused',
+};

@@ -1,0 +1,66 @@
+import type { BusApi } from '../../cluster/bus/api.js';
+import { countDropped } from './broker-counters.js';
+import { BrokerSessions } from './broker-sessions.js';
+import { BusRoutes } from './bus-routes.js';
+import { ClientEvents } from './client-events.js';
+import { BrokerCluster, type BrokerClusterDeps } from './cluster/broker-cluster.js';
+import { MessageRoutes } from './cluster/message-routes.js';
+import { RetainedReader } from './cluster/retained-reader.js';
+import { SharedRoutes } from './cluster/shared-routes.js';
+
+/** The parts of a broker that carry messages and keep sessions. */
+export interface BrokerParts {
+  readonly cluster: BrokerCluster;
+  readonly busRoutes: BusRoutes;
+  readonly sessions: BrokerSessions;
+  readonly retained: RetainedReader;
+}
+
+/** Creates the parts, connects them with each other, and joins the cluster. */
+export function startBrokerParts(
+  deps: BrokerClusterDeps & { readonly bus: BusApi; readonly isAlone: () => boolean },
+): BrokerParts {
+  const { clock, random, limits, counters, log, bus, isAlone } = deps;
+  const events = new ClientEvents(bus, log);
+  const cluster: BrokerCluster = new BrokerCluster(deps, {
+    chooseMember: (text, message, except) => shared.choose(text, message, [except]),
+    runJob: (job) => routes.runJob(job),
+    onNotice: (notice) => sessions.onNotice(notice),
+    connectionsOf: (slot) => sessions.connectionsOf(slot),
+    onUnknown: (connection) => sessions.onUnknown(connection),
+    describe: (client) => sessions.describe(client),
+  });
+  const retained = new RetainedReader(cluster, clock);
+  const busRoutes: BusRoutes = new BusRoutes({
+    bus,
+    clock,
+    counters,
+    isAlone,
+    confirm: limits.confirm,
+    onRetained: (topic) => retained.onReplaced(topic),
+    onProgramMessage: (message) => void routes.takeFromBus(message),
+  });
+  const sessions: BrokerSessions = new BrokerSessions({
+    clock,
+    limits,
+    counters,
+    cluster,
+    busRoutes,
+    events,
+    keeper: {
+      onDelivery: () => undefined,
+      onEnded: () => undefined,
+      onIncoming: () => undefined,
+      onDropped: (_session, _delivery, why) => countDropped(counters, why),
+    },
+    publish: (message) => routes.publish(message),
+    share: (text, message, tried) => void shared.route(text, message, tried),
+  });
+  const onDropped = (): void => countDropped(counters, 'not-connected');
+  const shared = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, onDropped });
+  const routes = new MessageRoutes({ clock, log, counters, cluster, busRoutes, shared, events });
+  // Before that, the members of shared subscriptions may be unknown.
+  void cluster.ready.then(() => busRoutes.start());
+  cluster.start();
+  return { cluster, busRoutes, sessions, retained };
+}

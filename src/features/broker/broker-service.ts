@@ -1,0 +1,124 @@
+import type { Broker } from './broker.js';
+import {
+  call,
+  defineService,
+  type MethodDefinition,
+  type ServiceContract,
+  stream,
+} from '../../cluster/rpc/contract.js';
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import { ClusterError } from '../../core/errors.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+
+/** A session, as `scalebus client` shows it. The facts of the connection are those of the last one if the client is away. */
+export interface ShownClient {
+  readonly clientId: string;
+  readonly connected: boolean;
+  readonly persistent: boolean;
+  readonly node: string;
+  readonly user?: string;
+  readonly remote: string;
+  readonly version: string;
+  readonly connectedAt: number;
+  readonly subscriptions: readonly string[];
+  readonly queued: number;
+  readonly inFlight: number;
+}
+
+/** A retained message, as `scalebus retained` shows it. */
+export interface ShownRetained {
+  readonly topic: string;
+  readonly qos: number;
+  readonly payload: Uint8Array;
+}
+
+/** What a broker offers to operators. */
+export type BrokerMethods = {
+  readonly clients: MethodDefinition<'stream', unknown, ShownClient>;
+  readonly kick: MethodDefinition<'call', unknown, boolean>;
+  readonly endSession: MethodDefinition<'call', unknown, boolean>;
+  readonly retained: MethodDefinition<'stream', unknown, ShownRetained>;
+  readonly removeRetained: MethodDefinition<'stream', unknown, number>;
+};
+
+/** Each method takes a client id or a topic filter. An empty client id lists all clients. A list also takes `[text, after]`, for its next page. */
+export const brokerContract: ServiceContract<BrokerMethods> = defineService('scalebus.mqtt', {
+  version: '1.0.0',
+  methods: {
+    clients: stream<unknown, ShownClient>(),
+    kick: call<unknown, boolean>(),
+    endSession: call<unknown, boolean>(),
+    retained: stream<unknown, ShownRetained>(),
+    removeRetained: stream<unknown, number>(),
+  },
+});
+
+/** The service of a running broker. */
+export interface BrokerService {
+  /** Tells the other brokers where they can send their clients when they stop. */
+  advertise(address: string): void;
+  stop(): void;
+}
+
+/** Offers the service for operators. The brokers also find each other by it, so it MUST run from before `whenReady` until after `stop` of the broker. */
+export function serveBroker(node: ClusterNode, broker: Broker): BrokerService {
+  const handlers = createHandlers(broker);
+  let registration = node.rpc.register(brokerContract, handlers, { id: 'starting' });
+  const instances = node.rpc.instances$(brokerContract).subscribe(() => {
+    const others = node.rpc.instances(brokerContract).filter((instance) => instance.node !== node.name);
+    broker.setBrokers(new Map(others.map((instance) => [instance.node, instance.tags['address']])));
+  });
+  return {
+    advertise: (address) => {
+      const earlier = registration;
+      registration = node.rpc.register(brokerContract, handlers, { tags: { address } });
+      earlier.stop();
+    },
+    stop: () => {
+      instances.unsubscribe();
+      registration.stop();
+    },
+  };
+}
+
+function createHandlers({ admin }: Broker): ServiceHandlers<BrokerMethods> {
+  return {
+    async *clients(input) {
+      const [clientId, after] = readListQuery(input);
+      for await (const { connection, isConnected, isStored, ...session } of admin.clients(
+        clientId || undefined,
+        after,
+      )) {
+        const { user, remote, level, at } = connection;
+        const facts = { node: connection.node, remote, version: versions[level] ?? '', connectedAt: at };
+        yield {
+          ...session,
+          connected: isConnected,
+          persistent: isStored,
+          ...facts,
+          ...(user === undefined ? {} : { user }),
+        };
+      }
+    },
+    kick: (input) => admin.kick(checkText(input), false),
+    endSession: (input) => admin.kick(checkText(input), true),
+    async *retained(input) {
+      for await (const { topic, qos, payload } of admin.retained(...readListQuery(input))) {
+        yield { topic, qos, payload };
+      }
+    },
+    removeRetained: (input) => admin.removeRetained(checkText(input)),
+  };
+}
+
+const versions: Readonly<Record<number, string>> = { 3: '3.1', 4: '3.1.1', 5: '5' };
+
+function readListQuery(input: unknown): [text: string, after: string] {
+  const [text, after] = [input].flat();
+  return [checkText(text), typeof after === 'string' ? after : ''];
+}
+
+function checkText(input: unknown): string {
+  if (typeof input === 'string' && input.length <= 1024) return input;
+  throw new ClusterError('invalid-options', 'give a client id or a topic filter: a text of at most 1024 characters');
+}

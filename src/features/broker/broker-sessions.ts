@@ -1,0 +1,200 @@
+import { toMonotonicMs } from '../../core/clock.js';
+import type { Message } from '../../io/mqtt/machine/message.js';
+import type { WillFields } from '../../io/mqtt/machine/packets.js';
+import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import { RemoteSession } from './machine/remote-session.js';
+import type { ClientSession } from './machine/session.js';
+import type { Answer, ClientSummary, DirectNotice, OfConnection, OpenCommand } from './machine/slot/commands.js';
+import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.js';
+import { messageToBytes } from './machine/slot/stored-message.js';
+import { countDropped } from './broker-counters.js';
+import type { ConnectionNotice } from './cluster/broker-cluster.js';
+import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.js';
+
+/** What a client asks for in CONNECT. */
+export interface SessionWish extends Pick<ConnectionRecord, 'user' | 'remote' | 'level' | 'receiveMax'> {
+  readonly clientId: string;
+  readonly isClean: boolean;
+  readonly expiryMs: number;
+  readonly will: WillFields | undefined;
+}
+
+/** Gets the session of a client, or the reason code of a refusal. Returns false if the client has gone meanwhile. */
+export type OnOpened = (opened: SessionEntry | number) => boolean;
+
+interface Connection {
+  readonly opening: OpenCommand;
+  readonly client: SessionClient;
+  /** Until the session is open, the notices of its slot wait here. */
+  entry: SessionEntry | ConnectionNotice[];
+}
+
+/** The connections of this node. Each is recorded in the slot of its client id, which allows one connection in the cluster. */
+export class BrokerSessions {
+  readonly #deps: SessionDeps;
+  readonly #byId = new Map<string, Connection>();
+  readonly #bySlot: readonly Set<OpenCommand>[];
+  /** By connection: opens a session that waits until the other nodes know its filters. */
+  readonly #waits = new Map<string, () => void>();
+  #mayWait = true;
+
+  constructor(deps: SessionDeps) {
+    this.#deps = deps;
+    this.#bySlot = deps.cluster.allSlots.map(() => new Set());
+  }
+
+  /** Asks the slot for the session. `account` is the verified user: another one cannot take the session over. */
+  open(client: SessionClient, wish: SessionWish, account: string | undefined, onOpened: OnOpened): void {
+    const { cluster, clock } = this.#deps;
+    const { clientId, user, remote, level, receiveMax, expiryMs } = wish;
+    const id = cluster.nextId();
+    const opening: OpenCommand = {
+      kind: 'open',
+      clientId,
+      connection: { id, node: cluster.peers.self, at: Math.floor(clock.wallMs()), user, remote, level, receiveMax },
+      account,
+      start: wish.isClean ? 'clean' : 'resume',
+      expiryMs,
+      will: wish.will && toWillRecord(wish.will, clientId),
+    };
+    const connection: Connection = { opening, client, entry: [] };
+    const slot = cluster.slotOf(clientId);
+    this.#byId.set(id, connection);
+    this.#bySlot[slot]?.add(opening);
+    cluster.outbox.post([slot], opening, (answer) => this.#onAnswer(connection, answer, onOpened));
+  }
+
+  /** The broker stops, so sessions no longer wait for other nodes. */
+  endWaits(): void {
+    this.#mayWait = false;
+    for (const endWait of this.#waits.values()) endWait();
+  }
+
+  /** The connection has ended. With `keepsWill` the slot publishes the will, unless the client comes back in time. */
+  leave(entry: SessionEntry, reason: string, keepsWill: boolean): void {
+    const opening = this.#byId.get(entry.connection)?.opening;
+    if (opening === undefined) return;
+    this.#close(opening, entry.session.expiryMs, keepsWill);
+    entry.end();
+    entry.announce();
+    this.#deps.events.publish('offline', opening, { reason });
+  }
+
+  findSession(connection: string): ClientSession | undefined {
+    return this.#findEntry(connection)?.session;
+  }
+
+  connectionsOf(slot: number): readonly OfConnection[] {
+    return Array.from(this.#bySlot[slot] ?? [], ({ clientId, connection }) => ({
+      clientId,
+      connection: connection.id,
+    }));
+  }
+
+  onUnknown(connection: string): void {
+    this.#waits.get(connection)?.();
+    this.#findEntry(connection)?.recordAgain();
+  }
+
+  /** Adds what only this node knows of a clean session. */
+  describe(client: ClientSummary): ClientSummary {
+    const session = this.findSession(client.connection.id);
+    if (session === undefined) return client;
+    return {
+      ...client,
+      subscriptions: [...session.subscriptions.keys()],
+      queued: session.queuedCount,
+      inFlight: session.sentCount,
+    };
+  }
+
+  /** Gives a message to a connection. Returns false if it is not here, may not read the topic, or has left the shared subscription. */
+  deliver(id: string, message: Message, terms: DeliveryTerms): boolean {
+    const connection = this.#byId.get(id);
+    if (connection === undefined || Array.isArray(connection.entry) || !connection.client.mayRead(message.topic)) {
+      return false;
+    }
+    if (terms.shared !== undefined && !connection.entry.session.subscriptions.has(terms.shared)) return false;
+    connection.entry.give(message, terms);
+    return true;
+  }
+
+  onNotice(notice: ConnectionNotice): void {
+    const { cluster, counters } = this.#deps;
+    if (notice.kind === 'disconnect') this.#waits.get(notice.connection)?.();
+    const connection = this.#byId.get(notice.connection);
+    const entry = connection?.entry;
+    if (Array.isArray(entry)) entry.push(notice);
+    else if (notice.kind === 'direct') this.#onDirect(notice);
+    else if (notice.kind === 'send') {
+      if (entry?.session instanceof RemoteSession) {
+        entry.session.onSend(notice, notice.message && cluster.toMessage(notice.message));
+      }
+    } else if (connection !== undefined) {
+      if (notice.why === 'taken-over') counters.takenOver += 1;
+      const { code, text } = disconnectReasons[notice.why];
+      connection.client.close(code, text);
+    }
+  }
+
+  #onDirect({ connection, message: bytes, terms, tried }: DirectNotice): void {
+    const { cluster, counters, share } = this.#deps;
+    const message = cluster.toMessage(bytes);
+    if (message === undefined || this.deliver(connection, message, terms)) return;
+    if (terms.shared !== undefined) share(terms.shared, message, tried);
+    else countDropped(counters, this.#byId.has(connection) ? 'not-allowed' : 'not-connected');
+  }
+
+  /** A resumed session gets no SUBACK. So its CONNACK and its event `online` wait until QoS 0 messages can reach it. */
+  #onAnswer(connection: Connection, answer: Answer, onOpened: OnOpened): void {
+    const { id } = connection.opening.connection;
+    const subscriptions = answer.kind === 'opened' && this.#mayWait ? answer.subscriptions : [];
+    const filters = subscriptions.flatMap(({ group, filter }) => (group === undefined ? [filter] : []));
+    const endWait = this.#deps.busRoutes.prepare(filters, () => {
+      this.#waits.delete(id);
+      this.#onOpened(connection, answer, onOpened);
+    });
+    if (endWait !== undefined) this.#waits.set(id, endWait);
+  }
+
+  #onOpened(connection: Connection, answer: Answer, onOpened: OnOpened): void {
+    const { opening, client, entry: early } = connection;
+    if (answer.kind === 'opened') {
+      const entry = new SessionEntry(this.#deps, opening, client, answer);
+      connection.entry = entry;
+      this.#deps.events.publish('online', opening, { sessionPresent: entry.isPresent });
+      if (!onOpened(entry)) this.leave(entry, 'the connection ended before CONNACK', false);
+    } else {
+      // After a timeout the slot may still record the connection.
+      this.#close(opening, opening.expiryMs, false);
+      onOpened(answer.kind === 'done' ? answer.code : codes.unavailable);
+    }
+    if (Array.isArray(early)) for (const notice of early) this.onNotice(notice);
+  }
+
+  #close(opening: OpenCommand, expiryMs: number, keepsWill: boolean): void {
+    const { cluster } = this.#deps;
+    const { clientId, connection } = opening;
+    const slot = cluster.slotOf(clientId);
+    this.#byId.delete(connection.id);
+    this.#bySlot[slot]?.delete(opening);
+    cluster.outbox.post([slot], { kind: 'close', clientId, connection: connection.id, expiryMs, keepsWill });
+  }
+
+  #findEntry(connection: string): SessionEntry | undefined {
+    const entry = this.#byId.get(connection)?.entry;
+    return Array.isArray(entry) ? undefined : entry;
+  }
+}
+
+function toWillRecord(will: WillFields, publisher: string): WillRecord {
+  const { willDelay = 0, messageExpiry, ...properties } = will.properties;
+  const expiresAt = messageExpiry === undefined ? undefined : toMonotonicMs(messageExpiry * 1000);
+  return { message: messageToBytes({ ...will, properties, expiresAt, publisher }, 0), delayMs: willDelay * 1000 };
+}
+
+const disconnectReasons = {
+  'taken-over': { code: codes.takenOver, text: 'another connection has its client id' },
+  kicked: { code: codes.administrative, text: 'an operator disconnected it' },
+  lost: { code: codes.unspecified, text: 'other nodes have reported it as offline; connect again' },
+} as const;

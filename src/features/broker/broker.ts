@@ -1,0 +1,144 @@
+import { after, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { LimitedLog } from '../../core/limited-log.js';
+import type { Logger } from '../../core/logger.js';
+import type { Random } from '../../core/random.js';
+import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import type { BusApi } from '../../cluster/bus/api.js';
+import type { PacketConnection, PacketHandlers, PacketOwner } from '../../io/mqtt/packet-owner.js';
+import type { Placement } from '../../state/placement/api.js';
+import type { ClientGate } from './access/client-gate.js';
+import type { BrokerDevices } from './devices/device-view.js';
+import type { BrokerContext, ConnectedClient } from './broker-context.js';
+import type { BrokerCounters } from './broker-counters.js';
+import type { ResolvedBrokerLimits } from './broker-options.js';
+import { ClientHandshake } from './client-handshake.js';
+import { SysTopics } from './sys-topics.js';
+import { type BrokerParts, startBrokerParts } from './broker-parts.js';
+import { BrokerAdmin } from './cluster/broker-admin.js';
+import type { BrokerLinks } from './cluster/broker-peers.js';
+import { stopBroker } from './stop-broker.js';
+
+/** What a broker needs. */
+export interface BrokerDeps {
+  readonly bus: BusApi;
+  readonly placement: Placement;
+  readonly links: BrokerLinks;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly limits: ResolvedBrokerLimits;
+  /** Largest packet that clients may send. */
+  readonly packetBytesMax: number;
+  readonly counters: BrokerCounters;
+  readonly gate: ClientGate;
+  /** The device gateway on the same listeners, if there is one. */
+  readonly devices?: BrokerDevices | undefined;
+  /** Whether no other node is in the cluster. */
+  readonly isAlone: () => boolean;
+}
+
+/** An MQTT broker whose topics are topics of the bus. It takes clients from listeners. */
+export class Broker implements PacketOwner {
+  readonly counters: BrokerCounters;
+  readonly admin: BrokerAdmin;
+  readonly #deps: BrokerDeps;
+  readonly #context: BrokerContext;
+  readonly #parts: BrokerParts;
+  readonly #sysTopics: SysTopics;
+  readonly #clients = new Set<ConnectedClient>();
+  #stopping: Promise<void> | undefined;
+
+  constructor(deps: BrokerDeps) {
+    this.#deps = deps;
+    this.counters = deps.counters;
+    const { clock, limits, logger } = deps;
+    const log = new LimitedLog(logger, clock);
+    this.#parts = startBrokerParts({ ...deps, log, counters: this.counters });
+    const { cluster, retained, busRoutes } = this.#parts;
+    this.admin = new BrokerAdmin(cluster, retained);
+    this.#context = this.#createContext(log);
+    this.#sysTopics = new SysTopics({
+      clock,
+      counters: this.counters,
+      periodMs: limits.sysPeriodMs,
+      publish: (message) => {
+        retained.local.set(message.topic, message);
+        busRoutes.publishHere(message);
+      },
+    });
+  }
+
+  onConnect(packet: Uint8Array, connection: PacketConnection): PacketHandlers {
+    const handshake = new ClientHandshake(this.#context, connection);
+    handshake.begin(packet);
+    return handshake;
+  }
+
+  /** The clients that are connected. */
+  get clients(): ReadonlySet<ConnectedClient> {
+    return this.#clients;
+  }
+
+  /** Resolves when the broker can reach all sessions. Clients that come earlier are refused. Rejects with `unavailable` after a minute. */
+  whenReady(): Promise<void> {
+    const { clock } = this.#deps;
+    return new Promise((resolve, reject) => {
+      const cancel = clock.setTimer(after(clock.now(), 60_000), () => {
+        reject(
+          new ClusterError(
+            'unavailable',
+            'the MQTT broker cannot reach the other brokers; check the nodes with scalebus members',
+          ),
+        );
+      });
+      void this.#parts.cluster.ready.then(cancel).then(resolve);
+    });
+  }
+
+  /** Names the other nodes with a broker, each with the address for its clients. */
+  setBrokers(others: ReadonlyMap<string, string | undefined>): void {
+    this.#parts.cluster.setBrokers(others);
+  }
+
+  /** Hands the sessions over, disconnects every client and stops. Idempotent. */
+  stop(): Promise<void> {
+    const { clock, limits } = this.#deps;
+    this.#sysTopics.stop();
+    this.#parts.sessions.endWaits();
+    return (this.#stopping ??= stopBroker(this.#parts, this.#clients, clock, limits.moveClientsMs));
+  }
+
+  #createContext(log: LimitedLog): BrokerContext {
+    const { clock, limits, packetBytesMax, random } = this.#deps;
+    const { cluster, sessions, retained } = this.#parts;
+    return {
+      clock,
+      log,
+      limits,
+      counters: this.counters,
+      packetBytesMax,
+      gate: this.#deps.gate,
+      devices: this.#deps.devices,
+      drawClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
+      openSession: (client, wish, onOpened) => this.#openSession(client, wish, onOpened),
+      leaveSession: (entry, reason, keepsWill) => sessions.leave(entry, reason, keepsWill),
+      readRetained: (filter) => retained.read(filter, 'subscriber'),
+      onClient: (kind, client) => this.#onClient(kind, client),
+    };
+  }
+
+  #openSession(...[client, wish, onOpened]: Parameters<BrokerContext['openSession']>): void {
+    const { cluster, sessions } = this.#parts;
+    const account = this.#deps.gate.verifiesUsers ? (wish.user ?? '') : undefined;
+    if (this.#stopping !== undefined || !cluster.isReady) onOpened(codes.unavailable);
+    else if (cluster.outbox.isFull) onOpened(codes.busy);
+    else sessions.open(client, wish, account, onOpened);
+  }
+
+  #onClient(kind: 'connected' | 'disconnected', client: ConnectedClient): void {
+    if (kind === 'connected') this.#clients.add(client);
+    else this.#clients.delete(client);
+    this.counters.clients = this.#clients.size;
+  }
+}

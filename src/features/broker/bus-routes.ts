@@ -1,0 +1,227 @@
+import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Message } from '../../io/mqtt/machine/message.js';
+import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import { Router } from './machine/router.js';
+import type { ClientSession, Subscription } from './machine/session.js';
+import { findRecipient, findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
+import type { BusApi, BusEvent, BusSubscription, PublishOptions, Receipt } from '../../cluster/bus/api.js';
+import type { BrokerCounters } from './broker-counters.js';
+import type { Outcome } from './cluster/outcome.js';
+import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from './api/event-message.js';
+import { Interest } from './interest.js';
+import { findBusTopic, findMqttTopic } from '../../io/mqtt/machine/topic-map.js';
+
+/** What the routes need. */
+export interface BusRoutesDeps {
+  readonly bus: BusApi;
+  readonly clock: Clock;
+  readonly counters: BrokerCounters;
+  readonly isAlone: () => boolean;
+  readonly confirm: 'delivered' | 'handled';
+  /** The clients of this node get a new retained message. */
+  readonly onRetained: (topic: string) => void;
+  /** A program has published a message. One broker of the cluster gets this call. */
+  readonly onProgramMessage: (message: Message) => void;
+}
+
+/**
+ * The way of messages between clients and the bus. A message of a client is published on the bus once, and comes back from there for the clients of this node:
+ * so programs, other nodes and clients all see the same events.
+ */
+export class BusRoutes {
+  readonly #deps: BusRoutesDeps;
+  readonly #router = new Router();
+  readonly #interest: Interest;
+  /** The ids of the last messages of jobs, in two generations. */
+  #ids = [new Set<string>(), new Set<string>()] as const;
+  /** MQTT topics by bus topic. The router finds the same string again without hashing it. */
+  readonly #topics = new Map<string, string>();
+  #intake: BusSubscription | undefined;
+  /** The message of a client that is being published now. Its event needs no conversion. */
+  #current: Message | undefined;
+  #currentTopic = '';
+  /** Clients that got the current message, minus the subscriptions of the broker itself that got it. */
+  #reached = 0;
+  /** Messages that share a confirmation share their outcome too. */
+  readonly #outcomes = new WeakMap<Promise<number>, Promise<number>>();
+
+  constructor(deps: BusRoutesDeps) {
+    this.#deps = deps;
+    this.#interest = new Interest(deps, (event) => this.#onEvent(event));
+  }
+
+  /** Begins to take the messages of programs. A node with a broker always chooses its own. */
+  start(): void {
+    this.#intake = this.#deps.bus.subscribe('/mqtt/**', (event) => this.#onIntake(event), {
+      id: intakeGroup,
+      group: { name: intakeGroup, strategy: 'local-first' },
+    });
+  }
+
+  /** The reason code that `publish` would refuse the message with. */
+  findRefusal(message: Message): number | undefined {
+    if (findBusTopic(message.topic) === undefined) return codes.topicInvalid;
+    return messageToOptions(message, this.#deps.clock.now()) === undefined ? codes.quota : undefined;
+  }
+
+  /** Publishes a message. A message that may be published again has an id. */
+  publish(message: Message, id: string | undefined): Outcome {
+    const busTopic = findBusTopic(message.topic);
+    const options = messageToOptions(message, this.#deps.clock.now());
+    if (busTopic === undefined) return codes.topicInvalid;
+    if (options === undefined) return codes.quota;
+    this.#current = message;
+    this.#currentTopic = busTopic;
+    this.#reached = 0;
+    try {
+      return this.#send(busTopic, message, id === undefined ? options : withMessageId(options, id, message.publisher));
+    } catch (error) {
+      return toCode(error);
+    } finally {
+      this.#current = undefined;
+    }
+  }
+
+  /** Gives a message to the clients of this node only. */
+  publishHere(message: Message): void {
+    this.#router.route(message, this.#deps.clock.now());
+  }
+
+  /** Adds or replaces a subscription that is not shared. Resolves when every node knows it; `undefined` if that is so already. */
+  subscribe(session: ClientSession, subscription: Subscription, isNew: boolean): Promise<void> | undefined {
+    this.#router.add(session, subscription);
+    if (isNew) this.#interest.add(subscription.filter);
+    return this.#deps.isAlone() ? undefined : this.#interest.whenKnown();
+  }
+
+  /** Asks the other nodes for the messages of these filters. Calls `use` once: when they know them, after a short time, or when the returned function is called. */
+  prepare(filters: readonly string[], use: () => void): (() => void) | undefined {
+    const { clock, isAlone } = this.#deps;
+    if (filters.length === 0 || isAlone()) {
+      use();
+      return undefined;
+    }
+    for (const filter of filters) this.#interest.add(filter);
+    let isOver = false;
+    const end = (): void => {
+      if (isOver) return;
+      isOver = true;
+      cancelTimer();
+      use();
+      for (const filter of filters) this.#interest.delete(filter);
+    };
+    const cancelTimer = clock.setTimer(after(clock.now(), prepareMs), end);
+    void Promise.resolve(this.#interest.whenKnown()).then(end);
+    return end;
+  }
+
+  unsubscribe(session: ClientSession, filter: string): void {
+    this.#router.delete(session, filter);
+    this.#interest.delete(filter);
+  }
+
+  stop(): void {
+    this.#interest.stop();
+    this.#intake?.stop();
+  }
+
+  #send(busTopic: string, message: Message, options: PublishOptions): Outcome {
+    const { bus, confirm, counters } = this.#deps;
+    const isConfirmed = message.qos > 0;
+    const sent =
+      isConfirmed && confirm === 'handled'
+        ? undefined
+        : bus.forwarding?.publish(busTopic, message.payload, options, isConfirmed);
+    if (sent === undefined) return this.#sendAlone(busTopic, message, options);
+    if (sent.missing === undefined) return sent.reached + this.#reached > 0 ? codes.success : codes.noSubscribers;
+    let outcome = this.#outcomes.get(sent.missing);
+    if (outcome === undefined) {
+      outcome = sent.missing.then((count) => {
+        counters.unconfirmed += count;
+        return codes.success;
+      });
+      this.#outcomes.set(sent.missing, outcome);
+    }
+    return outcome;
+  }
+
+  /** The general way, with a confirmation of its own. */
+  #sendAlone(busTopic: string, message: Message, options: PublishOptions): Outcome {
+    const { bus, isAlone, counters } = this.#deps;
+    const waits = this.#deps.confirm === 'handled';
+    if (message.qos === 0 || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {
+      return judge(bus.publish(busTopic, message.payload, options), this.#reached);
+    }
+    const confirmed = bus.publishConfirmed(
+      busTopic,
+      message.payload,
+      waits ? { ...options, level: 'handled', timeoutMs: 30_000 } : options,
+    );
+    // Published already: the count is that of this node.
+    const reached = this.#reached;
+    return confirmed.then((report) => {
+      counters.unconfirmed += report.missing.length;
+      return waits && report.missing.length + report.dropped > 0 ? codes.unspecified : judge(report, reached);
+    }, toCode);
+  }
+
+  #onEvent(event: BusEvent): void {
+    const now = this.#deps.clock.now();
+    const message = this.#findOwn(event) ?? this.#toMessage(event, now);
+    if (message === undefined || (message !== this.#current && findRecipient(message.topic) !== undefined)) return;
+    const id = event.headers['mqtt-id'];
+    if (id !== undefined && this.#isRepeated(`${id} ${message.topic}`)) return;
+    if (message.retain) this.#deps.onRetained(message.topic);
+    const reached = this.#router.route(message, now);
+    if (message === this.#current) this.#reached += reached - 1;
+  }
+
+  #onIntake(event: BusEvent): void {
+    const message = this.#toMessage(event, this.#deps.clock.now());
+    if (message !== undefined) this.#deps.onProgramMessage(message);
+  }
+
+  /** The message, if this broker is publishing the event now. */
+  #findOwn({ value, topic }: BusEvent): Message | undefined {
+    const current = this.#current;
+    return value === current?.payload && topic === this.#currentTopic ? current : undefined;
+  }
+
+  #toMessage(event: BusEvent, now: MonotonicMs): Message | undefined {
+    const topic = this.#topics.get(event.topic) ?? this.#readTopic(event.topic);
+    return topic === undefined ? undefined : eventToMessage(event, topic, now);
+  }
+
+  #readTopic(busTopic: string): string | undefined {
+    const topic = findMqttTopic(busTopic);
+    // Escapes in a bus topic can stand for wildcards.
+    if (topic === undefined || (busTopic.includes('%') && findTopicFault(topic) !== undefined)) return undefined;
+    if (this.#topics.size >= topicsMax) this.#topics.clear();
+    this.#topics.set(busTopic, topic);
+    return topic;
+  }
+
+  #isRepeated(id: string): boolean {
+    const [newer, older] = this.#ids;
+    if (newer.has(id) || older.has(id)) return true;
+    if (newer.add(id).size >= idsMax) this.#ids = [new Set(), newer];
+    return false;
+  }
+}
+
+const topicsMax = 10_000;
+const idsMax = 20_000;
+
+/** Short, because many clients resume when a node has just died and cannot answer. */
+const prepareMs = 100;
+
+function judge({ local, nodes, groups }: Receipt, reached: number): number {
+  return reached + local + nodes + groups > 0 ? codes.success : codes.noSubscribers;
+}
+
+function toCode(error: unknown): number {
+  const { code } = ClusterError.from(error, 'internal');
+  if (code === 'invalid-topic') return codes.topicInvalid;
+  return code === 'too-large' || code === 'overloaded' ? codes.quota : codes.unspecified;
+}

@@ -1,0 +1,197 @@
+import { type ConnectPacket, type MqttLevel, noProperties, type Properties } from '../../io/mqtt/machine/packets.js';
+import { type ConnectResult, readConnect } from '../../io/mqtt/machine/read-connect.js';
+import { isPayloadAsSaid, readPacket } from '../../io/mqtt/machine/read-packet.js';
+import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import { writeConnack } from '../../io/mqtt/machine/write-packet.js';
+import type { ConnectAttempt } from '../devices/api/device.js';
+import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
+import type { BrokerAdmission } from './access.js';
+import { AuthExchange } from './auth-exchange.js';
+import { BrokerClient } from './broker-client.js';
+import type { BrokerContext } from './broker-context.js';
+import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
+import { mayPublishOn } from './incoming-messages.js';
+
+/** A connection from its CONNECT to its CONNACK. Afterwards it passes everything on to the client. */
+export class ClientHandshake implements PacketHandlers {
+  readonly #context: BrokerContext;
+  readonly #connection: PacketConnection;
+  #clientId = '';
+  #exchange: AuthExchange | undefined;
+  #client: BrokerClient | undefined;
+
+  constructor(context: BrokerContext, connection: PacketConnection) {
+    this.#context = context;
+    this.#connection = connection;
+  }
+
+  /** Judges the first packet. */
+  begin(bytes: Uint8Array): void {
+    const packet = readConnect(bytes);
+    if (packet.kind === 'connect') this.#judge(packet);
+    else this.#refuse({ ...packet, clientId: '' }, toCode(packet), 'its CONNECT is not valid');
+  }
+
+  onPacket(packet: Uint8Array): 'more' | 'wait' | 'stop' {
+    return this.#client?.onPacket(packet) ?? this.#onEarlyPacket(packet);
+  }
+
+  onLarge(start: Uint8Array): 'more' | 'stop' {
+    return this.#client?.onLarge(start) ?? 'stop';
+  }
+
+  onFault(fault: 'malformed' | 'too-large'): void {
+    if (this.#client === undefined) this.#connection.destroy();
+    else this.#client.onFault(fault);
+  }
+
+  onSilence(): void {
+    this.#client?.onSilence();
+  }
+
+  onDrain(): void {
+    this.#client?.onDrain();
+  }
+
+  onClosed(): void {
+    this.#client?.onClosed();
+  }
+
+  #judge(connect: ConnectPacket): void {
+    const { user, password, will } = connect;
+    const fault =
+      findConnectFault(connect) ?? (will === undefined || isPayloadAsSaid(will) ? undefined : codes.payloadInvalid);
+    if (fault !== undefined) {
+      this.#refuse(connect, fault, 'its client id or its will is not valid');
+      return;
+    }
+    const { remote, certificate } = this.#connection;
+    // Rights can name the client id, so it is drawn first.
+    this.#clientId = connect.clientId === '' ? this.#context.drawClientId() : connect.clientId;
+    const attempt = { clientId: this.#clientId, user, password, remote, certificate };
+    this.#context.gate.pace(attempt, () => this.#authenticate(connect, attempt));
+  }
+
+  #authenticate(connect: ConnectPacket, attempt: ConnectAttempt): void {
+    if (this.#connection.closed) return;
+    if (connect.properties.authMethod !== undefined) {
+      this.#exchangeAuth(connect, attempt, connect.properties.authMethod);
+      return;
+    }
+    const answer = this.#context.gate.authenticate(attempt);
+    if (answer instanceof Promise) void answer.then((later) => this.#obey(connect, later));
+    else this.#obey(connect, answer);
+  }
+
+  #exchangeAuth(connect: ConnectPacket, attempt: ConnectAttempt, method: string): void {
+    const ask = this.#context.gate.beginExchange(method, attempt);
+    if (ask === undefined) {
+      this.#refuse(connect, codes.authMethod, 'the broker does not know its authentication method');
+      return;
+    }
+    const connection = this.#connection;
+    this.#exchange = new AuthExchange({
+      method,
+      ask,
+      send: (packet) => {
+        connection.send(packet);
+        connection.proceed();
+      },
+      onEnd: ({ data, ...admission }) => {
+        const told = { authMethod: method, ...(data === undefined ? {} : { authData: data }) };
+        this.#obey(connect, admission, told);
+      },
+    });
+    void this.#exchange.begin(connect.properties.authData);
+  }
+
+  /** Before CONNACK, a client may only answer in an exchange, or disconnect (4.12). */
+  #onEarlyPacket(bytes: Uint8Array): 'wait' | 'stop' {
+    const packet = readPacket(bytes, 5);
+    const isAuth = typeof packet === 'object' && packet.kind === 'auth';
+    if (isAuth && this.#exchange?.onAuth(packet) === true) return 'wait';
+    if (typeof packet === 'object' && packet.kind === 'disconnect') this.#connection.end();
+    else this.#refuse({ level: 5, clientId: '' }, codes.protocolError, 'it sent another packet than AUTH');
+    return 'stop';
+  }
+
+  #obey(connect: ConnectPacket, admission: BrokerAdmission, told: Properties = noProperties): void {
+    // It may have gone while somebody was asked: then it must not take the session of a connected client.
+    if (this.#connection.closed) return;
+    if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
+    else if (connect.will !== undefined && !mayPublishOn(connect.will.topic, admission)) {
+      this.#refuse(connect, codes.notAuthorized, 'it may not publish on the topic of its will');
+    } else this.#admit(admission.user === undefined ? connect : { ...connect, user: admission.user }, admission, told);
+  }
+
+  #admit(connect: ConnectPacket, rights: BrokerAdmission & { readonly kind: 'admitted' }, told: Properties): void {
+    const context = this.#context;
+    const connection = this.#connection;
+    const { limits, packetBytesMax } = context;
+    const { level } = connect;
+    const terms = findTerms(connect, limits);
+    const clientId = this.#clientId;
+    const drawn = connect.clientId === '' ? clientId : undefined;
+    const offer = { limits, packetBytesMax, assignedClientId: drawn };
+    const properties = level === 5 ? { ...connackProperties(connect, terms, offer), ...told } : noProperties;
+    const size = writeConnack(level, { sessionPresent: true, code: 0, properties })?.length ?? 0;
+    if (size > terms.packetBytesMax) {
+      this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
+      return;
+    }
+    const client = new BrokerClient({ context, connection, connect, terms, rights, clientId });
+    const { user, will, cleanStart: isClean } = connect;
+    const { expiryMs, receiveMax } = terms;
+    const wish = { clientId, isClean, user, will, level, expiryMs, receiveMax, remote: connection.remote };
+    context.openSession(client, wish, (opened) => {
+      if (connection.closed) return false;
+      if (typeof opened === 'number') {
+        this.#refuse(connect, opened, 'its session cannot be opened');
+        return false;
+      }
+      this.#client = client;
+      context.counters.connected += 1;
+      const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
+      if (connack !== undefined) connection.send(connack);
+      connection.admit({ silenceMs: terms.silenceMs, keepsLarge: level < 5 });
+      client.open(opened);
+      connection.proceed();
+      return true;
+    });
+  }
+
+  #refuse(client: RefusedClient, code: number, why: string): void {
+    const { counters, log } = this.#context;
+    const { level, clientId, properties } = client;
+    counters.refused += 1;
+    const facts = { clientId: clientId.slice(0, 200), remote: this.#connection.remote, reason: why };
+    log.warn('an MQTT client was refused', facts);
+    const bytesMax = properties?.packetBytesMax ?? Number.POSITIVE_INFINITY;
+    // The reason is left out, and at last the answer, if the client does not accept as many bytes.
+    const answers = [{ reasonString: why }, noProperties].map((told) =>
+      writeConnack(level, { sessionPresent: false, code, properties: told }),
+    );
+    const answer = answers.find((packet) => packet !== undefined && packet.length <= bytesMax);
+    if (answer !== undefined) this.#connection.send(answer);
+    this.#connection.end();
+  }
+}
+
+/** What is known of a client that is refused. */
+interface RefusedClient {
+  readonly level: MqttLevel;
+  readonly clientId: string;
+  readonly properties?: Properties;
+}
+
+function toCode({ fault }: Extract<ConnectResult, { readonly kind: 'refused' }>): number {
+  if (fault === 'version') return codes.versionUnsupported;
+  return fault === 'malformed' ? codes.malformed : codes.protocolError;
+}
+
+const refusalCodes = {
+  'bad-credentials': codes.badCredentials,
+  'not-authorized': codes.notAuthorized,
+  unavailable: codes.unavailable,
+  banned: codes.banned,
+} as const;

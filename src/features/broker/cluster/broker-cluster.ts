@@ -1,0 +1,248 @@
+import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import type { LimitedLog } from '../../../core/limited-log.js';
+import type { Random } from '../../../core/random.js';
+import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
+import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
+import type {
+  Answer,
+  ClientSummary,
+  Notice,
+  OfConnection,
+  PeerReply,
+  PeerRequest,
+  SlotCommand,
+  SlotRoute,
+} from '../machine/slot/commands.js';
+import type { JobRecord } from '../machine/slot/records.js';
+import type { SlotHost } from '../machine/slot/slot-host.js';
+import { SlotRoutes } from '../machine/slot/slot-routes.js';
+import { bytesToMessage, messageToBytes } from '../machine/slot/stored-message.js';
+import type { Placement } from '../../../state/placement/api.js';
+import { type BrokerCounters, countDropped } from '../broker-counters.js';
+import type { ResolvedBrokerLimits } from '../broker-options.js';
+import { type BrokerLinks, BrokerPeers } from './broker-peers.js';
+import { NodeNotices } from './node-notices.js';
+import { OwnedSlots } from './owned-slots.js';
+import { SlotOutbox } from './slot-outbox.js';
+
+/** What a broker needs of its node to take part in a cluster. */
+export interface BrokerClusterDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: LimitedLog;
+  readonly limits: ResolvedBrokerLimits;
+  readonly counters: BrokerCounters;
+  readonly placement: Placement;
+  readonly links: BrokerLinks;
+}
+
+/** A notice about one connection. */
+export type ConnectionNotice = Extract<Notice, { readonly connection: string }>;
+
+/** What the cluster asks of the rest of the broker. */
+export interface ClusterHandlers {
+  readonly chooseMember: SlotHost['chooseMember'];
+  runJob(job: JobRecord): Promise<void>;
+  onNotice(notice: ConnectionNotice): void;
+  connectionsOf(slot: number): readonly OfConnection[];
+  /** The slot does not know the client of this connection. */
+  onUnknown(connection: string): void;
+  describe(client: ClientSummary): ClientSummary;
+}
+
+/** One broker's part in the cluster: the slots that it owns, the way to all slots, and what it knows of their routes. */
+export class BrokerCluster {
+  readonly routes: SlotRoutes = new SlotRoutes();
+  readonly peers: BrokerPeers;
+  readonly outbox: SlotOutbox;
+  readonly notices: NodeNotices;
+  readonly allSlots: readonly number[];
+  /** Resolves when each slot has answered once. Before that, members of shared subscriptions may be unknown. */
+  readonly ready: Promise<void>;
+  readonly #deps: BrokerClusterDeps;
+  readonly #handlers: ClusterHandlers;
+  readonly #source: string;
+  readonly #slots: OwnedSlots;
+  /** Slots with a check on its way; true if another check must follow. */
+  readonly #checks = new Map<number, boolean>();
+  readonly #spread = new Map<number, { readonly stamp: number; readonly known: Promise<void> }>();
+  #onReady: (() => void) | undefined;
+  #cancelTick: CancelTimer | undefined;
+  #tickedAt: number;
+  #count = 0;
+
+  constructor(deps: BrokerClusterDeps, handlers: ClusterHandlers) {
+    const { clock, random, links, counters, placement, limits } = deps;
+    this.#deps = deps;
+    this.#handlers = handlers;
+    this.#tickedAt = clock.now();
+    const source = `${random.below(0x1_0000_0000).toString(36)}${random.below(0x1_0000_0000).toString(36)}`;
+    this.#source = source;
+    this.allSlots = Array.from({ length: limits.slots }, (_, slot) => slot);
+    this.ready = new Promise((resolve) => {
+      this.#onReady = resolve;
+    });
+    const peers = new BrokerPeers(links, clock, (request, node) => this.#serve(request, node));
+    this.peers = peers;
+    const onDropped = (): void => countDropped(counters, 'queue-full');
+    this.notices = new NodeNotices({ clock, peers, source, onDropped, onNotice: (notice) => this.#onNotice(notice) });
+    const runJob = (job: JobRecord): Promise<void> => this.ready.then(() => handlers.runJob(job));
+    this.#slots = new OwnedSlots({ ...deps, host: this.#createHost(), notices: this.notices, runJob });
+    peers.start();
+    // Placement names the owner of a key, so each slot needs one.
+    const keys = new Map<number, string>();
+    for (let key = 0; keys.size < limits.slots; key += 1) keys.set(this.slotOf(String(key)), String(key));
+    const findOwner = (slot: number): string | undefined => placement.explain('mqtt', keys.get(slot) ?? '').owner;
+    this.outbox = new SlotOutbox({ clock, peers, source, counters, findOwner });
+  }
+
+  get isReady(): boolean {
+    return this.routes.size === this.allSlots.length;
+  }
+
+  start(): void {
+    this.#checkAll();
+    this.#tick();
+  }
+
+  /** The other nodes with a broker have changed. */
+  setBrokers(others: ReadonlyMap<string, string | undefined>): void {
+    const added = [...others.keys()].filter((node) => !this.peers.others.has(node));
+    const isSame = added.length === 0 && others.size === this.peers.others.size;
+    this.peers.others = others;
+    if (isSame) return;
+    for (const node of added) {
+      for (const slot of this.#slots.role.owned()) this.notices.send(node, { kind: 'moved', slot });
+    }
+    this.#checkAll();
+  }
+
+  slotOf(key: string): number {
+    return this.#slots.role.slotOf(key);
+  }
+
+  /** Sends a command to the slot of a client id or a topic. */
+  ask(key: string, command: SlotCommand): Promise<Answer> {
+    return this.outbox.ask([this.slotOf(key)], command);
+  }
+
+  /** A text that is unique in the cluster. */
+  nextId(): string {
+    this.#count += 1;
+    return `${this.#source}-${this.#count.toString(36)}`;
+  }
+
+  /** The slots that must get a message at QoS 1 or 2. */
+  findSlots(topic: string, now: number): readonly number[] {
+    if (now - this.#tickedAt > pauseMs) this.#onPause(now);
+    return this.routes.findSlots(topic);
+  }
+
+  /** Resolves when every broker knows the route. */
+  spread(route: SlotRoute): Promise<void> {
+    const last = this.#spread.get(route.slot);
+    if (last?.stamp === route.stamp) return last.known;
+    const known = this.notices.sendToAll({ kind: 'route', route });
+    this.#spread.set(route.slot, { stamp: route.stamp, known });
+    return known;
+  }
+
+  toBytes(message: MessageFields): Uint8Array {
+    const { clock } = this.#deps;
+    return messageToBytes(message, message.expiresAt === undefined ? 0 : clock.wallMs() - clock.now());
+  }
+
+  toMessage(bytes: Uint8Array): Message | undefined {
+    const { clock, counters } = this.#deps;
+    const message = bytesToMessage(bytes, clock.wallMs() - clock.now());
+    if (message === undefined) counters.unreadable += 1;
+    return message;
+  }
+
+  /** Hands the slots of this node over. It can still reach all slots. */
+  leave(): Promise<void> {
+    return this.#slots.role.leave();
+  }
+
+  /** After `leave`. */
+  stop(): void {
+    this.#cancelTick?.();
+    this.peers.stop();
+    this.outbox.stop();
+    this.notices.tick();
+  }
+
+  #createHost(): SlotHost {
+    const { limits, counters } = this.#deps;
+    return {
+      limits,
+      counters,
+      subscribers: new FilterTree(),
+      writtenBytes: 0,
+      nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#count += 1) }),
+      isBroker: (node) => this.peers.isBroker(node),
+      hasConnectedMember: (shared, except) =>
+        this.routes.findGroup(shared)?.connected.some(({ clientId }) => clientId !== except) === true,
+      chooseMember: this.#handlers.chooseMember,
+      onDropped: (why) => countDropped(counters, why),
+    };
+  }
+
+  #tick(): void {
+    const { clock } = this.#deps;
+    const now = clock.now();
+    this.#cancelTick = clock.setTimer(after(now, tickMs), () => this.#tick());
+    if (now - this.#tickedAt > pauseMs) this.#onPause(now);
+    this.#tickedAt = now;
+    this.#slots.tick();
+    this.outbox.tick();
+    this.notices.tick();
+  }
+
+  /** The others may have removed this node meanwhile, and changed routes without it. */
+  #onPause(now: number): void {
+    this.#tickedAt = now;
+    this.#checkAll();
+  }
+
+  #serve(request: PeerRequest, node: string): Promise<PeerReply> {
+    if (request.kind === 'commands') return this.#slots.serve(request, node);
+    const answers: Answer[] = [];
+    if (request.kind === 'notices') this.notices.receive(request, node);
+    else answers.push({ kind: 'clients', clients: request.clients.map((client) => this.#handlers.describe(client)) });
+    return Promise.resolve({ confirmed: [], answers });
+  }
+
+  #onNotice(notice: Notice): void {
+    if (notice.kind === 'route') this.routes.set(notice.route);
+    else if (notice.kind === 'moved') this.#check(notice.slot);
+    else this.#handlers.onNotice(notice);
+  }
+
+  #checkAll(): void {
+    for (const slot of this.allSlots) this.#check(slot);
+  }
+
+  /** Asks a slot for its route, and lets it compare its records with the connections here. */
+  #check(slot: number): void {
+    this.routes.doubt(slot);
+    this.outbox.onMoved(slot);
+    const isRunning = this.#checks.has(slot);
+    this.#checks.set(slot, isRunning);
+    if (isRunning) return;
+    this.outbox.post([slot], { kind: 'check', connections: this.#handlers.connectionsOf(slot) }, (answer) => {
+      const isOutdated = this.#checks.get(slot) === true;
+      this.#checks.delete(slot);
+      if (answer.kind !== 'checked') return;
+      this.routes.set(answer.route);
+      for (const connection of answer.unknown) this.#handlers.onUnknown(connection);
+      if (isOutdated) this.#check(slot);
+      else if (answer.isInformed) this.routes.trust(slot);
+      if (this.isReady) this.#onReady?.();
+    });
+  }
+}
+
+const tickMs = 100;
+/** No node is removed from the cluster after a shorter pause. */
+const pauseMs = 2000;

@@ -1,0 +1,122 @@
+import type { Clock } from '../../../core/clock.js';
+import type { LimitedLog } from '../../../core/limited-log.js';
+import type { Message } from '../../../io/mqtt/machine/message.js';
+import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import type { JobRecord, Serial } from '../machine/slot/records.js';
+import { serialToText } from '../machine/slot/slot-journal.js';
+import { withUserProperty } from '../machine/slot/stored-message.js';
+import { findRecipient } from '../../../io/mqtt/machine/topic-filter.js';
+import type { BrokerCounters } from '../broker-counters.js';
+import type { BusRoutes } from '../bus-routes.js';
+import type { ClientEvents } from '../client-events.js';
+import type { BrokerCluster } from './broker-cluster.js';
+import { joinOutcomes, type Outcome } from './outcome.js';
+import type { SharedRoutes } from './shared-routes.js';
+import { answerToCode } from './slot-outbox.js';
+
+/** What the routes need. */
+export interface MessageRoutesDeps {
+  readonly clock: Clock;
+  readonly log: LimitedLog;
+  readonly counters: BrokerCounters;
+  readonly cluster: BrokerCluster;
+  readonly busRoutes: BusRoutes;
+  readonly shared: SharedRoutes;
+  readonly events: ClientEvents;
+}
+
+/** Sends a new message on each of its ways: the bus, the slots with stored subscribers, the slot that retains it, shared subscriptions, or one client. */
+export class MessageRoutes {
+  readonly #deps: MessageRoutesDeps;
+
+  constructor(deps: MessageRoutesDeps) {
+    this.#deps = deps;
+  }
+
+  /** A message of a client. At QoS 0 the outcome is a promise only if the client should slow down. */
+  publish(message: Message): Outcome {
+    const outcome = this.#route(message, undefined, undefined);
+    return message.qos > 0 || typeof outcome === 'number' || this.#deps.cluster.outbox.isCrowded
+      ? outcome
+      : codes.success;
+  }
+
+  /** A message that a program has published on the bus. */
+  async takeFromBus(message: Message): Promise<void> {
+    const { counters, log } = this.#deps;
+    const recipient = findRecipient(message.topic);
+    const code = await (recipient === undefined
+      ? this.#toSlots(message, undefined)
+      : this.#toClient(recipient, message, undefined));
+    if (code < 0x80) return;
+    counters.messagesRefused += 1;
+    log.warn('a message of a program was not stored for MQTT clients', {
+      topic: message.topic,
+      code: `0x${code.toString(16)}`,
+    });
+  }
+
+  async runJob({ serial, job }: JobRecord): Promise<void> {
+    const { cluster, shared, events, counters } = this.#deps;
+    if (job.kind === 'offline') {
+      counters.clientsLost += 1;
+      events.publish('offline', job, { reason: 'its node was lost' });
+      return;
+    }
+    const message = cluster.toMessage(job.message);
+    if (message === undefined) return;
+    if (job.kind === 'share') await shared.give(job.clientId, job.shared, message, serial);
+    else {
+      if (job.willId !== undefined) counters.wills += 1;
+      await this.#route(message, serial, job.willId ?? serialToText(serial));
+    }
+  }
+
+  #route(message: Message, job: Serial | undefined, id: string | undefined): Outcome {
+    const recipient = findRecipient(message.topic);
+    if (recipient !== undefined) return this.#toClient(recipient, message, job);
+    const onBus = this.#deps.busRoutes.publish(message, id);
+    return typeof onBus === 'number' && onBus >= 0x80 ? onBus : joinOutcomes(onBus, this.#toSlots(message, job));
+  }
+
+  #toSlots(message: Message, job: Serial | undefined): Outcome {
+    const { cluster, shared, clock } = this.#deps;
+    const slots = message.qos === 0 ? none : cluster.findSlots(message.topic, clock.now());
+    let outcome = slots.length > 0 || message.retain ? this.#store(message, slots, job) : codes.noSubscribers;
+    for (const group of cluster.routes.findGroups(message.topic)) {
+      outcome = joinOutcomes(
+        outcome,
+        job === undefined ? shared.route(group.text, message, none) : shared.routeJob(group, message, job),
+      );
+    }
+    return outcome;
+  }
+
+  #store(message: Message, slots: readonly number[], job: Serial | undefined): Outcome {
+    const { cluster } = this.#deps;
+    if (job === undefined && cluster.outbox.isFull) return codes.busy;
+    const bytes = cluster.toBytes(message);
+    const queued =
+      slots.length === 0
+        ? codes.noSubscribers
+        : cluster.outbox.ask(slots, { kind: 'publish', message: bytes, job }).then(answerToCode);
+    if (!message.retain) return queued;
+    const own = job && { source: `${job.source} retain`, number: job.number };
+    const retained = cluster.ask(message.topic, { kind: 'retain', message: bytes, job: own });
+    // Being retained does not mean that somebody has subscribed.
+    return joinOutcomes(
+      queued,
+      retained.then((answer) => Math.max(answerToCode(answer), codes.noSubscribers)),
+    );
+  }
+
+  #toClient(clientId: string, message: Message, job: Serial | undefined): Outcome {
+    const { cluster } = this.#deps;
+    if (job === undefined && cluster.outbox.isFull) return codes.busy;
+    const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared: undefined };
+    const bytes = cluster.toBytes(withUserProperty(message, 'sender', message.publisher));
+    return cluster.ask(clientId, { kind: 'give', clientId, terms, message: bytes, job }).then(answerToCode);
+  }
+}
+
+const none: readonly never[] = [];

@@ -1,0 +1,117 @@
+import type { Clock } from '../../../core/clock.js';
+import type { Notice, NoticesRequest } from '../machine/slot/commands.js';
+import type { Serial } from '../machine/slot/records.js';
+import { type BrokerPeers, requestBytes, sizeOf } from './broker-peers.js';
+
+/** What the notices need. */
+export interface NodeNoticesDeps {
+  readonly clock: Clock;
+  readonly peers: BrokerPeers;
+  readonly source: string;
+  readonly onNotice: (notice: Notice) => void;
+  /** A message that no slot stores was dropped, because too much waits for its node. */
+  readonly onDropped: () => void;
+}
+
+interface NodeQueue {
+  readonly waiting: { readonly notice: Notice; readonly onEnd: ((hasArrived: boolean) => void) | undefined }[];
+  /** The first notices, until the node has answered. */
+  request: NoticesRequest | undefined;
+  isSending: boolean;
+  bytes: number;
+}
+
+/** Brings notices to the brokers: once and in order, as long as the broker is there. */
+export class NodeNotices {
+  readonly #deps: NodeNoticesDeps;
+  readonly #queues = new Map<string, NodeQueue>();
+  readonly #received = new Map<string, Serial>();
+  #number = 0;
+
+  constructor(deps: NodeNoticesDeps) {
+    this.#deps = deps;
+  }
+
+  /** A notice for this node arrives inside the call. */
+  send(node: string, notice: Notice, onEnd?: (hasArrived: boolean) => void): void {
+    const { peers, onNotice, onDropped } = this.#deps;
+    if (!peers.others.has(node)) {
+      if (node === peers.self) onNotice(notice);
+      onEnd?.(node === peers.self);
+      return;
+    }
+    let queue = this.#queues.get(node);
+    if (queue === undefined) {
+      this.#queues.set(node, (queue = { waiting: [], request: undefined, isSending: false, bytes: 0 }));
+    }
+    // The other notices are limited by the sessions and their Receive Maximum.
+    if (notice.kind === 'direct' && queue.bytes >= waitingBytesMax) {
+      if (onEnd === undefined) onDropped();
+      else onEnd(false);
+      return;
+    }
+    queue.bytes += sizeOf(notice);
+    if (queue.waiting.push({ notice, onEnd }) === 1) this.#plan(node, queue);
+  }
+
+  /** Resolves when each broker has the notice or is gone. */
+  async sendToAll(notice: Notice): Promise<void> {
+    const { self, others } = this.#deps.peers;
+    await Promise.all(
+      [self, ...others.keys()].map((node) => new Promise((resolve) => this.send(node, notice, resolve))),
+    );
+  }
+
+  receive({ source, number, notices }: NoticesRequest, node: string): void {
+    const last = this.#received.get(node);
+    if (last?.source === source && last.number >= number) return;
+    this.#received.set(node, { source, number });
+    for (const notice of notices) this.#deps.onNotice(notice);
+  }
+
+  /** Tries again what has failed, and gives up on brokers that are gone. */
+  tick(): void {
+    const { others } = this.#deps.peers;
+    for (const node of this.#received.keys()) if (!others.has(node)) this.#received.delete(node);
+    for (const [node, queue] of this.#queues) {
+      if (others.has(node)) this.#plan(node, queue);
+      else {
+        this.#queues.delete(node);
+        for (const { onEnd } of queue.waiting.splice(0)) onEnd?.(false);
+      }
+    }
+  }
+
+  #plan(node: string, queue: NodeQueue): void {
+    if (queue.isSending || queue.waiting.length === 0) return;
+    queue.isSending = true;
+    this.#deps.clock.afterTurn(() => void this.#flush(node, queue));
+  }
+
+  async #flush(node: string, queue: NodeQueue): Promise<void> {
+    const request = (queue.request ??= this.#createRequest(queue));
+    const reply = await this.#deps.peers.ask(node, request);
+    queue.isSending = false;
+    if (reply === undefined) return;
+    queue.request = undefined;
+    for (const { notice, onEnd } of queue.waiting.splice(0, request.notices.length)) {
+      queue.bytes -= sizeOf(notice);
+      onEnd?.(true);
+    }
+    this.#plan(node, queue);
+  }
+
+  #createRequest({ waiting }: NodeQueue): NoticesRequest {
+    const notices: Notice[] = [];
+    let size = 0;
+    for (const { notice } of waiting) {
+      notices.push(notice);
+      size += sizeOf(notice);
+      if (size >= requestBytes) break;
+    }
+    this.#number += 1;
+    return { kind: 'notices', source: this.#deps.source, number: this.#number, notices };
+  }
+}
+
+const waitingBytesMax = 32 * 1024 * 1024;

@@ -1,0 +1,20 @@
+import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+
+/** The reason code for the acknowledgement of a message, now or later. It never rejects. `codes.busy`: the message is not safe, so the client must send it again. */
+export type Outcome = number | Promise<number>;
+
+/** The outcome of a message that goes two ways. */
+export function joinOutcomes(left: Outcome, right: Outcome): Outcome {
+  if (right === codes.noSubscribers) return left;
+  if (left === codes.noSubscribers) return right;
+  return typeof left === 'number' && typeof right === 'number' ? joinCodes(left, right) : joinLater(left, right);
+}
+
+async function joinLater(left: Outcome, right: Outcome): Promise<number> {
+  return joinCodes(await left, await right);
+}
+
+function joinCodes(left: number, right: number): number {
+  if (left === codes.busy || right === codes.busy) return codes.busy;
+  return left >= 0x80 || right >= 0x80 ? Math.max(left, right) : Math.min(left, right);
+}

@@ -1,0 +1,198 @@
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { LimitedLog } from '../../../core/limited-log.js';
+import { applyCommands } from '../machine/slot/apply-commands.js';
+import { BrokerSlot } from '../machine/slot/broker-slot.js';
+import type { CommandsRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
+import { slotFormat } from '../machine/slot/layout.js';
+import { type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.js';
+import type { SlotHost } from '../machine/slot/slot-host.js';
+import { changesToWrites, type SlotEffects } from '../machine/slot/slot-journal.js';
+import type { PlacedRole, Placement } from '../../../state/placement/api.js';
+import type { BrokerCounters } from '../broker-counters.js';
+import type { ResolvedBrokerLimits } from '../broker-options.js';
+import type { NodeNotices } from './node-notices.js';
+
+/** What the slots of a node need. */
+export interface OwnedSlotsDeps {
+  readonly clock: Clock;
+  readonly log: LimitedLog;
+  readonly limits: ResolvedBrokerLimits;
+  readonly counters: BrokerCounters;
+  readonly placement: Placement;
+  readonly host: SlotHost;
+  readonly notices: NodeNotices;
+  /** Resolves when the job is done. Jobs MUST begin in the order of the calls. */
+  readonly runJob: (job: JobRecord) => Promise<void>;
+}
+
+interface Owned {
+  readonly index: number;
+  readonly slot: BrokerSlot;
+  readonly finishedJobs: JobRecord[];
+  /** The last write, until it is confirmed. */
+  writing: Promise<boolean> | undefined;
+  /** The last route that was written, and the last one that every broker knows. */
+  route: SlotRoute | undefined;
+  knownRoute: SlotRoute | undefined;
+}
+
+/** Runs the slots that this node owns: stores their changes through placement, and carries out their effects after the confirmation. */
+export class OwnedSlots {
+  readonly role: PlacedRole;
+  readonly #deps: OwnedSlotsDeps;
+  readonly #owned = new Map<number, Owned>();
+  /** Owned slots whose records are not read yet. */
+  readonly #arrived = new Set<number>();
+  #missingSince = new Map<string, number>();
+  #sweepAt = 0;
+
+  constructor(deps: OwnedSlotsDeps) {
+    const { placement, limits, clock, notices } = deps;
+    this.#deps = deps;
+    this.role = placement.join({
+      name: 'mqtt',
+      format: slotFormat,
+      slots: limits.slots,
+      copies: limits.sessionCopies,
+      merge: mergeRecords,
+      isShared: (key) => key.startsWith(keyMarks.message),
+      handle: () => {
+        throw new ClusterError('not-found', 'the role mqtt takes no calls; use an MQTT client');
+      },
+      loaded: (index) => {
+        this.#unload(index);
+        this.#arrived.add(index);
+        clock.afterTurn(() => this.#find(index));
+      },
+      released: (index, reason) => {
+        this.#unload(index);
+        // The other owner of a partition may go on unchanged, and then announces nothing.
+        if (reason === 'lost') void notices.sendToAll({ kind: 'moved', slot: index });
+      },
+    });
+  }
+
+  async serve(request: CommandsRequest, node: string): Promise<PeerReply> {
+    const wallMs = this.#deps.clock.wallMs();
+    const served = request.slots.map((index) => this.#find(index)).filter((owned) => owned !== undefined);
+    for (const { slot } of served) slot.setTime(wallMs);
+    const answers = applyCommands(
+      request,
+      node,
+      new Map(served.map(({ index, slot }) => [index, slot])),
+      this.#deps.host,
+    );
+    for (const owned of served) this.#commit(owned);
+    for (const [at, { command, slot }] of request.commands.entries()) {
+      const owned = command.kind === 'subscribe' ? this.#owned.get(slot) : undefined;
+      const answer = answers[at];
+      if (owned?.route !== owned?.knownRoute && answer?.kind === 'done') {
+        answers[at] = { ...answer, route: owned?.route };
+      }
+    }
+    const writes = served.map(({ writing }) => writing);
+    const confirmed: number[] = [];
+    for (const [at, { index }] of served.entries()) {
+      if (writes[at] === undefined || (await writes[at])) confirmed.push(index);
+    }
+    return { confirmed, answers };
+  }
+
+  /** Does what is due, and sweeps one slot. */
+  tick(): void {
+    const { clock, host } = this.#deps;
+    const [now, wallMs] = [clock.now(), clock.wallMs()];
+    const missingSince = new Map<string, number>();
+    const isGone = (node: string): boolean => {
+      if (host.isBroker(node)) return false;
+      const since = this.#missingSince.get(node) ?? now;
+      missingSince.set(node, since);
+      return now - since >= missingMs;
+    };
+    for (const index of this.#arrived) this.#find(index);
+    this.#sweepAt = (this.#sweepAt + 1) % this.role.slots;
+    for (const owned of this.#owned.values()) {
+      if (!this.role.isServing(owned.index)) continue;
+      owned.slot.setTime(wallMs);
+      owned.slot.clients.tick(isGone);
+      if (owned.index === this.#sweepAt) owned.slot.sweep();
+      this.#commit(owned);
+    }
+    this.#missingSince = missingSince;
+  }
+
+  #find(index: number): Owned | undefined {
+    const { host, clock } = this.#deps;
+    if (index >= this.role.slots || !this.role.isServing(index)) return undefined;
+    if (!this.#arrived.delete(index)) return this.#owned.get(index);
+    const slot = new BrokerSlot(index, host, this.role.records(index), clock.wallMs());
+    const owned = { index, slot, finishedJobs: [], writing: undefined, route: undefined, knownRoute: undefined };
+    this.#owned.set(index, owned);
+    this.#commit(owned);
+    return owned;
+  }
+
+  #unload(index: number): void {
+    this.#owned.get(index)?.slot.unload();
+    this.#owned.delete(index);
+    this.#arrived.delete(index);
+  }
+
+  #commit(owned: Owned): void {
+    const { journal, clients } = owned.slot;
+    if (owned.finishedJobs.length > 0) for (const job of owned.finishedJobs.splice(0)) journal.finishJob(job);
+    const { route } = clients.subscriptions;
+    const effects = journal.take();
+    const earlier = owned.route;
+    if (effects === undefined && route === earlier) return;
+    owned.route = route;
+    const changes = effects?.changes ?? new Map<string, Uint8Array>();
+    const writes = changesToWrites(changes).map((write) => this.role.writeSlot(owned.index, write));
+    const writing = Promise.all(writes).then(
+      (receipts) => {
+        const copies = receipts.at(-1)?.copies ?? 1;
+        if (owned.writing === writing) owned.writing = undefined;
+        if (changes.size > 0 && copies < this.#deps.limits.sessionCopies) this.#deps.counters.storedOnOneNode += 1;
+        if (route !== earlier) void this.#announce(owned, route, earlier === undefined);
+        if (effects !== undefined) this.#carryOut(owned, effects);
+        return true;
+      },
+      (error: unknown) => this.#onFailedWrite(owned, error),
+    );
+    owned.writing = writing;
+  }
+
+  /** The senders repeat their commands. If the slot is still here, it begins again from its records. */
+  #onFailedWrite(owned: Owned, error: unknown): false {
+    if (this.#owned.get(owned.index) !== owned) return false;
+    this.#deps.log.warn('MQTT sessions could not be stored; their clients wait', {
+      error: ClusterError.from(error, 'internal'),
+    });
+    this.#unload(owned.index);
+    this.#arrived.add(owned.index);
+    return false;
+  }
+
+  async #announce(owned: Owned, route: SlotRoute, isFirst: boolean): Promise<void> {
+    await this.#deps.notices.sendToAll(isFirst ? { kind: 'moved', slot: owned.index } : { kind: 'route', route });
+    if (owned.route === route) owned.knownRoute = route;
+  }
+
+  #carryOut(owned: Owned, { notices, jobs }: SlotEffects): void {
+    for (const { node, notice } of notices) this.#deps.notices.send(node, notice);
+    // Otherwise the next owner runs them.
+    if (this.#owned.get(owned.index) === owned) for (const job of jobs) void this.#run(owned, job);
+  }
+
+  async #run(owned: Owned, job: JobRecord): Promise<void> {
+    await this.#deps.runJob(job);
+    if (owned.finishedJobs.push(job) > 1) return;
+    this.#deps.clock.afterTurn(() => {
+      if (this.#find(owned.index) === owned) this.#commit(owned);
+    });
+  }
+}
+
+/** A node may be missing from the brokers this long before its clients count as lost. The list of a new node is not complete at once. */
+const missingMs = 1000;

@@ -1,0 +1,106 @@
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Message } from '../../../io/mqtt/machine/message.js';
+import type { Answer } from '../machine/slot/commands.js';
+import { matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import type { BrokerCluster } from './broker-cluster.js';
+
+/** Fetches the retained messages for a filter from their slots, a few pages at a time. */
+export class RetainedReader {
+  /** The messages below `$SYS`, which each node has for itself. */
+  readonly local: Map<string, Message> = new Map();
+  readonly #cluster: BrokerCluster;
+  readonly #clock: Clock;
+  /** While somebody reads: when each topic last had a new retained message here. */
+  readonly #replacedAt = new Map<string, number>();
+  #replacedCount = 0;
+  #readerCount = 0;
+
+  constructor(cluster: BrokerCluster, clock: Clock) {
+    this.#cluster = cluster;
+    this.#clock = clock;
+  }
+
+  /** The subscribers on this node get a new retained message. An older one from a page must not follow it. */
+  onReplaced(topic: string): void {
+    if (this.#readerCount === 0) return;
+    if (this.#replacedAt.size >= replacedMax) this.#replacedAt.clear();
+    this.#replacedCount += 1;
+    this.#replacedAt.set(topic, this.#replacedCount);
+  }
+
+  /** Yields pages. A subscriber does not get topics whose new message it has got meanwhile. Throws `unavailable` if a slot does not answer. */
+  async *read(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
+    if (filter.startsWith('$SYS/')) {
+      yield [...this.local.values()].filter(({ topic }) => matchesFilter(filter, topic));
+      return;
+    }
+    const since = reader === 'subscriber' ? this.#replacedCount : Number.POSITIVE_INFINITY;
+    this.#readerCount += 1;
+    try {
+      const rests = (await this.#findSlots(filter)).map((slot) => ({ slot, after: '' }));
+      while (rests.length > 0) {
+        const pages = rests.splice(0, pagesMax).map(({ slot, after }) => ({
+          slot,
+          asked: this.#cluster.outbox.ask([slot], { kind: 'read', filter, after }),
+        }));
+        for (const { slot, asked } of pages) {
+          const page: Answer = await asked;
+          if (page.kind !== 'page') throw unansweredError();
+          if (page.next !== undefined) rests.push({ slot, after: page.next });
+          yield this.#current(page.messages, since);
+        }
+      }
+    } finally {
+      this.#readerCount -= 1;
+      if (this.#readerCount === 0) this.#replacedAt.clear();
+    }
+  }
+
+  /** Reads one page at a time, by slot and then by topic, so that a list can go on after its last topic. */
+  async *readInOrder(filter: string, last: string): AsyncGenerator<Message, void> {
+    if (filter.startsWith('$SYS/')) {
+      const messages = [...this.local.values()].filter(({ topic }) => topic > last && matchesFilter(filter, topic));
+      yield* messages.toSorted((left, right) => (left.topic < right.topic ? -1 : 1));
+      return;
+    }
+    const first = last === '' ? 0 : this.#cluster.slotOf(last);
+    const slots = (await this.#findSlots(filter)).filter((slot) => slot >= first);
+    for (const slot of slots.toSorted((left, right) => left - right)) {
+      for (let after: string | undefined = slot === first ? last : ''; after !== undefined;) {
+        const page: Answer = await this.#cluster.outbox.ask([slot], { kind: 'read', filter, after });
+        if (page.kind !== 'page') throw unansweredError();
+        yield* this.#current(page.messages, Number.POSITIVE_INFINITY);
+        after = page.next;
+      }
+    }
+  }
+
+  async #findSlots(filter: string): Promise<readonly number[]> {
+    const cluster = this.#cluster;
+    if (!/[+#]/.test(filter)) return [cluster.slotOf(filter)];
+    const answer = await cluster.outbox.ask(cluster.allSlots, { kind: 'probe', filter });
+    if (answer.kind !== 'slots') throw unansweredError();
+    return answer.slots;
+  }
+
+  *#current(page: readonly Uint8Array[], since: number): Generator<Message, void> {
+    for (const bytes of page) {
+      const message = this.#cluster.toMessage(bytes);
+      if (message?.isExpired(this.#clock.now()) === false && (this.#replacedAt.get(message.topic) ?? 0) <= since) {
+        yield message;
+      }
+    }
+  }
+}
+
+/** The error for a slot without an answer. */
+export function unansweredError(): ClusterError {
+  return new ClusterError(
+    'unavailable',
+    'a part of the MQTT broker did not answer; check the nodes with scalebus members, and try again',
+  );
+}
+
+const pagesMax = 8;
+const replacedMax = 100_000;

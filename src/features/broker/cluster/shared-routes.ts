@@ -1,0 +1,109 @@
+import type { Random } from '../../../core/random.js';
+import type { Message } from '../../../io/mqtt/machine/message.js';
+import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import { memberTerms, type MemberView, type SharedGroup, type SharedStrategy } from '../machine/shared-group.js';
+import type { SharedMember } from '../machine/slot/commands.js';
+import type { Serial } from '../machine/slot/records.js';
+import { serialToText } from '../machine/slot/slot-journal.js';
+import type { BrokerSessions } from '../broker-sessions.js';
+import type { BrokerCluster } from './broker-cluster.js';
+import type { Outcome } from './outcome.js';
+import { answerToCode } from './slot-outbox.js';
+
+/** What shared subscriptions need. */
+export interface SharedRoutesDeps {
+  readonly cluster: BrokerCluster;
+  readonly sessions: BrokerSessions;
+  readonly random: Random;
+  readonly strategy: SharedStrategy;
+  /** No member could take a message. */
+  readonly onDropped: () => void;
+}
+
+/** Brings a message to one member of a shared subscription. The node of the publisher chooses the member. */
+export class SharedRoutes {
+  readonly #deps: SharedRoutesDeps;
+  readonly #view: MemberView;
+  /** Messages on their way from this node to each member. */
+  readonly #travelling = new WeakMap<SharedMember, number>();
+
+  constructor(deps: SharedRoutesDeps) {
+    const { cluster, sessions, random, strategy } = deps;
+    this.#deps = deps;
+    this.#view = {
+      self: cluster.peers.self,
+      strategy,
+      draw: (count) => random.below(count),
+      isBusy: ({ connection }) => sessions.findSession(connection)?.isReady === false,
+      countPending: (member) => {
+        const session = sessions.findSession(member.connection);
+        return (
+          (this.#travelling.get(member) ?? 0) + (session === undefined ? 0 : session.sentCount + session.queuedCount)
+        );
+      },
+    };
+  }
+
+  choose(shared: string, { topic }: Message, except: readonly string[]): SharedMember | undefined {
+    return this.#deps.cluster.routes.findGroup(shared)?.choose(topic, this.#view, except);
+  }
+
+  /** Sends the message of a job. */
+  routeJob(group: SharedGroup, message: Message, job: Serial): Outcome {
+    if (message.qos === 0) return this.route(group.text, message, []);
+    const member = group.chooseAlike(message.topic, serialToText(job), this.#view);
+    return member === undefined ? codes.noSubscribers : this.give(member.clientId, group.text, message, job);
+  }
+
+  /** Sends a message to a member that was not tried yet. */
+  route(shared: string, message: Message, tried: readonly string[]): Outcome {
+    const { cluster, sessions, onDropped } = this.#deps;
+    const member = this.choose(shared, message, tried);
+    if (member === undefined) {
+      onDropped();
+      return codes.noSubscribers;
+    }
+    const { clientId, connection, node, isStored } = member;
+    const terms = memberTerms(member.subscription, message);
+    if (isStored && terms.qos > 0) {
+      if (cluster.outbox.isFull) return codes.busy;
+      return this.#track(member, this.give(clientId, shared, message, undefined));
+    }
+    if (node === undefined) return codes.noSubscribers;
+    if (sessions.deliver(connection, message, terms)) return codes.success;
+    const notice = {
+      kind: 'direct',
+      connection,
+      terms,
+      message: cluster.toBytes(message),
+      tried: [...tried, clientId],
+    } as const;
+    if (terms.qos === 0) {
+      cluster.notices.send(node, notice);
+      return codes.success;
+    }
+    const sent = new Promise<boolean>((resolve) => cluster.notices.send(node, notice, resolve));
+    return this.#track(
+      member,
+      sent.then((hasArrived) => (hasArrived ? codes.success : this.route(shared, message, notice.tried))),
+    );
+  }
+
+  /** Sends a message through the slot of a member. */
+  async give(clientId: string, shared: string, message: Message, serial: Serial | undefined): Promise<number> {
+    const { cluster } = this.#deps;
+    const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared };
+    // One job may send several commands to a slot, so each way has its own source.
+    const job = serial && { source: `${serial.source} ${shared}`, number: serial.number };
+    return answerToCode(
+      await cluster.ask(clientId, { kind: 'give', clientId, terms, message: cluster.toBytes(message), job }),
+    );
+  }
+
+  async #track(member: SharedMember, outcome: Promise<number>): Promise<number> {
+    this.#travelling.set(member, (this.#travelling.get(member) ?? 0) + 1);
+    const code = await outcome;
+    this.#travelling.set(member, (this.#travelling.get(member) ?? 1) - 1);
+    return code;
+  }
+}

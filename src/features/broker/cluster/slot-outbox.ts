@@ -1,0 +1,224 @@
+import type { Clock } from '../../../core/clock.js';
+import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import { type Answer, type Command, done, type NumberedCommand } from '../machine/slot/commands.js';
+import { type BrokerPeers, itemBytes, requestBytes, sizeOf } from './broker-peers.js';
+
+/** What the outbox needs. */
+export interface SlotOutboxDeps {
+  readonly clock: Clock;
+  readonly peers: BrokerPeers;
+  /** Names this run of the broker. */
+  readonly source: string;
+  readonly findOwner: (slot: number) => string | undefined;
+  readonly counters: { slotRetries: number; slotTimeouts: number; messagesRefused: number };
+}
+
+interface Posted extends NumberedCommand {
+  readonly deadlineAt: number;
+  slotsLeft: number;
+  /** The last list that has taken it: cheaper than a set, for a command in hundreds of queues. */
+  listedIn: object | undefined;
+  answer: Answer | undefined;
+  onAnswer: ((answer: Answer) => void) | undefined;
+}
+
+interface SlotQueue {
+  readonly slot: number;
+  readonly posted: Posted[];
+  owner: string | undefined;
+  isSending: boolean;
+}
+
+/**
+ * Brings the commands of this node to their slots: in order, and again until the slot has confirmed them. Each slot has one request on its way at
+ * most. The slots of one owner share a request, so a message for many slots travels once.
+ */
+export class SlotOutbox {
+  readonly #deps: SlotOutboxDeps;
+  readonly #queues = new Map<number, SlotQueue>();
+  readonly #due = new Set<SlotQueue>();
+  #number = 0;
+  #bytes = 0;
+  #isStopped = false;
+
+  constructor(deps: SlotOutboxDeps) {
+    this.#deps = deps;
+  }
+
+  get isEmpty(): boolean {
+    return this.#bytes === 0;
+  }
+
+  /** Publishers that expect no acknowledgement should wait too. */
+  get isCrowded(): boolean {
+    return this.#bytes >= 4 * requestBytes;
+  }
+
+  /** New messages and connections MUST be refused. */
+  get isFull(): boolean {
+    return this.#bytes >= waitingBytesMax;
+  }
+
+  /**
+   * Sends a command to one or more slots. If they do not confirm it in time, the answer is `codes.busy`, and the command may still arrive. Commands of
+   * jobs and checks have no deadline: no client waits for them.
+   */
+  post(slots: readonly number[], command: Command, onAnswer?: (answer: Answer) => void): void {
+    if (this.#isStopped) {
+      onAnswer?.(done(codes.busy));
+      return;
+    }
+    const isPatient = command.kind === 'check' || ('job' in command && command.job !== undefined);
+    if (!isPatient && sizeOf(command) > messageBytesMax) {
+      this.#deps.counters.messagesRefused += 1;
+      onAnswer?.(done(codes.quota));
+      return;
+    }
+    const deadlineAt = isPatient ? Number.POSITIVE_INFINITY : this.#deps.clock.now() + answerMsMax;
+    this.#number += 1;
+    this.#bytes += sizeOf(command);
+    const posted = {
+      number: this.#number,
+      slot: slots[0] ?? 0,
+      command,
+      deadlineAt,
+      slotsLeft: slots.length,
+      listedIn: undefined,
+      answer: undefined,
+      onAnswer,
+    };
+    for (const slot of slots) {
+      const queue = this.#queueOf(slot);
+      if (queue.posted.push(posted) === 1) this.#plan(queue);
+    }
+  }
+
+  /** `post` with a promise. */
+  ask(slots: readonly number[], command: Command): Promise<Answer> {
+    return new Promise((resolve) => this.post(slots, command, resolve));
+  }
+
+  /** The slot may have a new owner: tries at once. */
+  onMoved(slot: number): void {
+    const queue = this.#queueOf(slot);
+    queue.owner = undefined;
+    this.#plan(queue);
+  }
+
+  /** Tries again what has failed. */
+  tick(): void {
+    if (this.isEmpty) return;
+    const now = this.#deps.clock.now();
+    for (const queue of this.#queues.values()) {
+      this.#plan(queue);
+      for (const posted of queue.posted) {
+        if (posted.deadlineAt === Number.POSITIVE_INFINITY || posted.onAnswer === undefined) continue;
+        if (posted.deadlineAt > now) break;
+        this.#deps.counters.slotTimeouts += 1;
+        answer(posted, done(codes.busy));
+      }
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const queue of this.#queues.values()) {
+      for (const posted of queue.posted.splice(0)) answer(posted, done(codes.busy));
+    }
+  }
+
+  #queueOf(slot: number): SlotQueue {
+    let queue = this.#queues.get(slot);
+    if (queue === undefined) this.#queues.set(slot, (queue = { slot, posted: [], owner: undefined, isSending: false }));
+    return queue;
+  }
+
+  #plan(queue: SlotQueue): void {
+    if (queue.isSending || queue.posted.length === 0) return;
+    if (this.#due.size === 0) this.#deps.clock.afterTurn(() => this.#flush());
+    this.#due.add(queue);
+  }
+
+  #flush(): void {
+    const byOwner = new Map<string, SlotQueue[]>();
+    for (const queue of this.#due) {
+      queue.owner ??= this.#deps.findOwner(queue.slot);
+      if (queue.owner === undefined) continue;
+      queue.isSending = true;
+      if (byOwner.get(queue.owner)?.push(queue) === undefined) byOwner.set(queue.owner, [queue]);
+    }
+    this.#due.clear();
+    if (!this.#isStopped) for (const [owner, queues] of byOwner) void this.#send(owner, queues);
+  }
+
+  async #send(owner: string, queues: readonly SlotQueue[]): Promise<void> {
+    const { peers, source, counters } = this.#deps;
+    const commands = firstCommands(queues);
+    const reply = await peers.ask(owner, { kind: 'commands', source, slots: queues.map(({ slot }) => slot), commands });
+    const last = commands[(reply?.answers.length ?? 0) - 1]?.number ?? 0;
+    const confirmed = new Set(reply?.confirmed);
+    if (confirmed.size < queues.length) counters.slotRetries += 1;
+    for (const queue of queues) {
+      queue.isSending = false;
+      if (!confirmed.has(queue.slot)) {
+        queue.owner = undefined;
+        continue;
+      }
+      const end = queue.posted.findIndex(({ number }) => number > last);
+      for (const posted of queue.posted.splice(0, end < 0 ? queue.posted.length : end)) posted.slotsLeft -= 1;
+      this.#plan(queue);
+    }
+    for (const [index, posted] of commands.entries()) {
+      const next = reply?.answers[index];
+      if (next === undefined) continue;
+      posted.answer = combine(posted, next);
+      if (posted.slotsLeft > 0) continue;
+      this.#bytes -= sizeOf(posted.command);
+      answer(posted, posted.answer);
+    }
+  }
+}
+
+/** The oldest commands of these slots that fit into one request. */
+function firstCommands(queues: readonly SlotQueue[]): Posted[] {
+  const all: Posted[] = [];
+  for (const queue of queues) {
+    for (const posted of queue.posted.slice(0, requestBytes / itemBytes)) {
+      if (posted.listedIn !== queues) all.push(posted);
+      posted.listedIn = queues;
+    }
+  }
+  const commands: Posted[] = [];
+  let size = 0;
+  for (const posted of all.toSorted((left, right) => left.number - right.number)) {
+    commands.push(posted);
+    size += sizeOf(posted.command);
+    if (size >= requestBytes) break;
+  }
+  return commands;
+}
+
+/** A command for several slots gets an answer from each of their owners. */
+function combine({ command, answer: known }: Posted, next: Answer): Answer {
+  if (known?.kind === 'slots' && next.kind === 'slots') {
+    return { kind: 'slots', slots: [...new Set([...known.slots, ...next.slots])] };
+  }
+  return command.kind === 'publish' && known?.kind === 'done' && known.code === codes.success ? known : next;
+}
+
+function answer(posted: Posted, value: Answer): void {
+  const { onAnswer } = posted;
+  posted.onAnswer = undefined;
+  onAnswer?.(value);
+}
+
+/** The reason code of an answer. */
+export function answerToCode(value: Answer): number {
+  return value.kind === 'done' ? value.code : codes.success;
+}
+
+/** A message must fit into one write of its slot. */
+const messageBytesMax = 8 * 1024 * 1024;
+const waitingBytesMax = 128 * 1024 * 1024;
+/** Longer than a node needs to find out that it is cut off. */
+const answerMsMax = 60_000;

@@ -1,0 +1,220 @@
+import { ClusterError } from '../../../core/errors.js';
+import { headersBytesMax, headersMax } from '../../../core/limits.js';
+import { Delivery } from '../machine/delivery.js';
+import { Message, type MessageFields } from '../../../io/mqtt/machine/message.js';
+import type { Qos } from '../../../io/mqtt/machine/packets.js';
+import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import type { SessionLink } from '../machine/session.js';
+import { matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import type {
+  ClientEnd,
+  CloseReason,
+  DeviceClient,
+  DeviceClientHandlers,
+  DeviceRef,
+  MessageOutcome,
+  TransportMessage,
+} from '../../devices/api/device.js';
+import type { BrokerGrant } from '../access.js';
+import { commandTooLarge, CommandWindow } from './command-window.js';
+
+/** The device gateway on the listeners of a broker. */
+export interface BrokerDevices {
+  readonly accept: (client: DeviceClient) => void;
+  /** For a filter that has all topics of a device: the filter of its commands. Clients that only watch a device use such filters too. */
+  readonly findCommandsIn: (filter: string) => string | undefined;
+  /** Neither the gateway nor a subscriber wanted a message. */
+  readonly reportUnwanted: (topic: string) => void;
+}
+
+interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'remote' | 'user'> {
+  readonly commandsMax: number;
+  close(code: number, why: string): void;
+}
+
+/** A filter that has the commands of a device. */
+interface CommandFilter {
+  readonly qos: Qos;
+  /** The client has not shown yet that it is the device, so it stays connected when another one takes over. */
+  mayOnlyWatch: boolean;
+}
+
+/** A client of the broker as the device gateway sees it. Only the node with the connection has it, so each message is decoded once. */
+export class DeviceView implements DeviceClient {
+  readonly clientId: string;
+  readonly remote: string;
+  readonly user: string | undefined;
+  readonly #client: ViewedClient;
+  readonly #grant: BrokerGrant;
+  readonly #devices: BrokerDevices;
+  #handlers: DeviceClientHandlers | undefined;
+  #filters: Map<string, CommandFilter> | undefined;
+  #echoes: Set<string> | undefined;
+  #window: CommandWindow | undefined;
+
+  constructor(client: ViewedClient, grant: BrokerGrant, devices: BrokerDevices) {
+    this.clientId = client.clientId;
+    this.remote = client.remote;
+    this.user = client.user;
+    this.#client = client;
+    this.#grant = grant;
+    this.#devices = devices;
+  }
+
+  /** Commands that wait to be sent or acknowledged. */
+  get commandCount(): number {
+    return this.#window?.size ?? 0;
+  }
+
+  /** The directory may still refuse the last message. */
+  get isChecking(): boolean {
+    return this.#handlers?.isChecking?.() === true;
+  }
+
+  /** The client has acknowledged a message of its session. Returns false if no command was open. */
+  proceed(): boolean {
+    if (this.commandCount === 0) return false;
+    this.#window?.proceed();
+    return true;
+  }
+
+  allows(device: DeviceRef): boolean {
+    return this.#grant.allows?.(device) ?? true;
+  }
+
+  listen(handlers: DeviceClientHandlers): void {
+    this.#handlers = handlers;
+  }
+
+  async send(command: TransportMessage): Promise<void> {
+    const { topic, payload, qos, headers, retain = false, isPushed = false } = command;
+    const filters = [...(this.#filters ?? [])].filter(([filter]) => matchesFilter(filter, topic));
+    if ((filters.length === 0 && !isPushed) || this.#grant.mayRead?.(topic) === false) {
+      throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
+    }
+    if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
+    const message = new Message({
+      topic,
+      payload,
+      qos,
+      retain,
+      properties: { userProperties: Object.entries(headers) },
+    });
+    const write = (packetId: number): boolean => {
+      const delivery = new Delivery(message, packetId === 0 ? 0 : 1, {
+        retain,
+        subscriptionIds: undefined,
+        shared: undefined,
+      });
+      delivery.packetId = packetId;
+      return this.#client.publish(delivery, false);
+    };
+    if (qos > 0 && filters.some(([, filter]) => filter.qos > 0)) {
+      await (this.#window ??= new CommandWindow(() => this.#client.commandsMax)).send(command, write);
+    } else if (!write(0)) throw commandTooLarge();
+  }
+
+  withdraw(command: TransportMessage): boolean {
+    return this.#window?.withdraw(command) ?? false;
+  }
+
+  close(reason: CloseReason): void {
+    const takesCommands = [...(this.#filters?.values() ?? [])].some((filter) => !filter.mayOnlyWatch);
+    if (reason !== 'taken-over') this.#client.close(closeCodes[reason], `the device gateway says: ${reason}`);
+    else if (takesCommands) {
+      this.#client.close(codes.takenOver, 'another client subscribed to the commands of its device');
+    }
+  }
+
+  /** Says whether the client gets the messages of a topic. A device would mistake its own reports for commands. */
+  mayRead(topic: string): boolean {
+    return this.#echoes?.has(topic) !== true && this.#grant.mayRead?.(topic) !== false;
+  }
+
+  /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */
+  onMessage({ topic, payload, qos, properties }: MessageFields): MessageOutcome | Promise<MessageOutcome> {
+    const headers = properties?.userProperties === undefined ? noHeaders : toHeaders(properties.userProperties);
+    const outcome = this.#open()?.onMessage({ topic, payload, qos, headers }) ?? 'retry';
+    if (this.#filters !== undefined && outcome !== 'topic-invalid' && outcome !== 'payload-invalid') {
+      this.#onOwnTopic(topic);
+    }
+    return outcome;
+  }
+
+  /** The broker has published a message that was not for the gateway. */
+  onPlainMessage({ topic, retain }: Pick<MessageFields, 'topic' | 'retain'>, code: number): void {
+    if (code === codes.noSubscribers && !retain) this.#devices.reportUnwanted(topic);
+  }
+
+  onSubscribe(filter: string, qos: Qos): void {
+    const commands = this.#devices.findCommandsIn(filter);
+    if (filter.startsWith('$') || this.#grant.maySubscribe?.(commands ?? filter) === false) return;
+    const mayOnlyWatch = commands !== undefined;
+    if (this.#open()?.onSubscribe(filter) !== 'granted') return;
+    (this.#filters ??= new Map()).set(filter, { qos, mayOnlyWatch });
+  }
+
+  onUnsubscribe(filter: string): void {
+    if (this.#filters?.delete(filter) === true) this.#handlers?.onUnsubscribe(filter);
+  }
+
+  onPuback(packetId: number, code: number): void {
+    this.#window?.onPuback(packetId, code);
+  }
+
+  /** The connection has ended. `code` is the reason code if the broker ended it. */
+  end(code: number | undefined, hasLeft: boolean, will: MessageFields | undefined): void {
+    this.#filters = undefined;
+    this.#window?.end();
+    if (will !== undefined && !hasLeft) void this.onMessage(will);
+    this.#handlers?.onClosed(hasLeft ? 'left' : (ends.get(code) ?? 'protocol'));
+  }
+
+  /** The gateway learns of a client when it first publishes or subscribes. */
+  #open(): DeviceClientHandlers | undefined {
+    if (this.#handlers === undefined) this.#devices.accept(this);
+    return this.#handlers;
+  }
+
+  #onOwnTopic(topic: string): void {
+    const text = `${topic.slice(0, topic.indexOf('/', topic.indexOf('/') + 1))}/#`;
+    const filter = this.#filters?.get(text);
+    if (filter === undefined) return;
+    this.#echoes ??= new Set();
+    if (this.#echoes.size < echoesMax) this.#echoes.add(topic);
+    if (filter.mayOnlyWatch) this.#handlers?.onSubscribe(text);
+    filter.mayOnlyWatch = false;
+  }
+}
+
+const echoesMax = 1000;
+const noHeaders = Object.freeze({});
+const closeCodes = {
+  'not-authorized': codes.notAuthorized,
+  overloaded: codes.quota,
+  stopping: codes.stopping,
+} as const;
+const ends = new Map<number | undefined, ClientEnd>([
+  [undefined, 'lost'],
+  [codes.keepAlive, 'silent'],
+  [codes.takenOver, 'taken-over'],
+  [codes.busy, 'overloaded'],
+  [codes.quota, 'overloaded'],
+  [codes.stopping, 'stopping'],
+  [codes.useAnotherServer, 'stopping'],
+  [codes.notAuthorized, 'not-authorized'],
+  [codes.administrative, 'not-authorized'],
+  [codes.connectTime, 'not-authorized'],
+]);
+
+/** As many user properties as an event can carry, with room for the header that a rule adds. */
+function toHeaders(properties: readonly (readonly [string, string])[]): Readonly<Record<string, string>> {
+  let room = headersBytesMax - 64;
+  const kept = [...new Map(properties)].filter(([name, value]) => {
+    const size = 3 * (name.length + value.length);
+    if (name === '' || size > room) return false;
+    room -= size;
+    return true;
+  });
+  return Object.fromEntries(kept.slice(0, headersMax - 1));
+}

@@ -1,0 +1,240 @@
+import type { Packet } from 'mqtt-packet';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
+import type { Connection, ConnectionHandlers } from '../../../io/transport/connections.js';
+import { type MqttVersion, packetToBytes, PacketReader } from './mqtt-packets.js';
+import { type FrameAnswer, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
+import { whenOverdue } from '../../../core/when-overdue.js';
+import { writeJoined } from './write-joined.js';
+
+/** Handles what a channel receives. */
+export interface ChannelOwner {
+  /** Checks the first byte of the connection, before anything is stored. False counts as malformed. */
+  isGreeting?(byte: number): boolean;
+  /** Gets the bytes of each packet before they are parsed. Returns `stop` if it has closed the channel. */
+  onRaw?(bytes: Uint8Array): 'more' | 'stop';
+  /** Gets the bytes of each packet and reads them itself: `onRaw` and `onPacket` are not called. They are valid only during the call. */
+  onFrame?(bytes: Uint8Array): FrameAnswer;
+  /** Gets each packet. Its payload is valid only during the call. */
+  onPacket?(packet: Packet): FrameAnswer;
+  /**
+   * Gets the beginning of a packet above the size limit, after all of it has passed. Without this method, and for MQTT 5 clients, who know the limit, such a
+   * packet is a fault.
+   */
+  onLarge?(start: Uint8Array): FrameAnswer;
+  /** The bytes are not a packet, or the packet is too large. The owner MUST close the channel. */
+  onGarbage(fault: 'malformed' | 'too-large'): void;
+  /** All bytes are sent, after some had to wait. */
+  onDrain?(): void;
+  /** Nothing arrived for the time that `watch` was given. The owner MUST close the channel. */
+  onSilence(): void;
+  /** The connection has ended. Called once. */
+  onClosed(): void;
+}
+
+/** What a channel needs. */
+export interface ChannelDeps {
+  readonly connection: Connection;
+  readonly clock: Clock;
+  /** If more bytes than this wait to be sent, nothing is read until all of them are sent. */
+  readonly bufferedBytesMax: number;
+  /** Called once when the connection has ended, after the owner's `onClosed`. */
+  readonly onGone: (channel: MqttChannel) => void;
+}
+
+/**
+ * One connection as MQTT packets in both directions. It cuts, parses and writes packets and watches for silence, but does not know what packets mean.
+ * All packets of one turn of the event loop leave in one write.
+ */
+export class MqttChannel implements ConnectionHandlers {
+  readonly #deps: ChannelDeps;
+  readonly #framer: PacketFramer;
+  /** Created by the first packet that is parsed here. */
+  #reader: PacketReader | undefined;
+  readonly #take = (packet: Uint8Array): FrameAnswer => this.#onFrame(packet);
+  readonly #flush = (): void => this.#write();
+  #owner: ChannelOwner | undefined;
+  #waiting: Uint8Array[] = [];
+  #waitingBytes = 0;
+  #flushDue = false;
+  #hasFirstByte = false;
+  #isOwnerWaiting = false;
+  /** Too many bytes wait to be sent. */
+  #isFull = false;
+  #isPaused = false;
+  /** `ending`: nothing is sent or read any more, and the connection closes when its last bytes are sent. */
+  #state: 'open' | 'ending' | 'closed' = 'open';
+  #silenceMs = 0;
+  #heardAt: MonotonicMs;
+  #cancelWatch: CancelTimer | undefined;
+  /** The version that packets are written in. The owner sets it. */
+  version: MqttVersion = 4;
+
+  constructor(deps: ChannelDeps, packetBytesMax: number) {
+    this.#deps = deps;
+    this.#framer = new PacketFramer(packetBytesMax);
+    this.#heardAt = deps.clock.now();
+  }
+
+  /** True when nothing can be sent any more. */
+  get closed(): boolean {
+    return this.#state !== 'open';
+  }
+
+  /** Bytes that wait to be sent. */
+  get bufferedBytes(): number {
+    return this.#waitingBytes + this.#deps.connection.bufferedBytes;
+  }
+
+  /** Begins to read. */
+  open(owner: ChannelOwner): void {
+    this.#owner = owner;
+    this.#deps.connection.listen(this);
+  }
+
+  /** Gives the channel to another owner, with another size limit for packets. */
+  handOver(owner: ChannelOwner, packetBytesMax: number): void {
+    this.#owner = owner;
+    this.#framer.bytesMax = packetBytesMax;
+    const isInformed = this.version === 5 || owner.onLarge === undefined;
+    this.#framer.onLarge = isInformed ? undefined : (start) => owner.onLarge?.(start) ?? 'stop';
+  }
+
+  /** Calls `onSilence` when nothing has arrived for `silenceMs`; 0 stops the watch. */
+  watch(silenceMs: number): void {
+    this.#silenceMs = silenceMs;
+    this.#cancelWatch?.();
+    this.#cancelWatch = undefined;
+    this.#heardAt = this.#deps.clock.now();
+    if (silenceMs > 0 && this.#state !== 'closed') this.#arm();
+  }
+
+  /** Continues after `onPacket` has returned `wait`. */
+  proceed(): void {
+    if (this.closed || !this.#isOwnerWaiting) return;
+    this.#isOwnerWaiting = false;
+    this.#settle(this.#framer.proceed(this.#take));
+  }
+
+  /** Sends a packet. Does nothing if the channel is closed. */
+  send(packet: Packet): void {
+    if (!this.closed) this.sendBytes(packetToBytes(packet, this.version));
+  }
+
+  /** Sends the bytes of a packet. The caller MUST NOT change them later. */
+  sendBytes(bytes: Uint8Array): void {
+    if (this.closed) return;
+    this.#waiting.push(bytes);
+    this.#waitingBytes += bytes.length;
+    if (this.#flushDue) return;
+    this.#flushDue = true;
+    this.#deps.clock.afterTurn(this.#flush);
+  }
+
+  /** Gives all waiting packets to the connection now. */
+  flush(): void {
+    this.#write();
+  }
+
+  /** Sends all waiting packets, then closes the connection. */
+  end(): void {
+    if (this.closed) return;
+    this.#write();
+    this.#state = 'ending';
+    this.#deps.connection.end();
+  }
+
+  /** Closes the connection at once. */
+  destroy(): void {
+    if (this.#state === 'closed') return;
+    this.#state = 'ending';
+    this.#deps.connection.destroy();
+  }
+
+  onBytes(bytes: Uint8Array): void {
+    if (this.closed) return;
+    this.#heardAt = this.#deps.clock.now();
+    if (!this.#hasFirstByte && bytes.length > 0) {
+      this.#hasFirstByte = true;
+      if (this.#owner?.isGreeting?.(bytes[0] ?? 0) === false) {
+        this.#owner.onGarbage('malformed');
+        return;
+      }
+    }
+    this.#settle(this.#framer.push(bytes, this.#take));
+  }
+
+  #onFrame(bytes: Uint8Array): FrameAnswer {
+    const owner = this.#owner;
+    if (owner?.onFrame !== undefined) {
+      const answer = owner.onFrame(bytes);
+      return this.closed ? 'stop' : answer;
+    }
+    if (owner?.onRaw?.(bytes) === 'stop') return 'stop';
+    const packet = (this.#reader ??= new PacketReader()).read(bytes);
+    if (packet === undefined) {
+      owner?.onGarbage('malformed');
+      return 'stop';
+    }
+    const answer = owner?.onPacket?.(packet) ?? 'stop';
+    return this.closed ? 'stop' : answer;
+  }
+
+  #settle(outcome: ReturnType<PacketFramer['push']>): void {
+    if (outcome === 'malformed' || outcome === 'too-large') this.#owner?.onGarbage(outcome);
+    if (this.closed) return;
+    this.#isOwnerWaiting = outcome === 'waiting';
+    // No drain follows for bytes that the system takes at once, so only the others may stop the reading.
+    if (this.bufferedBytes > this.#deps.bufferedBytesMax) this.#write();
+    this.#isFull = this.bufferedBytes > this.#deps.bufferedBytesMax;
+    this.#pauseIfDue();
+  }
+
+  #pauseIfDue(): void {
+    const isDue = this.#isOwnerWaiting || this.#isFull;
+    if (isDue === this.#isPaused) return;
+    this.#isPaused = isDue;
+    if (isDue) this.#deps.connection.pause();
+    else this.#deps.connection.resume();
+  }
+
+  onDrain(): void {
+    if (this.closed) return;
+    if (this.#isFull) {
+      this.#isFull = false;
+      this.#heardAt = this.#deps.clock.now();
+      this.#pauseIfDue();
+    }
+    this.#owner?.onDrain?.();
+  }
+
+  #write(): void {
+    this.#flushDue = false;
+    const pieces = this.#waiting;
+    if (pieces.length === 0 || this.closed) return;
+    const length = this.#waitingBytes;
+    this.#waiting = [];
+    this.#waitingBytes = 0;
+    writeJoined(this.#deps.connection, pieces, length);
+  }
+
+  onClosed(): void {
+    this.#state = 'closed';
+    this.#waiting = [];
+    this.#cancelWatch?.();
+    this.#owner?.onClosed();
+    this.#deps.onGone(this);
+  }
+
+  #arm(): void {
+    const at = after(this.#heardAt, this.#silenceMs);
+    this.#cancelWatch = whenOverdue(this.#deps.clock, at, () => this.#judgeSilence());
+  }
+
+  #judgeSilence(): void {
+    if (this.closed) return;
+    // While the owner waits, nothing is read, so silence means nothing. A client that does not read its messages does count as silent.
+    if (this.#isOwnerWaiting) this.#heardAt = this.#deps.clock.now();
+    if (this.#deps.clock.now() - this.#heardAt >= this.#silenceMs) this.#owner?.onSilence();
+    else this.#arm();
+  }
+}

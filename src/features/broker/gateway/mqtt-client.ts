@@ -1,0 +1,290 @@
+import type { IPublishPacket, ISubscribePacket, IUnsubscribePacket, Packet } from 'mqtt-packet';
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { LimitedLog } from '../../../core/limited-log.js';
+import { headersBytesMax } from '../../../core/limits.js';
+import type {
+  ClientEnd,
+  CloseReason,
+  DeviceClient,
+  DeviceClientHandlers,
+  DeviceRef,
+  MessageOutcome,
+  SubscribeOutcome,
+  TransportMessage,
+} from '../../devices/api/device.js';
+import type { SessionGrant } from '../../devices/api/session-owner.js';
+import { GrantedFilters } from './granted-filters.js';
+import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
+import type { ConnectRequest } from './mqtt-connect.js';
+import type { MqttCounters } from './mqtt-counters.js';
+import { MqttIncoming } from './mqtt-incoming.js';
+import type { ResolvedMqttOptions } from './mqtt-options.js';
+import { MqttOutgoing } from './mqtt-outgoing.js';
+import { bytesToPayload, isPacketId, isTopicFilter, packetToBytes } from './mqtt-packets.js';
+import { type MqttReason, noSubscriptionCode, reasonCodes, subscribeFailureCode } from './mqtt-reasons.js';
+import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
+
+/** What an admitted client needs. */
+export interface MqttClientDeps {
+  readonly channel: MqttChannel;
+  readonly clock: Clock;
+  readonly options: ResolvedMqttOptions;
+  readonly counters: MqttCounters;
+  readonly log: LimitedLog;
+  readonly request: ConnectRequest;
+  readonly grant: SessionGrant;
+  readonly remote: string;
+  /** Called once when the connection has ended, before the handlers. */
+  readonly onEnded: (client: MqttClient) => void;
+}
+
+/**
+ * An MQTT client after its CONNACK. If it breaks a rule, its connection is closed; an MQTT 5 client gets the reason in a DISCONNECT, an MQTT 3.1.1 client
+ * gets none, because that version has no such packet.
+ */
+export class MqttClient implements DeviceClient, ChannelOwner {
+  readonly clientId: string;
+  readonly remote: string;
+  readonly user: string | undefined;
+  readonly #deps: MqttClientDeps;
+  readonly #incoming: MqttIncoming;
+  readonly #outgoing: MqttOutgoing;
+  readonly #filters = new GrantedFilters();
+  #handlers: DeviceClientHandlers | undefined;
+  #hasEnded = false;
+
+  constructor(deps: MqttClientDeps) {
+    const { channel, clock, options, counters, request, grant } = deps;
+    this.#deps = deps;
+    this.clientId = grant.clientId;
+    this.remote = deps.remote;
+    this.user = request.user;
+    this.#incoming = new MqttIncoming({
+      channel,
+      counters,
+      version: request.version,
+      inFlightMax: options.inFlightMax,
+      retain: grant.features.retain,
+      deliver: (message) => this.#deliver(message),
+      violate: (reason) => this.#violate(reason),
+      postpone: () => this.#disconnect('busy', 'overloaded'),
+      onRefused: (topic, reason) => this.#warn('a message of an MQTT client was refused', { topic, reason }),
+    });
+    this.#outgoing = new MqttOutgoing({
+      clock,
+      inFlightMax: Math.min(options.inFlightMax, request.receiveMax),
+      queueMax: options.queueMax,
+      ackTimeoutMs: options.ackTimeoutMs,
+      write: (message, packetId) => this.#publish(message, packetId),
+      onOverdue: () => {
+        counters.ackTimeouts += 1;
+        this.#disconnect('keep-alive', 'silent');
+      },
+    });
+  }
+
+  allows(device: DeviceRef): boolean {
+    return this.#deps.grant.allows(device);
+  }
+
+  listen(handlers: DeviceClientHandlers): void {
+    this.#handlers = handlers;
+  }
+
+  send(message: TransportMessage): Promise<void> {
+    const qos = this.#filters.findQos(message.topic);
+    const fault = this.#findSendFault(message, qos);
+    if (fault !== undefined) return Promise.reject(fault);
+    this.#deps.counters.messagesOut += 1;
+    if (message.qos > 0 && qos === 1) return this.#outgoing.send(message);
+    this.#publish(message, undefined);
+    return Promise.resolve();
+  }
+
+  withdraw(message: TransportMessage): boolean {
+    return this.#outgoing.withdraw(message);
+  }
+
+  close(reason: CloseReason): void {
+    this.#disconnect(reason === 'overloaded' ? 'quota' : reason, reason);
+  }
+
+  onPacket(packet: Packet): FrameAnswer {
+    if (packet.cmd === 'publish') return this.#incoming.onPublish(packet);
+    if (packet.cmd === 'puback') this.#onPuback(packet.messageId, packet.reasonCode);
+    else if (packet.cmd === 'pubrel') this.#incoming.onPubrel(packet.messageId);
+    else if (packet.cmd === 'subscribe') this.#onSubscribe(packet);
+    else if (packet.cmd === 'unsubscribe') this.#onUnsubscribe(packet);
+    else if (packet.cmd === 'pingreq') this.#deps.channel.send({ cmd: 'pingresp' });
+    else if (packet.cmd === 'disconnect') this.#onDisconnect(packet.reasonCode);
+    // A second CONNECT, an AUTH, and packets that only servers send.
+    else this.#violate('protocol-error');
+    return 'more';
+  }
+
+  onLarge(start: Uint8Array): FrameAnswer {
+    return this.#incoming.onLarge(start);
+  }
+
+  onGarbage(fault: 'malformed' | 'too-large'): void {
+    this.#violate(fault);
+  }
+
+  onSilence(): void {
+    this.#deps.counters.keepAliveTimeouts += 1;
+    this.#disconnect('keep-alive', 'silent');
+  }
+
+  onClosed(): void {
+    this.#end('lost');
+  }
+
+  #deliver(message: TransportMessage): MessageOutcome | Promise<MessageOutcome> {
+    return this.#handlers?.onMessage(message) ?? 'retry';
+  }
+
+  #onPuback(packetId: number | undefined, reasonCode: number | undefined): void {
+    const refusal = reasonCode !== undefined && reasonCode >= 0x80 ? reasonCode : undefined;
+    if (!this.#outgoing.acknowledge(packetId ?? 0, refusal)) this.#deps.counters.acksUnknown += 1;
+  }
+
+  #onSubscribe(packet: ISubscribePacket): void {
+    const { request, channel, options } = this.#deps;
+    const { messageId, subscriptions, properties } = packet;
+    if (!isPacketId(messageId) || subscriptions.length === 0) return this.#violate('protocol-error');
+    if (properties?.subscriptionIdentifier !== undefined) return this.#violate('identifier-unsupported');
+    if (subscriptions.length > options.filtersMax) return this.#violate('quota');
+    const granted = subscriptions.map(({ topic, qos: asked }) => {
+      const qos = asked === 0 ? 0 : 1;
+      const refusal = this.#grant(topic, qos);
+      if (refusal === undefined) return qos;
+      return request.version === 5 ? reasonCodes[refusal] : subscribeFailureCode;
+    });
+    channel.send({ cmd: 'suback', messageId, granted });
+  }
+
+  /** Returns why the filter is refused, or `undefined`. */
+  #grant(filter: string, qos: 0 | 1): MqttReason | undefined {
+    const { grant, options } = this.#deps;
+    if (!isTopicFilter(filter)) return 'filter-invalid';
+    if (filter.startsWith('$share/') && !grant.features.sharedSubscriptions) return 'shared-unsupported';
+    if (!this.#filters.has(filter) && this.#filters.size >= options.filtersMax) return 'quota';
+    const outcome: SubscribeOutcome = this.#handlers?.onSubscribe(filter) ?? 'overloaded';
+    if (outcome !== 'granted') return outcome === 'overloaded' ? 'quota' : outcome;
+    this.#filters.add(filter, qos);
+    return undefined;
+  }
+
+  #onUnsubscribe(packet: IUnsubscribePacket): void {
+    const { messageId, unsubscriptions } = packet;
+    if (!isPacketId(messageId) || unsubscriptions.length === 0) return this.#violate('protocol-error');
+    const granted = unsubscriptions.map((filter) => {
+      if (!this.#filters.delete(filter)) return noSubscriptionCode;
+      this.#handlers?.onUnsubscribe(filter);
+      return 0;
+    });
+    this.#deps.channel.send({ cmd: 'unsuback', messageId, granted });
+  }
+
+  #onDisconnect(reasonCode: number | undefined): void {
+    // With the code 0x04 the client asks for its will (MQTT 5, 3.14.2.1).
+    this.#end(reasonCode === undefined || reasonCode === 0 ? 'left' : 'lost');
+    this.#deps.channel.end();
+  }
+
+  #findSendFault(message: TransportMessage, qos: 0 | 1 | undefined): ClusterError | undefined {
+    const { channel, request, options, counters } = this.#deps;
+    if (this.#hasEnded || channel.closed) {
+      return new ClusterError('unavailable', `client ${this.clientId} is not connected`);
+    }
+    if (qos === undefined) {
+      return new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${message.topic}`);
+    }
+    const headers = headersSizeMax(message.headers);
+    if (headers > headersBytesMax) return new ClusterError('too-large', `headers beyond ${headersBytesMax} bytes`);
+    if (message.payload.length + 3 * message.topic.length + headers + packetOverheadBytes > request.packetBytesMax) {
+      const why = `client ${this.clientId} accepts packets of up to ${request.packetBytesMax} bytes`;
+      return new ClusterError('too-large', why);
+    }
+    if (channel.bufferedBytes <= options.bufferedBytesMax) return undefined;
+    counters.outgoingDropped += 1;
+    return new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
+  }
+
+  #publish(message: TransportMessage, packetId: number | undefined): void {
+    const { channel, request } = this.#deps;
+    const shared = {
+      cmd: 'publish',
+      topic: message.topic,
+      payload: bytesToPayload(message.payload),
+      dup: false,
+      retain: message.retain === true,
+    } as const;
+    // For empty user properties the generator returns no bytes at all.
+    const hasHeaders = request.version === 5 && Object.keys(message.headers).length > 0;
+    const properties = hasHeaders ? { userProperties: { ...message.headers } } : {};
+    const packet: IPublishPacket =
+      packetId === undefined
+        ? { ...shared, qos: 0, properties }
+        : { ...shared, qos: 1, messageId: packetId, properties };
+    channel.sendBytes(packetToBytes(packet, request.version));
+  }
+
+  #violate(reason: MqttReason): void {
+    const { counters } = this.#deps;
+    if (this.#hasEnded) return;
+    if (reason === 'too-large') counters.tooLarge += 1;
+    else counters.malformed += 1;
+    this.#warn('an MQTT client was disconnected because it broke a rule of MQTT', { reason });
+    this.#disconnect(reason, 'protocol');
+  }
+
+  #warn(text: string, fields: Readonly<Record<string, string>>): void {
+    const { log, options } = this.#deps;
+    const sizeMax =
+      fields['reason'] === 'too-large'
+        ? { packetBytesMax: options.packetBytesMax, todo: 'send less, or raise packetBytesMax' }
+        : {};
+    log.warn(text, { clientId: this.clientId, remote: this.remote, ...fields, ...sizeMax });
+  }
+
+  /** Closes the connection from this side. */
+  #disconnect(reason: MqttReason, end: ClientEnd): void {
+    if (this.#hasEnded) return;
+    const { channel, request } = this.#deps;
+    if (request.version === 5) channel.send({ cmd: 'disconnect', reasonCode: reasonCodes[reason] });
+    this.#end(end);
+    // A client that does not read would delay an orderly end.
+    if (end === 'silent') channel.destroy();
+    else channel.end();
+  }
+
+  #end(end: ClientEnd): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.#deps.onEnded(this);
+    this.#outgoing.end();
+    if (end !== 'left') this.#deliverWill();
+    this.#handlers?.onClosed(end);
+  }
+
+  #deliverWill(): void {
+    const { request, grant, counters } = this.#deps;
+    if (request.will === undefined || grant.ownsWill === true) return;
+    const { retain = false, ...message } = request.will.message;
+    if (retain) counters.retainIgnored += 1;
+    // Nobody waits for the outcome of a will.
+    Promise.resolve(this.#deliver(message)).catch(() => undefined);
+  }
+}
+
+/** Fixed header, lengths and packet identifier of a PUBLISH. */
+const packetOverheadBytes = 16;
+
+/** The largest size of headers in a packet: three bytes for each UTF-16 unit, and five bytes around each pair. */
+function headersSizeMax(headers: Readonly<Record<string, string>>): number {
+  let size = 0;
+  for (const [name, value] of Object.entries(headers)) size += 3 * (name.length + value.length) + 5;
+  return size;
+}

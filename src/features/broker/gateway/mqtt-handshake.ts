@@ -1,0 +1,173 @@
+import type { Packet } from 'mqtt-packet';
+import { CancelSource } from '../../../core/cancel.js';
+import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import type { LimitedLog } from '../../../core/limited-log.js';
+import type { PeerCertificate } from '../../../io/transport/connections.js';
+import type { DeviceClient } from '../../devices/api/device.js';
+import type { SessionGrant, SessionOwner, SessionRefusal, SessionRequest } from '../../devices/api/session-owner.js';
+import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
+import { type ConnectRequest, type ConnectVerdict, findVersionRefusal, judgeConnect } from './mqtt-connect.js';
+import type { MqttCounters } from './mqtt-counters.js';
+import type { MqttVersion } from './mqtt-packets.js';
+import { findReturnCode, type MqttReason, reasonCodes } from './mqtt-reasons.js';
+import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
+import { whenOverdue } from '../../../core/when-overdue.js';
+
+/** What the first phase of a connection needs. */
+export interface HandshakeDeps {
+  readonly channel: MqttChannel;
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  readonly counters: MqttCounters;
+  readonly log: LimitedLog;
+  readonly remote: string;
+  readonly certificate: PeerCertificate | undefined;
+  readonly owner: SessionOwner;
+  /** Sends CONNACK and gives the channel to a new client. */
+  readonly admit: (request: ConnectRequest, grant: SessionGrant) => DeviceClient;
+  /** Called once, when the client is admitted or has gone. */
+  readonly onDone: () => void;
+}
+
+/**
+ * A connection until its CONNACK. The first packet must be a CONNECT and come in time; then the owner decides. Whatever the client sends after its
+ * CONNECT is not read before the decision.
+ */
+export class MqttHandshake implements ChannelOwner {
+  readonly #deps: HandshakeDeps;
+  readonly #cancel = new CancelSource();
+  readonly #cancelTimer: CancelTimer;
+  #isDone = false;
+
+  constructor(deps: HandshakeDeps) {
+    this.#deps = deps;
+    const { clock, timeoutMs } = deps;
+    this.#cancelTimer = whenOverdue(clock, after(clock.now(), timeoutMs), () => this.#onTimeout());
+  }
+
+  isGreeting(byte: number): boolean {
+    return byte === connectHead;
+  }
+
+  onRaw(bytes: Uint8Array): 'more' | 'stop' {
+    const refusal = findVersionRefusal(bytes);
+    if (refusal === undefined) return 'more';
+    this.#obey(refusal);
+    return 'stop';
+  }
+
+  onPacket(packet: Packet): FrameAnswer {
+    if (packet.cmd === 'connect') return this.#obey(judgeConnect(packet));
+    this.onGarbage('malformed');
+    return 'stop';
+  }
+
+  onGarbage(fault: 'malformed' | 'too-large'): void {
+    if (this.#isDone) return;
+    const { counters, channel, remote, log } = this.#deps;
+    if (fault === 'malformed') counters.malformed += 1;
+    else counters.tooLarge += 1;
+    const reason =
+      fault === 'malformed' ? 'its bytes are not MQTT; check protocol and TLS' : 'its CONNECT is too large';
+    log.warn('an MQTT connection was closed', { remote, reason });
+    this.#finish();
+    channel.destroy();
+  }
+
+  onSilence(): void {
+    // The timer of this class limits the whole phase, so the channel does not watch the client yet.
+  }
+
+  onClosed(): void {
+    this.#finish();
+  }
+
+  #obey(verdict: ConnectVerdict): FrameAnswer {
+    if (verdict.kind === 'request') return this.#ask(verdict.request);
+    if (verdict.kind === 'malformed') this.onGarbage('malformed');
+    else this.#refuse(verdict.version, verdict.reason, '');
+    return 'stop';
+  }
+
+  #ask(request: ConnectRequest): FrameAnswer {
+    const { owner, log, remote } = this.#deps;
+    try {
+      owner.onConnect(this.#createRequest(request));
+    } catch (error) {
+      log.error('the owner of MQTT sessions failed', { clientId: request.clientId, remote, error });
+      this.#refuse(request.version, 'unavailable', request.clientId);
+    }
+    if (!this.#isDone) return 'wait';
+    return this.#deps.channel.closed ? 'stop' : 'more';
+  }
+
+  #createRequest(request: ConnectRequest): SessionRequest {
+    const { remote, certificate } = this.#deps;
+    const { version, clientId, user, password, cleanStart, sessionExpiryMs, will } = request;
+    return {
+      version,
+      clientId,
+      user,
+      password,
+      cleanStart,
+      sessionExpiryMs,
+      will,
+      remote,
+      certificate,
+      cancel: this.#cancel,
+      accept: (grant) => this.#accept(request, grant),
+      refuse: (refusal) => this.#refuse(version, refusal.reason, clientId, refusal),
+    };
+  }
+
+  #accept(request: ConnectRequest, grant: SessionGrant): DeviceClient | undefined {
+    const { channel, admit } = this.#deps;
+    if (this.#isDone || channel.closed) return undefined;
+    this.#isDone = true;
+    this.#cancelTimer();
+    const client = admit(request, grant);
+    void this.#continue();
+    return client;
+  }
+
+  /** Reads the next packets, and lets the next connection begin, once the caller of `accept` has set the handlers of the client. */
+  async #continue(): Promise<void> {
+    await Promise.resolve();
+    this.#deps.channel.proceed();
+    this.#deps.onDone();
+  }
+
+  #refuse(version: MqttVersion, reason: MqttReason, clientId: string, refusal?: SessionRefusal): void {
+    if (this.#isDone) return;
+    const { channel, counters, log, remote } = this.#deps;
+    counters.refused += 1;
+    log.warn('an MQTT client was refused', { clientId, remote, reason });
+    this.#finish();
+    channel.version = version;
+    const returnCode = findReturnCode(reason);
+    if (version === 5) {
+      const { serverReference } = refusal ?? {};
+      const properties = serverReference === undefined ? {} : { properties: { serverReference } };
+      channel.send({ cmd: 'connack', sessionPresent: false, reasonCode: reasonCodes[reason], ...properties });
+    } else if (returnCode !== undefined) channel.send({ cmd: 'connack', sessionPresent: false, returnCode });
+    channel.end();
+  }
+
+  #onTimeout(): void {
+    if (this.#isDone) return;
+    this.#deps.counters.connectTimeouts += 1;
+    this.#finish();
+    this.#deps.channel.destroy();
+  }
+
+  #finish(): void {
+    if (this.#isDone) return;
+    this.#isDone = true;
+    this.#cancelTimer();
+    this.#cancel.cancel();
+    this.#deps.onDone();
+  }
+}
+
+/** The first byte of a CONNECT: type 1, no flags (MQTT 3.1.1 and 5, 2.1). */
+const connectHead = 0x10;

@@ -1,0 +1,161 @@
+import type { IPublishPacket } from 'mqtt-packet';
+import type { MessageOutcome, TransportMessage } from '../../devices/api/device.js';
+import type { MqttChannel } from './mqtt-channel.js';
+import type { MqttCounters } from './mqtt-counters.js';
+import {
+  acknowledgementToBytes,
+  isPacketId,
+  judgeTopic,
+  type MqttVersion,
+  payloadToBytes,
+  propertiesToHeaders,
+  readPublishStart,
+} from './mqtt-packets.js';
+import { type MqttReason, noPacketCode, noSubscribersCode, reasonCodes } from './mqtt-reasons.js';
+import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
+import { PacketIdSet } from './packet-id-set.js';
+
+/** What receiving messages needs. */
+export interface IncomingDeps {
+  readonly channel: MqttChannel;
+  readonly counters: MqttCounters;
+  readonly version: MqttVersion;
+  /** Messages that can wait for their acknowledgement. */
+  readonly inFlightMax: number;
+  /** The owner wants the retain flag of messages. */
+  readonly retain: boolean;
+  readonly deliver: (message: TransportMessage) => MessageOutcome | Promise<MessageOutcome>;
+  /** The client broke a rule: closes the connection. */
+  readonly violate: (reason: MqttReason) => void;
+  /** The owner cannot accept a message now: closes the connection, so that the client sends it again. */
+  readonly postpone: () => void;
+  /** Reports a message that can never be accepted. */
+  readonly onRefused: (topic: string, reason: MqttReason) => void;
+}
+
+/**
+ * Receives the messages of one client and acknowledges them (MQTT 3.1.1 and 5, 4.3). With QoS 2 it remembers the packet identifier from PUBLISH to PUBREL,
+ * so a repetition on the same connection is not delivered again.
+ *
+ * A message that can never be accepted is acknowledged and counted: MQTT 3.1.1 has no way to refuse it, and the client would send it again on each new
+ * connection, before all others.
+ */
+export class MqttIncoming {
+  readonly #deps: IncomingDeps;
+  /** QoS 2 messages between PUBLISH and PUBREL. */
+  readonly #unreleased = new PacketIdSet();
+  /** Messages without the decision of the owner. */
+  #undecided = 0;
+
+  constructor(deps: IncomingDeps) {
+    this.#deps = deps;
+  }
+
+  onPublish(packet: IPublishPacket): FrameAnswer {
+    const { topic, qos, messageId = 0 } = packet;
+    const verdict = judgeTopic(topic);
+    const violation = verdict === 'violation' ? 'topic-invalid' : this.#findViolation(packet);
+    if (violation !== undefined) {
+      this.#deps.violate(violation);
+      return 'stop';
+    }
+    if (qos === 2) {
+      if (this.#unreleased.has(messageId)) return this.#acknowledge(messageId, qos, 'taken');
+      this.#unreleased.add(messageId);
+    }
+    this.#deps.counters.messagesIn += 1;
+    if (verdict === 'valid') return this.#deliver(packet, messageId);
+    this.#deps.onRefused(topic, 'topic-invalid');
+    return this.#acknowledge(messageId, qos, 'topic-invalid');
+  }
+
+  /** The client has seen PUBREC and forgets the message. */
+  onPubrel(packetId: number | undefined): void {
+    const { channel, version, violate } = this.#deps;
+    if (!isPacketId(packetId)) return violate('protocol-error');
+    const isKnown = this.#unreleased.delete(packetId);
+    if (isKnown || version === 4) channel.sendBytes(acknowledgementToBytes('pubcomp', packetId));
+    else channel.send({ cmd: 'pubcomp', messageId: packetId, reasonCode: noPacketCode });
+  }
+
+  /** A packet above the size limit has passed. `start` is its beginning. */
+  onLarge(start: Uint8Array): FrameAnswer {
+    const publish = readPublishStart(start);
+    if (publish === undefined) {
+      this.#deps.violate('too-large');
+      return 'stop';
+    }
+    const { topic, qos, packetId } = publish;
+    this.#deps.counters.messagesIn += 1;
+    this.#deps.onRefused(topic, 'too-large');
+    if (qos === 2) this.#unreleased.add(packetId);
+    return this.#acknowledge(packetId, qos, 'payload-invalid');
+  }
+
+  #deliver(packet: IPublishPacket, packetId: number): FrameAnswer {
+    const { counters, version, retain, inFlightMax, deliver } = this.#deps;
+    const { topic, qos } = packet;
+    if (packet.retain && !retain) counters.retainIgnored += 1;
+    const { headers, dropped } = propertiesToHeaders(packet.properties?.userProperties);
+    counters.headersDropped += dropped;
+    const message: TransportMessage = { topic, payload: payloadToBytes(packet.payload), qos, headers };
+    const outcome = deliver(packet.retain && retain ? { ...message, retain } : message);
+    if (typeof outcome === 'string') return this.#acknowledge(packetId, qos, outcome);
+    this.#undecided += 1;
+    void this.#settle(packetId, qos, outcome);
+    // An MQTT 3.1.1 client knows no Receive Maximum, so it is read more slowly instead.
+    return this.#undecided >= inFlightMax && version === 4 ? 'wait' : 'more';
+  }
+
+  /** Finds what a PUBLISH breaks: the protocol, or something that CONNACK announced. */
+  #findViolation({ qos, messageId, properties }: IPublishPacket): MqttReason | undefined {
+    const { version, inFlightMax } = this.#deps;
+    if (properties?.topicAlias !== undefined) return 'topic-alias';
+    if (properties?.subscriptionIdentifier !== undefined) return 'protocol-error';
+    if (qos === 0) return undefined;
+    if (!isPacketId(messageId)) return 'protocol-error';
+    // Only MQTT 5 clients know the maximum. QoS 2 messages count until PUBCOMP.
+    const isBeyondMaximum = version === 5 && this.#undecided + this.#unreleased.size >= inFlightMax;
+    return isBeyondMaximum ? 'receive-maximum' : undefined;
+  }
+
+  async #settle(packetId: number, qos: 0 | 1 | 2, outcome: Promise<MessageOutcome>): Promise<void> {
+    let settled: MessageOutcome = 'retry';
+    try {
+      settled = await outcome;
+    } catch {
+      // An owner must not reject. The message may be lost, so the client sends it again.
+    }
+    this.#undecided -= 1;
+    this.#acknowledge(packetId, qos, settled);
+    this.#deps.channel.proceed();
+  }
+
+  #acknowledge(packetId: number, qos: 0 | 1 | 2, outcome: MessageOutcome): FrameAnswer {
+    const { counters, channel, version } = this.#deps;
+    if (outcome !== 'taken' && outcome !== 'no-subscribers') counters.messagesRefused += 1;
+    if (qos === 0 || channel.closed) return 'more';
+    if (outcome === 'retry' || (outcome === 'overloaded' && version === 4)) {
+      this.#deps.postpone();
+      return 'stop';
+    }
+    const cmd = qos === 1 ? 'puback' : 'pubrec';
+    const code = version === 4 ? 0 : outcomeCodes[outcome];
+    // After a refusal the client sends no PUBREL (MQTT 5, 4.3.3).
+    if (qos === 2 && code >= 0x80) this.#unreleased.delete(packetId);
+    if (code === 0) channel.sendBytes(acknowledgementToBytes(cmd, packetId));
+    else channel.send({ cmd, messageId: packetId, reasonCode: code });
+    return 'more';
+  }
+}
+
+/** The reason codes of PUBACK and PUBREC (MQTT 5, 3.4.2.1). */
+const outcomeCodes: Readonly<Record<MessageOutcome, number>> = {
+  taken: 0,
+  'no-subscribers': noSubscribersCode,
+  overloaded: reasonCodes.quota,
+  retry: reasonCodes.quota,
+  'not-authorized': reasonCodes['not-authorized'],
+  'topic-invalid': reasonCodes['topic-invalid'],
+  'payload-invalid': reasonCodes['payload-invalid'],
+};

@@ -1,0 +1,256 @@
+import { type Address, addressToText } from '../../../core/address.js';
+import { assert } from '../../../core/assert.js';
+import { after, type Clock } from '../../../core/clock.js';
+import { LimitedLog } from '../../../core/limited-log.js';
+import type { Logger } from '../../../core/logger.js';
+import type { Random } from '../../../core/random.js';
+import type { Connection, Connections, ConnectionServer } from '../../../io/transport/connections.js';
+import type { DeviceClient, NetworkComponent } from '../../devices/api/device.js';
+import type { PacketOwner } from '../../../io/mqtt/packet-owner.js';
+import type { SessionGrant, SessionOwner } from '../../devices/api/session-owner.js';
+import { ConnectQueue } from './connect-queue.js';
+import { DeviceSessions } from './device-sessions.js';
+import { MqttChannel } from './mqtt-channel.js';
+import { MqttClient } from './mqtt-client.js';
+import { createConnack, silenceMaxOf } from './mqtt-connack.js';
+import type { ConnectRequest } from './mqtt-connect.js';
+import { createMqttCounters, type MqttCounters } from './mqtt-counters.js';
+import { MqttHandshake } from './mqtt-handshake.js';
+import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.js';
+import { PacketPort } from './packet-port.js';
+
+/** What an MQTT listener needs. */
+export interface MqttDeps {
+  readonly connections: Pick<Connections, 'listen'>;
+  readonly clock: Clock;
+  /** Draws client ids for clients without one. */
+  readonly random: Random;
+  readonly logger: Logger;
+  /** What `connections` carry MQTT in, as in a URL. @defaultValue 'mqtt' */
+  readonly scheme?: string;
+}
+
+/**
+ * Listens for MQTT clients (3.1.1 and 5). It converts bytes to packets and keeps the rules of the protocol. A session owner decides about each client
+ * and gets its messages, subscriptions and end. `start` uses the owner for device gateways; `serve` takes any other.
+ */
+export class MqttServer implements NetworkComponent {
+  readonly kind = 'mqtt';
+  readonly #deps: MqttDeps;
+  readonly #options: ResolvedMqttOptions;
+  readonly #counters = createMqttCounters();
+  readonly #log: LimitedLog;
+  readonly #channels = new Set<MqttChannel>();
+  readonly #clients = new Set<MqttClient>();
+  readonly #queue: ConnectQueue;
+  #connecting = 0;
+  #server: ConnectionServer | undefined;
+  #owner: SessionOwner | undefined;
+  #packetOwner: PacketOwner | undefined;
+  #stopping: Promise<void> | undefined;
+  #onEmpty: (() => void) | undefined;
+
+  /** Throws `invalid-options` or `insecure-address`. */
+  constructor(deps: MqttDeps, options: MqttOptions) {
+    this.#deps = deps;
+    this.#options = resolveMqttOptions(options);
+    this.#log = new LimitedLog(deps.logger, deps.clock);
+    this.#queue = new ConnectQueue(deps.clock, this.#options.connectTimeoutMs, (connection) => {
+      this.#counters.connectTimeouts += 1;
+      discard(connection);
+    });
+  }
+
+  get local(): Address {
+    return this.#server?.local ?? this.#options.listen;
+  }
+
+  /** The counters as they are now; the object changes with them. */
+  get counters(): Readonly<MqttCounters> {
+    return this.#counters;
+  }
+
+  stats(): Readonly<Record<keyof MqttCounters, number>> {
+    return { ...this.#counters };
+  }
+
+  start(accept: (client: DeviceClient) => void): Promise<void> {
+    const { random, logger } = this.#deps;
+    const { authenticate } = this.#options;
+    return this.serve(new DeviceSessions({ authenticate, random, logger, counters: this.#counters, accept }));
+  }
+
+  /** Starts to listen for an owner of sessions. Rejects like `start`. */
+  async serve(owner: SessionOwner): Promise<void> {
+    assert(!this.#isOwned, 'a listener that was not started before');
+    this.#owner = owner;
+    await this.#listen();
+  }
+
+  /** Starts to listen for an owner that reads and writes the packets itself. Rejects like `start`. */
+  async servePackets(owner: PacketOwner): Promise<void> {
+    assert(!this.#isOwned, 'a listener that was not started before');
+    this.#packetOwner = owner;
+    await this.#listen();
+  }
+
+  get #isOwned(): boolean {
+    return this.#owner !== undefined || this.#packetOwner !== undefined;
+  }
+
+  async #listen(): Promise<void> {
+    const { connections, logger } = this.#deps;
+    const server = await connections.listen(this.#options.listen, (connection) => this.#onConnection(connection));
+    this.#server = server;
+    // It may have been stopped while it was starting.
+    if (this.#stopping !== undefined) return server.close();
+    logger.info('mqtt listens', { address: addressToText(server.local) });
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  async #stop(): Promise<void> {
+    await this.#server?.close();
+    for (let waiting = this.#queue.take(); waiting !== undefined; waiting = this.#queue.take()) discard(waiting);
+    for (const client of this.#clients) client.close('stopping');
+    // Connections without a CONNACK get no reason.
+    for (const channel of this.#channels) channel.end();
+    if (this.#channels.size === 0) return;
+    const { clock } = this.#deps;
+    await new Promise<void>((resolve) => {
+      const at = after(clock.now(), this.#options.stopTimeoutMs);
+      const cancel = clock.setTimer(at, () => {
+        for (const channel of this.#channels) channel.destroy();
+        resolve();
+      });
+      this.#onEmpty = () => {
+        cancel();
+        resolve();
+      };
+    });
+  }
+
+  #onConnection(connection: Connection): void {
+    const { clientsMax, connectingMax } = this.#options;
+    const { size: waiting } = this.#queue;
+    const isFull = this.#channels.size + waiting >= clientsMax || waiting >= connectingMax * queueFactor;
+    if (isFull || this.#stopping !== undefined) {
+      this.#counters.overLimit += 1;
+      const limits = { clientsMax, connectingMax };
+      if (isFull) this.#log.warn('an MQTT connection was closed, because there are too many', limits);
+      discard(connection);
+    } else if (this.#connecting >= connectingMax) this.#queue.add(connection);
+    else this.#begin(connection);
+  }
+
+  #begin(connection: Connection): void {
+    const { clock } = this.#deps;
+    const { connectBytesMax, bufferedBytesMax } = this.#options;
+    const channel = new MqttChannel({ connection, clock, bufferedBytesMax, onGone: this.#onGone }, connectBytesMax);
+    this.#channels.add(channel);
+    this.#connecting += 1;
+    this.#counters.accepted += 1;
+    this.#counters.connections += 1;
+    channel.open(this.#packetOwner === undefined ? this.#greet(channel, connection) : this.#open(channel, connection));
+  }
+
+  /** A connection of an owner that takes sessions. */
+  #greet(channel: MqttChannel, { remote, certificate }: Connection): MqttHandshake {
+    const owner = this.#owner;
+    assert(owner !== undefined, 'an owner for the connections of a started listener');
+    return new MqttHandshake({
+      channel,
+      clock: this.#deps.clock,
+      timeoutMs: this.#options.connectTimeoutMs,
+      counters: this.#counters,
+      log: this.#log,
+      remote,
+      certificate,
+      owner,
+      admit: (request, grant) => this.#admit(channel, { request, grant, remote }),
+      onDone: this.#onConnected,
+    });
+  }
+
+  /** A connection of an owner that takes packets. */
+  #open(channel: MqttChannel, { remote, certificate }: Connection): PacketPort {
+    const owner = this.#packetOwner;
+    assert(owner !== undefined, 'an owner for the packets of a started listener');
+    const { connectTimeoutMs: timeoutMs, packetBytesMax, bufferedBytesMax } = this.#options;
+    return new PacketPort({
+      scheme: this.#deps.scheme ?? 'mqtt',
+      channel,
+      clock: this.#deps.clock,
+      counters: this.#counters,
+      log: this.#log,
+      remote,
+      certificate,
+      owner,
+      timeoutMs,
+      packetBytesMax,
+      bufferedBytesMax,
+      onDone: this.#onConnected,
+      count: this.#count,
+    });
+  }
+
+  readonly #count = (change: 1 | -1): void => {
+    this.#counters.clients += change;
+  };
+
+  /** A client is admitted or has gone: the next connection of the queue can begin. */
+  readonly #onConnected = (): void => {
+    this.#connecting -= 1;
+    const next = this.#queue.take();
+    if (next !== undefined) this.#begin(next);
+  };
+
+  #admit(channel: MqttChannel, admitted: Admitted): MqttClient {
+    const { request, grant } = admitted;
+    const options = this.#options;
+    const client = new MqttClient({
+      ...admitted,
+      channel,
+      clock: this.#deps.clock,
+      options,
+      counters: this.#counters,
+      log: this.#log,
+      onEnded: (ended) => {
+        this.#clients.delete(ended);
+        this.#counters.clients = this.#clients.size;
+        grant.onEnded?.();
+      },
+    });
+    this.#clients.add(client);
+    this.#counters.clients = this.#clients.size;
+    channel.version = request.version;
+    channel.handOver(client, options.packetBytesMax);
+    channel.watch(silenceMaxOf(request, options));
+    channel.send(createConnack(request, grant, options));
+    return client;
+  }
+
+  readonly #onGone = (channel: MqttChannel): void => {
+    this.#channels.delete(channel);
+    this.#counters.connections = this.#channels.size;
+    if (this.#channels.size === 0) this.#onEmpty?.();
+  };
+}
+
+/** Connections that can wait for each one in its CONNECT phase. Each of them needs a little memory. */
+const queueFactor = 4;
+
+/** Closes a connection that has no listener yet. */
+function discard(connection: Connection): void {
+  connection.listen({ onBytes: () => undefined, onDrain: () => undefined, onClosed: () => undefined });
+  connection.destroy();
+}
+
+interface Admitted {
+  readonly request: ConnectRequest;
+  readonly grant: SessionGrant;
+  readonly remote: string;
+}

@@ -1,0 +1,151 @@
+import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import type { LimitedLog } from '../../../core/limited-log.js';
+import type { PeerCertificate } from '../../../io/transport/connections.js';
+import type { PacketConnection, PacketHandlers, PacketLimits, PacketOwner } from '../../../io/mqtt/packet-owner.js';
+import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
+import type { MqttCounters } from './mqtt-counters.js';
+import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
+import { whenOverdue } from '../../../core/when-overdue.js';
+
+/** What a connection of a packet owner needs. */
+export interface PacketPortDeps {
+  readonly channel: MqttChannel;
+  readonly clock: Clock;
+  readonly counters: MqttCounters;
+  readonly log: LimitedLog;
+  readonly remote: string;
+  readonly certificate: PeerCertificate | undefined;
+  readonly scheme: string;
+  readonly owner: PacketOwner;
+  /** Time until the client must be admitted. */
+  readonly timeoutMs: number;
+  /** Largest packet of an admitted client. */
+  readonly packetBytesMax: number;
+  readonly bufferedBytesMax: number;
+  /** Called once, when the client is admitted or has gone. */
+  readonly onDone: () => void;
+  /** Called with 1 when a client is admitted, and with -1 when it has gone. */
+  readonly count: (change: 1 | -1) => void;
+}
+
+/** Gives the packets of one connection to their owner, and watches the time until the client is admitted. */
+export class PacketPort implements PacketConnection, ChannelOwner {
+  readonly remote: string;
+  readonly certificate: PeerCertificate | undefined;
+  readonly #deps: PacketPortDeps;
+  #handlers: PacketHandlers | undefined;
+  #cancelTimer: CancelTimer | undefined;
+  #state: 'connecting' | 'admitted' | 'over' = 'connecting';
+  /** `proceed` was called inside `onConnect`. */
+  #mayProceed = false;
+
+  constructor(deps: PacketPortDeps) {
+    this.#deps = deps;
+    this.remote = deps.remote;
+    this.certificate = deps.certificate;
+    const { clock, timeoutMs } = deps;
+    this.#cancelTimer = whenOverdue(clock, after(clock.now(), timeoutMs), () => this.#onTimeout());
+  }
+
+  get scheme(): string {
+    return this.#deps.scheme;
+  }
+
+  get closed(): boolean {
+    return this.#deps.channel.closed;
+  }
+
+  get isFull(): boolean {
+    const { channel, bufferedBytesMax } = this.#deps;
+    if (channel.bufferedBytes <= bufferedBytesMax) return false;
+    // Packets of this turn may only wait for its end.
+    channel.flush();
+    return channel.bufferedBytes > bufferedBytesMax;
+  }
+
+  admit({ silenceMs, keepsLarge }: PacketLimits): void {
+    if (this.#state !== 'connecting' || this.closed) return;
+    const { channel, packetBytesMax, onDone, count } = this.#deps;
+    this.#state = 'admitted';
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    channel.version = keepsLarge ? 4 : 5;
+    channel.handOver(this, packetBytesMax);
+    channel.watch(silenceMs);
+    count(1);
+    onDone();
+  }
+
+  proceed(): void {
+    this.#mayProceed = true;
+    this.#deps.channel.proceed();
+  }
+
+  send(packet: Uint8Array): void {
+    this.#deps.channel.sendBytes(packet);
+  }
+
+  end(): void {
+    this.#deps.channel.end();
+  }
+
+  destroy(): void {
+    this.#deps.channel.destroy();
+  }
+
+  isGreeting(byte: number): boolean {
+    return byte === connectHead;
+  }
+
+  onFrame(bytes: Uint8Array): FrameAnswer {
+    if (this.#handlers !== undefined) return this.#handlers.onPacket(bytes);
+    this.#handlers = this.#deps.owner.onConnect(bytes, this);
+    return this.#mayProceed ? 'more' : 'wait';
+  }
+
+  onLarge(start: Uint8Array): FrameAnswer {
+    return this.#handlers?.onLarge(start) ?? 'stop';
+  }
+
+  onGarbage(fault: 'malformed' | 'too-large'): void {
+    const { counters, channel, log, remote } = this.#deps;
+    if (fault === 'malformed') counters.malformed += 1;
+    else counters.tooLarge += 1;
+    if (this.#handlers !== undefined) {
+      this.#handlers.onFault(fault);
+      return;
+    }
+    const reason =
+      fault === 'malformed' ? 'its bytes are not MQTT; check protocol and TLS' : 'its CONNECT is too large';
+    log.warn('an MQTT connection was closed', { remote, reason });
+    channel.destroy();
+  }
+
+  onSilence(): void {
+    this.#deps.counters.keepAliveTimeouts += 1;
+    this.#handlers?.onSilence();
+  }
+
+  onDrain(): void {
+    this.#handlers?.onDrain();
+  }
+
+  onClosed(): void {
+    const { onDone, count } = this.#deps;
+    const before = this.#state;
+    this.#state = 'over';
+    this.#cancelTimer?.();
+    if (before === 'admitted') count(-1);
+    else onDone();
+    this.#handlers?.onClosed();
+  }
+
+  #onTimeout(): void {
+    if (this.#state !== 'connecting') return;
+    this.#deps.counters.connectTimeouts += 1;
+    this.#deps.channel.destroy();
+  }
+}
+
+/** The first byte of a CONNECT: type 1, no flags (MQTT 3.1.1 and 5, 2.1). */
+const connectHead = 0x10;

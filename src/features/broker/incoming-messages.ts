@@ -1,0 +1,318 @@
+import { emptyBytes } from '../../core/bytes.js';
+import { after } from '../../core/clock.js';
+import { Message } from '../../io/mqtt/machine/message.js';
+import type { MessageProperties, Properties, PublishPacket, Qos } from '../../io/mqtt/machine/packets.js';
+import { isPayloadAsSaid, readPublishStart } from '../../io/mqtt/machine/read-packet.js';
+import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import type { ClientSession } from './machine/session.js';
+import { IncomingAliases } from '../../io/mqtt/machine/topic-aliases.js';
+import { findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
+import { writeAcknowledgement } from '../../io/mqtt/machine/write-packet.js';
+import type { BrokerRights } from './access.js';
+import type { BrokerContext } from './broker-context.js';
+import { type ClientTerms, withReason } from './client-terms.js';
+import type { Outcome } from './cluster/outcome.js';
+import type { SessionEntry } from './session-entry.js';
+import type { DeviceView } from './devices/device-view.js';
+import type { MessageOutcome } from '../devices/api/device.js';
+import { findReasonText } from '../../io/mqtt/machine/reason-texts.js';
+
+/** What the parts of a client share. */
+export interface ClientPartDeps {
+  readonly context: BrokerContext;
+  readonly session: ClientSession;
+  readonly entry: SessionEntry;
+  readonly terms: ClientTerms;
+  readonly rights: BrokerRights;
+  readonly device: DeviceView | undefined;
+  /** Reads on after `wait`, unless there is another reason to wait. */
+  readonly proceed: () => void;
+  readonly close: (code: number, why: string) => void;
+  readonly send: (packet: Uint8Array) => void;
+  /** Disconnects the client, because it broke a rule. */
+  readonly violate: (code: number, why: string) => 'stop';
+}
+
+/**
+ * Receives the messages of one client and acknowledges them (MQTT 3.1.1 and 5, 4.3). A message that can never be accepted is acknowledged: MQTT 5 clients get a
+ * reason code; MQTT 3.1.1 has none, and such a client would send the message again for ever.
+ */
+export class IncomingMessages {
+  readonly #deps: ClientPartDeps;
+  readonly #aliases: IncomingAliases;
+  /** QoS 2 messages of this connection that count for the client's quota (MQTT 5, 4.9). */
+  #open = 0;
+  /** Acknowledgements leave in the order of their messages (4.6), also when a later message is stored first. */
+  #pending: PendingAnswer[] | undefined;
+  /** The last outcome that is not known yet, with its messages. */
+  #awaited: { readonly outcome: Promise<number>; readonly answers: AwaitedAnswer[] } | undefined;
+  /** A QoS 0 message waits for room. */
+  #isHeld = false;
+  /** Resolves when the last message that waits for the device directory is passed on or refused. */
+  #lastTurn: Promise<unknown> | undefined;
+  /** Most clients use the same topic again. */
+  #validTopic: string | undefined;
+
+  constructor(deps: ClientPartDeps) {
+    this.#deps = deps;
+    this.#aliases = new IncomingAliases(deps.terms.level === 5 ? deps.context.limits.topicAliasMax : 0);
+  }
+
+  /** Nothing more may be read now. Common clients ignore their quota at QoS 1, so they are read more slowly instead. */
+  get isFull(): boolean {
+    return this.#isHeld || (this.#pending?.length ?? 0) > this.#deps.context.limits.inFlightMax;
+  }
+
+  onPublish(packet: PublishPacket): 'more' | 'wait' | 'stop' {
+    const { context, session, terms, violate } = this.#deps;
+    const { qos, packetId } = packet;
+    const topic = this.#findTopic(packet);
+    if (topic === undefined) return 'stop';
+    const fault = topic === this.#validTopic ? undefined : findTopicFault(topic);
+    if (fault === 'violation') return violate(codes.topicInvalid, 'the topic of a message has a wildcard');
+    if (qos === 2 && session.hasIncoming(packetId)) return this.#answer(qos, packetId, 0);
+    if (qos > 0 && terms.level === 5 && this.#open >= context.limits.inFlightMax) {
+      return violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
+    }
+    if (qos === 2) {
+      this.#open += 1;
+      session.openIncoming(packetId);
+    }
+    context.counters.messagesIn += 1;
+    const refusal = fault === undefined ? this.#findRefusal(packet, topic) : codes.topicInvalid;
+    if (refusal !== undefined) return this.#refuse(packet, refusal, topic);
+    return this.#accept(packet, topic);
+  }
+
+  #accept(packet: PublishPacket, topic: string): 'more' | 'wait' {
+    const { entry, device } = this.#deps;
+    const { qos, packetId, retain } = packet;
+    const message = this.#toMessage(packet, topic);
+    const decoded = device?.onMessage(message) ?? 'topic-invalid';
+    const isPlain = decoded === 'topic-invalid' && !this.#mustTakeTurns;
+    const outcome = isPlain ? entry.publish(message, packetId) : this.#publishDecoded(message, packetId, decoded);
+    if (typeof outcome === 'number') {
+      if (isPlain) device?.onPlainMessage(message, outcome);
+      return outcome < 0x80 ? this.#answer(qos, packetId, outcome) : this.#refuse(packet, outcome, topic);
+    }
+    this.#answerLater({ qos, packetId, code: undefined, topic, retain, isPlain }, outcome);
+    return this.isFull ? 'wait' : 'more';
+  }
+
+  get #mustTakeTurns(): boolean {
+    return this.#deps.device?.isChecking === true || this.#lastTurn !== undefined;
+  }
+
+  /** The message of a device goes to the gateway, and also to the subscribers of its topic. */
+  #publishDecoded(message: Message, packetId: number, decoded: MessageOutcome | Promise<MessageOutcome>): Outcome {
+    const { entry, terms } = this.#deps;
+    if (decoded === 'not-authorized') return codes.notAuthorized;
+    if (this.#mustTakeTurns) return this.#publishInTurn(message, packetId, decoded);
+    const published = entry.publish(message, packetId);
+    if (typeof decoded === 'string' && typeof published === 'number') return joinOutcomes(decoded, published, terms);
+    return Promise.all([decoded, published]).then(([outcome, code]) => joinOutcomes(outcome, code, terms));
+  }
+
+  /** Subscribers get the message after the gateway has decided, and after the client's earlier messages. */
+  async #publishInTurn(
+    message: Message,
+    packetId: number,
+    decoded: MessageOutcome | Promise<MessageOutcome>,
+  ): Promise<number> {
+    const { entry, terms } = this.#deps;
+    const turn = Promise.all([decoded, this.#lastTurn]).then(([outcome]) => {
+      const isRefused = outcome === 'not-authorized' || outcome === 'retry' || outcome === 'overloaded';
+      // In an object, so that the next message does not wait until this one is stored.
+      return { outcome, published: isRefused ? codes.noSubscribers : entry.publish(message, packetId) };
+    });
+    this.#lastTurn = turn;
+    const { outcome, published } = await turn;
+    if (this.#lastTurn === turn) this.#lastTurn = undefined;
+    return joinOutcomes(outcome, await published, terms);
+  }
+
+  onPubrel(packetId: number): void {
+    const { session, entry, send, terms, close } = this.#deps;
+    if (session.hasIncoming(packetId)) this.#close();
+    const complete = (code: number): void => {
+      if (code === codes.busy) close(code, 'its session could not be stored');
+      else send(writeAcknowledgement('pubcomp', packetId, terms.level < 5 ? 0 : code));
+    };
+    const outcome = entry.release(packetId);
+    if (typeof outcome === 'number') complete(outcome);
+    else void outcome.then(complete);
+  }
+
+  /** A packet above the size limit has passed. Only clients that do not know the limit get here. */
+  onLarge(start: Uint8Array): 'more' | 'stop' {
+    const { violate, session, context } = this.#deps;
+    const publish = readPublishStart(start);
+    if (publish === undefined) return violate(codes.tooLarge, 'a packet is too large');
+    const { topic, qos, packetId } = publish;
+    context.counters.messagesIn += 1;
+    if (qos === 2) this.#open += 1;
+    if (qos === 2 && !session.hasIncoming(packetId)) session.openIncoming(packetId);
+    this.#report(topic, codes.tooLarge);
+    this.#answer(qos, packetId, 0);
+    return 'more';
+  }
+
+  /** The topic of a message. Returns `undefined` if the client was disconnected for it. */
+  #findTopic(packet: PublishPacket): string | undefined {
+    const { violate } = this.#deps;
+    const resolved = this.#aliases.resolve(packet);
+    if (resolved === 'alias') violate(codes.topicAlias, 'a topic alias is not allowed');
+    else if (resolved === 'unknown') violate(codes.protocolError, 'a message has no topic and no known alias');
+    else return resolved.topic;
+    return undefined;
+  }
+
+  /** Finds why the message cannot be accepted. */
+  #findRefusal(packet: PublishPacket, topic: string): number | undefined {
+    this.#validTopic = topic;
+    if (!mayPublishOn(topic, this.#deps.rights)) return codes.notAuthorized;
+    const { responseTopic } = packet.properties;
+    if (responseTopic !== undefined && findTopicFault(responseTopic) !== undefined) return codes.topicInvalid;
+    return isPayloadAsSaid(packet) ? undefined : codes.payloadInvalid;
+  }
+
+  #refuse({ qos, packetId }: PublishPacket, code: number, topic: string): 'more' | 'wait' {
+    this.#report(topic, code);
+    return this.#answer(qos, packetId, code);
+  }
+
+  #report(topic: string, code: number): void {
+    const { context, session } = this.#deps;
+    context.counters.messagesRefused += 1;
+    const fields = {
+      clientId: session.clientId,
+      topic: topic.slice(0, 200),
+      reason: findReasonText(code) ?? `0x${code.toString(16)}`,
+    };
+    context.log.warn('a message of an MQTT client was refused', fields);
+  }
+
+  #toMessage({ payload, qos, retain, properties }: PublishPacket, topic: string): Message {
+    const { session, context } = this.#deps;
+    const { messageExpiry } = properties;
+    return new Message({
+      topic,
+      // The packet shares memory with what comes next.
+      payload: payload.length === 0 ? emptyBytes : payload.slice(),
+      qos,
+      retain,
+      properties: toMessageProperties(properties),
+      expiresAt: messageExpiry === undefined ? undefined : after(context.clock.now(), messageExpiry * 1000),
+      publisher: session.clientId,
+    });
+  }
+
+  /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
+  #answerLater(answer: AwaitedAnswer, outcome: Promise<number>): void {
+    if (answer.qos === 0) this.#isHeld = true;
+    else (this.#pending ??= []).push(answer);
+    if (this.#awaited?.outcome === outcome) {
+      this.#awaited.answers.push(answer);
+      return;
+    }
+    const answers = [answer];
+    this.#awaited = { outcome, answers };
+    void outcome.then((code) => this.#onOutcome(answers, code));
+  }
+
+  #onOutcome(answers: readonly AwaitedAnswer[], code: number): void {
+    if (this.#awaited?.answers === answers) this.#awaited = undefined;
+    for (const answer of answers) {
+      answer.code = code;
+      if (answer.qos === 0) this.#isHeld = false;
+      if (answer.isPlain) this.#deps.device?.onPlainMessage(answer, code);
+      if (code >= 0x80) this.#report(answer.topic, code);
+    }
+    const pending = this.#pending ?? [];
+    for (let first = pending[0]; first?.code !== undefined; first = pending[0]) {
+      pending.shift();
+      this.#acknowledge(first.qos, first.packetId, first.code);
+    }
+    this.#deps.proceed();
+  }
+
+  #answer(qos: Qos, packetId: number, code: number): 'more' | 'wait' {
+    if (qos === 0) return 'more';
+    if (this.#pending === undefined || this.#pending.length === 0) this.#acknowledge(qos, packetId, code);
+    else this.#pending.push({ qos, packetId, code });
+    return this.isFull ? 'wait' : 'more';
+  }
+
+  #acknowledge(qos: Qos, packetId: number, code: number): void {
+    const { terms, session, send, close } = this.#deps;
+    if (code === codes.busy) {
+      // Without an acknowledgement the client sends the message again.
+      close(code, 'its message could not be stored; it must send it again');
+      return;
+    }
+    // Only MQTT 5 has reasons.
+    const known = terms.level === 5 ? code : 0;
+    // After a refusal the client sends no PUBREL (4.3.3).
+    if (qos === 2 && known >= 0x80 && session.closeIncoming(packetId)) this.#close();
+    const kind = qos === 1 ? 'puback' : 'pubrec';
+    send(known < 0x80 ? writeAcknowledgement(kind, packetId, known) : writeRefusal(terms, kind, packetId, known));
+  }
+
+  /** Messages of an earlier connection were not counted here. */
+  #close(): void {
+    if (this.#open > 0) this.#open -= 1;
+  }
+}
+
+interface PendingAnswer {
+  readonly qos: Qos;
+  readonly packetId: number;
+  /** `undefined` until the message is stored. */
+  code: number | undefined;
+}
+
+interface AwaitedAnswer extends PendingAnswer {
+  readonly topic: string;
+  readonly retain: boolean;
+  /** The message was not for the gateway. */
+  readonly isPlain: boolean;
+}
+
+/** Says whether a client may use a topic for a message or a will. */
+export function mayPublishOn(topic: string, { mayPublish }: BrokerRights): boolean {
+  if (topic.charCodeAt(0) === 0x24 && /^\$(?:SYS|share|queue)\//.test(topic)) return false;
+  return mayPublish === undefined || mayPublish(topic);
+}
+
+function writeRefusal(terms: ClientTerms, kind: 'puback' | 'pubrec', packetId: number, code: number): Uint8Array {
+  return withReason(terms, [code], (reason) => writeAcknowledgement(kind, packetId, code, reason));
+}
+
+/** One reason code for what the gateway and the broker did with a message. */
+function joinOutcomes(outcome: MessageOutcome, code: number, { level }: ClientTerms): number {
+  if (outcome === 'not-authorized') return codes.notAuthorized;
+  if (outcome === 'retry') return codes.busy;
+  if (outcome === 'overloaded') return level === 5 ? codes.quota : codes.busy;
+  if (code !== codes.noSubscribers) return code;
+  if (outcome === 'payload-invalid') return codes.payloadInvalid;
+  return outcome === 'taken' ? codes.success : code;
+}
+
+/** The properties that subscribers get; `undefined` if there are none. */
+function toMessageProperties(properties: Properties): MessageProperties | undefined {
+  const { payloadFormat, contentType, responseTopic, correlationData, userProperties } = properties;
+  const isEmpty =
+    payloadFormat === undefined &&
+    contentType === undefined &&
+    responseTopic === undefined &&
+    correlationData === undefined &&
+    userProperties === undefined;
+  if (isEmpty) return undefined;
+  return {
+    ...(payloadFormat === undefined ? {} : { payloadFormat }),
+    ...(contentType === undefined ? {} : { contentType }),
+    ...(responseTopic === undefined ? {} : { responseTopic }),
+    ...(correlationData === undefined ? {} : { correlationData }),
+    ...(userProperties === undefined ? {} : { userProperties }),
+  };
+}

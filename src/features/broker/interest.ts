@@ -1,0 +1,113 @@
+import type { BusApi, BusSubscription, EventHandler, WantedPatterns } from '../../cluster/bus/api.js';
+import type { Clock } from '../../core/clock.js';
+import { topicLengthMax } from '../../core/limits.js';
+import { filterToPattern } from '../../io/mqtt/machine/topic-map.js';
+
+/**
+ * The one subscription of the broker on the bus. It stays small, whatever the clients subscribe to: it has the first levels of their filters; the more different
+ * ones there are, the fewer levels. Other nodes learn the whole filters, mostly as hashes.
+ */
+export class Interest {
+  readonly #bus: BusApi;
+  readonly #clock: Clock;
+  readonly #handler: EventHandler;
+  /** For each number of levels, the patterns and how many filters need them. */
+  readonly #counts = depths.map(() => new Map<string, number>());
+  #depthAt = 0;
+  /** `undefined` if every node knows the patterns. */
+  #known: Promise<void> | 'unasked' | undefined;
+  #subscription: BusSubscription | undefined;
+  #wanted: WantedPatterns | undefined;
+  /** The next question to the other nodes. All changes of a turn share it. */
+  #asking: Promise<void> | undefined;
+
+  constructor({ bus, clock }: { readonly bus: BusApi; readonly clock: Clock }, handler: EventHandler) {
+    this.#bus = bus;
+    this.#clock = clock;
+    this.#handler = handler;
+  }
+
+  /** The patterns of the subscription. */
+  get patterns(): readonly string[] {
+    return [...(this.#counts[this.#depthAt]?.keys() ?? [])];
+  }
+
+  add(filter: string): void {
+    let isNew = false;
+    for (const [at, levels] of depths.entries()) {
+      const counts = this.#counts[at];
+      const pattern = toWidePattern(filter, levels);
+      const count = counts?.get(pattern) ?? 0;
+      counts?.set(pattern, count + 1);
+      if (at === this.#depthAt && count === 0) isNew = true;
+    }
+    while ((this.#counts[this.#depthAt]?.size ?? 0) > patternsMax) this.#depthAt += 1;
+    if (isNew) this.#update();
+    if (this.#wanted?.add(filterToPattern(filter)) ?? isNew) this.#known = this.#asking ?? 'unasked';
+  }
+
+  delete(filter: string): void {
+    this.#wanted?.delete(filterToPattern(filter));
+    let isGone = false;
+    for (const [at, levels] of depths.entries()) {
+      const counts = this.#counts[at];
+      const pattern = toWidePattern(filter, levels);
+      const count = counts?.get(pattern) ?? 0;
+      if (count > 1) counts?.set(pattern, count - 1);
+      else if (counts?.delete(pattern) === true && at === this.#depthAt) isGone = true;
+    }
+    // Half of the limit, so that one client that comes and goes does not change it each time.
+    const finer = this.#counts[this.#depthAt - 1];
+    if (finer !== undefined && finer.size < patternsMax / 2) {
+      this.#depthAt -= 1;
+      isGone = true;
+    }
+    if (isGone) this.#update();
+  }
+
+  /** Resolves when every node knows the patterns; `undefined` if that is so already. A node that does not answer learns them later. */
+  whenKnown(): Promise<void> | undefined {
+    if (this.#known !== 'unasked') return this.#known;
+    const end = (): void => {
+      if (this.#known === known) this.#known = undefined;
+    };
+    const known = new Promise<void>((resolve) => {
+      this.#clock.afterTurn(() => {
+        this.#asking = undefined;
+        resolve(this.#subscription?.ready({ scope: 'cluster', timeoutMs: readyMs }));
+      });
+    }).then(end, end);
+    this.#asking = known;
+    this.#known = known;
+    return known;
+  }
+
+  stop(): void {
+    this.#subscription?.stop();
+    this.#subscription = undefined;
+  }
+
+  #update(): void {
+    const { patterns } = this;
+    if (patterns.length === 0) this.stop();
+    else if (this.#subscription === undefined) {
+      this.#subscription = this.#bus.subscribe(patterns, this.#handler, { id: 'mqtt-broker' });
+      this.#wanted = this.#bus.forwarding?.narrow(this.#subscription);
+    } else this.#subscription.update(patterns);
+  }
+}
+
+/** Escapes can make a pattern longer than the bus allows. */
+function toWidePattern(filter: string, levels: number): string {
+  const pattern = filterToPattern(filter, levels);
+  return pattern.length <= topicLengthMax ? pattern : toWidePattern(filter, levels - 1);
+}
+
+/** Levels of a filter that its pattern has. */
+const depths = [4, 2, 1, 0] as const;
+
+/** Most patterns of a broker. */
+const patternsMax = 64;
+
+/** Longest time that a SUBACK waits until all nodes know the patterns. */
+const readyMs = 2000;

@@ -1,0 +1,67 @@
+import { createHash } from 'node:crypto';
+import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.js';
+import { bytesToText, textToBytes } from '../../../core/text.js';
+import type { DeviceRef } from '../../devices/api/device.js';
+import type { Products } from '../../devices/api/product.js';
+import { isSameSecret } from './password-hashes.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { loadDevices } from '../../devices/lazy-devices.js';
+import { productsOf } from '../../devices/products/node-products.js';
+
+const clockErrorMsMax = 300_000;
+
+/** The MQTT login of JetLinks' devices. It names no product, so the device is looked up in each product with `login: jetlinks`. */
+export function createJetLinksLogin(node: ClusterNode): BrokerAuthenticate {
+  const products = productsOf(node);
+  return async ({ clientId: id, user = '', password }) => {
+    if (password === undefined || !/\|\d{1,16}$/.test(user) || !/^[^/+#]{1,128}$/.test(id)) return nextLogin;
+    const names = products.all().flatMap(({ model }) => (model.login === 'jetlinks' ? model.name : []));
+    if (names.length === 0) {
+      node.parts.logger.warn('a device of JetLinks cannot log in; give its product login: jetlinks', { id });
+    }
+    const entries = await Promise.all(names.map((product) => node.devices.get({ product, id })));
+    const known = names.filter((_name, index) => entries[index]?.secretNames?.includes('secureKey') === true);
+    const { host } = await loadDevices(node);
+    for (const product of known) {
+      // An open product would also admit a device without asking for this proof.
+      const proof = { isGiven: false };
+      const verdict = await host.login(
+        { product, id },
+        (secrets) =>
+          (proof.isGiven = isJetLinksSignature(user, bytesToText(password), secrets, node.parts.clock.wallMs())),
+      );
+      if (verdict === 'admitted' && proof.isGiven) return admit({ product, id }, products);
+      if (verdict === 'unavailable') return { kind: 'refused', reason: verdict };
+    }
+    return known.length === 0 ? nextLogin : badCredentials;
+  };
+}
+
+/** The user is `secureId|timestamp`, and the password is the MD5 of `secureId|timestamp|secureKey`. */
+export function isJetLinksSignature(
+  user: string,
+  password: string,
+  { secureId, secureKey }: Readonly<Record<string, string>>,
+  nowMs: number,
+): boolean {
+  const bar = user.lastIndexOf('|');
+  const isRecent = Math.abs(Number(user.slice(bar + 1)) - nowMs) <= clockErrorMsMax;
+  if (!isRecent || secureKey === undefined || user.slice(0, bar) !== secureId) return false;
+  const expected = createHash('md5').update(`${user}|${secureKey}`).digest('hex');
+  return isSameSecret(textToBytes(password.toLowerCase()), textToBytes(expected));
+}
+
+/** Its own topics can name only itself and its children, and the directory checks the parent of those. */
+function admit({ product, id }: DeviceRef, products: Products): BrokerAdmission {
+  const base = `/${product}/${id}/`;
+  const isOwn = (topic: string): boolean => topic.startsWith(base);
+  return {
+    kind: 'admitted',
+    user: `${product}/${id}`,
+    mayPublish: isOwn,
+    maySubscribe: isOwn,
+    // JetLinks never sends a device its own messages.
+    mayRead: (topic) => isOwn(topic) && /\/(?:read|write|invoke|upgrade|(?:time-sync|pull)\/reply)$/.test(topic),
+    allows: (device) => products.find(device.product)?.model.login === 'jetlinks',
+  };
+}

@@ -1,0 +1,75 @@
+import { badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
+import { accountToRights } from '../access/account-rights.js';
+import { emptyBytes } from '../../../core/bytes.js';
+import type { Access } from '../../../cluster/access/api.js';
+import { createDeviceLogin } from './broker-login.js';
+import type { NodeParts } from '../../../host/node-parts.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { createJetLinksLogin } from './jetlinks-login.js';
+import { createHttpLogin } from './http-login.js';
+import type { MqttLogin } from './login-options.js';
+import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.js';
+import { createSqlLogin, openDatabase } from './sql-login.js';
+import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
+
+/** What logins need. */
+export interface LoginDeps {
+  readonly parts: NodeParts;
+  readonly node: ClusterNode;
+  readonly files: WatchedFiles;
+  /** Disconnects the clients of users whose password or rights have changed. */
+  readonly revoke: (users: ReadonlySet<string>) => void;
+  /** Registers what ends with the broker. */
+  readonly onStop: (stop: () => void | Promise<void>) => void;
+}
+
+/** Makes the hook for one entry of the option `logins`. Rejects with `invalid-options`. */
+export async function openLogin(login: MqttLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
+  const { parts, files, onStop, revoke } = deps;
+  if (typeof login === 'function') return login;
+  if (login.kind === 'password-file') return openPasswordFile(login.file, deps);
+  if (login.kind === 'jwt') return (await import('./jwt-login.js')).createJwtLogin(login, files, parts.clock);
+  if (login.kind === 'jetlinks') return createJetLinksLogin(deps.node);
+  if (login.kind === 'http') return createHttpLogin(login);
+  if (login.kind === 'sql') {
+    const database = await openDatabase(login, parts.logger);
+    onStop(database.close);
+    return createSqlLogin(login, database);
+  }
+  if (login.kind === 'anonymous') return ({ user }) => (user === undefined ? { kind: 'admitted' } : nextLogin);
+  if (login.kind === 'devices') return createDeviceLogin(deps.node.devices);
+  if (login.kind === 'certificate') return byCertificate;
+  onStop(parts.access.listen((account) => revoke(new Set([account]))));
+  return byAccount(parts.access);
+}
+
+function byAccount(access: Access): BrokerAuthenticate {
+  return ({ user = '', password = emptyBytes }) => {
+    const key = access.keyOf(user);
+    if (key === undefined) return nextLogin;
+    // A key that was given as a text is kept as its hash.
+    const isRight = isSameSecret(sha256(password), key) || isSameSecret(password, key);
+    return isRight ? { kind: 'admitted', ...accountToRights(access, user) } : badCredentials;
+  };
+}
+
+const byCertificate: BrokerAuthenticate = ({ certificate }) => {
+  const user = certificate?.authorized === true ? certificate.names[0] : undefined;
+  return user === undefined ? nextLogin : { kind: 'admitted', user };
+};
+
+async function openPasswordFile(path: string, { files, revoke }: LoginDeps): Promise<BrokerAuthenticate> {
+  let hashes: ReadonlyMap<string, string> = new Map();
+  await files.watch([path], (text) => {
+    const before = hashes;
+    hashes = readPasswordFile(text);
+    if (before.size > 0) revoke(new Set([...before.keys()].filter((user) => hashes.get(user) !== before.get(user))));
+  });
+  return async ({ user = '', password = emptyBytes }) => {
+    const hash = hashes.get(user);
+    if (hash === undefined) return nextLogin;
+    const isRight = (await findPasswordCheck(hash)?.(password)) === true;
+    // The file may have changed during the check.
+    return isRight && hashes.get(user) === hash ? { kind: 'admitted' } : badCredentials;
+  };
+}

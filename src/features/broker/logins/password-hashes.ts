@@ -1,0 +1,63 @@
+import { createHash, pbkdf2, timingSafeEqual } from 'node:crypto';
+import { promisify } from 'node:util';
+import { lineError, readLines } from '../access/file-lines.js';
+import { ClusterError } from '../../../core/errors.js';
+import { bytesToText } from '../../../core/text.js';
+
+/** Says whether a password is the right one. */
+export type CheckPassword = (password: Uint8Array) => boolean | Promise<boolean>;
+
+/** Reads a password file in the format of mosquitto: users with their hashes. Throws `invalid-options` with the line. */
+export function readPasswordFile(text: string): ReadonlyMap<string, string> {
+  const users = new Map<string, string>();
+  for (const [number, line] of readLines(text)) {
+    const colon = line.indexOf(':');
+    const [user, hash] = [line.slice(0, colon).trim(), line.slice(colon + 1).trim()];
+    if (colon < 1 || findPasswordCheck(hash) === undefined) {
+      throw lineError(number, 'USER:HASH, with a hash of "mosquitto_passwd -H sha512-pbkdf2" or of bcrypt');
+    }
+    if (users.has(user)) throw lineError(number, `each user once, but ${user} has an earlier line`);
+    users.set(user, hash);
+  }
+  return users;
+}
+
+/** The check for a hash that names its method: `$6$` and `$7$` of mosquitto, or bcrypt. */
+export function findPasswordCheck(hash: string): CheckPassword | undefined {
+  if (/^\$2[aby]\$\d\d\$[./A-Za-z\d]{53}$/.test(hash)) return (password) => checkBcrypt(password, hash);
+  const [, rounds, saltText, expected] =
+    /^\$(?:6|7\$([1-9]\d{0,6}))\$([A-Za-z\d+/]+={0,2})\$([A-Za-z\d+/]{86}==)$/.exec(hash) ?? [];
+  if (saltText === undefined || expected === undefined || saltText.length % 4 !== 0) return undefined;
+  return async (password) => {
+    const salt = Uint8Array.from(atob(saltText), (letter) => letter.charCodeAt(0));
+    const found =
+      rounds === undefined
+        ? createHash('sha512').update(password).update(salt).digest()
+        : await promisify(pbkdf2)(password, salt, Number(rounds), 64, 'sha512');
+    return isSameSecret(found.toString('base64'), expected);
+  };
+}
+
+/** Compares in a time that does not show where two secrets differ. */
+export function isSameSecret(one: string | Uint8Array, other: string | Uint8Array): boolean {
+  return timingSafeEqual(sha256(one), sha256(other));
+}
+
+/** The SHA-256 of a text or of bytes. */
+export function sha256(data: string | Uint8Array): Uint8Array {
+  return createHash('sha256').update(data).digest();
+}
+
+let lastBcrypt: Promise<unknown> = Promise.resolve();
+let waiting = 0;
+const waitingMax = 100;
+
+/** bcrypt runs on the event loop. One check at a time lets the node answer its peers in between. */
+async function checkBcrypt(password: Uint8Array, hash: string): Promise<boolean> {
+  const { compare } = await import('bcryptjs');
+  if (waiting >= waitingMax) throw new ClusterError('overloaded', 'too many clients wait for a bcrypt check');
+  waiting += 1;
+  const check = lastBcrypt.then(() => compare(bytesToText(password), hash));
+  lastBcrypt = Promise.allSettled([check]).then(() => (waiting -= 1));
+  return check;
+}

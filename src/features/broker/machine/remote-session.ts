@@ -1,0 +1,149 @@
+import type { MonotonicMs } from '../../../core/clock.js';
+import { Delivery } from './delivery.js';
+import type { Message } from '../../../io/mqtt/machine/message.js';
+import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import type { ClientSession, DropReason, SessionLink, Subscription } from './session.js';
+import type { SendNotice } from './slot/commands.js';
+
+/** What a remote session sends to its slot, and what it asks its node. */
+export interface RemoteSessionEffects {
+  acknowledge(packet: 'puback' | 'pubrec' | 'pubcomp', packetId: number, code: number): void;
+  mayRead(topic: string): boolean;
+  onDropped(why: DropReason): void;
+}
+
+/** A stored session as the node of its connection sees it. The slot decides what is sent at QoS 1 and 2; this side passes it on once. */
+export class RemoteSession implements ClientSession {
+  readonly clientId: string;
+  readonly subscriptions: Map<string, Subscription> = new Map();
+  expiryMs = 0;
+  /** Messages on their way from this node to the queue in the slot. */
+  givenCount = 0;
+  readonly #effects: RemoteSessionEffects;
+  /** The packet that the client owes for each identifier. `none`: it waits for PUBREL. */
+  readonly #owed = new Map<number, { readonly place: number; packet: 'puback' | 'pubrec' | 'none' | 'pubcomp' }>();
+  /** The slot sends no more than four times the client's Receive Maximum. */
+  readonly #held: { readonly notice: SendNotice; readonly message: Message | undefined }[] = [];
+  #incoming: Set<number> | undefined;
+  #lastPlace = 0;
+  #link: SessionLink | undefined;
+
+  constructor(clientId: string, effects: RemoteSessionEffects) {
+    this.clientId = clientId;
+    this.#effects = effects;
+  }
+
+  get isReady(): boolean {
+    return this.#link?.isFull === false && this.sentCount + this.queuedCount < this.#link.receiveMax;
+  }
+
+  get sentCount(): number {
+    return this.#owed.size;
+  }
+
+  get queuedCount(): number {
+    return this.#held.length + this.givenCount;
+  }
+
+  attach(link: SessionLink): void {
+    this.#link = link;
+    this.proceed();
+  }
+
+  detach(): void {
+    this.#link = undefined;
+  }
+
+  /** Takes messages at QoS 0 only. The slot gets the others from their publisher. */
+  deliver(delivery: Delivery, _now: MonotonicMs): void {
+    const link = this.#link;
+    if (delivery.qos > 0 || link === undefined) return;
+    if (link.isFull) this.#effects.onDropped('not-reading');
+    else if (!link.publish(delivery, false)) this.#effects.onDropped('too-large');
+  }
+
+  /** A packet from the slot. A new owner repeats all that is in flight. */
+  onSend(notice: SendNotice, message: Message | undefined): void {
+    // Packets were lost while the owner took this node for dead. All come again after the next check.
+    if (notice.previous > this.#lastPlace) return;
+    if (notice.place > this.#lastPlace) {
+      this.#lastPlace = notice.place;
+      this.#held.push({ notice, message });
+      this.proceed();
+      return;
+    }
+    const owed = this.#owed.get(notice.packetId);
+    if (message !== undefined || owed?.place !== notice.place || owed.packet !== 'none') return;
+    owed.packet = 'pubcomp';
+    this.#link?.release(notice.packetId);
+  }
+
+  proceed(): void {
+    while (this.#link?.isFull === false && this.#owed.size < this.#link.receiveMax) {
+      const next = this.#held.shift();
+      if (next === undefined) return;
+      this.#send(next.notice, next.message, this.#link);
+    }
+  }
+
+  onPuback(packetId: number, code: number): boolean {
+    return this.#acknowledge('puback', packetId, code);
+  }
+
+  onPubrec(packetId: number, code: number): boolean {
+    const owed = this.#owed.get(packetId)?.packet;
+    if (owed === 'pubcomp') this.#link?.release(packetId);
+    return owed === 'pubcomp' || owed === 'none' || this.#acknowledge('pubrec', packetId, code);
+  }
+
+  onPubcomp(packetId: number): boolean {
+    return this.#acknowledge('pubcomp', packetId, 0);
+  }
+
+  hasSent(packetId: number): boolean {
+    return this.#owed.has(packetId);
+  }
+
+  /** Knows the identifiers of this connection. The slot knows all. */
+  hasIncoming(packetId: number): boolean {
+    return this.#incoming?.has(packetId) === true;
+  }
+
+  openIncoming(packetId: number): void {
+    (this.#incoming ??= new Set()).add(packetId);
+  }
+
+  closeIncoming(packetId: number): boolean {
+    return this.#incoming?.delete(packetId) === true;
+  }
+
+  #send({ packetId, place, terms, dup }: SendNotice, message: Message | undefined, link: SessionLink): void {
+    if (message === undefined) {
+      this.#owed.set(packetId, { place, packet: 'pubcomp' });
+      link.release(packetId);
+      return;
+    }
+    const packet = terms.qos === 1 ? 'puback' : 'pubrec';
+    const delivery = new Delivery(message, terms.qos, terms);
+    delivery.packetId = packetId;
+    const isAllowed = this.#effects.mayRead(message.topic);
+    if (isAllowed && link.publish(delivery, dup)) {
+      this.#owed.set(packetId, { place, packet });
+      return;
+    }
+    this.#effects.onDropped(isAllowed ? 'too-large' : 'not-allowed');
+    this.#effects.acknowledge(packet, packetId, codes.unspecified);
+  }
+
+  #acknowledge(packet: 'puback' | 'pubrec' | 'pubcomp', packetId: number, code: number): boolean {
+    const owed = this.#owed.get(packetId);
+    if (owed?.packet !== packet) return false;
+    // PUBREL waits until the slot has stored the PUBREC. Otherwise a new owner could send the message a second time.
+    if (packet === 'pubrec' && code < 0x80) owed.packet = 'none';
+    else this.#owed.delete(packetId);
+    if (code >= 0x80) this.#effects.onDropped('refused');
+    this.#effects.acknowledge(packet, packetId, code);
+    this.proceed();
+    return true;
+  }
+}

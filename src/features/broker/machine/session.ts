@@ -1,0 +1,404 @@
+import type { MonotonicMs } from '../../../core/clock.js';
+import type { Delivery } from './delivery.js';
+import type { Qos } from '../../../io/mqtt/machine/packets.js';
+
+/** A subscription of a session. */
+export interface Subscription {
+  /** As the client wrote it, with `$share/{group}/`. */
+  readonly text: string;
+  /** Without the group. */
+  readonly filter: string;
+  /** `undefined` if it is not shared. */
+  readonly group: string | undefined;
+  readonly qos: Qos;
+  readonly noLocal: boolean;
+  readonly retainAsPublished: boolean;
+  /** The Subscription Identifier of the client. */
+  readonly id: number | undefined;
+  /** Whether the client may get the messages of a topic; without it, of all. */
+  readonly mayRead: ((topic: string) => boolean) | undefined;
+}
+
+/** The connection of a session's client. The session calls it with what to send. */
+export interface SessionLink {
+  /** Messages that the client accepts without having acknowledged earlier ones. */
+  readonly receiveMax: number;
+  /** Further messages of the queue that the link can hold until the client has space. They count as sent. @defaultValue 0 */
+  readonly aheadMax?: number;
+  /** Too many bytes wait for the client. `Session.proceed` MUST be called when that is over. */
+  readonly isFull: boolean;
+  /** Sends PUBLISH. Returns false if the packet is larger than the client accepts: it then counts as delivered (MQTT 5, 3.1.2.11.4). */
+  publish(delivery: Delivery, dup: boolean): boolean;
+  /** Sends PUBREL. */
+  release(packetId: number): void;
+}
+
+/** Learns what changes in a session, so that it can be stored. */
+export interface SessionKeeper {
+  /** A delivery is new, was sent, or was released. */
+  onDelivery(session: Session, delivery: Delivery): void;
+  /** A delivery has ended: the client has the message, or it was dropped. */
+  onEnded(session: Session, delivery: Delivery): void;
+  /** The client began (`true`) or finished a QoS 2 message with this packet identifier. */
+  onIncoming(session: Session, packetId: number, isOpen: boolean): void;
+  /** A message will not reach the client. */
+  onDropped(session: Session, delivery: Delivery, why: DropReason): void;
+}
+
+/** Why a message does not reach a client. */
+export type DropReason =
+  | 'queue-full'
+  | 'expired'
+  | 'too-large'
+  | 'not-connected'
+  | 'not-reading'
+  | 'not-allowed'
+  | 'refused';
+
+/** Limits of a session. */
+export interface SessionLimits {
+  /** Messages that can wait for the client. */
+  readonly queueMax: number;
+  /** Bytes of payloads that can wait for the client. */
+  readonly queueBytesMax: number;
+  /** Which message is dropped at these limits. */
+  readonly whenFull: 'drop-oldest' | 'drop-newest';
+}
+
+/** What a connection uses of its session, wherever that is kept. */
+export type ClientSession = Pick<
+  Session,
+  | 'clientId'
+  | 'expiryMs'
+  | 'subscriptions'
+  | 'isReady'
+  | 'sentCount'
+  | 'queuedCount'
+  | 'attach'
+  | 'deliver'
+  | 'proceed'
+  | 'onPuback'
+  | 'onPubrec'
+  | 'onPubcomp'
+  | 'hasSent'
+  | 'hasIncoming'
+  | 'openIncoming'
+  | 'closeIncoming'
+>;
+
+/**
+ * The session of one client: its subscriptions, the messages on their way to it, and the QoS 2 messages on their way from it (MQTT 3.1.1 and 5, 4.1). It
+ * continues when the client comes back, on another connection. It reads no clock and sends nothing itself.
+ */
+export class Session {
+  readonly clientId: string;
+  /** How long the session is kept without a connection; `Infinity` for ever. */
+  expiryMs = 0;
+  readonly subscriptions: Map<string, Subscription> = new Map();
+  readonly #keeper: SessionKeeper;
+  readonly #limits: SessionLimits;
+  /** Sent and not yet acknowledged, in the order in which they were sent. */
+  readonly #sent = new Map<number, Delivery>();
+  /** Not yet sent. */
+  #queue: Delivery[] = [];
+  #queueAt = 0;
+  #queueBytes = 0;
+  /** Sent on an earlier connection, to be sent again. */
+  #again: Delivery[] = [];
+  /** QoS 2 messages of the client between PUBLISH and PUBREL. */
+  #incoming: Set<number> | undefined;
+  #lastId = 0;
+  #unacknowledged = 0;
+  #link: SessionLink | undefined;
+
+  constructor(clientId: string, keeper: SessionKeeper, limits: SessionLimits) {
+    this.clientId = clientId;
+    this.#keeper = keeper;
+    this.#limits = limits;
+  }
+
+  /** True when the client could get a message at once. */
+  get isReady(): boolean {
+    return this.#link !== undefined && this.queuedCount === 0 && this.#maySend(this.#link);
+  }
+
+  /** Messages that were sent and not acknowledged. */
+  get sentCount(): number {
+    return this.#sent.size;
+  }
+
+  /** Messages that wait to be sent. */
+  get queuedCount(): number {
+    return this.#queue.length - this.#queueAt;
+  }
+
+  /** QoS 2 messages of the client that it has not released. */
+  get incomingCount(): number {
+    return this.#incoming?.size ?? 0;
+  }
+
+  /** The client is connected: everything that it has not acknowledged is sent again, then what waits (4.4). */
+  attach(link: SessionLink, now: MonotonicMs): void {
+    this.#link = link;
+    this.#unacknowledged = 0;
+    this.#again = [...this.#sent.values()];
+    for (const delivery of this.#again) delivery.isCounted = false;
+    this.proceed(now);
+  }
+
+  /** The connection has ended. */
+  detach(): void {
+    this.#link = undefined;
+    this.#again = [];
+  }
+
+  /** Takes a message for the client. */
+  deliver(delivery: Delivery, now: MonotonicMs): void {
+    const link = this.#link;
+    if (delivery.qos === 0) {
+      if (link === undefined) this.#keeper.onDropped(this, delivery, 'not-connected');
+      else if (link.isFull) this.#keeper.onDropped(this, delivery, 'not-reading');
+      else if (!link.publish(delivery, false)) this.#keeper.onDropped(this, delivery, 'too-large');
+    } else if (link !== undefined && this.#maySend(link) && this.queuedCount === 0 && this.#again.length === 0) {
+      if (delivery.message.isExpired(now)) this.#keeper.onDropped(this, delivery, 'expired');
+      else this.#send(delivery, link);
+    } else this.#enqueue(delivery);
+  }
+
+  /** Sends what may be sent now. */
+  proceed(now: MonotonicMs): void {
+    const link = this.#link;
+    if (link === undefined) return;
+    while (this.#again.length > 0 && this.#maySend(link)) this.#sendAgain(link);
+    while (this.queuedCount > 0 && this.#again.length === 0 && (this.#maySend(link) || this.#maySendAhead(link))) {
+      const next = this.#shift();
+      if (next === undefined) return;
+      if (next.message.isExpired(now)) this.#drop(next, 'expired');
+      else this.#send(next, link);
+    }
+  }
+
+  /** PUBACK. Returns false for an unknown packet identifier. */
+  onPuback(packetId: number, code: number, now: MonotonicMs): boolean {
+    const delivery = this.#sent.get(packetId);
+    if (delivery?.qos !== 1) return false;
+    this.#finish(delivery, code);
+    this.proceed(now);
+    return true;
+  }
+
+  /** PUBREC. Returns false for an unknown packet identifier; the client then gets PUBREL with a reason. */
+  onPubrec(packetId: number, code: number, now: MonotonicMs): boolean {
+    const delivery = this.#sent.get(packetId);
+    if (delivery?.qos !== 2) return false;
+    if (code >= 0x80) {
+      this.#finish(delivery, code);
+      this.proceed(now);
+      return true;
+    }
+    if (!delivery.isReleased) {
+      delivery.isReleased = true;
+      this.#keeper.onDelivery(this, delivery);
+    }
+    this.#link?.release(packetId);
+    return true;
+  }
+
+  /** PUBCOMP. Returns false for an unknown packet identifier. */
+  onPubcomp(packetId: number, now: MonotonicMs): boolean {
+    const delivery = this.#sent.get(packetId);
+    if (delivery?.qos !== 2 || !delivery.isReleased) return false;
+    this.#finish(delivery, 0);
+    this.proceed(now);
+    return true;
+  }
+
+  /** Whether a message with this packet identifier waits for the client's answer. */
+  hasSent(packetId: number): boolean {
+    return this.#sent.has(packetId);
+  }
+
+  /** Whether a QoS 2 message with this packet identifier came before and is not released. */
+  hasIncoming(packetId: number): boolean {
+    return this.#incoming?.has(packetId) === true;
+  }
+
+  /** Remembers a QoS 2 message of the client until PUBREL. */
+  openIncoming(packetId: number): void {
+    (this.#incoming ??= new Set()).add(packetId);
+    this.#keeper.onIncoming(this, packetId, true);
+  }
+
+  /** PUBREL, or a refused message. Returns false for an unknown packet identifier. */
+  closeIncoming(packetId: number): boolean {
+    if (this.#incoming?.delete(packetId) !== true) return false;
+    this.#keeper.onIncoming(this, packetId, false);
+    return true;
+  }
+
+  /**
+   * Removes and returns the messages of shared subscriptions that another member may get instead. A QoS 2 message that was sent stays: the client may
+   * have it (4.8.2).
+   */
+  takeShared(isGone: (shared: string) => boolean): Delivery[] {
+    const taken: Delivery[] = [];
+    const take = (delivery: Delivery): boolean => {
+      const { shared, qos, packetId } = delivery;
+      if (shared === undefined || (qos === 2 && packetId > 0) || !isGone(shared)) return false;
+      taken.push(delivery);
+      return true;
+    };
+    for (const delivery of this.#sent.values()) if (take(delivery)) this.#forget(delivery);
+    for (const delivery of this.#takeWaiting(take)) this.#keeper.onEnded(this, delivery);
+    return taken;
+  }
+
+  /** Drops the waiting messages that are too old. */
+  dropWaiting(isOld: (delivery: Delivery) => boolean): void {
+    if (this.queuedCount > 0) for (const delivery of this.#takeWaiting(isOld)) this.#drop(delivery, 'expired');
+  }
+
+  findSent(packetId: number): Delivery | undefined {
+    return this.#sent.get(packetId);
+  }
+
+  /** All deliveries in order: first those that were sent. */
+  *deliveries(): Generator<Delivery, void> {
+    yield* this.#sent.values();
+    for (let index = this.#queueAt; index < this.#queue.length; index += 1) {
+      const delivery = this.#queue[index];
+      if (delivery !== undefined) yield delivery;
+    }
+  }
+
+  /** The packet identifiers of QoS 2 messages that the client has not released. */
+  incomingIds(): readonly number[] {
+    return [...(this.#incoming ?? [])];
+  }
+
+  /** Puts back what a stored session had, in the order of `deliveries`. Only for a session without a connection. */
+  restore(deliveries: Iterable<Delivery>, incomingIds: readonly number[]): void {
+    for (const delivery of deliveries) {
+      if (delivery.packetId === 0) {
+        this.#queue.push(delivery);
+        this.#queueBytes += delivery.message.payload.length;
+      } else {
+        this.#sent.set(delivery.packetId, delivery);
+        this.#lastId = delivery.packetId;
+      }
+    }
+    if (incomingIds.length > 0) this.#incoming = new Set(incomingIds);
+  }
+
+  #takeWaiting(isMeant: (delivery: Delivery) => boolean): readonly Delivery[] {
+    const taken: Delivery[] = [];
+    const waiting = this.#queue.slice(this.#queueAt);
+    this.#queueAt = 0;
+    this.#queue = [];
+    for (const delivery of waiting) (isMeant(delivery) ? taken : this.#queue).push(delivery);
+    for (const { message } of taken) this.#queueBytes -= message.payload.length;
+    return taken;
+  }
+
+  #maySend({ isFull, receiveMax }: SessionLink): boolean {
+    return !isFull && this.#unacknowledged < receiveMax;
+  }
+
+  /** Only for small messages that lose nothing by counting as sent: a sent message does not expire, and at QoS 2 it cannot go to another member. */
+  #maySendAhead({ receiveMax, aheadMax }: SessionLink): boolean {
+    if (aheadMax === undefined || this.#unacknowledged >= receiveMax + aheadMax) return false;
+    const next = this.#queue[this.#queueAt];
+    return next?.qos === 1 && next.message.expiresAt === undefined && next.message.payload.length <= aheadBytesMax;
+  }
+
+  #send(delivery: Delivery, link: SessionLink): void {
+    delivery.packetId = this.#nextId();
+    this.#sent.set(delivery.packetId, delivery);
+    this.#count(delivery);
+    this.#keeper.onDelivery(this, delivery);
+    if (link.publish(delivery, false)) return;
+    this.#forget(delivery);
+    this.#keeper.onDropped(this, delivery, 'too-large');
+  }
+
+  #sendAgain(link: SessionLink): void {
+    const delivery = this.#again.shift();
+    // It may have been taken back meanwhile.
+    if (delivery === undefined || this.#sent.get(delivery.packetId) !== delivery) return;
+    if (delivery.isReleased) {
+      delivery.isCounted = false;
+      link.release(delivery.packetId);
+      return;
+    }
+    this.#count(delivery);
+    if (link.publish(delivery, true)) return;
+    this.#forget(delivery);
+    this.#keeper.onDropped(this, delivery, 'too-large');
+  }
+
+  #count(delivery: Delivery): void {
+    delivery.isCounted = true;
+    this.#unacknowledged += 1;
+  }
+
+  #finish(delivery: Delivery, code: number): void {
+    this.#forget(delivery);
+    if (code >= 0x80) this.#keeper.onDropped(this, delivery, 'refused');
+  }
+
+  #forget(delivery: Delivery): void {
+    this.#sent.delete(delivery.packetId);
+    if (delivery.isCounted && this.#link !== undefined) this.#unacknowledged -= 1;
+    delivery.isCounted = false;
+    this.#keeper.onEnded(this, delivery);
+  }
+
+  /** The next packet identifier that no sent message has. `receiveMax` and the limit of stored ones keep some free. */
+  #nextId(): number {
+    do {
+      this.#lastId = this.#lastId >= packetIdMax ? 1 : this.#lastId + 1;
+    } while (this.#sent.has(this.#lastId));
+    return this.#lastId;
+  }
+
+  #enqueue(delivery: Delivery): void {
+    const { queueMax, queueBytesMax, whenFull } = this.#limits;
+    const size = delivery.message.payload.length;
+    while (this.queuedCount >= queueMax || (this.#queueBytes + size > queueBytesMax && this.queuedCount > 0)) {
+      const oldest = whenFull === 'drop-oldest' ? this.#shift() : undefined;
+      if (oldest === undefined) {
+        this.#keeper.onDropped(this, delivery, 'queue-full');
+        return;
+      }
+      this.#drop(oldest, 'queue-full');
+    }
+    this.#queue.push(delivery);
+    this.#queueBytes += size;
+    this.#keeper.onDelivery(this, delivery);
+  }
+
+  #shift(): Delivery | undefined {
+    const next = this.#queue[this.#queueAt];
+    if (next === undefined) return undefined;
+    this.#queueAt += 1;
+    this.#queueBytes -= next.message.payload.length;
+    // The used part is cut off now and then, so that each message is moved once on average.
+    if (this.#queueAt === this.#queue.length || this.#queueAt > 64) this.#trim();
+    return next;
+  }
+
+  #trim(): void {
+    if (this.#queueAt * 2 < this.#queue.length) return;
+    this.#queue = this.#queue.slice(this.#queueAt);
+    this.#queueAt = 0;
+  }
+
+  #drop(delivery: Delivery, why: DropReason): void {
+    this.#keeper.onEnded(this, delivery);
+    this.#keeper.onDropped(this, delivery, why);
+  }
+}
+
+/** Higher packet identifiers are free for messages that a connection sends outside its session. */
+export const packetIdMax = 0xfeff;
+const aheadBytesMax = 4096;

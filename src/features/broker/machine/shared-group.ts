@@ -1,0 +1,106 @@
+import { findRendezvous } from '../../../core/rendezvous.js';
+import type { CurrentGroupStrategy } from '../../../cluster/bus/api.js';
+import type { Message } from '../../../io/mqtt/machine/message.js';
+import { lesserQos } from './router.js';
+import type { SharedMember } from './slot/commands.js';
+import type { DeliveryTerms, PlainSubscription } from './slot/records.js';
+
+/** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
+export type SharedStrategy = 'round-robin' | CurrentGroupStrategy;
+
+/** What the node that chooses a member knows. */
+export interface MemberView {
+  readonly self: string;
+  readonly strategy: SharedStrategy;
+  /** A random whole number below `count`. */
+  draw(count: number): number;
+  /** Messages that wait for the member, as far as this node sees them. */
+  countPending(member: SharedMember): number;
+  /** The member is known to have no space for a message now. */
+  isBusy(member: SharedMember): boolean;
+}
+
+/** The members of one shared subscription in the whole cluster (MQTT 5, 4.8.2). A member that is away is chosen only if none is connected. */
+export class SharedGroup {
+  /** `$share/{group}/{filter}`. */
+  readonly text: string;
+  readonly #members = new Set<SharedMember>();
+  #connected: readonly SharedMember[] | undefined;
+  #turn = 0;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+
+  get size(): number {
+    return this.#members.size;
+  }
+
+  /** The connected members, the oldest connection first. */
+  get connected(): readonly SharedMember[] {
+    return (this.#connected ??= [...this.#members]
+      .filter(({ node }) => node !== undefined)
+      .toSorted((left, right) => left.connectedAt - right.connectedAt || (left.clientId < right.clientId ? -1 : 1)));
+  }
+
+  add(member: SharedMember): void {
+    this.#members.add(member);
+    this.#connected = undefined;
+  }
+
+  delete(member: SharedMember): void {
+    this.#members.delete(member);
+    this.#connected = undefined;
+  }
+
+  /** Chooses a member whose client id is not in `except`. */
+  choose(topic: string, view: MemberView, except: readonly string[]): SharedMember | undefined {
+    const connected = without(this.connected, except);
+    const members = connected.length > 0 ? connected : without([...this.#members], except);
+    if (members.length <= 1 || view.strategy === 'oldest') return members[0];
+    if (view.strategy === 'by-key') return byKey(members, topic);
+    if (view.strategy === 'random') return members[view.draw(members.length)];
+    const local = view.strategy === 'local-first' ? members.filter(({ node }) => node === view.self) : members;
+    return this.#takeTurn(local.length > 0 ? local : members, view);
+  }
+
+  /** Chooses for a message that another node may send again. Each node finds the same member, whichever members are connected then. */
+  chooseAlike(topic: string, messageId: string, { strategy }: MemberView): SharedMember | undefined {
+    return byKey([...this.#members], strategy === 'by-key' ? topic : messageId);
+  }
+
+  #takeTurn(members: readonly SharedMember[], view: MemberView): SharedMember | undefined {
+    let best = 0;
+    let leastLoad = Number.POSITIVE_INFINITY;
+    for (let step = 0; step < members.length && leastLoad > 0; step += 1) {
+      const at = (this.#turn + step) % members.length;
+      const member = members[at];
+      if (member === undefined) break;
+      const load = view.strategy === 'least-pending' || view.isBusy(member) ? view.countPending(member) : 0;
+      if (load >= leastLoad) continue;
+      best = at;
+      leastLoad = load;
+    }
+    this.#turn = best + 1;
+    return members[best];
+  }
+}
+
+/** How a member gets a message. */
+export function memberTerms({ qos, id, retainAsPublished, text }: PlainSubscription, message: Message): DeliveryTerms {
+  return {
+    qos: lesserQos(qos, message.qos),
+    retain: message.retain && retainAsPublished,
+    subscriptionIds: id === undefined ? undefined : [id],
+    shared: text,
+  };
+}
+
+function without(members: readonly SharedMember[], except: readonly string[]): readonly SharedMember[] {
+  return except.length === 0 ? members : members.filter(({ clientId }) => !except.includes(clientId));
+}
+
+function byKey(members: readonly SharedMember[], key: string): SharedMember | undefined {
+  const names = members.map(({ clientId }) => clientId);
+  return members[findRendezvous(key, names)];
+}

@@ -1,0 +1,88 @@
+import type { Message } from '../../../../io/mqtt/machine/message.js';
+import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
+import { lesserQos } from '../router.js';
+import type { Session } from '../session.js';
+import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
+import type { BrokerSlot } from './broker-slot.js';
+import { type Answer, type CarriedMessage, type CommandsRequest, done, type NumberedCommand } from './commands.js';
+import type { DeliveryTerms, Serial } from './records.js';
+import type { SlotHost, StoredSubscriber } from './slot-host.js';
+import { serialToText } from './slot-journal.js';
+import { filterToPrefix } from './slot-retained.js';
+import { bytesToMessage } from './stored-message.js';
+
+/** Carries out the request of a node in those of its slots that this node serves. Returns one answer for each command. After much work it stops early, and the sender repeats the rest. */
+export function applyCommands(
+  { source, commands }: CommandsRequest,
+  node: string,
+  slots: ReadonlyMap<number, BrokerSlot>,
+  host: SlotHost,
+): Answer[] {
+  const apply = ({ number, slot, command }: NumberedCommand): Answer => {
+    if (command.kind === 'publish') return done(publish(command, { source, number }, slots, host));
+    if (command.kind !== 'probe') return slots.get(slot)?.apply(command, { source, number }, node) ?? done(codes.busy);
+    const prefix = filterToPrefix(command.filter);
+    const candidates = host.counters.retained === 0 ? [] : [...slots.values()];
+    return {
+      kind: 'slots',
+      slots: candidates.filter(({ retained }) => retained.mayHave(prefix)).map(({ journal }) => journal.slot),
+    };
+  };
+  const answers: Answer[] = [];
+  const endBytes = host.writtenBytes + workBytes;
+  for (const command of commands) if (host.writtenBytes < endBytes) answers.push(apply(command));
+  const last = { source, number: commands[answers.length - 1]?.number ?? 0 };
+  for (const { journal } of slots.values()) if (journal.hasEffects) journal.see(last);
+  return answers;
+}
+
+/** One message can change thousands of sessions. This limit keeps the event loop free and the writes small. */
+const workBytes = 1_048_576;
+
+function publish(
+  { message: bytes, job }: CarriedMessage,
+  serial: Serial,
+  slots: ReadonlyMap<number, BrokerSlot>,
+  host: SlotHost,
+): number {
+  const message = bytesToMessage(bytes, 0);
+  if (message === undefined) return codes.unspecified;
+  const found = new Map<Session, [StoredSubscriber, ...StoredSubscriber[]]>();
+  host.subscribers.match(message.topic, (subscribers) => {
+    for (const subscriber of subscribers) {
+      const { slot, session, subscription } = subscriber;
+      if (!slots.has(slot) || (subscription.noLocal && session.clientId === message.publisher)) continue;
+      found.set(session, [subscriber, ...(found.get(session) ?? [])]);
+    }
+  });
+  const stored = { id: serialToText(job ?? serial), bytes };
+  const changed = new Set<BrokerSlot>();
+  for (const [session, subscribers] of found) {
+    const slot = slots.get(subscribers[0].slot);
+    if (slot === undefined || slot.journal.hasSeen(serial) || (job !== undefined && slot.journal.hasSeen(job))) {
+      continue;
+    }
+    slot.clients.queues.deliver(session, message, stored, findTerms(session, subscribers, message));
+    changed.add(slot);
+  }
+  if (job !== undefined) for (const { journal } of changed) journal.see(job);
+  return found.size > 0 ? codes.success : codes.noSubscribers;
+}
+
+/** A session gets a message once, at the best quality of service and with the identifiers of all matching subscriptions (MQTT 5, 3.3.4). */
+function findTerms(session: Session, subscribers: readonly StoredSubscriber[], message: Message): DeliveryTerms {
+  const matching = subscribers.map(({ subscription }) => subscription);
+  // Subscriptions at QoS 0 are not in the tree.
+  for (const one of session.subscriptions.values()) {
+    if (one.qos === 0 && one.id !== undefined && one.group === undefined && matchesFilter(one.filter, message.topic)) {
+      matching.push(one);
+    }
+  }
+  const ids = matching.map(({ id }) => id).filter((id) => id !== undefined);
+  return {
+    qos: lesserQos(matching.some(({ qos }) => qos === 2) ? 2 : 1, message.qos),
+    retain: message.retain && matching.some(({ retainAsPublished }) => retainAsPublished),
+    subscriptionIds: ids.length === 0 ? undefined : ids.toSorted((left, right) => left - right),
+    shared: undefined,
+  };
+}

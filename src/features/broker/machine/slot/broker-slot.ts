@@ -1,0 +1,180 @@
+import { toMonotonicMs } from '../../../../core/clock.js';
+import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
+import type { Session } from '../session.js';
+import { memberTerms } from '../shared-group.js';
+import {
+  type Answer,
+  type ClientCommand,
+  type ClientSummary,
+  done,
+  type GiveCommand,
+  type SlotCommand,
+} from './commands.js';
+import { keyMarks, type Serial } from './records.js';
+import { hasSession, SlotClients } from './slot-clients.js';
+import type { SlotHost } from './slot-host.js';
+import { serialToText, SlotJournal } from './slot-journal.js';
+import type { SlotClient } from './slot-queues.js';
+import { SlotRetained } from './slot-retained.js';
+import { bytesToMessage } from './stored-message.js';
+
+/** The state machine of one slot on its owner: sessions and retained messages. Its effects collect in `journal`. */
+export class BrokerSlot {
+  readonly journal: SlotJournal;
+  readonly clients: SlotClients;
+  readonly retained: SlotRetained;
+
+  constructor(index: number, host: SlotHost, records: Iterable<readonly [string, Uint8Array]>, wallMs: number) {
+    this.journal = new SlotJournal(index, host);
+    this.clients = new SlotClients(this.journal);
+    this.retained = new SlotRetained(this.journal);
+    this.setTime(wallMs);
+    const all = [...records];
+    const others = new Map(all.filter(([key]) => !key.startsWith(keyMarks.retained)));
+    this.journal.load(others);
+    this.clients.load(others);
+    this.retained.load(all.filter(([key]) => key.startsWith(keyMarks.retained)));
+  }
+
+  /** The driver calls it before other methods. */
+  setTime(wallMs: number): void {
+    this.journal.now = toMonotonicMs(Math.floor(wallMs));
+  }
+
+  /** This node does not own the slot any more. */
+  unload(): void {
+    this.clients.unload();
+    this.retained.unload();
+  }
+
+  /** Removes what is too old. */
+  sweep(): void {
+    this.journal.sweep();
+    this.retained.sweep();
+    for (const { session } of this.clients.all.values()) {
+      if (session !== undefined) this.clients.queues.dropOld(session);
+    }
+  }
+
+  /** Carries out a command of a node. A command that was carried out before is only answered. */
+  apply(command: SlotCommand, serial: Serial, node: string): Answer {
+    const { journal, clients, retained } = this;
+    const job = 'job' in command ? command.job : undefined;
+    const isRepeated = journal.hasSeen(serial) || (job !== undefined && journal.hasSeen(job));
+    if (job !== undefined) journal.see(job);
+    if (command.kind === 'open') return clients.open(command, isRepeated);
+    if ('connection' in command) return done(this.#applyOfClient(command, isRepeated));
+    if (command.kind === 'give') return done(isRepeated ? codes.success : this.#give(command, job ?? serial));
+    if (command.kind === 'retain') return done(retained.set(command.message, isRepeated));
+    if (command.kind === 'read') return retained.read(command.filter, command.after);
+    if (command.kind === 'list') return { kind: 'clients', clients: this.#list(command.clientId) };
+    if (command.kind === 'kick') return this.#kick(command, isRepeated);
+    const unknown = clients.check(node, command.connections, isRepeated);
+    return { kind: 'checked', route: clients.subscriptions.route, isInformed: journal.host.isBroker(node), unknown };
+  }
+
+  #applyOfClient(command: ClientCommand, isRepeated: boolean): number {
+    const { clients, journal } = this;
+    const client = clients.findConnected(command);
+    if (client === undefined) return codes.busy;
+    if (isRepeated) return codes.success;
+    if (command.kind === 'close') {
+      clients.close(client, { expiryMs: command.expiryMs, will: command.keepsWill ? client.record.will : undefined });
+      for (const { text, group } of client.session?.subscriptions.values() ?? []) {
+        if (group !== undefined) clients.handOver(client, text);
+      }
+      return codes.success;
+    }
+    const session = clients.sessionOf(client);
+    if (command.kind === 'receive') return this.#receive(client, session, command);
+    if (command.kind === 'release') {
+      return session.closeIncoming(command.packetId) ? codes.success : codes.packetIdUnknown;
+    }
+    if (command.kind === 'subscribe') clients.subscriptions.add(client, session, command.subscription);
+    else if (command.kind === 'unsubscribe') clients.subscriptions.delete(client, command.text);
+    else acknowledge(session, command, journal);
+    return codes.success;
+  }
+
+  /** The packet identifier and the message are stored in one step, so the message is published once, wherever the client repeats it. */
+  #receive(
+    client: SlotClient,
+    session: Session,
+    { packetId, message }: Extract<ClientCommand, { kind: 'receive' }>,
+  ): number {
+    if (session.hasIncoming(packetId)) return codes.success;
+    if (this.journal.isBusy) {
+      // The connection ends here, so that a repetition of this command is refused too.
+      this.clients.close(client);
+      return codes.busy;
+    }
+    session.openIncoming(packetId);
+    this.journal.addJob({ kind: 'publish', message, willId: undefined });
+    return codes.success;
+  }
+
+  #give({ clientId, message: bytes, terms: given }: GiveCommand, serial: Serial): number {
+    const { clients, journal } = this;
+    const client = clients.all.get(clientId);
+    const message = bytesToMessage(bytes, 0);
+    if (message === undefined) return codes.unspecified;
+    let terms = given;
+    if (given.shared !== undefined) {
+      const subscription = client?.session?.subscriptions.get(given.shared);
+      if (subscription === undefined) {
+        clients.share(given.shared, message, clientId);
+        return codes.success;
+      }
+      terms = memberTerms(subscription, message);
+    }
+    if (client === undefined) return codes.noSubscribers;
+    const { isStored, state, connection } = client.record;
+    if (isStored && terms.qos > 0) {
+      clients.queues.deliver(clients.sessionOf(client), message, { id: serialToText(serial), bytes }, terms);
+    } else if (state === 'connected') {
+      journal.notify(connection.node, {
+        kind: 'direct',
+        connection: connection.id,
+        terms,
+        message: bytes,
+        tried: [clientId],
+      });
+    } else return codes.noSubscribers;
+    return codes.success;
+  }
+
+  #kick({ clientId, endsSession }: Extract<SlotCommand, { kind: 'kick' }>, isRepeated: boolean): Answer {
+    const client = this.clients.all.get(clientId);
+    if (isRepeated) return done(codes.success);
+    if (client === undefined || !hasSession(client.record)) return done(codes.noSubscribers);
+    this.clients.disconnect(client, 'kicked');
+    if (endsSession) this.clients.end(client);
+    return done(codes.success);
+  }
+
+  #list(only: string | undefined): readonly ClientSummary[] {
+    const { all } = this.clients;
+    return (only === undefined ? [...all.values()] : [all.get(only)])
+      .filter((client) => client !== undefined)
+      .filter(({ record }) => hasSession(record))
+      .map(({ clientId, record, session }) => ({
+        clientId,
+        connection: record.connection,
+        isConnected: record.state === 'connected',
+        isStored: record.isStored,
+        subscriptions: [...(session?.subscriptions.keys() ?? [])],
+        queued: session?.queuedCount ?? 0,
+        inFlight: session?.sentCount ?? 0,
+      }));
+  }
+}
+
+function acknowledge(
+  session: Session,
+  { packet, packetId, code }: Extract<ClientCommand, { kind: 'acknowledge' }>,
+  { now }: SlotJournal,
+): void {
+  if (packet === 'puback') session.onPuback(packetId, code, now);
+  else if (packet === 'pubrec') session.onPubrec(packetId, code, now);
+  else session.onPubcomp(packetId, now);
+}

@@ -1,0 +1,140 @@
+import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
+
+/** How a value is written and read. `read` never throws: it fails the reader. */
+export interface Layout<T> {
+  write(writer: ByteWriter, value: T): void;
+  read(reader: ByteReader): T;
+}
+
+/** A whole number from 0. */
+export const whole: Layout<number> = {
+  write: (writer, value) => writer.varint(value),
+  read: (reader) => reader.varint(),
+};
+
+/** A text. The limit is above the longest text of MQTT. */
+export const text: Layout<string> = {
+  write: (writer, value) => writer.text(value),
+  read: (reader) => reader.text(262_144),
+};
+
+/** Bytes that share the memory of what is read. */
+export const view: Layout<Uint8Array> = {
+  write: (writer, value) => writer.block(value),
+  read: (reader) => reader.block(reader.remaining),
+};
+
+/** Bytes that are copied when they are read. */
+export const bytes: Layout<Uint8Array> = {
+  write: (writer, value) => writer.block(value),
+  read: (reader) => new Uint8Array(view.read(reader)),
+};
+
+/** True or false. */
+export const flag: Layout<boolean> = oneOf(false, true);
+
+/** One of a few values, written as its place in the list. */
+export function oneOf<const T>(first: T, ...others: readonly T[]): Layout<T> {
+  const all = [first, ...others];
+  return {
+    write: (writer, value) => writer.u8(all.indexOf(value)),
+    read: (reader) => {
+      const value = all[reader.u8()];
+      if (value === undefined) reader.fail();
+      return value ?? first;
+    },
+  };
+}
+
+/** A value that may be missing. */
+export function optional<T>(layout: Layout<T>): Layout<T | undefined> {
+  return {
+    write: (writer, value) => {
+      writer.u8(value === undefined ? 0 : 1);
+      if (value !== undefined) layout.write(writer, value);
+    },
+    read: (reader) => (reader.u8() === 0 ? undefined : layout.read(reader)),
+  };
+}
+
+/** A count, then the items. */
+export function list<T>(layout: Layout<T>): Layout<readonly T[]> {
+  return {
+    write: (writer, values) => {
+      writer.varint(values.length);
+      for (const value of values) layout.write(writer, value);
+    },
+    read: (reader) => {
+      const values: T[] = [];
+      for (let left = reader.varint(); left > 0 && reader.ok; left -= 1) values.push(layout.read(reader));
+      return values;
+    },
+  };
+}
+
+/** The layout of each field of an object. */
+export type FieldLayouts<T> = { readonly [Name in keyof Required<T>]: Layout<T[Name]> };
+
+/** An object. Its fields are written in the order of `layouts`, without their names. */
+export function fields<T extends object>(layouts: FieldLayouts<T>): Layout<T> {
+  return anyFields(Object.entries(layouts));
+}
+
+/** Objects of several kinds. A kind is written as its place in `layouts`, so new kinds go to the end. */
+export function kinds<T extends { readonly kind: string }>(layouts: {
+  readonly [Kind in T['kind']]: FieldLayouts<Omit<Extract<T, { readonly kind: Kind }>, 'kind'>>;
+}): Layout<T> {
+  const names = Object.keys(layouts);
+  const all = Object.entries<object>(layouts).map(([kind, own]) =>
+    anyFields<T>([['kind', { write: () => undefined, read: () => kind }], ...Object.entries(own)]),
+  );
+  const unknown = anyFields<T>([]);
+  return {
+    write: (writer, value) => {
+      const place = names.indexOf(value.kind);
+      writer.u8(place);
+      all[place]?.write(writer, value);
+    },
+    read: (reader) => {
+      const layout = all[reader.u8()];
+      if (layout === undefined) reader.fail();
+      return (layout ?? unknown).read(reader);
+    },
+  };
+}
+
+function anyFields<T extends object>(entries: readonly (readonly [string, Layout<unknown>])[]): Layout<T> {
+  const all = entries.map(([name, layout]) => ({ name, layout }));
+  return {
+    write: (writer, value) => {
+      for (const { name, layout } of all) layout.write(writer, Reflect.get(value, name));
+    },
+    read: (reader) => {
+      const value: Record<string, unknown> = {};
+      for (const { name, layout } of all) value[name] = layout.read(reader);
+      // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the types of `fields` and `kinds` demand a layout for each field
+      return value as T;
+    },
+  };
+}
+
+/** The first byte of every record, and of everything that brokers send to each other. */
+export const slotFormat = 1;
+
+const scratch = new ByteWriter(1024);
+
+/** Writes the format and a value. */
+export function encode<T>(layout: Layout<T>, value: T): Uint8Array {
+  scratch.reset();
+  scratch.u8(slotFormat);
+  layout.write(scratch, value);
+  return scratch.take();
+}
+
+/** Reads what `encode` wrote; `undefined` if it is malformed or has another format. */
+export function decode<T>(layout: Layout<T>, source: Uint8Array): T | undefined {
+  const reader = new ByteReader(source);
+  if (reader.u8() !== slotFormat) return undefined;
+  const value = layout.read(reader);
+  return reader.ok && reader.remaining === 0 ? value : undefined;
+}

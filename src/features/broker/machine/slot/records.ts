@@ -1,0 +1,222 @@
+import type { RecordSide } from '../../../../state/placement/api.js';
+import type { DeliveryWishes } from '../delivery.js';
+import type { Qos } from '../../../../io/mqtt/machine/packets.js';
+import type { Subscription } from '../session.js';
+import {
+  bytes,
+  decode,
+  type FieldLayouts,
+  fields,
+  flag,
+  kinds,
+  type Layout,
+  list,
+  oneOf,
+  optional,
+  text,
+  view,
+  whole,
+} from './layout.js';
+import { qosLayout } from './stored-message.js';
+
+/** The first character of each key in a slot. Times in records are wall times. */
+export const keyMarks = {
+  client: 'c',
+  subscription: 's',
+  delivery: 'd',
+  message: 'm',
+  incoming: 'i',
+  retained: 'r',
+  job: 'j',
+  progress: 'p',
+  stamp: 't',
+} as const;
+
+/** One connection of a client. */
+export interface ConnectionRecord {
+  /** Unique in the cluster. */
+  readonly id: string;
+  readonly node: string;
+  readonly at: number;
+  readonly user: string | undefined;
+  readonly remote: string;
+  readonly level: number;
+  readonly receiveMax: number;
+}
+
+/** A will. The expiry of its message counts from the time when it is published. */
+export interface WillRecord {
+  readonly message: Uint8Array;
+  readonly delayMs: number;
+}
+
+/** What a slot knows of a client id. */
+export interface ClientRecord {
+  /** The present connection, or the last one. */
+  readonly connection: ConnectionRecord;
+  /** `lost`: the node of the connection is gone. The client may still be connected there, in a partition. */
+  readonly state: 'connected' | 'away' | 'lost';
+  readonly leftAt: number;
+  /** The verified user, if the broker verifies users. */
+  readonly account: string | undefined;
+  /** The slot has the session. Otherwise the node of the connection has it. */
+  readonly isStored: boolean;
+  /** The connection continued an earlier session. */
+  readonly isPresent: boolean;
+  readonly expiryMs: number;
+  readonly will: WillRecord | undefined;
+}
+
+/** A subscription without the rights of its client. */
+export type PlainSubscription = Omit<Subscription, 'mayRead'>;
+
+/** Says whose a record is. After a partition, two users may have had the same client id. */
+export interface OfClient {
+  readonly clientId: string;
+  readonly account: string | undefined;
+}
+
+/** How a client gets a message. */
+export interface DeliveryTerms extends DeliveryWishes {
+  readonly qos: Qos;
+}
+
+/** One message for one session. */
+export interface DeliveryRecord extends OfClient, DeliveryTerms {
+  readonly messageId: string;
+  readonly place: number;
+  readonly packetId: number;
+  readonly isReleased: boolean;
+  /** The connection for which the packet identifier counts. */
+  readonly sentOn: string;
+}
+
+/** Names a command or a job. The numbers of one source grow. */
+export interface Serial {
+  readonly source: string;
+  readonly number: number;
+}
+
+/** Work that the owner of the slot has to do. */
+export type Job =
+  | { readonly kind: 'publish'; readonly message: Uint8Array; readonly willId: string | undefined }
+  | { readonly kind: 'share'; readonly message: Uint8Array; readonly clientId: string; readonly shared: string }
+  | { readonly kind: 'offline'; readonly clientId: string; readonly connection: ConnectionRecord };
+
+/** A job with its name and its place among the others. */
+export interface JobRecord {
+  readonly serial: Serial;
+  readonly place: number;
+  readonly job: Job;
+}
+
+/** The last number of a source that changed the slot. */
+export interface ProgressRecord {
+  readonly number: number;
+  readonly at: number;
+}
+
+/** See `ConnectionRecord`. */
+export const connectionLayout: Layout<ConnectionRecord> = fields<ConnectionRecord>({
+  id: text,
+  node: text,
+  at: whole,
+  user: optional(text),
+  remote: text,
+  level: whole,
+  receiveMax: whole,
+});
+
+/** See `WillRecord`. */
+export const willLayout: Layout<WillRecord> = fields<WillRecord>({ message: bytes, delayMs: whole });
+
+/** See `PlainSubscription`. */
+export const subscriptionLayout: Layout<PlainSubscription> = fields<PlainSubscription>({
+  text,
+  filter: text,
+  group: optional(text),
+  qos: qosLayout,
+  noLocal: flag,
+  retainAsPublished: flag,
+  id: optional(whole),
+});
+
+/** See `DeliveryTerms`. */
+export const termsFields: FieldLayouts<DeliveryTerms> = {
+  qos: qosLayout,
+  retain: flag,
+  subscriptionIds: optional(list(whole)),
+  shared: optional(text),
+};
+
+/** See `Serial`. */
+export const serialLayout: Layout<Serial> = fields<Serial>({ source: text, number: whole });
+
+const ofClient: FieldLayouts<OfClient> = { clientId: text, account: optional(text) };
+
+/** The value of each kind of record. A message is in `stored-message.ts`. */
+export const recordLayouts: FieldLayouts<{
+  client: ClientRecord;
+  subscription: OfClient & { readonly at: number; readonly subscription: PlainSubscription };
+  delivery: DeliveryRecord;
+  incoming: { readonly connection: string; readonly packetIds: readonly number[] };
+  retained: { readonly at: number; readonly message: Uint8Array };
+  job: JobRecord;
+  progress: ProgressRecord;
+  stamp: number;
+}> = {
+  client: fields<ClientRecord>({
+    connection: connectionLayout,
+    state: oneOf('connected', 'away', 'lost'),
+    leftAt: whole,
+    account: optional(text),
+    isStored: flag,
+    isPresent: flag,
+    expiryMs: whole,
+    will: optional(willLayout),
+  }),
+  subscription: fields({ at: whole, ...ofClient, subscription: subscriptionLayout }),
+  delivery: fields<DeliveryRecord>({
+    ...ofClient,
+    ...termsFields,
+    messageId: text,
+    place: whole,
+    packetId: whole,
+    isReleased: flag,
+    sentOn: text,
+  }),
+  incoming: fields({ connection: text, packetIds: list(whole) }),
+  retained: fields({ at: whole, message: view }),
+  job: fields<JobRecord>({
+    serial: serialLayout,
+    place: whole,
+    job: kinds<Job>({
+      publish: { message: view, willId: optional(text) },
+      share: { message: view, clientId: text, shared: text },
+      offline: { clientId: text, connection: connectionLayout },
+    }),
+  }),
+  progress: fields<ProgressRecord>({ number: whole, at: whole }),
+  stamp: whole,
+};
+
+/** Both sides of a partition changed a record. Queues need no rule: each message has a record of its own, under its id. */
+export function mergeRecords(key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
+  return sides.toSorted((left, right) => rank(key, right.value) - rank(key, left.value))[0]?.value;
+}
+
+function rank(key: string, value: Uint8Array): number {
+  return findRank[key.charAt(0)]?.(value) ?? 0;
+}
+
+const findRank: Readonly<Record<string, (value: Uint8Array) => number | undefined>> = {
+  // The later connection stays. If a connection has ended on one side, it has ended.
+  [keyMarks.client]: (value) => {
+    const record = decode(recordLayouts.client, value);
+    return record && record.connection.at * 4 + ['connected', 'lost', 'away'].indexOf(record.state);
+  },
+  [keyMarks.subscription]: (value) => decode(recordLayouts.subscription, value)?.at,
+  [keyMarks.retained]: (value) => decode(recordLayouts.retained, value)?.at,
+  [keyMarks.progress]: (value) => decode(recordLayouts.progress, value)?.number,
+  [keyMarks.stamp]: (value) => decode(recordLayouts.stamp, value),
+};

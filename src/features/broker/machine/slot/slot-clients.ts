@@ -1,0 +1,271 @@
+import type { Message } from '../../../../io/mqtt/machine/message.js';
+import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
+import { Session } from '../session.js';
+import { type Answer, done, type OfConnection, type OpenCommand } from './commands.js';
+import { encode } from './layout.js';
+import { type ClientRecord, keyMarks, recordLayouts } from './records.js';
+import type { SlotJournal } from './slot-journal.js';
+import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slot-queues.js';
+import { SlotSubscriptions } from './slot-subscriptions.js';
+import { bytesToMessage, messageToBytes, withUserProperty } from './stored-message.js';
+
+/** The client ids of one slot: which connection each has, when its will is published, and when its session ends. */
+export class SlotClients {
+  readonly all: Map<string, SlotClient> = new Map();
+  readonly queues: SlotQueues;
+  readonly subscriptions: SlotSubscriptions;
+  readonly #journal: SlotJournal;
+  /** The connected clients of each node. */
+  readonly #byNode = new Map<string, Set<SlotClient>>();
+  /** No will is due and no session ends before this time. */
+  #dueAt = Number.POSITIVE_INFINITY;
+
+  constructor(journal: SlotJournal) {
+    this.#journal = journal;
+    this.queues = new SlotQueues(journal, this.all);
+    this.subscriptions = new SlotSubscriptions(journal);
+  }
+
+  /** Sessions send nothing until the node of their connection has called `check`: that node may be on the other side of a partition. */
+  load(records: ReadonlyMap<string, Uint8Array>): void {
+    const journal = this.#journal;
+    for (const [clientId, record] of journal.read(records, keyMarks.client, recordLayouts.client)) {
+      this.#add(clientId, record);
+    }
+    for (const [key, found] of journal.read(records, keyMarks.subscription, recordLayouts.subscription)) {
+      const client = findClientOf(this.all, found);
+      const isShared = found.subscription.group !== undefined && client?.record.state === 'connected';
+      if (client !== undefined && (client.record.isStored || isShared)) {
+        this.subscriptions.restore(client, this.sessionOf(client), found.subscription);
+      } else journal.write(keyMarks.subscription + key, undefined);
+    }
+    this.queues.load(records);
+    if (records.size > 0) this.subscriptions.renewRoute();
+  }
+
+  unload(): void {
+    for (const client of this.all.values()) {
+      for (const text of client.session?.subscriptions.keys() ?? []) this.subscriptions.forget(client, text);
+      this.#count(client, -1);
+    }
+  }
+
+  /** The client, if this is its present connection. */
+  findConnected({ clientId, connection }: OfConnection): SlotClient | undefined {
+    const client = this.all.get(clientId);
+    return client?.record.state === 'connected' && client.record.connection.id === connection ? client : undefined;
+  }
+
+  sessionOf(client: SlotClient): Session {
+    return (client.session ??= new Session(client.clientId, this.queues, this.#journal.host.limits));
+  }
+
+  open(command: OpenCommand, isRepeated: boolean): Answer {
+    const code = isRepeated ? codes.unavailable : this.#findRefusal(command);
+    if (code === undefined) this.#open(command);
+    const client = this.findConnected({ clientId: command.clientId, connection: command.connection.id });
+    if (client === undefined) return done(code ?? codes.unavailable);
+    const { isPresent, isStored } = client.record;
+    return { kind: 'opened', isPresent, isStored, subscriptions: [...(client.session?.subscriptions.values() ?? [])] };
+  }
+
+  /** The connection has ended. */
+  close(client: SlotClient, changes: Partial<ClientRecord> = {}): void {
+    client.session?.detach();
+    this.#update(client, { state: 'away', leftAt: this.#journal.now, ...changes });
+    this.subscriptions.onConnection(client);
+    this.#expire(client);
+  }
+
+  /** Ends the connection, if there is one. */
+  disconnect(client: SlotClient, why: 'taken-over' | 'kicked' | 'lost'): void {
+    const { connection, state } = client.record;
+    if (state !== 'connected') return;
+    this.#journal.notify(connection.node, { kind: 'disconnect', connection: connection.id, why });
+    if (why === 'lost') this.#journal.addJob({ kind: 'offline', clientId: client.clientId, connection });
+    this.close(client, { state: why === 'lost' ? 'lost' : 'away' });
+  }
+
+  /** Ends the session of a client that is not connected. */
+  end(client: SlotClient): void {
+    if (this.all.get(client.clientId) !== client) return;
+    this.#clear(client);
+    this.#count(client, -1);
+    this.all.delete(client.clientId);
+    this.#journal.write(keyMarks.client + client.clientId, undefined);
+  }
+
+  /** Compares the connections of a node with the records. Returns those whose client id is unknown. */
+  check(node: string, connections: readonly OfConnection[], isRepeated: boolean): readonly string[] {
+    const listed = new Set(connections.map(({ connection }) => connection));
+    for (const client of this.#byNode.get(node) ?? []) {
+      // A repeated list is older than the records.
+      if (isRepeated || listed.has(client.record.connection.id)) this.queues.attach(client);
+      else this.disconnect(client, 'lost');
+    }
+    const unknown: string[] = [];
+    for (const { clientId, connection } of connections) {
+      const record = this.all.get(clientId)?.record;
+      if (record === undefined) unknown.push(connection);
+      else if (record.connection.id !== connection) {
+        this.#journal.notify(node, { kind: 'disconnect', connection, why: 'taken-over' });
+      } else if (record.state !== 'connected') {
+        this.#journal.notify(node, { kind: 'disconnect', connection, why: 'lost' });
+      }
+    }
+    return unknown;
+  }
+
+  /** Does what is due. */
+  tick(isGone: (node: string) => boolean): void {
+    for (const [node, clients] of this.#byNode) {
+      if (clients.size === 0) this.#byNode.delete(node);
+      else if (isGone(node)) for (const client of clients) this.disconnect(client, 'lost');
+    }
+    for (const [{ text }, client] of this.subscriptions.members) this.handOver(client, text);
+    if (this.#journal.now < this.#dueAt) return;
+    this.#dueAt = Number.POSITIVE_INFINITY;
+    for (const client of this.all.values()) this.#expire(client);
+  }
+
+  /** If a member is away and another one is connected, that one gets the messages of the shared subscription. */
+  handOver({ clientId, record, session }: SlotClient, shared: string): void {
+    if (record.state === 'connected' || session === undefined || session.sentCount + session.queuedCount === 0) return;
+    if (this.#journal.host.hasConnectedMember(shared, clientId)) this.#shareAll(session, (text) => text === shared);
+  }
+
+  /** Gives a message to another member. Without one the shared subscription has ended, and its messages with it (MQTT 5, 4.8.2). */
+  share(shared: string, message: Message, except: string): void {
+    const clientId = this.#journal.host.chooseMember(shared, message, except)?.clientId;
+    if (clientId !== undefined) {
+      this.#journal.addJob({ kind: 'share', message: messageToBytes(message, 0), clientId, shared });
+    }
+  }
+
+  #shareAll(session: Session, isMeant: (shared: string) => boolean): void {
+    for (const { message, shared = '' } of session.takeShared(isMeant)) this.share(shared, message, session.clientId);
+  }
+
+  #findRefusal({ clientId, account, start }: OpenCommand): number | undefined {
+    const { counters, limits } = this.#journal.host;
+    const known = this.all.get(clientId);
+    if (known !== undefined) this.#expire(known);
+    const record = this.all.get(clientId)?.record;
+    if (start === 'again') return record === undefined ? undefined : codes.takenOver;
+    if (record === undefined || !hasSession(record)) {
+      return counters.sessions >= limits.sessionsMax ? codes.quota : undefined;
+    }
+    return isOtherAccount(record.account, account) ? codes.clientIdInvalid : undefined;
+  }
+
+  #open({ clientId, connection, account, start, expiryMs, will }: OpenCommand): void {
+    const earlier = this.all.get(clientId);
+    // The clocks of the nodes differ, and a merge must still see which connection was later.
+    const at = Math.max(connection.at, (earlier?.record.connection.at ?? 0) + 1);
+    if (earlier !== undefined) {
+      this.disconnect(earlier, 'taken-over');
+      if (start === 'clean' || !earlier.record.isStored) this.end(earlier);
+    }
+    const kept = this.all.get(clientId);
+    const isPresent = kept !== undefined;
+    const isStored = isPresent || expiryMs > 0;
+    const record: ClientRecord = {
+      connection: { ...connection, at },
+      state: 'connected',
+      leftAt: 0,
+      account,
+      isStored,
+      isPresent,
+      expiryMs,
+      will,
+    };
+    const client = kept ?? this.#add(clientId, record);
+    this.#update(client, record);
+    if (client.session !== undefined) this.queues.renew(client.session);
+    this.subscriptions.onConnection(client);
+    this.queues.attach(client);
+  }
+
+  #expire(client: SlotClient): void {
+    const { now, host } = this.#journal;
+    const { state, leftAt, will, expiryMs, isStored } = client.record;
+    if (state === 'connected') return;
+    if (will !== undefined && now >= leftAt + will.delayMs) this.#publishWill(client);
+    if (!isStored) this.#clear(client);
+    if (now < endOf(client.record)) this.#plan(client.record);
+    else {
+      if (expiryMs > 0) host.counters.sessionsExpired += 1;
+      this.end(client);
+    }
+  }
+
+  #clear(client: SlotClient): void {
+    const { session } = client;
+    this.#publishWill(client);
+    if (session === undefined) return;
+    this.#shareAll(session, () => true);
+    for (const text of session.subscriptions.keys()) this.subscriptions.delete(client, text);
+    this.queues.clear(session);
+    client.session = undefined;
+  }
+
+  #publishWill(client: SlotClient): void {
+    const { will, connection, state } = client.record;
+    if (will === undefined) return;
+    this.#update(client, { will: undefined });
+    const plain = bytesToMessage(will.message, 0);
+    if (plain === undefined) return;
+    const message = state === 'lost' ? withUserProperty(plain, 'will-id', connection.id) : plain;
+    this.#journal.addJob({
+      kind: 'publish',
+      message: messageToBytes(message, this.#journal.now),
+      willId: connection.id,
+    });
+  }
+
+  #add(clientId: string, record: ClientRecord): SlotClient {
+    const client: SlotClient = { clientId, record, session: undefined };
+    if (record.isStored) this.sessionOf(client);
+    this.all.set(clientId, client);
+    this.#count(client, 1);
+    if (record.state !== 'connected') this.#plan(record);
+    return client;
+  }
+
+  #update(client: SlotClient, changes: Partial<ClientRecord>): void {
+    this.#count(client, -1);
+    client.record = { ...client.record, ...changes };
+    this.#count(client, 1);
+    this.#journal.write(keyMarks.client + client.clientId, encode(recordLayouts.client, client.record));
+  }
+
+  #plan(record: ClientRecord): void {
+    this.#dueAt = Math.min(
+      this.#dueAt,
+      endOf(record),
+      record.leftAt + (record.will?.delayMs ?? Number.POSITIVE_INFINITY),
+    );
+  }
+
+  #count(client: SlotClient, sign: 1 | -1): void {
+    const { counters } = this.#journal.host;
+    const { state, connection } = client.record;
+    if (!hasSession(client.record)) return;
+    counters.sessions += sign;
+    if (state !== 'connected') counters.sessionsAway += sign;
+    else if (sign === -1) this.#byNode.get(connection.node)?.delete(client);
+    else this.#byNode.set(connection.node, (this.#byNode.get(connection.node) ?? new Set<SlotClient>()).add(client));
+  }
+}
+
+/** False for a record that only says that a clean session was lost. */
+export function hasSession({ isStored, state }: ClientRecord): boolean {
+  return isStored || state === 'connected';
+}
+
+function endOf({ isStored, state, leftAt, expiryMs }: ClientRecord): number {
+  return leftAt + (!isStored && state === 'lost' ? lostMs : expiryMs);
+}
+
+/** How long a lost connection is remembered, so that it can be ended when a partition heals. */
+const lostMs = 86_400_000;

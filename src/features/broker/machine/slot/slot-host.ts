@@ -1,0 +1,48 @@
+import type { FilterTree } from '../../../../io/mqtt/machine/filter-tree.js';
+import type { Message } from '../../../../io/mqtt/machine/message.js';
+import type { DropReason, Session, SessionLimits, Subscription } from '../session.js';
+import type { SharedMember } from './commands.js';
+import type { Serial } from './records.js';
+
+/** A subscription of a stored session. */
+export interface StoredSubscriber {
+  readonly slot: number;
+  readonly session: Session;
+  readonly subscription: Subscription;
+}
+
+/** Limits of all slots of one node together, and of each session. */
+export interface SlotLimits extends SessionLimits {
+  readonly sessionsMax: number;
+  readonly queueAgeMaxMs: number;
+  readonly retainedMax: number;
+  readonly retainedBytesMax: number;
+}
+
+/** What the slots of one node count together. */
+export interface SlotCounters {
+  sessions: number;
+  sessionsAway: number;
+  subscriptions: number;
+  retained: number;
+  retainedBytes: number;
+  retainRefused: number;
+  sessionsExpired: number;
+  unreadable: number;
+}
+
+/** What the slots of one node share. */
+export interface SlotHost {
+  readonly limits: SlotLimits;
+  readonly counters: SlotCounters;
+  /** One tree for all slots, so that a message is matched once. */
+  readonly subscribers: FilterTree<StoredSubscriber>;
+  /** Bytes of all changes so far. */
+  writtenBytes: number;
+  nameJob(slot: number): Serial;
+  /** Whether the node is known to run a broker. */
+  isBroker(node: string): boolean;
+  hasConnectedMember(shared: string, except: string): boolean;
+  chooseMember(shared: string, message: Message, except: string): SharedMember | undefined;
+  onDropped(why: DropReason): void;
+}

@@ -1,0 +1,173 @@
+import { type MonotonicMs, toMonotonicMs } from '../../../../core/clock.js';
+import type { Notice } from './commands.js';
+import { decode, encode, type Layout } from './layout.js';
+import { type Job, type JobRecord, keyMarks, type ProgressRecord, recordLayouts, type Serial } from './records.js';
+import type { SlotHost } from './slot-host.js';
+
+/** What a slot has done. The driver MUST store the changes in one step, and act on the rest only when they are confirmed. */
+export interface SlotEffects {
+  readonly changes: Map<string, Uint8Array | undefined>;
+  readonly notices: { readonly node: string; readonly notice: Notice }[];
+  readonly jobs: JobRecord[];
+}
+
+/** Collects the effects of a slot, and remembers which commands and jobs it has seen. */
+export class SlotJournal {
+  readonly slot: number;
+  readonly host: SlotHost;
+  /** The wall time. Sessions and messages in a slot use it as their clock, because they move between nodes. */
+  now: MonotonicMs = toMonotonicMs(0);
+  readonly #progress = new Map<string, ProgressRecord>();
+  #effects: SlotEffects | undefined;
+  #stamp = 0;
+  #storedStamp = 0;
+  #jobCount = 0;
+  #jobBytes = 0;
+
+  constructor(slot: number, host: SlotHost) {
+    this.slot = slot;
+    this.host = host;
+  }
+
+  get hasEffects(): boolean {
+    return this.#effects !== undefined;
+  }
+
+  /** Too many jobs are open to accept another message as a job. */
+  get isBusy(): boolean {
+    return this.#jobCount >= jobsMax || this.#jobBytes >= jobBytesMax;
+  }
+
+  /** Takes its own records. Open jobs run again, in their order. */
+  load(records: ReadonlyMap<string, Uint8Array>): void {
+    for (const [, stamp] of this.read(records, keyMarks.stamp, recordLayouts.stamp)) this.#stamp = stamp;
+    this.#storedStamp = this.#stamp;
+    for (const [source, record] of this.read(records, keyMarks.progress, recordLayouts.progress)) {
+      // All nodes may have been off for long. Their jobs run again now and must be recognised.
+      this.#progress.set(source, { number: record.number, at: Math.max(record.at, this.now - progressMs / 2) });
+    }
+    const jobs = Array.from(this.read(records, keyMarks.job, recordLayouts.job), ([, job]) => job);
+    for (const job of jobs.toSorted((left, right) => left.place - right.place)) this.#run(job);
+  }
+
+  /** The records of one kind, with their keys without the mark. Unreadable records are counted and stay as they are. */
+  *read<T>(records: ReadonlyMap<string, Uint8Array>, mark: string, layout: Layout<T>): Generator<[string, T], void> {
+    for (const [key, bytes] of records) {
+      if (!key.startsWith(mark)) continue;
+      const value = decode(layout, bytes);
+      if (value === undefined) this.host.counters.unreadable += 1;
+      else yield [key.slice(1), value];
+    }
+  }
+
+  write(key: string, value: Uint8Array | undefined): void {
+    this.host.writtenBytes += key.length + (value?.length ?? 0);
+    this.#open().changes.set(key, value);
+  }
+
+  notify(node: string, notice: Notice): void {
+    this.#open().notices.push({ node, notice });
+  }
+
+  /** A number that is higher than all earlier ones of the slot. It follows the time in microseconds, so that it also orders two sides of a partition. */
+  nextStamp(): number {
+    this.#stamp = Math.max(this.#stamp + 1, this.now * 1000);
+    return this.#stamp;
+  }
+
+  hasSeen({ source, number }: Serial): boolean {
+    return number <= (this.#progress.get(source)?.number ?? 0);
+  }
+
+  see(serial: Serial): void {
+    if (this.hasSeen(serial)) return;
+    const record = { number: serial.number, at: this.now };
+    this.#progress.set(serial.source, record);
+    this.write(keyMarks.progress + serial.source, encode(recordLayouts.progress, record));
+  }
+
+  addJob(job: Job): void {
+    const record = { serial: this.host.nameJob(this.slot), place: this.nextStamp(), job };
+    this.write(keyMarks.job + serialToText(record.serial), encode(recordLayouts.job, record));
+    this.#run(record);
+  }
+
+  finishJob({ serial, job }: JobRecord): void {
+    this.#jobCount -= 1;
+    if (job.kind !== 'offline') this.#jobBytes -= job.message.length;
+    this.write(keyMarks.job + serialToText(serial), undefined);
+  }
+
+  /** Forgets sources that have been silent for long. */
+  sweep(): void {
+    for (const [source, { at }] of this.#progress) {
+      if (this.now - at < progressMs) continue;
+      this.#progress.delete(source);
+      this.write(keyMarks.progress + source, undefined);
+    }
+  }
+
+  /** The effects since the last call; `undefined` if there are none. */
+  take(): SlotEffects | undefined {
+    if (this.#stamp > this.#storedStamp) this.write(keyMarks.stamp, encode(recordLayouts.stamp, this.#stamp));
+    this.#storedStamp = this.#stamp;
+    const effects = this.#effects;
+    this.#effects = undefined;
+    return effects;
+  }
+
+  #run(record: JobRecord): void {
+    this.#jobCount += 1;
+    if (record.job.kind !== 'offline') this.#jobBytes += record.job.message.length;
+    this.#open().jobs.push(record);
+  }
+
+  #open(): SlotEffects {
+    return (this.#effects ??= { changes: new Map(), notices: [], jobs: [] });
+  }
+}
+
+/** A change of one record. */
+export interface SlotChange {
+  readonly key: string;
+  readonly value: Uint8Array | undefined;
+}
+
+/**
+ * The changes as one write, or as several if they are too large for one, such as when hundreds of full queues end together. Then the new records come first,
+ * so that a failure between two writes can repeat a message but not lose it.
+ */
+export function changesToWrites(changes: SlotEffects['changes']): SlotChange[][] {
+  const all = Array.from(changes, ([key, value]) => ({ key, value }));
+  if (all.reduce((sum, change) => sum + sizeOf(change), 0) <= writeBytesMax) return [all];
+  const writes: SlotChange[][] = [];
+  let size = Number.POSITIVE_INFINITY;
+  for (const change of all.toSorted((left, right) => Number(isLate(left)) - Number(isLate(right)))) {
+    size += sizeOf(change);
+    if (size > writeBytesMax) {
+      writes.push([]);
+      size = sizeOf(change);
+    }
+    writes.at(-1)?.push(change);
+  }
+  return writes;
+}
+
+function sizeOf({ key, value }: SlotChange): number {
+  return 64 + key.length * 3 + (value?.length ?? 0);
+}
+
+function isLate({ key, value }: SlotChange): boolean {
+  return value === undefined || key.startsWith(keyMarks.progress);
+}
+
+/** The id of the message that a command or a job carries. */
+export function serialToText({ source, number }: Serial): string {
+  return `${source}:${number.toString(36)}`;
+}
+
+/** How long a repeated command is recognised. */
+const progressMs = 3_600_000;
+const jobsMax = 65_536;
+const jobBytesMax = 64 * 1024 * 1024;
+const writeBytesMax = 14 * 1024 * 1024;

@@ -1,0 +1,209 @@
+import { Delivery, type StoredMessage } from '../delivery.js';
+import type { Message } from '../../../../io/mqtt/machine/message.js';
+import type { DropReason, Session, SessionKeeper } from '../session.js';
+import { encode } from './layout.js';
+import {
+  type ClientRecord,
+  type DeliveryRecord,
+  type DeliveryTerms,
+  keyMarks,
+  type OfClient,
+  recordLayouts,
+} from './records.js';
+import type { SlotJournal } from './slot-journal.js';
+import { bytesToMessage } from './stored-message.js';
+
+/** A client id in a slot. */
+export interface SlotClient {
+  readonly clientId: string;
+  record: ClientRecord;
+  /** The stored session. A clean session has one here only for its shared subscriptions. */
+  session: Session | undefined;
+}
+
+/** The client that a loaded record belongs to; `undefined` if a merge has left the record behind. */
+export function findClientOf(
+  clients: ReadonlyMap<string, SlotClient>,
+  { clientId, account }: OfClient,
+): SlotClient | undefined {
+  const client = clients.get(clientId);
+  return client === undefined || isOtherAccount(client.record.account, account) ? undefined : client;
+}
+
+/** True for two verified users that differ. */
+export function isOtherAccount(left: string | undefined, right: string | undefined): boolean {
+  return left !== undefined && right !== undefined && left !== right;
+}
+
+/** Keeps the messages of the sessions in a slot as records: one for each message, and a small one for each session that waits for it. */
+export class SlotQueues implements SessionKeeper {
+  readonly #journal: SlotJournal;
+  readonly #clients: ReadonlyMap<string, SlotClient>;
+  /** How many sessions wait for each message. */
+  readonly #waiting = new Map<string, number>();
+
+  constructor(journal: SlotJournal, clients: ReadonlyMap<string, SlotClient>) {
+    this.#journal = journal;
+    this.#clients = clients;
+  }
+
+  /** Fills the sessions, and removes what belongs to none. */
+  load(records: ReadonlyMap<string, Uint8Array>): void {
+    const journal = this.#journal;
+    const messages = new Map<string, { readonly message: Message; readonly stored: StoredMessage }>();
+    for (const [key, bytes] of records) {
+      const message = key.startsWith(keyMarks.message) ? bytesToMessage(bytes, 0) : undefined;
+      if (message !== undefined) messages.set(key.slice(1), { message, stored: { id: key.slice(1), bytes } });
+    }
+    const deliveries = [...journal.read(records, keyMarks.delivery, recordLayouts.delivery)];
+    for (const [key, record] of deliveries.toSorted((left, right) => left[1].place - right[1].place)) {
+      const found = messages.get(record.messageId);
+      if (found === undefined || !this.#restore(record, found.message, found.stored)) {
+        journal.write(keyMarks.delivery + key, undefined);
+      }
+    }
+    for (const id of messages.keys()) if (!this.#waiting.has(id)) journal.write(keyMarks.message + id, undefined);
+    for (const [clientId, { connection, packetIds }] of journal.read(
+      records,
+      keyMarks.incoming,
+      recordLayouts.incoming,
+    )) {
+      const client = this.#clients.get(clientId);
+      if (client?.record.connection.id === connection) client.session?.restore([], packetIds);
+      else journal.write(keyMarks.incoming + clientId, undefined);
+    }
+  }
+
+  deliver(session: Session, message: Message, stored: StoredMessage, terms: DeliveryTerms): void {
+    const delivery = new Delivery(message, terms.qos, terms);
+    delivery.stored = stored;
+    session.deliver(delivery, this.#journal.now);
+  }
+
+  /** Sends the messages of a stored session to its connection, beginning with those in flight. */
+  attach({ session, record }: SlotClient): void {
+    if (session === undefined || !record.isStored) return;
+    const { id: connection, node, receiveMax } = record.connection;
+    let previous = 0;
+    const send = (terms: Delivery, dup: boolean, message: Uint8Array | undefined): true => {
+      const { place, packetId } = terms;
+      this.#journal.notify(node, { kind: 'send', connection, place, previous, packetId, dup, terms, message });
+      previous = Math.max(previous, place);
+      return true;
+    };
+    this.dropOld(session);
+    session.attach(
+      {
+        receiveMax,
+        // Each step through a long queue waits for the copy and the disk, so larger steps are faster.
+        aheadMax: Math.min(3 * receiveMax, 192),
+        isFull: false,
+        publish: (delivery, dup) => send(delivery, dup, delivery.stored?.bytes),
+        release: (packetId) => {
+          const delivery = session.findSent(packetId);
+          if (delivery !== undefined) send(delivery, false, undefined);
+        },
+      },
+      this.#journal.now,
+    );
+  }
+
+  /** The session has a new connection: its packet identifiers count for this one now. */
+  renew(session: Session): void {
+    for (const delivery of session.deliveries()) {
+      if (delivery.packetId === 0) break;
+      this.#write(session, delivery);
+    }
+    if (session.incomingCount > 0) this.onIncoming(session);
+  }
+
+  dropOld(session: Session): void {
+    const { now, host } = this.#journal;
+    const oldest = (now - host.limits.queueAgeMaxMs) * 1000;
+    session.dropWaiting(({ place, message }) => place < oldest || message.isExpired(now));
+  }
+
+  /** The session has ended. */
+  clear(session: Session): void {
+    for (const delivery of session.deliveries()) this.onEnded(session, delivery);
+    if (session.incomingCount > 0) this.#journal.write(keyMarks.incoming + session.clientId, undefined);
+  }
+
+  onDelivery(session: Session, delivery: Delivery): void {
+    const { stored, place, isReleased } = delivery;
+    if (stored === undefined) return;
+    if (place === 0 && this.#countWaiting(stored.id, 1) === 1) {
+      this.#journal.write(keyMarks.message + stored.id, stored.bytes);
+    }
+    if (!isReleased) delivery.place = this.#journal.nextStamp();
+    this.#write(session, delivery);
+  }
+
+  onEnded({ clientId }: Session, { stored }: Delivery): void {
+    if (stored === undefined) return;
+    this.#journal.write(deliveryKey(stored.id, clientId), undefined);
+    if (this.#countWaiting(stored.id, -1) === 0) this.#journal.write(keyMarks.message + stored.id, undefined);
+  }
+
+  onIncoming(session: Session): void {
+    const connection = this.#clients.get(session.clientId)?.record.connection.id ?? '';
+    const packetIds = session.incomingIds();
+    const value = packetIds.length === 0 ? undefined : encode(recordLayouts.incoming, { connection, packetIds });
+    this.#journal.write(keyMarks.incoming + session.clientId, value);
+  }
+
+  onDropped(_session: Session, _delivery: Delivery, why: DropReason): void {
+    // The node of the connection counts what it or its client refuses.
+    if (why !== 'refused') this.#journal.host.onDropped(why);
+  }
+
+  #restore(record: DeliveryRecord, message: Message, stored: StoredMessage): boolean {
+    const client = findClientOf(this.#clients, record);
+    if (client?.session === undefined || !client.record.isStored) return false;
+    // What was in flight on the other side of a partition goes back to the queue, unless the client has it.
+    const isInFlight =
+      record.sentOn === client.record.connection.id && client.session.findSent(record.packetId) === undefined;
+    if (record.isReleased && !isInFlight) return false;
+    const delivery = new Delivery(message, record.qos, record);
+    delivery.stored = stored;
+    delivery.place = record.place;
+    delivery.packetId = isInFlight ? record.packetId : 0;
+    delivery.isReleased = record.isReleased;
+    this.#countWaiting(stored.id, 1);
+    client.session.restore([delivery], []);
+    return true;
+  }
+
+  #write({ clientId }: Session, delivery: Delivery): void {
+    const { qos, retain, subscriptionIds, shared, place, packetId, isReleased, stored } = delivery;
+    const client = this.#clients.get(clientId)?.record;
+    if (client === undefined || stored === undefined) return;
+    const sentOn = packetId === 0 ? '' : client.connection.id;
+    const record = {
+      clientId,
+      account: client.account,
+      qos,
+      retain,
+      subscriptionIds,
+      shared,
+      messageId: stored.id,
+      place,
+      packetId,
+      isReleased,
+      sentOn,
+    };
+    this.#journal.write(deliveryKey(stored.id, clientId), encode(recordLayouts.delivery, record));
+  }
+
+  #countWaiting(id: string, change: 1 | -1): number {
+    const count = (this.#waiting.get(id) ?? 0) + change;
+    if (count === 0) this.#waiting.delete(id);
+    else this.#waiting.set(id, count);
+    return count;
+  }
+}
+
+/** No text of MQTT has the character 0. */
+function deliveryKey(messageId: string, clientId: string): string {
+  return `${keyMarks.delivery}${clientId}\0${messageId}`;
+}

@@ -1,0 +1,140 @@
+import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
+import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
+import type { Answer } from './commands.js';
+import { decode, encode } from './layout.js';
+import { keyMarks, recordLayouts } from './records.js';
+import type { SlotJournal } from './slot-journal.js';
+import { bytesToMessage } from './stored-message.js';
+
+/**
+ * The retained messages of one slot (MQTT 5, 3.3.1.3), sorted by topic. A reader continues after the last topic that it has seen, so the slot keeps
+ * nothing for it and may move between two pages.
+ */
+export class SlotRetained {
+  readonly #journal: SlotJournal;
+  readonly #records: { readonly key: string; readonly value: Uint8Array }[] = [];
+  /** False if no message has an expiry: then a sweep has nothing to do. */
+  #mayExpire = true;
+
+  constructor(journal: SlotJournal) {
+    this.#journal = journal;
+  }
+
+  load(records: readonly (readonly [string, Uint8Array])[]): void {
+    for (const [key, value] of records) {
+      this.#records.push({ key, value });
+      this.#count(value, 1);
+    }
+    this.#records.sort((left, right) => (left.key < right.key ? -1 : 1));
+  }
+
+  unload(): void {
+    for (const { value } of this.#records) this.#count(value, -1);
+  }
+
+  /** Replaces the message of a topic; an empty payload removes it. Returns a reason code. A repeated command changes nothing. */
+  set(bytes: Uint8Array, isRepeated: boolean): number {
+    const { host, now } = this.#journal;
+    const message = bytesToMessage(bytes, 0);
+    if (message === undefined) return codes.unspecified;
+    const key = keyMarks.retained + message.topic;
+    const at = this.#findPlace(key);
+    const earlier = this.#records[at]?.key === key ? this.#records[at].value : undefined;
+    if (message.payload.length === 0) {
+      if (earlier !== undefined && !isRepeated) this.#remove(at);
+      return codes.success;
+    }
+    const value = encode(recordLayouts.retained, { at: now, message: bytes });
+    if (!this.#hasSpace(value, earlier)) {
+      host.counters.retainRefused += 1;
+      return codes.quota;
+    }
+    if (isRepeated) return codes.success;
+    if (earlier !== undefined) this.#count(earlier, -1);
+    this.#records.splice(at, earlier === undefined ? 0 : 1, { key, value });
+    this.#count(value, 1);
+    this.#journal.write(key, value);
+    if (message.expiresAt !== undefined) this.#mayExpire = true;
+    return codes.success;
+  }
+
+  /** False if no topic begins with `prefix`, see `filterToPrefix`. */
+  mayHave(prefix: string): boolean {
+    return this.#records[this.#findPlace(prefix)]?.key.startsWith(prefix) === true;
+  }
+
+  /** The next messages for a filter. The work is limited, so a page may be empty although more follow. */
+  read(filter: string, after: string): Answer {
+    const prefix = filterToPrefix(filter);
+    const start = Math.max(this.#findPlace(prefix), this.#findPlace(`${keyMarks.retained}${after}\0`));
+    const end = /[+#]/.test(filter) ? this.#records.length : start + 1;
+    const messages: Uint8Array[] = [];
+    let size = 0;
+    for (let at = start; at < end; at += 1) {
+      const record = this.#records[at];
+      if (record?.key.startsWith(prefix) !== true) break;
+      const topic = record.key.slice(1);
+      const message = matchesFilter(filter, topic) ? decode(recordLayouts.retained, record.value)?.message : undefined;
+      if (message !== undefined) {
+        messages.push(message);
+        size += message.length;
+      }
+      if (size >= pageBytes || at - start >= pageTopicsMax) return { kind: 'page', messages, next: topic };
+    }
+    return { kind: 'page', messages, next: undefined };
+  }
+
+  /** Removes the messages that have expired. */
+  sweep(): void {
+    if (!this.#mayExpire) return;
+    this.#mayExpire = false;
+    for (let at = this.#records.length - 1; at >= 0; at -= 1) {
+      const value = this.#records[at]?.value;
+      const record = value && decode(recordLayouts.retained, value);
+      const message = record && bytesToMessage(record.message, 0);
+      if (message?.isExpired(this.#journal.now) === true) this.#remove(at);
+      else if (message?.expiresAt !== undefined) this.#mayExpire = true;
+    }
+  }
+
+  /** A node that took over slots may be above its limits. Its messages can still be replaced. */
+  #hasSpace(value: Uint8Array, earlier: Uint8Array | undefined): boolean {
+    const { counters, limits } = this.#journal.host;
+    if (earlier === undefined && counters.retained >= limits.retainedMax) return false;
+    const growth = value.length - (earlier?.length ?? 0);
+    return growth <= 0 || counters.retainedBytes + growth <= limits.retainedBytesMax;
+  }
+
+  #remove(at: number): void {
+    for (const { key, value } of this.#records.splice(at, 1)) {
+      this.#count(value, -1);
+      this.#journal.write(key, undefined);
+    }
+  }
+
+  #count(value: Uint8Array, sign: 1 | -1): void {
+    const { counters } = this.#journal.host;
+    counters.retained += sign;
+    counters.retainedBytes += sign * value.length;
+  }
+
+  /** The place of the first key that is not smaller. */
+  #findPlace(key: string): number {
+    let low = 0;
+    let high = this.#records.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#records[middle]?.key ?? key) < key) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+/** What the keys of all retained messages for a filter begin with. `a/#` also matches `a`. */
+export function filterToPrefix(filter: string): string {
+  return keyMarks.retained + filter.replace(/(?:\+|\/?#).*/s, '');
+}
+
+const pageBytes = 32_768;
+const pageTopicsMax = 1000;

@@ -1,0 +1,102 @@
+import { FilterTree } from '../../../../io/mqtt/machine/filter-tree.js';
+import { SharedGroup } from '../shared-group.js';
+import type { SlotRoute } from './commands.js';
+
+/** The routes of all slots, as one broker knows them. A slot whose route is in doubt gets every message. */
+export class SlotRoutes {
+  readonly #routes = new Map<number, SlotRoute>();
+  readonly #doubted = new Set<number>();
+  /** Filters and topics get a first level here, so that wildcards match topics with `$`. */
+  readonly #slots = new FilterTree<number>();
+  readonly #groups = new Map<string, SharedGroup>();
+  readonly #groupTree = new FilterTree<SharedGroup>();
+  readonly #slotsOfTopic = new Map<string, readonly number[]>();
+  #doubtedList: readonly number[] | undefined;
+  #filterCount = 0;
+
+  /** Slots of which a route has come. */
+  get size(): number {
+    return this.#routes.size;
+  }
+
+  /** The slot may have another owner. After a partition its stamps may be lower. */
+  doubt(slot: number): void {
+    const known = this.#routes.get(slot);
+    if (known !== undefined) this.#routes.set(slot, { ...known, stamp: 0 });
+    this.#doubted.add(slot);
+    this.#doubtedList = undefined;
+    this.#slotsOfTopic.clear();
+  }
+
+  trust(slot: number): void {
+    this.#doubted.delete(slot);
+    this.#doubtedList = undefined;
+    this.#slotsOfTopic.clear();
+  }
+
+  /** Takes a route, unless a later one is known. */
+  set(route: SlotRoute): void {
+    const known = this.#routes.get(route.slot);
+    if (known !== undefined && known.stamp > route.stamp) return;
+    if (known !== undefined) this.#remove(known);
+    this.#routes.set(route.slot, route);
+    this.#slotsOfTopic.clear();
+    this.#filterCount += route.filters.length;
+    for (const filter of route.filters) this.#slots.add(`/${filter}`, route.slot);
+    for (const member of route.members) {
+      const { text, filter } = member.subscription;
+      const group = this.#groups.get(text) ?? new SharedGroup(text);
+      this.#groups.set(text, group);
+      this.#groupTree.add(filter, group);
+      group.add(member);
+    }
+  }
+
+  /** The slots that may have a stored subscription for a topic. */
+  findSlots(topic: string): readonly number[] {
+    if (this.#filterCount === 0) return (this.#doubtedList ??= [...this.#doubted]);
+    return this.#slotsOfTopic.get(topic) ?? this.#matchSlots(topic);
+  }
+
+  /** The shared subscriptions for a topic. */
+  findGroups(topic: string): readonly SharedGroup[] {
+    return this.#groups.size === 0 ? none : collect(this.#groupTree, topic);
+  }
+
+  findGroup(text: string): SharedGroup | undefined {
+    return this.#groups.get(text);
+  }
+
+  #matchSlots(topic: string): readonly number[] {
+    const doubted = (this.#doubtedList ??= [...this.#doubted]);
+    const matching = new Set(collect(this.#slots, `/${topic}`).filter((slot) => !this.#doubted.has(slot)));
+    const slots = matching.size === 0 ? doubted : [...doubted, ...matching];
+    if (this.#slotsOfTopic.size >= knownTopicsMax) this.#slotsOfTopic.clear();
+    this.#slotsOfTopic.set(topic, slots);
+    return slots;
+  }
+
+  #remove({ slot, filters, members }: SlotRoute): void {
+    this.#filterCount -= filters.length;
+    for (const filter of filters) this.#slots.delete(`/${filter}`, slot);
+    for (const member of members) {
+      const { text, filter } = member.subscription;
+      const group = this.#groups.get(text);
+      group?.delete(member);
+      if (group?.size !== 0) continue;
+      this.#groups.delete(text);
+      this.#groupTree.delete(filter, group);
+    }
+  }
+}
+
+function collect<T>(tree: FilterTree<T>, topic: string): T[] {
+  const found: T[] = [];
+  tree.match(topic, (values) => {
+    for (const value of values) found.push(value);
+  });
+  return found;
+}
+
+const none: readonly never[] = [];
+const knownTopicsMax = 10_000;

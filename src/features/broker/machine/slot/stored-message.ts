@@ -1,0 +1,58 @@
+import { toMonotonicMs } from '../../../../core/clock.js';
+import { Message, type MessageFields } from '../../../../io/mqtt/machine/message.js';
+import { noProperties, type Qos } from '../../../../io/mqtt/machine/packets.js';
+import { readProperties } from '../../../../io/mqtt/machine/read-properties.js';
+import { writeProperties } from '../../../../io/mqtt/machine/write-packet.js';
+import { decode, encode, flag, type Layout, oneOf, optional, text, view, whole } from './layout.js';
+
+/** A quality of service. */
+export const qosLayout: Layout<Qos> = oneOf<Qos>(0, 1, 2);
+
+const time = optional(whole);
+
+const layout: Layout<MessageFields> = {
+  write: (writer, message) => {
+    writer.text(message.topic);
+    writer.block(message.payload);
+    qosLayout.write(writer, message.qos);
+    flag.write(writer, message.retain);
+    writer.text(message.publisher ?? '');
+    time.write(writer, message.expiresAt);
+    writeProperties(writer, message.properties ?? noProperties);
+  },
+  read: (reader) => {
+    const topic = text.read(reader);
+    const payload = view.read(reader);
+    const qos = qosLayout.read(reader);
+    const retain = flag.read(reader);
+    const publisher = text.read(reader);
+    const at = time.read(reader);
+    // Headers of a program can have texts that MQTT forbids. Such a message goes on without its properties.
+    const read = readProperties(reader, 'publish');
+    reader.rest();
+    const properties = typeof read === 'string' || read === noProperties ? undefined : read;
+    return { topic, payload, qos, retain, publisher, properties, expiresAt: at === undefined ? at : toMonotonicMs(at) };
+  },
+};
+
+/** A message as slots keep it. Slots count in wall time: `offsetMs` is the wall time minus the time of the message's clock. */
+export function messageToBytes(message: MessageFields, offsetMs: number): Uint8Array {
+  return encode(layout, shift(message, offsetMs));
+}
+
+/** The reverse of `messageToBytes`; `undefined` if the bytes are malformed. The payload shares their memory. */
+export function bytesToMessage(bytes: Uint8Array, offsetMs: number): Message | undefined {
+  const fields = decode(layout, bytes);
+  return fields === undefined ? undefined : new Message(shift(fields, -offsetMs));
+}
+
+/** The message with a user property of the broker. A property of this name that the client wrote is removed. */
+export function withUserProperty(message: MessageFields, name: string, value: string): Message {
+  const others = message.properties?.userProperties?.filter(([other]) => other !== name) ?? [];
+  return new Message({ ...message, properties: { ...message.properties, userProperties: [...others, [name, value]] } });
+}
+
+function shift(message: MessageFields, byMs: number): MessageFields {
+  if (message.expiresAt === undefined) return message;
+  return { ...message, expiresAt: toMonotonicMs(Math.max(0, Math.floor(message.expiresAt + byMs))) };
+}

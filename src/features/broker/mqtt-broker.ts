@@ -1,0 +1,141 @@
+import type { DenyRule, DenyTarget } from './access/deny-list.js';
+import { type BrokerCounters, createBrokerCounters } from './broker-counters.js';
+import { addressToText } from '../../core/address.js';
+import { ClusterError } from '../../core/errors.js';
+import { type BrokerSettings, resolveBrokerSettings } from './broker-settings.js';
+import type { MqttBrokerOptions } from './mqtt-broker-options.js';
+import type { OpenBroker } from './open-broker.js';
+import type { DenyReport } from './deny-contract.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import { loadDevices } from '../devices/lazy-devices.js';
+import { checkRunning } from '../../host/running-node.js';
+import { UndoStack } from '../../core/undo-stack.js';
+
+/** The MQTT broker of one node. */
+export interface MqttBroker {
+  /** `host:port` of the first listener. */
+  readonly address: string;
+  /** The URL of each listener, after the start. */
+  readonly urls: readonly string[];
+  /** Starts to listen. Rejects with `address-in-use`. */
+  start(): Promise<void>;
+  /** Disconnects every client and stops listening. Idempotent. When the node stops, it stops its broker first. */
+  stop(): Promise<void>;
+  /** The counters of the broker as they are now. */
+  stats(): Readonly<BrokerCounters>;
+  /** Disconnects clients and refuses them on all nodes. Rejects with `invalid-options`. */
+  deny(rule: DenyRule): Promise<DenyReport>;
+  /** Removes an entry of the deny list. Rejects with `invalid-options` if there is none. */
+  allow(target: DenyTarget): Promise<DenyReport>;
+  /** The deny list. */
+  denied(): readonly DenyRule[];
+  /** Reads certificates, password files and the ACL file now. Without this call a change counts after about two seconds. */
+  reload(): Promise<void>;
+}
+
+/**
+ * Runs an MQTT broker on a running node. The topic `a/b` of its clients is `/mqtt/a/b` on the bus. Throws `invalid-options`, `insecure-address`,
+ * `not-started` or `stopped`.
+ *
+ * @example
+ * const broker = createMqttBroker(node, { listen: '127.0.0.1:1883' });
+ * await broker.start();
+ * node.bus.subscribe('/mqtt/room/*', ({ topic, value }) => console.log(topic, value));
+ */
+export function createMqttBroker(node: ClusterNode, options: MqttBrokerOptions = {}): MqttBroker {
+  checkRunning(node);
+  return new BrokerOnNode(node, resolveBrokerSettings(options));
+}
+
+class BrokerOnNode implements MqttBroker {
+  readonly #node: ClusterNode;
+  readonly #settings: BrokerSettings;
+  readonly #counters = createBrokerCounters();
+  readonly #undo = new UndoStack();
+  #open: OpenBroker | undefined;
+  #starting: Promise<void> | undefined;
+  #stopping: Promise<void> | undefined;
+
+  constructor(node: ClusterNode, settings: BrokerSettings) {
+    this.#node = node;
+    this.#settings = settings;
+  }
+
+  get address(): string {
+    const { scheme, address } = this.#open?.listeners[0] ?? this.#settings.listeners[0];
+    return scheme === 'unix' ? address.host : addressToText(address);
+  }
+
+  get urls(): readonly string[] {
+    return this.#open?.listeners.map(({ url }) => url) ?? [];
+  }
+
+  start(): Promise<void> {
+    this.#starting ??= this.#start();
+    return this.#starting;
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  stats(): Readonly<BrokerCounters> {
+    return { ...this.#counters };
+  }
+
+  async deny(rule: DenyRule): Promise<DenyReport> {
+    return this.#running().denials.deny(rule);
+  }
+
+  async allow(target: DenyTarget): Promise<DenyReport> {
+    return this.#running().denials.allow(target);
+  }
+
+  denied(): readonly DenyRule[] {
+    return this.#running().gate.denyList.rules;
+  }
+
+  async reload(): Promise<void> {
+    await this.#running().files.reload();
+  }
+
+  #running(): OpenBroker {
+    if (this.#stopping !== undefined) throw new ClusterError('stopped', 'the broker has stopped');
+    if (this.#open === undefined) {
+      throw new ClusterError('not-started', 'the broker does not run yet; await start() first');
+    }
+    return this.#open;
+  }
+
+  async #start(): Promise<void> {
+    const node = this.#node;
+    checkRunning(node);
+    // Placement first, so that the node stops it after the broker.
+    await node.parts.placement();
+    if ((this.#settings.options.devices ?? false) !== false) await loadDevices(node);
+    checkRunning(node);
+    const report = (error: unknown): void =>
+      node.parts.logger.error('a part of the MQTT broker failed to stop', { error });
+    const onStop = (stop: () => void | Promise<void>): void =>
+      this.#undo.push(() => Promise.resolve().then(stop).catch(report));
+    onStop(node.parts.onStop('mqtt broker', () => this.stop()));
+    try {
+      await node.startup.whenReady();
+      // Only nodes with a broker load its modules.
+      const { openBroker } = await import('./open-broker.js');
+      // It may have been stopped while it was loading.
+      if (this.#stopping !== undefined) return;
+      this.#open = await openBroker({ node, settings: this.#settings, counters: this.#counters, onStop });
+    } catch (error) {
+      await this.#undo.run();
+      throw error;
+    }
+  }
+
+  async #stop(): Promise<void> {
+    // If the start failed, its caller has got the error.
+    await Promise.allSettled([this.#starting]);
+    await this.#undo.run();
+  }
+}

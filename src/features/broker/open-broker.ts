@@ -1,0 +1,188 @@
+import type { BrokerAuthenticate } from './access.js';
+import { type AclFile, aclFileToRights, readAclFile } from './access/acl-file.js';
+import { ClientGate, type ClientGateDeps } from './access/client-gate.js';
+import { Broker } from './broker.js';
+import type { ClientFacts } from './broker-context.js';
+import type { BrokerCounters } from './broker-counters.js';
+import type { BrokerDevices } from './devices/device-view.js';
+import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import type { NetworkComponent } from '../devices/api/device.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
+import { openGateway } from '../devices/gateway.js';
+import { serveBroker } from './broker-service.js';
+import type { BrokerSettings } from './broker-settings.js';
+import { type OpenListener, openListener } from './open-listener.js';
+import { openLogin } from './logins/open-login.js';
+import { SharedDenyList } from './shared-deny-list.js';
+import { WatchedFiles } from '../../io/nodejs/watched-files.js';
+
+/** What a broker is made from. */
+export interface BrokerPlan {
+  readonly node: ClusterNode;
+  readonly settings: BrokerSettings;
+  readonly counters: BrokerCounters;
+  /** Registers a step of the stop. Later ones run first, also after a start that failed. */
+  readonly onStop: (stop: () => void | Promise<void>) => void;
+}
+
+/** The parts of a running broker. */
+export interface OpenBroker {
+  readonly gate: ClientGate;
+  readonly denials: SharedDenyList;
+  readonly files: WatchedFiles;
+  readonly listeners: readonly OpenListener[];
+}
+
+/** Disconnects some clients. */
+type Disconnect = (isMeant: (client: ClientFacts) => boolean, why: string) => void;
+
+/** Creates and connects the parts of a broker. Its listeners open last. */
+export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
+  const { node, settings, counters, onStop } = plan;
+  const { parts } = node;
+  const { clock, random, logger } = parts;
+  const { packetBytesMax = 1_048_576 } = settings.options;
+  const files = new WatchedFiles(parts);
+  onStop(() => files.stop());
+  let clients: Broker['clients'] = new Set();
+  const disconnect: Disconnect = (isMeant, why) => {
+    for (const client of [...clients].filter(isMeant)) {
+      counters.revoked += 1;
+      client.close(codes.notAuthorized, why);
+    }
+  };
+  const gate = await openGate(plan, files, disconnect);
+  const denials = new SharedDenyList(node, gate.denyList, () => {
+    disconnect((client) => gate.denyList.denies(client), 'it is on the deny list');
+  });
+  onStop(await denials.start());
+  let isAlone = node.members().length <= 1;
+  const members = node.members$.subscribe(() => {
+    isAlone = node.members().length <= 1;
+  });
+  onStop(() => members.unsubscribe());
+  const broker = new Broker({
+    bus: node.bus,
+    placement: await parts.placement(),
+    links: parts.links(),
+    clock,
+    random: random.fork('broker'),
+    logger,
+    limits: settings.limits,
+    packetBytesMax,
+    counters,
+    gate,
+    devices: await openDevices(plan),
+    isAlone: () => isAlone,
+  });
+  ({ clients } = broker);
+  const metrics = showBroker(plan);
+  const listeners: OpenListener[] = [];
+  onStop(() => metrics.stop());
+  onStop(async () => void (await Promise.all(listeners.map(({ stop }) => stop()))));
+  const service = serveBroker(node, broker);
+  onStop(() => service.stop());
+  onStop(() => broker.stop());
+  await broker.whenReady();
+  for (const listener of settings.listeners) {
+    listeners.push(await openListener(listener, { parts, settings, files, owner: broker, packetBytesMax }));
+  }
+  const urls = listeners.flatMap(({ scheme, advertised }) =>
+    advertised === undefined ? [] : [`${scheme}://${advertised}`],
+  );
+  if (urls.length > 0) service.advertise(urls.join(' '));
+  return { gate, denials, files, listeners };
+}
+
+async function openGate(plan: BrokerPlan, files: WatchedFiles, disconnect: Disconnect): Promise<ClientGate> {
+  const { node, settings, counters, onStop } = plan;
+  const { parts } = node;
+  const { aclFile, authMethods } = settings.options;
+  const revoke = (users: ReadonlySet<string | undefined>): void =>
+    disconnect(({ user }) => users.has(user), 'its account has changed');
+  const logins: BrokerAuthenticate[] = [];
+  for (const login of settings.logins) logins.push(await openLogin(login, { node, parts, files, revoke, onStop }));
+  const defaultRights = aclFile === undefined ? undefined : await openAclFile(aclFile, files, disconnect);
+  const { connectsPerMinuteMax } = settings.limits;
+  return new ClientGate({
+    clock: parts.clock,
+    logger: parts.logger,
+    counters,
+    logins,
+    authMethods,
+    defaultRights,
+    connectsPerMinuteMax,
+  });
+}
+
+/** Clients whose rules have changed connect again, because subscriptions and wills were granted by the earlier rules. */
+async function openAclFile(
+  path: string,
+  files: WatchedFiles,
+  disconnect: Disconnect,
+): Promise<ClientGateDeps['defaultRights']> {
+  let file = readAclFile('');
+  await files.watch([path], (text) => {
+    const before = file;
+    file = readAclFile(text);
+    disconnect(({ user }) => rulesToText(before, user) !== rulesToText(file, user), 'its rights have changed');
+  });
+  const current = (): AclFile => file;
+  return (names) => aclFileToRights(current, names);
+}
+
+function rulesToText({ users, patterns }: AclFile, user: string | undefined): string {
+  return JSON.stringify([users.get(user), patterns]);
+}
+
+async function openDevices({ node, settings, onStop }: BrokerPlan): Promise<BrokerDevices | undefined> {
+  const { devices: given = false } = settings.options;
+  if (given === false) return undefined;
+  const options = given === true ? {} : given;
+  const { protocol } = options;
+  const hasJson = protocol === undefined || protocol.name.split('+').includes('json');
+  const findCommandsIn = (filter: string): string | undefined =>
+    hasJson && /^[^/]+\/[^/]+\/#$/.test(filter) && protocol?.claimsFilter?.(filter) !== true
+      ? `${filter.slice(0, -1)}command/#`
+      : undefined;
+  // Only once, because a message without a subscriber is normal for a broker.
+  let hasReported = false;
+  const reportUnwanted = (topic: string): void => {
+    if (hasReported) return;
+    hasReported = true;
+    const form = options.protocol === undefined ? '{product}/{device}/report' : 'a topic of its protocol';
+    const text = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
+    node.parts.logger.warn(text, { topic: topic.slice(0, 200) });
+  };
+  let devices: BrokerDevices | undefined;
+  const component: NetworkComponent = {
+    kind: 'mqtt',
+    local: settings.listeners[0].address,
+    isShared: true,
+    start: async (accept) => {
+      devices = { accept, findCommandsIn, reportUnwanted };
+    },
+    // The broker has disconnected its clients by then.
+    stop: () => Promise.resolve(),
+  };
+  const gateway = await openGateway(node, { ...options, component });
+  await gateway.start();
+  onStop(() => gateway.stop());
+  return devices;
+}
+
+function showBroker({ node, counters }: BrokerPlan): CounterMetrics {
+  return new CounterMetrics(node.parts, () => {
+    const { clients, sessions, subscriptions, retained, retainedBytes, sessionsAway, ...events } = counters;
+    return [
+      { name: 'scalebus_mqtt_events_total', help: 'What the MQTT broker did, by event', labels: {}, events },
+      { name: 'scalebus_mqtt_clients', help: 'Connected clients of the MQTT broker', labels: {}, value: clients },
+      { name: 'scalebus_mqtt_sessions', help: 'Sessions, also without a client', labels: {}, value: sessions },
+      { name: 'scalebus_mqtt_subscriptions', help: 'Subscriptions of clients', labels: {}, value: subscriptions },
+      { name: 'scalebus_mqtt_retained', help: 'Retained messages', labels: {}, value: retained },
+      { name: 'scalebus_mqtt_retained_bytes', help: 'Bytes of retained messages', labels: {}, value: retainedBytes },
+      { name: 'scalebus_mqtt_sessions_away', help: 'Sessions without a client', labels: {}, value: sessionsAway },
+    ];
+  });
+}

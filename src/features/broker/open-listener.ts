@@ -1,0 +1,127 @@
+import { lstat, unlink } from 'node:fs/promises';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../../core/address.js';
+import { readField } from '../../core/errors.js';
+import { findRemoteIp, isInRange } from '../../core/ip-range.js';
+import { MqttServer } from './gateway/mqtt-server.js';
+import type { Connections } from '../../io/transport/connections.js';
+import type { PacketOwner } from '../../io/mqtt/packet-owner.js';
+import { type Layer, LayeredListener } from '../../io/transport/layered-listener.js';
+import { createProxyLayer } from '../../io/transport/proxy-layer.js';
+import { TlsLayer } from '../../io/transport/tls-layer.js';
+import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
+import type { NodeParts } from '../../host/node-parts.js';
+import type { BrokerSettings } from './broker-settings.js';
+import {
+  clientCertificates,
+  listenerToUrl,
+  type MqttTls,
+  type ResolvedListener,
+} from '../../io/tls/listener-options.js';
+import { isPem, type WatchedFiles } from '../../io/nodejs/watched-files.js';
+
+/** What the listeners of a broker share. */
+export interface ListenerDeps {
+  readonly parts: NodeParts;
+  readonly settings: BrokerSettings;
+  readonly files: WatchedFiles;
+  readonly owner: PacketOwner;
+  readonly packetBytesMax: number;
+}
+
+/** A listener that accepts clients. */
+export interface OpenListener {
+  readonly scheme: string;
+  readonly address: Address;
+  readonly url: string;
+  /** `host:port` for clients of other nodes; `undefined` if none is known. */
+  readonly advertised: string | undefined;
+  readonly stop: () => Promise<void>;
+}
+
+/** Starts one listener. Rejects with `address-in-use`, `unavailable` or `invalid-options`. */
+export async function openListener(listener: ResolvedListener, deps: ListenerDeps): Promise<OpenListener> {
+  const { parts, settings, packetBytesMax } = deps;
+  const { clock, random, logger, metrics, deviceConnections } = parts;
+  const { clientsMax = 100_000, connectingMax = 4096, connectTimeoutMs = 10_000 } = settings.options;
+  const { bufferedBytesMax = 1_048_576, connectBytesMax = 65_536 } = settings.options;
+  const { scheme } = listener;
+  const layers = await createLayers(listener, deps);
+  const handshakes = { layers, handshakeMs: connectTimeoutMs, handshakesMax: 5 * connectingMax };
+  const layered = new LayeredListener({ clock, logger, metrics, ...handshakes });
+  const limits = { clientsMax, connectingMax, connectTimeoutMs, packetBytesMax, bufferedBytesMax, connectBytesMax };
+  const server = new MqttServer(
+    {
+      connections: layers.length === 0 ? deviceConnections : layered,
+      clock,
+      random: random.fork('mqtt'),
+      logger,
+      scheme,
+    },
+    // The address was checked with the options of the broker.
+    { listen: listener.address, insecure: true, ...limits },
+  );
+  if (scheme === 'unix') await removeDeadSocket(listener.address, deviceConnections);
+  await server.servePackets(deps.owner);
+  const address = server.local;
+  const labels = { transport: scheme, address: addressToText(address) };
+  const shown = new CounterMetrics(parts, () => {
+    const { connections, clients, ...counters } = server.counters;
+    const events = { ...counters, handshakesFailed: layered.failed };
+    return [
+      { name: 'scalebus_network_events_total', help: 'What a listener did, by event', labels, events },
+      { name: 'scalebus_network_connections', help: 'Open connections of devices', labels, value: connections },
+      { name: 'scalebus_network_clients', help: 'Clients that are connected', labels, value: clients },
+    ];
+  });
+  const isReachable = !/^(?:0\.0\.0\.0|::|\/.*)$/.test(address.host) && listener.proxies === undefined;
+  const advertised = listener.advertise ?? (isReachable ? labels.address : undefined);
+  const stop = (): Promise<void> => server.stop().finally(() => shown.stop());
+  return { scheme, address, url: listenerToUrl(listener, address), advertised, stop };
+}
+
+async function createLayers(
+  listener: ResolvedListener,
+  { files, settings, packetBytesMax }: ListenerDeps,
+): Promise<Layer[]> {
+  const { scheme, proxies, tls, path, origins } = listener;
+  const layers: Layer[] = [];
+  if (proxies !== undefined) {
+    layers.push(
+      createProxyLayer(
+        (remote) => scheme === 'unix' || proxies.some((range) => isInRange(findRemoteIp(remote), range)),
+      ),
+    );
+  }
+  if (tls !== undefined) layers.push(await createTlsLayer(tls, files));
+  if (!scheme.startsWith('ws')) return layers;
+  const { createWebSocketLayer } = await import('../../io/transport/websocket-layer.js');
+  // Any page that a person opens can reach a loopback address.
+  const allowsOrigin = (origin: string): boolean =>
+    origins?.includes(origin) ??
+    (!settings.isLocalOnly || isLoopbackHost(findAddress(origin.replace(/^\w+:\/\//, ''), 0)?.host ?? ''));
+  // One frame can carry several packets.
+  const frameBytesMax = packetBytesMax + 1_048_576;
+  return [...layers, createWebSocketLayer({ protocols: ['mqtt', 'mqttv3.1'], path, allowsOrigin, frameBytesMax })];
+}
+
+async function createTlsLayer(tls: MqttTls, files: WatchedFiles): Promise<Layer> {
+  const secure = new TlsLayer(clientCertificates(tls));
+  const given = [tls.cert, tls.key, tls.ca, tls.crl];
+  const paths = given.filter((value) => value !== undefined).filter((value) => !isPem(value));
+  await files.watch(paths, (...texts) => {
+    // For an empty `ca`, Node would trust all public authorities.
+    if (!texts.every(isPem)) throw new TypeError('expected PEM text, which begins with -----BEGIN');
+    const [cert, key, ca, crl] = given.map((value) => texts[paths.indexOf(value ?? '')] ?? value);
+    secure.use({ cert, key, ca, crl });
+  });
+  return secure.layer;
+}
+
+/** A killed process leaves its socket file behind. */
+async function removeDeadSocket(address: Address, connections: Connections): Promise<void> {
+  const [file] = await Promise.allSettled([lstat(address.host)]);
+  if (file.status === 'rejected' || !file.value.isSocket()) return;
+  const [dial] = await Promise.allSettled([connections.dial(address, { timeoutMs: 1000 })]);
+  if (dial.status === 'fulfilled') dial.value.destroy();
+  else if (readField(dial.reason, 'details') === 'refused') await unlink(address.host);
+}

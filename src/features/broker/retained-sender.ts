@@ -1,0 +1,89 @@
+import { ClusterError } from '../../core/errors.js';
+import { lesserQos } from './machine/router.js';
+import type { Subscription } from './machine/session.js';
+import type { BrokerContext } from './broker-context.js';
+import type { SessionEntry } from './session-entry.js';
+
+/** Sends one client the retained messages of its new subscriptions, no faster than it takes them. */
+export class RetainedSender {
+  readonly #context: BrokerContext;
+  readonly #entry: SessionEntry;
+  /** By their texts. The first one is being served. */
+  readonly #wanted = new Map<string, Subscription>();
+  #isRunning = false;
+  #wake: (() => void) | undefined;
+  /** After the connection has ended: how many more messages go to the queue of the session. */
+  #left: number | undefined;
+
+  constructor(context: BrokerContext, entry: SessionEntry) {
+    this.#context = context;
+    this.#entry = entry;
+  }
+
+  add(subscription: Subscription): void {
+    this.#wanted.delete(subscription.text);
+    this.#wanted.set(subscription.text, subscription);
+    if (!this.#isRunning) void this.#run();
+  }
+
+  delete(text: string): void {
+    this.#wanted.delete(text);
+  }
+
+  /** The client may have space again. */
+  proceed(): void {
+    this.#wake?.();
+    this.#wake = undefined;
+  }
+
+  /** The connection has ended. A stored session gets the rest, up to half of its queue. */
+  end(): void {
+    this.#left = this.#entry.isStored ? Math.floor(this.#context.limits.queueMax / 2) : 0;
+    this.proceed();
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    for (const [text, subscription] of this.#wanted) {
+      try {
+        if (this.#left !== 0) await this.#send(subscription);
+      } catch (error) {
+        const fields = { clientId: this.#entry.clientId, error: ClusterError.from(error, 'internal') };
+        if (this.#left === undefined) {
+          this.#context.log.warn('an MQTT client did not get all retained messages', fields);
+        }
+      }
+      if (this.#wanted.get(text) === subscription) this.#wanted.delete(text);
+    }
+    this.#isRunning = false;
+  }
+
+  async #send(subscription: Subscription): Promise<void> {
+    const { text, filter, qos, id, mayRead } = subscription;
+    const subscriptionIds = id === undefined ? undefined : [id];
+    for await (const page of this.#context.readRetained(filter)) {
+      // A message is taken from its page only when it can be sent, because a newer one may come meanwhile.
+      await this.#whenReady();
+      for (const message of page) {
+        if (this.#left === 0 || this.#wanted.get(text) !== subscription) return;
+        if (mayRead?.(message.topic) === false) continue;
+        if (this.#left !== undefined) this.#left -= 1;
+        this.#entry.give(message, {
+          qos: lesserQos(qos, message.qos),
+          retain: true,
+          subscriptionIds,
+          shared: undefined,
+        });
+        if (!this.#entry.session.isReady) await this.#whenReady();
+      }
+    }
+  }
+
+  async #whenReady(): Promise<void> {
+    while (this.#left === undefined && !this.#entry.session.isReady) {
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
+  }
+}

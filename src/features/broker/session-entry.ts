@@ -1,0 +1,218 @@
+import { after, type Clock } from '../../core/clock.js';
+import { Delivery } from './machine/delivery.js';
+import type { Message } from '../../io/mqtt/machine/message.js';
+import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import { RemoteSession } from './machine/remote-session.js';
+import { Session, type SessionKeeper, type Subscription } from './machine/session.js';
+import type { Answer, OfConnection, OpenCommand } from './machine/slot/commands.js';
+import type { DeliveryTerms } from './machine/slot/records.js';
+import { type BrokerCounters, countDropped } from './broker-counters.js';
+import type { ResolvedBrokerLimits } from './broker-options.js';
+import type { BusRoutes } from './bus-routes.js';
+import type { ClientEvents } from './client-events.js';
+import type { BrokerCluster } from './cluster/broker-cluster.js';
+import type { Outcome } from './cluster/outcome.js';
+import { answerToCode } from './cluster/slot-outbox.js';
+
+/** The client of a session. */
+export interface SessionClient {
+  /** Whether the client may get the messages of a topic. */
+  mayRead(topic: string): boolean;
+  close(code: number, why: string): void;
+  /** The session may have space for more messages. */
+  onDrain(): void;
+}
+
+/** What all sessions of a node share. */
+export interface SessionDeps {
+  readonly clock: Clock;
+  readonly limits: ResolvedBrokerLimits;
+  readonly counters: BrokerCounters;
+  readonly keeper: SessionKeeper;
+  readonly cluster: BrokerCluster;
+  readonly busRoutes: BusRoutes;
+  readonly events: ClientEvents;
+  readonly publish: (message: Message) => Outcome;
+  /** Gives a message of a shared subscription to another member. */
+  readonly share: (shared: string, message: Message, tried: readonly string[]) => void;
+}
+
+/** The session of one connection of this node. A clean session is here; a stored one is in its slot, and this class sends it the client's requests. */
+export class SessionEntry implements OfConnection {
+  readonly clientId: string;
+  readonly connection: string;
+  readonly session: Session | RemoteSession;
+  readonly isPresent: boolean;
+  readonly #deps: SessionDeps;
+  readonly #opening: OpenCommand;
+  readonly #client: SessionClient;
+  #hasEnded = false;
+  #unannounced: Subscription[] | undefined;
+
+  constructor(
+    deps: SessionDeps,
+    opening: OpenCommand,
+    client: SessionClient,
+    opened: Extract<Answer, { kind: 'opened' }>,
+  ) {
+    this.#deps = deps;
+    this.#opening = opening;
+    this.#client = client;
+    this.clientId = opening.clientId;
+    this.connection = opening.connection.id;
+    this.isPresent = opened.isPresent;
+    this.session = opened.isStored ? this.#createRemote() : new Session(this.clientId, deps.keeper, deps.limits);
+    this.session.expiryMs = opening.expiryMs;
+    for (const subscription of opened.subscriptions) {
+      void this.#add({ ...subscription, mayRead: (topic) => client.mayRead(topic) });
+    }
+  }
+
+  get isStored(): boolean {
+    return this.session instanceof RemoteSession;
+  }
+
+  /** Publishes a message of the client. */
+  publish(message: Message, packetId: number): Outcome {
+    const { cluster, busRoutes, publish } = this.#deps;
+    if (message.qos < 2 || !this.isStored) return publish(message);
+    const refusal = cluster.outbox.isFull ? codes.busy : busRoutes.findRefusal(message);
+    if (refusal !== undefined) return refusal;
+    const { clientId, connection } = this;
+    return cluster
+      .ask(clientId, { kind: 'receive', clientId, connection, packetId, message: cluster.toBytes(message) })
+      .then(answerToCode);
+  }
+
+  /** PUBREL. The outcome is the reason code of PUBCOMP. */
+  release(packetId: number): Outcome {
+    const { clientId, connection } = this;
+    const { cluster } = this.#deps;
+    const isKnown = this.session.closeIncoming(packetId);
+    if (!this.isStored) return isKnown ? codes.success : codes.packetIdUnknown;
+    if (cluster.outbox.isFull) return codes.busy;
+    const released = cluster.ask(clientId, { kind: 'release', clientId, connection, packetId });
+    return released.then(answerToCode);
+  }
+
+  /** Resolves when messages for the subscription can come from every node; `undefined` if that is so already. If it cannot be stored, the client is disconnected. */
+  subscribe(subscription: Subscription): Promise<unknown> | undefined {
+    const onBus = this.#add(subscription);
+    (this.#unannounced ??= []).push(subscription);
+    return this.isStored || subscription.group !== undefined ? Promise.all([onBus, this.#store(subscription)]) : onBus;
+  }
+
+  /** Publishes `subscribed` for the new subscriptions. Programs answer this event with messages, so it waits like the SUBACK. */
+  announce(): void {
+    const subscriptions = this.#unannounced ?? [];
+    this.#unannounced = undefined;
+    for (const { text, qos } of subscriptions) {
+      this.#deps.events.publish('subscribed', this.#opening, { filter: text, qos });
+    }
+  }
+
+  /** Like `subscribe`. */
+  unsubscribe(text: string): Promise<unknown> | undefined {
+    const { clientId, connection } = this;
+    const subscription = this.session.subscriptions.get(text);
+    if (subscription === undefined) return undefined;
+    this.#remove(subscription);
+    this.#deps.events.publish('unsubscribed', this.#opening, { filter: text });
+    if (!this.isStored && subscription.group === undefined) return undefined;
+    return this.#confirm(this.#deps.cluster.ask(clientId, { kind: 'unsubscribe', clientId, connection, text }));
+  }
+
+  /** Gives the client a message that its slot does not have. */
+  give(message: Message, terms: DeliveryTerms): void {
+    const { cluster, clock } = this.#deps;
+    const { session, clientId } = this;
+    if (terms.qos === 0 || session instanceof Session) {
+      session.deliver(new Delivery(message, terms.qos, terms), clock.now());
+      return;
+    }
+    session.givenCount += 1;
+    const command = { kind: 'give', clientId, terms, message: cluster.toBytes(message), job: undefined } as const;
+    cluster.outbox.post([cluster.slotOf(clientId)], command);
+    if (session.givenCount === 1) clock.afterTurn(() => void this.#awaitSpace(session));
+  }
+
+  /** The slot has lost its record. A clean session is recorded again; a stored one must begin again, so that its client notices. */
+  recordAgain(): void {
+    if (this.isStored) {
+      this.#client.close(codes.unspecified, 'its session cannot be reached');
+      return;
+    }
+    void this.#confirm(this.#deps.cluster.ask(this.clientId, { ...this.#opening, start: 'again' }));
+    for (const subscription of this.session.subscriptions.values()) {
+      if (subscription.group !== undefined) void this.#store(subscription);
+    }
+  }
+
+  /** The connection has ended. */
+  end(): void {
+    const { session } = this;
+    this.#hasEnded = true;
+    session.detach();
+    for (const subscription of session.subscriptions.values()) this.#remove(subscription);
+    if (session instanceof RemoteSession) return;
+    for (const { shared = '', message } of session.takeShared(() => true)) {
+      this.#deps.share(shared, message, [this.clientId]);
+    }
+  }
+
+  /** Given messages count against the client until its queue is short. The slot may take them much faster than it can send them. */
+  async #awaitSpace(session: RemoteSession): Promise<void> {
+    const { cluster, clock, limits } = this.#deps;
+    const { clientId } = this;
+    const count = session.givenCount;
+    const answer = await cluster.ask(clientId, { kind: 'list', clientId });
+    if (this.#hasEnded) return;
+    if (answer.kind !== 'clients' || (answer.clients[0]?.queued ?? 0) > limits.queueMax / 4) {
+      clock.setTimer(after(clock.now(), spaceCheckMs), () => void this.#awaitSpace(session));
+      return;
+    }
+    session.givenCount -= count;
+    if (session.givenCount > 0) void this.#awaitSpace(session);
+    this.#client.onDrain();
+  }
+
+  #add(subscription: Subscription): Promise<void> | undefined {
+    const { session } = this;
+    const isNew = !session.subscriptions.has(subscription.text);
+    session.subscriptions.set(subscription.text, subscription);
+    if (isNew && !this.isStored) this.#deps.counters.subscriptions += 1;
+    return subscription.group === undefined ? this.#deps.busRoutes.subscribe(session, subscription, isNew) : undefined;
+  }
+
+  #remove({ text, filter, group }: Subscription): void {
+    this.session.subscriptions.delete(text);
+    if (!this.isStored) this.#deps.counters.subscriptions -= 1;
+    if (group === undefined) this.#deps.busRoutes.unsubscribe(this.session, filter);
+  }
+
+  #store(subscription: Subscription): Promise<void> {
+    const { clientId, connection } = this;
+    return this.#confirm(this.#deps.cluster.ask(clientId, { kind: 'subscribe', clientId, connection, subscription }));
+  }
+
+  async #confirm(asked: Promise<Answer>): Promise<void> {
+    const answer = await asked;
+    if (answer.kind !== 'done') return;
+    if (answer.code >= 0x80) this.#client.close(codes.busy, 'its session could not be stored');
+    else if (answer.route !== undefined) await this.#deps.cluster.spread(answer.route);
+  }
+
+  #createRemote(): RemoteSession {
+    const { cluster, counters } = this.#deps;
+    const { clientId, connection } = this;
+    const slots = [cluster.slotOf(clientId)];
+    return new RemoteSession(clientId, {
+      acknowledge: (packet, packetId, code) =>
+        cluster.outbox.post(slots, { kind: 'acknowledge', clientId, connection, packet, packetId, code }),
+      mayRead: (topic) => this.#client.mayRead(topic),
+      onDropped: (why) => countDropped(counters, why),
+    });
+  }
+}
+
+const spaceCheckMs = 100;

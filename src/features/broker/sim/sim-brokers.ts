@@ -1,0 +1,108 @@
+import { ClientGate } from '../access/client-gate.js';
+import { Broker } from '../broker.js';
+import { createBrokerCounters } from '../broker-counters.js';
+import { type BrokerLimits, resolveBrokerLimits } from '../broker-options.js';
+import { assert } from '../../../core/assert.js';
+import { MqttServer } from '../gateway/mqtt-server.js';
+import { serveBroker } from '../broker-service.js';
+import type { NodeOptions } from '../../../node/options/node-options.js';
+import type { Placement, RoleInfo } from '../../../state/placement/api.js';
+import { SimCluster } from '../../../testing/sim-cluster.js';
+
+/** Whole nodes on simulated machines, each with an MQTT broker on port 1883. */
+export class SimBrokers {
+  readonly cluster: SimCluster;
+  readonly #names: readonly string[];
+  readonly #limits: BrokerLimits;
+  readonly #options: NodeOptions;
+  readonly #started = new Map<string, { readonly broker: Broker; readonly placement: Placement }>();
+
+  constructor(seed: number, names: readonly string[], limits: BrokerLimits = {}, options: NodeOptions = {}) {
+    this.cluster = new SimCluster(seed, names);
+    this.#names = names;
+    this.#limits = { slots: 8, sysPeriodMs: 0, ...limits };
+    this.#options = options;
+  }
+
+  /** Every node sees all others, and each slot has one owner and a complete copy. */
+  get isCalm(): boolean {
+    const { running } = this.cluster;
+    if (running.some((name) => this.cluster.node(name).members().length !== running.length)) return false;
+    const infos = running
+      .flatMap((name) => this.#started.get(name)?.placement.info() ?? [])
+      .filter(({ role }) => role === 'mqtt');
+    const sum = (count: (info: RoleInfo) => number): number => infos.reduce((total, info) => total + count(info), 0);
+    return (
+      sum(({ owned }) => owned) === this.#limits.slots && sum(({ incomplete, moving }) => incomplete + moving) === 0
+    );
+  }
+
+  broker(name: string): Broker {
+    const started = this.#started.get(name);
+    assert(started !== undefined, `a broker on ${name}`);
+    return started.broker;
+  }
+
+  /** The nodes that own a client id or a retained topic, and that keep its copy. */
+  placeOf(key: string): { readonly owner: string; readonly copy: string } {
+    const explain = (name = ''): ReturnType<Placement['explain']> | undefined =>
+      this.#started.get(name)?.placement.explain('mqtt', key);
+    const owner = explain(this.cluster.running[0])?.owner ?? '';
+    return { owner, copy: explain(owner)?.copy ?? '' };
+  }
+
+  /** Starts the nodes that do not run, and waits for calm. */
+  async startAll(): Promise<this> {
+    const names = this.#names.filter((name) => !this.cluster.running.includes(name));
+    await this.cluster.settle(Promise.all(names.map((name) => this.#start(name))));
+    await this.calm();
+    return this;
+  }
+
+  /** Lets time pass until `isCalm`. */
+  async calm(): Promise<void> {
+    for (let step = 0; step === 0 || !this.isCalm; step += 1) {
+      assert(step < 1200, 'brokers that are calm within two minutes');
+      await this.cluster.pass(100);
+    }
+  }
+
+  /** The steps of `createMqttBroker`, which loads its modules in real time and so cannot run in a simulation. */
+  async #start(name: string): Promise<void> {
+    const node = await this.cluster.start(name, this.#options);
+    const { parts, bus } = node;
+    const { clock, logger, deviceConnections: connections } = parts;
+    const shared = { clock, logger, random: parts.random.fork('broker') };
+    const placement = await parts.placement();
+    const packetBytesMax = 1_048_576;
+    const limits = resolveBrokerLimits(this.#limits);
+    const isAlone = (): boolean => node.members().length <= 1;
+    const counters = createBrokerCounters();
+    const gate = new ClientGate({ ...shared, counters, logins: [] });
+    const broker = new Broker({
+      ...shared,
+      bus,
+      placement,
+      links: parts.links(),
+      limits,
+      packetBytesMax,
+      counters,
+      gate,
+      isAlone,
+    });
+    const server = new MqttServer(
+      { ...shared, connections },
+      { listen: { host: name, port: 1883 }, packetBytesMax, insecure: true },
+    );
+    const service = serveBroker(node, broker);
+    this.#started.set(name, { broker, placement });
+    parts.onStop('mqtt broker', async () => {
+      await broker.stop();
+      service.stop();
+      await server.stop();
+    });
+    await broker.whenReady();
+    await server.servePackets(broker);
+    service.advertise(`${name}:1883`);
+  }
+}

@@ -1,0 +1,113 @@
+import type { SubscribeFilter, SubscribePacket, UnsubscribePacket } from '../../io/mqtt/machine/packets.js';
+import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import type { Subscription } from './machine/session.js';
+import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
+import { writeSuback, writeUnsuback } from '../../io/mqtt/machine/write-packet.js';
+import { withReason } from './client-terms.js';
+import type { ClientPartDeps } from './incoming-messages.js';
+import { RetainedSender } from './retained-sender.js';
+
+/** Carries out SUBSCRIBE and UNSUBSCRIBE of one client, and sends it the retained messages in pieces. */
+export class SubscriptionRequests {
+  /** A request has no answer yet, so the next packet must wait. */
+  isWaiting = false;
+  readonly #deps: ClientPartDeps & { readonly isOpen: () => boolean };
+  #retained: RetainedSender | undefined;
+
+  constructor(deps: ClientPartDeps & { readonly isOpen: () => boolean }) {
+    this.#deps = deps;
+  }
+
+  subscribe({ packetId, filters, properties }: SubscribePacket): 'more' | 'wait' | 'stop' {
+    const { terms, violate, send, entry } = this.#deps;
+    const waits: Promise<unknown>[] = [];
+    const news: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[] =
+      [];
+    const granted: number[] = [];
+    for (const wanted of filters) {
+      const subscription = this.#toSubscription(wanted, properties.subscriptionIds?.[0]);
+      if (subscription === 'protocol-error') {
+        return violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
+      }
+      if (typeof subscription === 'number') {
+        this.#deps.context.counters.filtersRefused += 1;
+        granted.push(subscription);
+        continue;
+      }
+      const isNew = !this.#deps.session.subscriptions.has(subscription.text);
+      const wait = entry.subscribe(subscription);
+      if (wait !== undefined) waits.push(wait);
+      news.push({ subscription, wanted, isNew });
+      granted.push(subscription.qos);
+      this.#deps.device?.onSubscribe(subscription.text, subscription.qos);
+    }
+    return this.#finish(waits, () => {
+      send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
+      for (const one of news) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
+      entry.announce();
+    });
+  }
+
+  unsubscribe({ packetId, filters }: UnsubscribePacket): 'more' | 'wait' {
+    const { entry, session, send, terms } = this.#deps;
+    const answers = filters.map((text) => (session.subscriptions.has(text) ? 0 : codes.noSubscription));
+    for (const text of filters) {
+      this.#retained?.delete(text);
+      this.#deps.device?.onUnsubscribe(text);
+    }
+    const waits = filters.map((text) => entry.unsubscribe(text)).filter((wait) => wait !== undefined);
+    return this.#finish(waits, () => send(writeUnsuback(terms.level, packetId, answers)));
+  }
+
+  /** Goes on with retained messages when the client can take more. */
+  proceed(): void {
+    this.#retained?.proceed();
+  }
+
+  /** The connection has ended. */
+  end(): void {
+    this.#retained?.end();
+  }
+
+  /** The next packet is read after the answer, so that a message of the client finds its new subscription. */
+  #finish(waits: readonly Promise<unknown>[], answer: () => void): 'more' | 'wait' {
+    if (waits.length === 0) answer();
+    else void this.#finishLater(waits, answer);
+    return waits.length === 0 ? 'more' : 'wait';
+  }
+
+  async #finishLater(waits: readonly Promise<unknown>[], answer: () => void): Promise<void> {
+    this.isWaiting = true;
+    await Promise.all(waits);
+    this.isWaiting = false;
+    if (!this.#deps.isOpen()) return;
+    answer();
+    this.#deps.proceed();
+  }
+
+  /** A subscription, or the reason code of a refusal. */
+  #toSubscription(wanted: SubscribeFilter, id: number | undefined): Subscription | number | 'protocol-error' {
+    const { session, context, rights } = this.#deps;
+    const parsed = parseFilter(wanted.filter);
+    if (parsed === undefined) return codes.filterInvalid;
+    const { filter, group } = parsed;
+    if (group !== undefined && wanted.noLocal) return 'protocol-error';
+    if (rights.maySubscribe?.(filter, group) === false) {
+      const fields = { clientId: session.clientId, filter: filter.slice(0, 200) };
+      context.log.warn('an MQTT client may not subscribe to a filter', fields);
+      return codes.notAuthorized;
+    }
+    const isKnown = session.subscriptions.has(wanted.filter);
+    if (!isKnown && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
+    // A bridge would send its own messages in a circle, and it must pass retained messages on as such.
+    const { qos, noLocal, retainAsPublished } =
+      this.#deps.terms.isBridge && group === undefined ? { ...wanted, noLocal: true, retainAsPublished: true } : wanted;
+    return { text: wanted.filter, filter, group, qos, noLocal, retainAsPublished, id, mayRead: rights.mayRead };
+  }
+
+  #sendRetained(subscription: Subscription, handling: 0 | 1 | 2, isNew: boolean): void {
+    // A shared subscription gets no retained messages (4.8.2).
+    if (subscription.group !== undefined || handling === 2 || (handling === 1 && !isNew)) return;
+    (this.#retained ??= new RetainedSender(this.#deps.context, this.#deps.entry)).add(subscription);
+  }
+}

@@ -1,0 +1,256 @@
+import type { CancelToken } from '../../core/cancel.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
+
+/** The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives `invalid-value`. */
+export interface Devices {
+  /** State and directory entry. A device that nobody has seen is `unknown`. */
+  get(device: DeviceName): Promise<DeviceInfo>;
+  /** One page of devices. Each page is sorted by name; the pages are not. */
+  list(query?: DeviceQuery): Promise<DevicePage>;
+  /** How many devices are in each state. */
+  count(filter?: DeviceFilter): Promise<Readonly<Record<DeviceState, number>>>;
+  /** The present states, then each change. It never gives a device the same state twice in a row. A slow reader gets only the newest states. */
+  watch(options?: DeviceFilter & { readonly signal?: AbortSignal }): AsyncIterable<DeviceStatus>;
+  /** Adds a device to the directory, or changes the given fields of its entry. */
+  put(device: DeviceName, entry?: DeviceEntry): Promise<'added' | 'changed' | 'unchanged'>;
+  /** Forgets a device and disconnects it. Returns false if it was not known. */
+  remove(device: DeviceName): Promise<boolean>;
+  /** Disconnects a device. Returns false if it was not online. */
+  kick(device: DeviceName): Promise<boolean>;
+  /** Sends a command. If it fails, `details.reason` of the error is a `DeviceCommandFailure`. */
+  command(
+    device: DeviceName,
+    name: string,
+    input?: unknown,
+    options?: DeviceCommandOptions,
+  ): Promise<DeviceCommandResult>;
+  /** Sends a command to all devices that match, while the caller reads one outcome for each. */
+  commandAll(
+    filter: DeviceFilter,
+    name: string,
+    input?: unknown,
+    options?: DeviceCommandOptions,
+  ): AsyncIterable<DeviceCommandOutcome & { readonly device: string }>;
+  /** Waits for the end of a kept command, on any node. Rejects like `command`. */
+  result(device: DeviceName, id: string, options?: { readonly signal?: AbortSignal }): Promise<DeviceCommandResult>;
+  /** The last value of each property. */
+  read(device: DeviceName): Promise<DeviceValues>;
+  /** Earlier reports, oldest first. Rejects with `not-found` if nothing records them. */
+  history(device: DeviceName, options?: DeviceHistoryOptions): Promise<readonly DevicePoint[]>;
+  /** The last connects, refusals, unreadable messages and commands, oldest first. */
+  log(device: DeviceName): Promise<readonly DeviceLogEntry[]>;
+  /** A hook for listeners. The user name is `product/id`, and the password is the device's secret `password`. */
+  readonly authenticate: Authenticate;
+}
+
+/** `product/id`, or both parts. */
+export type DeviceName = string | DeviceRef;
+
+export type { DeviceState } from './api/device.js';
+
+/** The state of a device. */
+export interface DeviceStatus {
+  /** `product/id`. */
+  readonly device: string;
+  readonly state: DeviceState;
+  /** When this state began, in milliseconds since 1970. */
+  readonly sinceMs?: number;
+  /** The node that has the device, or had it last. */
+  readonly node?: string;
+  /** Why it is not online, such as `left`, `lost` or `node-lost`. */
+  readonly reason?: string;
+  /** The device that carries its messages. */
+  readonly via?: string;
+  /** The edge that it is behind. */
+  readonly edge?: string;
+}
+
+/** What the directory knows of a device; 16 KiB at most. */
+export interface DeviceEntry {
+  /** `product/id` of the device that it sits behind; empty for none. */
+  readonly parent?: string;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly settings?: Readonly<Record<string, unknown>>;
+  /** Only logins read them. */
+  readonly secrets?: Readonly<Record<string, string>>;
+  /** A disabled device cannot log in. */
+  readonly disabled?: boolean;
+}
+
+/** State and entry of a device, without its secrets. */
+export interface DeviceInfo extends DeviceStatus, Omit<DeviceEntry, 'secrets'> {
+  /** It has an entry in the directory. */
+  readonly registered: boolean;
+  readonly secretNames?: readonly string[];
+  /** Commands that wait for it. */
+  readonly kept?: readonly { readonly id: string; readonly name: string; readonly untilMs: number }[];
+}
+
+/** Selects devices. All given fields must match. */
+export interface DeviceFilter {
+  readonly product?: string;
+  readonly labels?: Readonly<Record<string, string>>;
+  /** Names, as `product/id`. */
+  readonly devices?: readonly string[];
+  readonly parent?: string;
+}
+
+/** Asks for one page of devices. */
+export interface DeviceQuery extends DeviceFilter {
+  readonly state?: DeviceState;
+  /** A part of the name. */
+  readonly search?: string;
+  /** From 1 to 1000. @defaultValue 100 */
+  readonly limit?: number;
+  /** `next` of the page before. */
+  readonly after?: string;
+}
+
+/** A page of devices. The last one has no `next`. */
+export interface DevicePage {
+  readonly devices: readonly DeviceInfo[];
+  readonly next?: string;
+}
+
+/** How a command is sent. */
+export interface DeviceCommandOptions {
+  /** Longest wait for the device, from when the command is sent. @defaultValue 10000 */
+  readonly timeoutMs?: number;
+  /** `sent` returns when the device has acknowledged the message. @defaultValue 'replied' */
+  readonly wait?: 'replied' | 'sent';
+  /** `keep` sends the command when the device returns. It replaces a kept command of the same name. @defaultValue 'fail' */
+  readonly ifOffline?: 'fail' | 'keep';
+  /** How long a command is kept; up to 30 days. @defaultValue 3600000 */
+  readonly keepMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+/** A command that did not fail. */
+export type DeviceCommandResult =
+  | { readonly status: 'replied'; readonly output: unknown }
+  | { readonly status: 'sent' }
+  | { readonly status: 'kept'; readonly id: string };
+
+/**
+ * Why a command failed. `refused`: the device said no. `no-answer`: it was sent, and time ran out. `unknown-answer`: the device or its node went
+ * away meanwhile, so it may have run. With all other reasons it was not sent.
+ */
+export type DeviceCommandFailure =
+  | 'offline'
+  | 'silent'
+  | 'refused'
+  | 'no-answer'
+  | 'unknown-answer'
+  | 'unreachable'
+  | 'invalid'
+  | 'overloaded'
+  | 'expired'
+  | 'replaced';
+
+/** The result of a command, or its failure. `output` is what a refusing device said. */
+export type DeviceCommandOutcome =
+  | DeviceCommandResult
+  | {
+      readonly status: 'failed';
+      readonly reason: DeviceCommandFailure;
+      readonly message: string;
+      readonly output?: unknown;
+    };
+
+/** The last values of a device, and when each one arrived. */
+export interface DeviceValues {
+  readonly properties: Readonly<Record<string, unknown>>;
+  readonly timesMs: Readonly<Record<string, number>>;
+}
+
+/** Which reports to read. A time is a date, milliseconds since 1970, an ISO text, or a duration before now such as `2h`. */
+export interface DeviceHistoryOptions {
+  /** @defaultValue one hour before `to` */
+  readonly from?: Date | number | string;
+  /** Not included. @defaultValue now */
+  readonly to?: Date | number | string;
+  /** One point for each period, such as `5m`: the mean of numbers, and the last of other values. */
+  readonly every?: number | string;
+  /** The stream to read. @defaultValue a stream that records the device's reports */
+  readonly stream?: string;
+  /** The bridge whose database is read instead. */
+  readonly bridge?: string;
+}
+
+/** The properties of a device at one time. */
+export interface DevicePoint {
+  readonly timeMs: number;
+  readonly properties: Readonly<Record<string, unknown>>;
+}
+
+/** Reads stored reports of one device, oldest first, from `fromMs` to before `toMs`. */
+export type ReadDeviceHistory = (
+  device: DeviceRef,
+  range: { readonly fromMs: number; readonly toMs: number },
+) => AsyncIterable<DevicePoint>;
+
+/** Something that happened to a device. */
+export interface DeviceLogEntry {
+  readonly timeMs: number;
+  readonly node: string;
+  readonly kind: 'connected' | 'disconnected' | 'refused' | 'unreadable' | 'command';
+  readonly text: string;
+}
+
+/** `parent`: the entry of a child must name its parent. `entry`: only if it has secrets or a parent. */
+export type ChildCheck = 'parent' | 'entry';
+
+/** What the gateways of a node tell the cluster. It publishes `online` and `offline`, and answers the command topics. */
+export interface DeviceHost {
+  /** A gateway starts. It calls the returned function when it stops. */
+  open(): Unlisten;
+  /** Says whether a device may come online; at once if its product accepts every device and there is no `check`. Logs a refusal. Never rejects. */
+  admit(device: DeviceRef, via?: DeviceRef, check?: ChildCheck): DeviceVerdict | Promise<DeviceVerdict>;
+  /** Checks a login with the secrets of a device. Logs a refusal. Never rejects. */
+  login(device: DeviceRef, verify: (secrets: Readonly<Record<string, string>>) => boolean): Promise<DeviceVerdict>;
+  /** The device is online at this node. A second call replaces the port, without `drop`; the earlier handle then does nothing. */
+  attach(device: DeviceRef, port: DevicePort): AttachedDevice;
+  /** The device has said that it is offline. Ends it at the node that has it. */
+  leave(device: DeviceRef): void;
+  /** Adds a line to the log of a known device. */
+  log(device: DeviceRef, kind: DeviceLogEntry['kind'], text: string): void;
+}
+
+/** The answer of the directory to a device that connects. */
+export type DeviceVerdict = 'admitted' | 'bad-credentials' | 'not-authorized' | 'unavailable';
+
+/** A gateway's way to one device. */
+export interface DevicePort {
+  readonly clientId: string;
+  readonly remote: string;
+  /** The parent. The device goes offline with it, unless it has `onlineForMs`. */
+  readonly via?: DeviceRef | undefined;
+  /** For transports without a connection. The product's value comes first. */
+  readonly onlineForMs?: number | undefined;
+  /**
+   * Resolves with the output. MUST reject with `unavailable`, `overloaded`, `too-large` or `invalid-value` only if nothing was sent; with `remote`
+   * or `rejected` if the device refused; with `link-lost` if it went away; with `deadline-exceeded` or `cancelled` if time ran out.
+   */
+  command(command: PortCommand): Promise<unknown>;
+  /** The host has ended the device here, and has told the cluster. The gateway MUST forget it. After `moved` and `kicked` it disconnects it. */
+  drop(reason: 'moved' | 'kicked' | 'silent' | 'parent-offline' | 'reported'): void;
+}
+
+/** A command on the node that has its device. */
+export interface PortCommand {
+  readonly name: string;
+  readonly input: unknown;
+  readonly wait: 'replied' | 'sent';
+  readonly cancel: CancelToken;
+}
+
+/** A device that is online at this node. */
+export interface AttachedDevice {
+  /** A message of the device has arrived. */
+  heard(): void;
+  /** Keeps the properties of a report as the latest values. */
+  report(properties: Readonly<Record<string, unknown>>, timeMs: number): void;
+  /** Its connection has ended. With `onlineForMs` it stays online, unless the reason is `reported` (it said so) or `stopping`. */
+  close(reason: string): void;
+}

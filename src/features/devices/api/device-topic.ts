@@ -1,0 +1,51 @@
+import { topicSegment } from '../../../core/topic.js';
+
+/** The name of a device. `DeviceRef` has these fields. */
+interface DeviceName {
+  readonly product: string;
+  readonly id: string;
+}
+
+/**
+ * The topic under which all topics of a device lie. Product, id and event are names from outside, so each becomes one escaped segment.
+ *
+ *     /device/{product}/{device}/online
+ *     /device/{product}/{device}/offline
+ *     /device/{product}/{device}/message/property/report
+ *     /device/{product}/{device}/message/event/{event}
+ *     /device/{product}/{device}/command/{name}           answered by the gateway that holds the device
+ */
+export function deviceTopic(device: DeviceName): string {
+  return `/device/${topicSegment(device.product)}/${topicSegment(device.id)}`;
+}
+
+/** The topic of the reports of a device. */
+export function reportTopic(device: DeviceName): string {
+  return `${deviceTopic(device)}/message/property/report`;
+}
+
+/** The topic of the events of a device that have this name. */
+export function eventTopic(device: DeviceName, event: string): string {
+  return `${deviceTopic(device)}/message/event/${topicSegment(event)}`;
+}
+
+/** The topic that says that a device is connected. */
+export function onlineTopic(device: DeviceName): string {
+  return `${deviceTopic(device)}/online`;
+}
+
+/** The topic that says that a device is disconnected. */
+export function offlineTopic(device: DeviceName): string {
+  return `${deviceTopic(device)}/offline`;
+}
+
+/** The topic for sending a command: `bus.request(commandTopic(device, 'fan'), input)`. */
+export function commandTopic(device: DeviceName, name: string): string {
+  return `${deviceTopic(device)}/command/${topicSegment(name)}`;
+}
+
+/** The pattern that every node with a gateway answers. */
+export const commandPattern = '/device/{product}/{device}/command/{name}';
+
+/** The pattern by which gateways learn that a device has connected to another gateway. */
+export const onlinePattern = '/device/{product}/{device}/online';

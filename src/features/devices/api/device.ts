@@ -1,0 +1,339 @@
+import type { Address } from '../../../core/address.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { PeerCertificate } from '../../../io/transport/connections.js';
+
+/**
+ * A listener for one device transport: MQTT, TCP, HTTP, CoAP. It gets `Connections` instead of opening sockets, so that it also runs in
+ * the simulator. It knows packets and clients, but no devices and no bus topics.
+ */
+export interface NetworkComponent {
+  readonly kind: string;
+  /** The address that it listens on. Before the start: the address that was asked for. */
+  readonly local: Address;
+  /** The clients also use topics that belong to no device, as on a broker. Such messages and filters are then no faults. */
+  readonly isShared?: boolean;
+  /**
+   * Starts to listen and calls `accept` for each admitted client. `accept` MUST call `client.listen` before it returns and MUST NOT throw.
+   * Rejects with `address-in-use`, `unavailable` or `insecure-address`; nothing stays open then.
+   */
+  start(accept: (client: DeviceClient) => void): Promise<void>;
+  /** Disconnects every client and stops listening, within a limited time. Idempotent. */
+  stop(): Promise<void>;
+  /**
+   * Optional counters for statistics and metrics, by name. All of them only grow, except for `connections` and `clients`, which are the open
+   * connections and the connected clients.
+   */
+  stats?(): Readonly<Record<string, number>>;
+}
+
+/** One client's connection on any device transport. */
+export interface DeviceClient {
+  /** The client id of the transport. It is not a device id. */
+  readonly clientId: string;
+  /** The client's network address, for logs only. */
+  readonly remote: string;
+  /** The user name that the client gave. It is verified only if the component authenticates clients. */
+  readonly user: string | undefined;
+  /** Set if the client is no connection of the device (UDP, HTTP, another broker): a device is online this long after each message. */
+  readonly onlineForMs?: number | undefined;
+  /** Devices that the client can carry, if that differs from the usual limit. */
+  readonly devicesMax?: number | undefined;
+  /** The transport has no subscriptions, so a device's commands go to the client of its latest message. */
+  readonly takesOver?: boolean | undefined;
+  /** It stands for devices that have nothing to do with each other, so it cannot log in as one of them. */
+  readonly isPooled?: boolean | undefined;
+  /** It also delivers topics that belong to no device, as another broker does. They are no faults. */
+  readonly hasOtherTopics?: boolean | undefined;
+  /** Whether this client may send messages of the device. Always true without authentication. */
+  allows(device: DeviceRef): boolean;
+  /** Sets the handlers for everything that happens on this connection. Called once. */
+  listen(handlers: DeviceClientHandlers): void;
+  /**
+   * Sends a message to the client, which must have subscribed to its topic. Resolves when the client has acknowledged it (QoS 1), or when
+   * the connection has taken the bytes (QoS 0).
+   *
+   * Rejects with `unavailable` (no subscription, or disconnected), `overloaded` (full queue) or `too-large`: the message was not sent.
+   * Rejects with `link-lost` when the client disconnects before it acknowledges, and with `rejected` when it refuses the message.
+   */
+  send(message: TransportMessage): Promise<void>;
+  /** Takes back a message that still waits to be sent. Returns false if it is too late. */
+  withdraw?(message: TransportMessage): boolean;
+  /** Closes the connection. The client gets the reason if the transport can carry one. Idempotent. */
+  close(reason: CloseReason): void;
+}
+
+/** A client that asks to connect. All texts are limited in length. The password is a copy that the hook may keep. */
+export interface ConnectAttempt {
+  readonly clientId: string;
+  readonly user: string | undefined;
+  readonly password: Uint8Array | undefined;
+  readonly remote: string;
+  readonly certificate: PeerCertificate | undefined;
+}
+
+/**
+ * A program's hook that decides which clients may connect, and which devices each of them may speak for. It has the time of the
+ * component's connect timeout. If it throws or rejects, the client is refused with `unavailable`.
+ */
+export type Authenticate = (attempt: ConnectAttempt) => Admission | Promise<Admission>;
+
+/** The answer of the hook. `allows` is called for each device that the client names: it MUST be fast and MUST NOT throw. */
+export type Admission =
+  | { readonly kind: 'admitted'; readonly allows: (device: DeviceRef) => boolean }
+  | {
+      readonly kind: 'refused';
+      readonly reason: 'bad-credentials' | 'not-authorized' | 'unavailable';
+    };
+
+/** Why a component or a gateway disconnects a client. */
+export type CloseReason = 'taken-over' | 'not-authorized' | 'overloaded' | 'stopping';
+
+/** Handlers for the events of one client's connection. None of them may throw. */
+export interface DeviceClientHandlers {
+  /**
+   * A message from the client. Its payload is valid only during the call. The result decides how the transport acknowledges the message;
+   * a promise delays the acknowledgement. After `retry` the component closes the connection, so that the device sends the message again.
+   */
+  onMessage(message: TransportMessage): MessageOutcome | Promise<MessageOutcome>;
+  /** Whether the last message may still be refused by the device directory. A broker keeps it from its subscribers until the result. */
+  isChecking?(): boolean;
+  /** The client subscribes to a topic filter of its transport. It gets messages only for granted filters. */
+  onSubscribe(filter: string): SubscribeOutcome;
+  /** The client unsubscribes from a granted filter. */
+  onUnsubscribe(filter: string): void;
+  /** The connection has ended. Called exactly once, as the last event. A will, if it is due, comes before as a message. */
+  onClosed(end: ClientEnd): void;
+}
+
+/**
+ * How a connection ended. `left`: the client said good-bye. `lost`: the connection broke. `silent`: the client sent nothing for too long.
+ * `protocol`: the client broke a rule of the transport. All others: this side closed the connection.
+ */
+export type ClientEnd = 'left' | 'lost' | 'silent' | 'protocol' | CloseReason;
+
+/** What happened to a device's message. `no-subscribers`: accepted, but nobody subscribes to it. `retry`: not accepted, send it again. */
+export type MessageOutcome =
+  | 'taken'
+  | 'no-subscribers'
+  | 'not-authorized'
+  | 'topic-invalid'
+  | 'payload-invalid'
+  | 'overloaded'
+  | 'retry';
+
+/** The answer to a subscription. */
+export type SubscribeOutcome = 'granted' | 'not-authorized' | 'filter-invalid' | 'overloaded';
+
+/** One message on a device transport. */
+export interface TransportMessage {
+  readonly topic: string;
+  readonly payload: Uint8Array;
+  /** Quality of service: 0 at most once, 1 at least once, 2 exactly once. Messages to a client are sent with 0 or 1. */
+  readonly qos: 0 | 1 | 2;
+  /** The message replaces the retained one of its topic. Only for owners that offer this feature. */
+  readonly retain?: boolean;
+  /** A broker sends it also to a client that has not subscribed, for protocols whose devices rely on that. */
+  readonly isPushed?: boolean;
+  /** Texts beside the payload, such as MQTT 5 user properties. Limited in number and size; the device chooses names and values. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** Set by transports with requests. The gateway fills in the protocol's answer, or the reason of a refusal. */
+  readonly response?: { body?: Uint8Array; why?: string };
+}
+
+/** How a stream of bytes is cut into frames. It has exactly one of the first four fields. */
+export interface Framing {
+  readonly size?: number;
+  /** Ends each frame, and is not part of it. Frames to the device get it too. Empty frames are skipped. */
+  readonly delimiter?: string | Uint8Array | readonly number[];
+  readonly length?: LengthField;
+  /** Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end the connection. */
+  readonly measure?: (bytes: Uint8Array) => number | undefined;
+  /** A larger frame ends the connection. @defaultValue `messageBytesMax` of the listener */
+  readonly max?: number;
+}
+
+/** A frame has `at + bytes + length + adds` bytes, where `length` is the value of the field. */
+export interface LengthField {
+  /** Bytes before the field. @defaultValue 0 */
+  readonly at?: number;
+  /** The size of a binary field, from 1 to 4. */
+  readonly bytes?: number;
+  /** The size of a field that is decimal text. */
+  readonly digits?: number;
+  /** @defaultValue false */
+  readonly littleEndian?: boolean;
+  /** Positive for a checksum that the length leaves out; negative if the length counts the header. @defaultValue 0 */
+  readonly adds?: number;
+}
+
+/** The device that a message is about. */
+export interface DeviceOrigin {
+  readonly device: DeviceRef;
+  /** The parent that carries the message. It comes online too, and its children go offline with it. */
+  readonly via?: DeviceRef | undefined;
+  /** The device stays online for this time after each of its own messages, whatever its parent does. */
+  readonly onlineForMs?: number | undefined;
+  /** When the device measured, as wall-clock time. @defaultValue the time of arrival */
+  readonly timeMs?: number | undefined;
+}
+
+/** A message of a device, as its protocol understands it. */
+export type DeviceMessage = DeviceOrigin &
+  (
+    | { readonly kind: 'report'; readonly properties: Readonly<Record<string, unknown>> }
+    | { readonly kind: 'event'; readonly event: string; readonly data: unknown }
+    | {
+        readonly kind: 'reply';
+        /** Without an id it answers the open command with `reply: 'next'`, and means nothing if there is none. */
+        readonly commandId?: string | undefined;
+        readonly success: boolean;
+        readonly output: unknown;
+      }
+  );
+
+/** A client's claim to be a device. */
+export interface DeviceLogin {
+  readonly device: DeviceRef;
+  /** The secret, if the client sends it as it is. */
+  readonly secret?: string | undefined;
+  /** For a client that sends a signature: checks it with the stored secrets of the device, by name. It MUST NOT throw. */
+  readonly verify?: ((secrets: Readonly<Record<string, string>>, nowMs: number) => boolean) | undefined;
+}
+
+/**
+ * What a protocol tells the gateway besides messages. `online` and `offline`: the availability of a device; `online` also takes the device
+ * over. `login`: the connection identifies itself; later items wait for the check, and a refusal sends `refusal` and closes the connection.
+ * `send`: an answer to the client, such as an acknowledgement. It is sent only if the items before it were accepted.
+ * `more`: the rest of a large message. `read` is called in a later callback, before the client's next message. It needs its own copy of the payload.
+ */
+export type DeviceSignal =
+  | (DeviceOrigin & { readonly kind: 'online' })
+  | (DeviceOrigin & { readonly kind: 'offline' })
+  | (DeviceLogin & { readonly kind: 'login'; readonly refusal?: TransportMessage | undefined })
+  | { readonly kind: 'send'; readonly message: TransportMessage }
+  | { readonly kind: 'more'; readonly read: () => Decoded };
+
+/** One thing that a frame says. */
+export type DecodedItem = DeviceMessage | DeviceSignal;
+
+/** What a frame says. A list is handled in order; an empty one accepts the frame and does nothing. */
+export type Decoded = DecodedItem | readonly DecodedItem[] | DeviceFault;
+
+/** A command as a message, and how its reply is found. */
+export interface EncodedCommand extends TransportMessage {
+  /**
+   * `id`: the reply repeats the id. `next`: the next reply without an id is the answer, so such commands go to a device one at a time.
+   * `none`: the command is done when it is sent. @defaultValue 'id'
+   */
+  readonly reply?: 'id' | 'next' | 'none' | undefined;
+  /** The id that the reply has, if the device cannot repeat `command.id`. It MUST differ among the open commands of the device. */
+  readonly commandId?: string | undefined;
+  /** Longest wait for the reply, if it is shorter than the gateway's. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** A device, identified by product and id. Both are the device's own texts, not yet escaped for topics. */
+export interface DeviceRef {
+  readonly product: string;
+  readonly id: string;
+}
+
+/** `silent`: it sent nothing for too long. `unknown`: it was never seen, or its edge is cut off. */
+export type DeviceState = 'online' | 'offline' | 'silent' | 'unknown';
+
+/** A command to a device. */
+export interface DeviceCommand {
+  /** The device repeats this id in its reply. */
+  readonly id: string;
+  readonly name: string;
+  readonly input: unknown;
+  /** Counts the commands of the gateway, for protocols whose ids are numbers. */
+  readonly sequence?: number | undefined;
+  /** The parent that carries the device. */
+  readonly via?: DeviceRef | undefined;
+}
+
+/** Why a protocol cannot read or write a message, for counters and logs. */
+export interface DeviceFault {
+  /** The device, if that much was readable. Its log gets the fault. */
+  readonly sender?: DeviceRef;
+  readonly fault: 'topic-invalid' | 'payload-invalid';
+  readonly why: string;
+}
+
+/**
+ * Translates between the messages of a transport and device messages. It throws nothing: for an unreadable message it returns a fault with
+ * the reason. Product and id in its results MUST NOT be empty and MUST be limited in length. State of a connection belongs into a `WeakMap`
+ * with the client as its key, and MUST be limited.
+ */
+export interface DeviceProtocol {
+  readonly name: string;
+  /** The MQTT topic filters that a client of another broker subscribes to. With them, frames of TCP, UDP and WebSocket are `TOPIC PAYLOAD`. */
+  readonly filters?: readonly string[] | undefined;
+  /** How TCP bytes are cut, if the listener does not say it. */
+  readonly frame?: Framing | undefined;
+  /** The first item of each connection must be a `login`. */
+  readonly needsLogin?: boolean | undefined;
+  /** It reads a message with what earlier ones have said, so a shared subscription cannot divide them. */
+  readonly needsAllMessages?: boolean | undefined;
+  /** For devices that send only while their host is online. */
+  readonly hostState?: HostState | undefined;
+  /** Reads a message. `client` is for transports on which the connection, not the topic, identifies the device. */
+  decode(message: TransportMessage, client: DeviceClient): Decoded;
+  /** The device whose commands match this topic filter, or `undefined` if the filter is for something else. */
+  findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined;
+  /** Grants a filter that names no single device: the commands of many devices, or a topic that devices insist on. */
+  grantsFilter?(filter: string, client: DeviceClient): boolean;
+  /** Among several protocols of a listener: the filter is for topics of this one, so that later ones do not take it for a device. */
+  claimsFilter?(filter: string): boolean;
+  /** Writes a command as a message for the client that carries the device. Returns a fault if it cannot carry the name or input. */
+  encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault;
+}
+
+/**
+ * An MQTT message that says whether the receiver of the devices is there. Our own listeners send it to each client that subscribes. At another
+ * broker it is retained, and is the will of the connection. Its functions MUST NOT throw.
+ */
+export interface HostState {
+  readonly topic: string;
+  isInFilter(filter: string): boolean;
+  /** `sinceMs` is the same for both states of one connection. */
+  write(isOnline: boolean, sinceMs: number): Uint8Array;
+  saysOffline(payload: Uint8Array): boolean;
+}
+
+/** A device that is connected to this node, with the client that carries it. */
+export interface DeviceSession {
+  readonly device: DeviceRef;
+  readonly client: DeviceClient;
+  /** Grows with each session of the table, so that the late end of an old session never closes a newer one. */
+  readonly epoch: number;
+}
+
+/** The devices that are connected to this node. A device has one session; a client can carry many devices. */
+export interface Sessions {
+  readonly size: number;
+  /**
+   * Opens a session and replaces the device's earlier one. If the same client already has the session, returns that one. Returns
+   * `undefined` and changes nothing if the table is full.
+   */
+  open(device: DeviceRef, client: DeviceClient): DeviceSession | undefined;
+  find(device: DeviceRef): DeviceSession | undefined;
+  /** Ends a session. Returns false if it has already ended or a newer one has replaced it. */
+  close(session: DeviceSession): boolean;
+  /** The sessions that a client carries. */
+  of(client: DeviceClient): readonly DeviceSession[];
+  all(): readonly DeviceSession[];
+  /** Calls `listener` for each later change, in order, before `open` or `close` returns. */
+  listen(listener: (event: SessionEvent) => void): Unlisten;
+}
+
+/** For one device, `opened` and `closed` alternate. When another client takes the device over, there is one `replaced` instead. */
+export type SessionEvent =
+  | { readonly kind: 'opened'; readonly session: DeviceSession }
+  | { readonly kind: 'closed'; readonly session: DeviceSession }
+  | {
+      readonly kind: 'replaced';
+      readonly session: DeviceSession;
+      readonly previous: DeviceSession;
+    };

@@ -1,0 +1,92 @@
+import type { Unlisten } from '../../../core/listeners.js';
+
+/** What a value may be. `time` is milliseconds since 1970 or ISO 8601 text. */
+export interface ValueModel {
+  readonly type: 'number' | 'integer' | 'boolean' | 'text' | 'time' | 'object' | 'list' | 'any';
+  /** A name for people. */
+  readonly title?: string;
+  readonly unit?: string;
+  readonly min?: number;
+  readonly max?: number;
+  /** Most characters of a text, or items of a list. */
+  readonly lengthMax?: number;
+  readonly oneOf?: readonly (string | number | boolean)[];
+  /** The known fields of an object. */
+  readonly fields?: Readonly<Record<string, ValueModel>>;
+  /** Each item of a list, or each value of an object whose names are free. */
+  readonly items?: ValueModel;
+  /** For a field of an object: it must be there. */
+  readonly required?: boolean;
+  /** For a property: the command `write` may set it. */
+  readonly write?: boolean;
+}
+
+/** An event that devices of a product send. */
+export interface EventModel {
+  readonly title?: string;
+  readonly data?: ValueModel;
+}
+
+/** A command that devices of a product understand. */
+export interface CommandModel {
+  readonly title?: string;
+  readonly input?: ValueModel;
+  readonly output?: ValueModel;
+}
+
+/** What the devices of a product send and understand. A part that is missing is not checked. */
+export interface ThingModel {
+  readonly properties?: Readonly<Record<string, ValueModel>>;
+  readonly events?: Readonly<Record<string, EventModel>>;
+  readonly commands?: Readonly<Record<string, CommandModel>>;
+}
+
+/** How the cluster treats the devices of a product. For a missing field, and without a product, the default of the gateway applies. */
+export interface ProductPolicy {
+  /** A message with a wrong value passes and is counted, or is refused. @defaultValue 'count' */
+  readonly ifInvalid?: 'count' | 'refuse';
+  /** A device that the directory does not have: it is accepted, added to the directory, or refused. */
+  readonly ifUnknown?: 'accept' | 'register' | 'refuse';
+  /** A device whose record is in a part of the cluster that cannot be reached. */
+  readonly ifUnreachable?: 'accept' | 'refuse';
+  /** A device without its own connection is online for this time after each message. */
+  readonly onlineForMs?: number;
+  /** A connected device is silent after this time without a message. */
+  readonly silentAfterMs?: number;
+  /** Its devices may log in with the MD5 signature of JetLinks. */
+  readonly login?: 'jetlinks';
+}
+
+/** A product as plain data. */
+export interface ProductModel extends ThingModel, ProductPolicy {
+  readonly name: string;
+  readonly title?: string;
+}
+
+/** The result of a check. */
+export interface Checked<T> {
+  /** The value to pass on. Texts that stand for numbers or booleans are converted. The given value is never changed. */
+  readonly value: T;
+  /** The first mistake, such as `temperature is 900, above the maximum 150`. */
+  readonly why: string | undefined;
+  /** The message must not pass. `why` says why. */
+  readonly isRefused: boolean;
+}
+
+/** A kind of device. Its checks never throw. They count wrong and unknown values in the metrics of the node. */
+export interface Product {
+  readonly model: ProductModel;
+  checkReport(properties: Readonly<Record<string, unknown>>): Checked<Readonly<Record<string, unknown>>>;
+  checkEvent(event: string, data: unknown): Checked<unknown>;
+  /** A wrong command is always refused. The input of `read` is a list of property names; that of `write` is an object of properties. */
+  checkCommand(name: string, input: unknown): Checked<unknown>;
+}
+
+/** The products that a node knows, from resources and from files. */
+export interface Products {
+  /** One look-up in a map. A product may be replaced at any time, so do not keep the result. */
+  find(name: string): Product | undefined;
+  all(): readonly Product[];
+  /** Adds a product. It hides an earlier one of the same name until the returned function removes it. */
+  add(product: Product): Unlisten;
+}

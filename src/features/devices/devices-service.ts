@@ -1,0 +1,34 @@
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import { ClusterError } from '../../core/errors.js';
+import { matches } from './directory/device-info.js';
+import { checkFilter } from './directory/device-lists.js';
+import type { NodeDevices } from './directory/node-devices.js';
+import type { AboutDevice, DevicesMethods } from './devices-contract.js';
+
+/** Serves `node.devices`. A call with a scope reaches only the devices in it. */
+export function devicesHandlers(devices: NodeDevices): ServiceHandlers<DevicesMethods> {
+  const allowed = async ({ device, scope }: AboutDevice): Promise<string> => {
+    checkFilter({ scope });
+    if (scope === undefined || matches({ scope }, await devices.get(device))) return device;
+    throw new ClusterError('unauthorized', `the account may not use device ${device}: add it to devices in its role`);
+  };
+  return {
+    list: (query) => devices.list({ ...query }),
+    count: (filter) => devices.count({ ...filter }),
+    watch: (filter, { signal }) => devices.watch({ ...filter, signal }),
+    get: async (input) => devices.get(await allowed(input)),
+    read: async (input) => devices.read(await allowed(input)),
+    log: async (input) => devices.log(await allowed(input)),
+    history: async ({ device, scope, ...options }) => devices.history(await allowed({ device, scope }), options),
+    command: async ({ device, scope, name, input, ...options }, { signal }) =>
+      devices.command(await allowed({ device, scope }), name, input, { ...options, signal }),
+    commandAll: ({ filter, scope, name, input, ...options }, { signal }) => {
+      checkFilter(filter);
+      return devices.commandAll({ ...filter, scope }, name, input, { ...options, signal });
+    },
+    result: async (input, { signal }) => devices.result(await allowed(input), input.id, { signal }),
+    put: async (input) => devices.put(await allowed(input), input.entry),
+    remove: async (input) => devices.remove(await allowed(input)),
+    kick: async (input) => devices.kick(await allowed(input)),
+  };
+}

@@ -1,0 +1,67 @@
+import type { DeviceLogEntry } from '../api.js';
+
+/** The last value of a property. */
+export type LastValue = [name: string, timeMs: number, value: unknown];
+
+/** A line of a device's log. Its node and its version identify it. */
+export type LogLine = readonly [
+  version: number,
+  timeMs: number,
+  node: string,
+  kind: DeviceLogEntry['kind'],
+  text: string,
+];
+
+/** The last values and the log of a device, or a part of them. */
+export interface Activity {
+  readonly values: readonly LastValue[];
+  readonly log: readonly LogLine[];
+}
+
+/** The activity of a new device. */
+export const noActivity: Activity = { values: [], log: [] };
+
+/** Properties that are kept of one device. */
+export const propertiesMax = 256;
+
+/** Each kind has its own limit, so that many commands do not hide the last refusal. */
+const linesPerKindMax = 8;
+const valueSizeMax = 4096;
+const valuesSizeMax = 16_384;
+
+/** Joins two parts, within the limits. Joining a part twice changes nothing. Of values with the same time, that of `newer` stays. */
+export function mergeActivity(older: Activity, newer: Activity): Activity {
+  const byName = new Map(older.values.map((value) => [value[0], value]));
+  for (const value of newer.values) if (value[1] >= (byName.get(value[0])?.[1] ?? 0)) byName.set(value[0], value);
+  let room = valuesSizeMax;
+  const values = [...byName.values()]
+    .toSorted((one, other) => other[1] - one[1])
+    .filter(([name, , value], index) => index < propertiesMax && (room -= name.length + sizeOf(value, 0)) >= 0);
+  return { values, log: newer.log.reduce((log, line) => addLine(log, line), older.log) };
+}
+
+/** Adds a line in the order of versions. The oldest line of its kind makes room. */
+export function addLine(log: readonly LogLine[], line: LogLine): readonly LogLine[] {
+  if (log.some(([version, , node]) => version === line[0] && node === line[2])) return log;
+  const all = [...log, line].toSorted((one, other) => one[0] - other[0]);
+  const alike = all.filter((other) => other[3] === line[3]);
+  return alike.length > linesPerKindMax ? all.filter((other) => other !== alike[0]) : all;
+}
+
+/** Says whether a property is small enough to be kept. */
+export function isSmall(name: string, value: unknown): boolean {
+  return name.length + sizeOf(value, 0) <= valueSizeMax;
+}
+
+/** About the bytes that a value takes. It stops counting above the limit. */
+function sizeOf(value: unknown, depth: number): number {
+  if (typeof value === 'string' || value instanceof Uint8Array) return value.length + 1;
+  if (typeof value !== 'object' || value === null) return 8;
+  if (depth > 16 || value instanceof Map || value instanceof Set) return Infinity;
+  let size = 8;
+  for (const name in value) {
+    size += name.length + sizeOf(Reflect.get(value, name), depth + 1);
+    if (size > valueSizeMax) break;
+  }
+  return size;
+}

@@ -1,0 +1,159 @@
+import { findDataFault } from '../../../core/data.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
+import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../core/option-checks.js';
+import { PushQueue } from '../../../core/push-queue.js';
+import type { DeviceCommandOptions, DeviceCommandOutcome } from '../api.js';
+import { callErrorToOutcome, canWait, failure, gatewayErrorToOutcome } from './command-outcome.js';
+import { CommandSender } from './command-sender.js';
+import type { ScopedFilter } from './device-info.js';
+import { checkFilter, listDevices } from './device-lists.js';
+import { nameToRef } from './device-name.js';
+import type { Order } from './device-record.js';
+import type { Holders, Owners } from './directory-calls.js';
+import { type DirectoryContext, reportRetry, wait } from './directory-context.js';
+import type { HeldDevices } from './held-devices.js';
+
+/** A command with checked options. */
+export interface CommandPlan {
+  readonly order: Order;
+  /** Present if the command is kept for a device that is away. */
+  readonly keepMs: number | undefined;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** How a command ended for one of many devices. */
+export type NamedOutcome = DeviceCommandOutcome & { readonly device: string };
+
+const optionNames: ReadonlySet<string> = new Set(['timeoutMs', 'wait', 'ifOffline', 'keepMs', 'signal']);
+const commandsAtOnce = 128;
+
+/** Throws `invalid-options` or `invalid-value`. */
+export function planCommand(name: string, input: unknown, options: DeviceCommandOptions = {}): CommandPlan {
+  checkOptionNames(options, optionNames, 'a command');
+  const { timeoutMs = 10_000, wait: until = 'replied', ifOffline = 'fail', keepMs = 3_600_000, signal } = options;
+  if (typeof name !== 'string' || name === '' || name.length > 128) {
+    throw optionError('name', 'give the name of a command, of 1 to 128 characters', name);
+  }
+  checkInteger('timeoutMs', timeoutMs, 1, 3_600_000);
+  checkInteger('keepMs', keepMs, 1, 30 * 86_400_000);
+  checkWord('wait', until, new Set(['replied', 'sent']));
+  checkWord('ifOffline', ifOffline, new Set(['fail', 'keep']));
+  const fault = findDataFault(input);
+  if (fault !== undefined) {
+    throw new ClusterError('invalid-value', `the input of command ${name}: ${fault.why}`, {
+      details: { reason: 'invalid' },
+    });
+  }
+  return { order: { name, input, wait: until, timeoutMs }, keepMs: ifOffline === 'keep' ? keepMs : undefined, signal };
+}
+
+/** Commands of this node's callers to any device of the cluster. */
+export class ClusterCommands {
+  readonly #context: DirectoryContext;
+  readonly #owners: Owners;
+  readonly #held: HeldDevices;
+  readonly #sender: CommandSender;
+
+  constructor(context: DirectoryContext, owners: Owners, holders: Holders, held: HeldDevices) {
+    this.#context = context;
+    this.#owners = owners;
+    this.#held = held;
+    this.#sender = new CommandSender(context, holders);
+  }
+
+  /** Never rejects. */
+  async send(name: string, plan: CommandPlan): Promise<DeviceCommandOutcome> {
+    const { products } = this.#context;
+    const given = plan.order;
+    const checked = products.find(nameToRef(name).product)?.checkCommand(given.name, given.input);
+    if (checked?.isRefused === true) return failure('invalid', checked.why ?? given.name);
+    const order = checked === undefined ? given : { ...given, input: checked.value };
+    return this.#send(name, { ...plan, order });
+  }
+
+  async #send(name: string, { order, keepMs, signal }: CommandPlan): Promise<DeviceCommandOutcome> {
+    const { self } = this.#context;
+    const isHere = keepMs === undefined && this.#held.find(name) !== undefined;
+    const here = isHere ? await this.#sender.sendTo(self.name, name, order, signal) : undefined;
+    if (here !== undefined) return here;
+    const [read] = await Promise.allSettled([this.#owners.call(name, 'get', undefined)]);
+    if (read.status === 'rejected') return failure('unreachable', withoutCode(errorText(read.reason)));
+    const { claim, kept = [] } = read.value.record;
+    // A new command must not overtake the kept ones.
+    if (keepMs !== undefined && kept.length > 0) return this.#keep(name, order, keepMs);
+    const outcome = await this.#sender.send(name, claim, order, signal);
+    return keepMs !== undefined && canWait(outcome) && signal?.aborted !== true
+      ? this.#keep(name, order, keepMs)
+      : outcome;
+  }
+
+  async *sendAll(filter: ScopedFilter, plan: CommandPlan): AsyncGenerator<NamedOutcome, undefined> {
+    checkFilter(filter);
+    const outcomes = new PushQueue<NamedOutcome>();
+    let open = 0;
+    const drain = async function* (openMax: number): AsyncGenerator<NamedOutcome, undefined> {
+      for (; open > openMax; open -= 1) {
+        const { value } = await outcomes.next();
+        if (value !== undefined) yield value;
+      }
+    };
+    try {
+      for await (const device of this.#select(filter)) {
+        checkNotAborted(plan.signal);
+        open += 1;
+        void this.send(device, plan).then((outcome) => outcomes.push({ device, ...outcome }));
+        yield* drain(commandsAtOnce - 1);
+      }
+    } catch (error) {
+      yield* drain(0);
+      throw error;
+    }
+    yield* drain(0);
+  }
+
+  /** Waits until a kept command has ended. */
+  async awaitEnd(name: string, id: string, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
+    for (let pauseMs = 50, failures = 0; ; pauseMs = Math.min(2 * pauseMs, 1000)) {
+      checkNotAborted(signal);
+      const [read] = await Promise.allSettled([this.#owners.call(name, 'get', undefined)]);
+      failures = read.status === 'rejected' ? failures + 1 : 0;
+      if (read.status === 'rejected') {
+        if (failures > 3) return failure('unknown-answer', withoutCode(errorText(read.reason)));
+        reportRetry(this.#context, read.reason);
+      } else if (read.value.record.kept?.some((command) => command.id === id) !== true) {
+        return (
+          new Map(read.value.record.ended).get(id) ??
+          failure('unknown-answer', `the record of device ${name} has no command ${id}`)
+        );
+      }
+      await wait(this.#context.clock, pauseMs);
+    }
+  }
+
+  async *#select(filter: ScopedFilter): AsyncGenerator<string, undefined> {
+    for (let after: string | undefined = ''; after !== undefined;) {
+      const page = await listDevices(this.#owners, { ...filter, limit: 500, after });
+      for (const { device } of page.devices) yield device;
+      after = page.next;
+    }
+  }
+
+  async #keep(name: string, order: Order, keepMs: number): Promise<DeviceCommandOutcome> {
+    const { clock, self } = this.#context;
+    const keptMs = clock.wallMs();
+    const id = `${self.name}-${this.#held.versions.next(keptMs).toString(36)}`;
+    try {
+      await this.#owners.call(name, 'keep', { ...order, id, keptMs, untilMs: keptMs + keepMs });
+      this.#held.log(name, 'command', `${order.name}: kept as ${id}`);
+      return { status: 'kept', id };
+    } catch (error) {
+      const code = readField(error, 'code');
+      return code === 'too-large' || code === 'overloaded' ? gatewayErrorToOutcome(error) : callErrorToOutcome(error);
+    }
+  }
+}
+
+/** Throws `cancelled`. */
+export function checkNotAborted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted === true) throw new ClusterError('cancelled', 'the caller waits no longer');
+}

@@ -1,0 +1,68 @@
+import { ClusterError, type ErrorCode, mayHaveRun, withoutCode } from '../../../core/errors.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import type { DeviceCommandFailure, DeviceCommandOutcome, DeviceCommandResult } from '../api.js';
+
+/** The outcome of a command that failed. */
+export function failure(reason: DeviceCommandFailure, message: string): DeviceCommandOutcome & { status: 'failed' } {
+  return { status: 'failed', reason, message };
+}
+
+const reasons: Partial<Record<ErrorCode, DeviceCommandFailure>> = {
+  remote: 'refused',
+  rejected: 'refused',
+  'deadline-exceeded': 'no-answer',
+  cancelled: 'no-answer',
+  unavailable: 'unreachable',
+  unauthorized: 'unreachable',
+  'not-executed': 'unreachable',
+  'no-responders': 'offline',
+  overloaded: 'overloaded',
+  'invalid-value': 'invalid',
+  'invalid-topic': 'invalid',
+  'too-large': 'invalid',
+};
+
+/** What an error of a gateway says about a command. */
+export function gatewayErrorToOutcome(error: unknown): DeviceCommandOutcome {
+  const { code, message, details } = ClusterError.from(error, 'internal');
+  const outcome = failure(reasons[code] ?? 'unknown-answer', withoutCode(message));
+  return code === 'remote' ? { ...outcome, output: details } : outcome;
+}
+
+/** What an error on the way to another node says about a command. */
+export function callErrorToOutcome(cause: unknown): DeviceCommandOutcome {
+  const error = ClusterError.from(cause, 'internal');
+  const reason = error.code === 'overloaded' ? 'overloaded' : 'unreachable';
+  return failure(mayHaveRun(error) ? 'unknown-answer' : reason, withoutCode(error.message));
+}
+
+const unsent: ReadonlySet<DeviceCommandFailure> = new Set(['offline', 'silent', 'unreachable', 'overloaded']);
+
+/** Says whether a command was not sent, and might be later. */
+export function canWait(outcome: DeviceCommandOutcome): boolean {
+  return outcome.status === 'failed' && unsent.has(outcome.reason);
+}
+
+const codes: Record<DeviceCommandFailure, ErrorCode> = {
+  offline: 'no-responders',
+  silent: 'no-responders',
+  refused: 'remote',
+  'no-answer': 'deadline-exceeded',
+  'unknown-answer': 'link-lost',
+  unreachable: 'unavailable',
+  invalid: 'invalid-value',
+  overloaded: 'overloaded',
+  expired: 'no-responders',
+  replaced: 'conflict',
+};
+
+/** Throws the error of a failed command. */
+export function outcomeToResult(outcome: DeviceCommandOutcome): DeviceCommandResult {
+  if (outcome.status !== 'failed') return outcome;
+  throw failureToError(outcome);
+}
+
+/** The error that the caller of a failed command gets. */
+export function failureToError({ reason, message, output }: DeviceCommandOutcome & { status: 'failed' }): ClusterError {
+  return new ClusterError(codes[reason], `${reason}: ${message}`, { details: withoutUndefined({ reason, output }) });
+}

@@ -1,0 +1,72 @@
+import { AbortListener } from '../../../core/abort-listener.js';
+import { CancelSource } from '../../../core/cancel.js';
+import { commandTopic } from '../api/device-topic.js';
+import type { Claim } from '../machine/presence.js';
+import type { DeviceCommandOutcome } from '../api.js';
+import { callErrorToOutcome, failure, gatewayErrorToOutcome } from './command-outcome.js';
+import { traceCommand } from './command-spans.js';
+import { nameToRef } from './device-name.js';
+import type { Order } from './device-record.js';
+import type { Holders } from './directory-calls.js';
+import type { DirectoryContext } from './directory-context.js';
+
+/** Brings a command to the node that has its device. It tries another node only if the command surely was not sent. Nothing here rejects. */
+export class CommandSender {
+  readonly #context: DirectoryContext;
+  readonly #holders: Holders;
+
+  constructor(context: DirectoryContext, holders: Holders) {
+    this.#context = context;
+    this.#holders = holders;
+  }
+
+  /** `claim` is what the device's record says. */
+  async send(
+    name: string,
+    claim: Claim | undefined,
+    order: Order,
+    signal?: AbortSignal,
+  ): Promise<DeviceCommandOutcome> {
+    const holder = claim?.session === undefined ? undefined : claim.node;
+    if (holder !== undefined && claim?.isOld === true) return this.#request(name, order, signal);
+    const first = holder === undefined ? undefined : await this.sendTo(holder, name, order, signal);
+    if (first !== undefined && (first.status !== 'failed' || first.reason !== 'unreachable')) return first;
+    // The record may be a moment behind.
+    const found = await this.#holders.find(name);
+    const second = found === undefined ? undefined : await this.sendTo(found, name, order, signal);
+    // An old node does not tell which devices it had before the first new node came.
+    return second ?? first ?? (claim === undefined ? this.#request(name, order, signal) : explainAbsence(name, claim));
+  }
+
+  sendTo(node: string, name: string, order: Order, signal?: AbortSignal): Promise<DeviceCommandOutcome | undefined> {
+    return traceCommand(this.#context.bus.tracing, { kind: 'client', name, order }, (traced) =>
+      this.#holders.command(node, name, traced, signal).catch(callErrorToOutcome),
+    );
+  }
+
+  async #request(name: string, order: Order, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
+    const { input, timeoutMs, wait } = order;
+    const cancel = new CancelSource();
+    const abort = signal && new AbortListener(signal);
+    abort?.start(() => cancel.cancel());
+    try {
+      const topic = commandTopic(nameToRef(name), order.name);
+      if (!this.#holders.hasOldResponder(topic)) return failure('offline', `no node has device ${name}`);
+      const { value } = await this.#context.bus.request(topic, input, { timeoutMs, cancel, headers: { wait } });
+      return wait === 'sent' ? { status: 'sent' } : { status: 'replied', output: value };
+    } catch (error) {
+      const outcome = gatewayErrorToOutcome(error);
+      if (outcome.status !== 'failed') return outcome;
+      // A request that times out does not show whether any node had the device.
+      return outcome.reason === 'no-answer' ? failure('unknown-answer', outcome.message) : outcome;
+    } finally {
+      abort?.stop();
+    }
+  }
+}
+
+function explainAbsence(name: string, { state, reason, edge, session }: Claim): DeviceCommandOutcome {
+  if (session !== undefined) return failure('offline', `device ${name} has just disconnected`);
+  if (state === 'unknown') return failure('unreachable', `device ${name} is behind edge ${edge}, which is cut off`);
+  return failure(state === 'silent' ? state : 'offline', `device ${name} is ${state} (${reason})`);
+}

@@ -1,0 +1,31 @@
+import { commandTopic } from '../api/device-topic.js';
+import type { DeviceCommandOutcome } from '../api.js';
+import { messagingAttributes, type Tracing } from '../../../io/metrics/tracing.js';
+import { failureToError } from './command-outcome.js';
+import { nameToRef } from './device-name.js';
+import type { Order } from './device-record.js';
+
+type Ending = Promise<DeviceCommandOutcome | undefined>;
+
+/** Gives a command the same spans as a request on its topic. `run` MUST NOT reject. */
+export function traceCommand(
+  tracing: Tracing | undefined,
+  { kind, name, order }: { readonly kind: 'client' | 'server'; readonly name: string; readonly order: Order },
+  run: (order: Order) => Ending,
+): Ending {
+  if (tracing === undefined) return run(order);
+  const topic = commandTopic(nameToRef(name), order.name);
+  const [type, operation] = kind === 'client' ? (['send', 'request'] as const) : (['process', 'process'] as const);
+  const span = tracing.start({
+    name: `${operation} /device/{product}/{device}/**`,
+    kind,
+    topic,
+    headers: order.trace,
+    attributes: messagingAttributes(type, operation, topic),
+  });
+  if (span === undefined) return run(order);
+  return run({ ...order, trace: span.headers }).then((outcome) => {
+    span.end(outcome?.status === 'failed' ? failureToError(outcome) : undefined);
+    return outcome;
+  });
+}

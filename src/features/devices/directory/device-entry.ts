@@ -1,0 +1,66 @@
+import { isPlainObject } from '../../../core/data.js';
+import { ClusterError } from '../../../core/errors.js';
+import { findJsonFault } from '../../../core/json-data.js';
+import {
+  checkFlag,
+  checkObject,
+  checkOptionNames,
+  optionError,
+  withoutUndefined,
+} from '../../../core/option-checks.js';
+import { utf8Length } from '../../../core/text.js';
+import type { DeviceEntry } from '../api.js';
+import { toName } from './device-name.js';
+
+const fields: ReadonlySet<string> = new Set(['parent', 'labels', 'settings', 'secrets', 'disabled']);
+const entryBytesMax = 16_384;
+
+/** Throws `invalid-options` or `invalid-value` for a wrong entry. */
+export function checkEntry(name: string, entry: DeviceEntry): void {
+  checkOptionNames(entry, fields, 'a device');
+  const { parent = '', labels, secrets, settings = {}, disabled = false } = entry;
+  if (parent !== '' && (typeof parent !== 'string' || toName(parent) === name)) {
+    throw optionError('parent', 'give product/id of another device', parent);
+  }
+  checkTexts('labels', labels);
+  checkTexts('secrets', secrets);
+  checkObject('settings', 'give an object', settings);
+  checkFlag('disabled', disabled);
+  const fault = findJsonFault(settings, () => false);
+  if (fault !== undefined) throw new ClusterError('invalid-value', `settings.${fault.path}: ${fault.why}`);
+}
+
+/** Throws `invalid-options` unless all fields are texts. The message shows no value, because it may be a secret. */
+export function checkTexts(option: string, texts: unknown = {}): void {
+  if (isFields(texts) && Object.values(texts).every((text) => typeof text === 'string')) return;
+  throw new ClusterError('invalid-options', `option ${option}: give an object whose values are texts`);
+}
+
+/** Applies a change: each label, setting and secret on its own. An empty text removes one. Returns `present` itself if nothing changes. */
+export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntry): DeviceEntry {
+  const parent = change.parent ?? present?.parent;
+  const entry = withoutUndefined({
+    parent: parent === '' ? undefined : parent,
+    labels: changeFields(present?.labels, change.labels),
+    settings: changeFields(present?.settings, change.settings),
+    secrets: changeFields(present?.secrets, change.secrets),
+    disabled: (change.disabled ?? present?.disabled) === true ? true : undefined,
+  });
+  const text = JSON.stringify(entry);
+  if (utf8Length(text) > entryBytesMax) {
+    throw new ClusterError('too-large', `the entry of a device has at most ${entryBytesMax} bytes`);
+  }
+  return present !== undefined && JSON.stringify(present) === text ? present : entry;
+}
+
+function changeFields<T>(
+  present?: Readonly<Record<string, T>>,
+  change?: Readonly<Record<string, T>>,
+): Record<string, T> | undefined {
+  const kept = Object.entries({ ...present, ...change }).filter(([, value]) => value !== '');
+  return kept.length === 0 ? undefined : Object.fromEntries(kept);
+}
+
+function isFields(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && isPlainObject(value);
+}

@@ -1,0 +1,117 @@
+import { reportTopic } from '../api/device-topic.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { checkOptionNames, optionError } from '../../../core/option-checks.js';
+import { matchesSegments, parsePattern, topicToSegments } from '../../../core/topic.js';
+import type { DeviceHistoryOptions, DevicePoint, DeviceStatus, ReadDeviceHistory } from '../api.js';
+import type { Streams } from '../../../state/streams/api.js';
+import { nameToRef } from './device-name.js';
+
+/** Where earlier reports are. */
+export interface HistorySources {
+  readonly streams: Streams;
+  /** What stands before the topics of an edge. */
+  readonly prefixOf: (edge: string) => string | undefined;
+  /** Reads an ISO text; NaN if it is none. It depends on the time zone of the machine. */
+  readonly parseDate: (text: string) => number;
+  /** Reads the database that a bridge writes. Throws `not-found`. */
+  readonly ofBridge: (bridge: string) => ReadDeviceHistory;
+}
+
+const pointsMax = 10_000;
+const names: ReadonlySet<string> = new Set(['from', 'to', 'every', 'stream', 'bridge']);
+const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+/** Reads earlier reports of a device. Rejects with `too-large` instead of leaving points out. */
+export async function readHistory(
+  sources: HistorySources,
+  { device: name, edge }: DeviceStatus,
+  options: DeviceHistoryOptions,
+  nowMs: number,
+): Promise<readonly DevicePoint[]> {
+  checkOptionNames(options, names, 'history');
+  const { from, to, every, stream, bridge } = options;
+  const toMs = toTime(sources, 'to', to ?? nowMs + 1, nowMs);
+  const fromMs = toTime(sources, 'from', from ?? toMs - 3_600_000, nowMs);
+  if (fromMs > toMs) throw optionError('from', 'give a time before the option to', from);
+  const everyMs = every === undefined ? undefined : toDurationMs('every', every);
+  const prefix = edge === undefined ? '' : (sources.prefixOf(edge) ?? '');
+  const device = nameToRef(name);
+  const topic = prefix + reportTopic({ ...device, id: device.id.slice(prefix.length) });
+  const read = bridge === undefined ? readStream(sources.streams, stream, topic) : sources.ofBridge(bridge);
+  const periods = new Map<number, Period>();
+  for await (const { timeMs, properties } of read(device, { fromMs, toMs })) {
+    const key = everyMs === undefined ? periods.size : timeMs - (timeMs % everyMs);
+    const period = periods.get(key) ?? { timeMs: everyMs === undefined ? timeMs : key, values: new Map() };
+    if (periods.set(key, period).size > pointsMax) {
+      throw new ClusterError(
+        'too-large',
+        `the history has more than ${pointsMax} points: give a shorter range or a longer every`,
+      );
+    }
+    addTo(period, properties);
+  }
+  return Array.from(periods.values(), toPoint).toSorted((one, other) => one.timeMs - other.timeMs);
+}
+
+interface Period {
+  readonly timeMs: number;
+  /** For numbers, `value` is the sum. */
+  readonly values: Map<string, { readonly value: unknown; readonly count: number }>;
+}
+
+function addTo({ values }: Period, properties: DevicePoint['properties']): void {
+  for (const [name, value] of Object.entries(properties)) {
+    const earlier = values.get(name);
+    if (typeof earlier?.value !== 'number') values.set(name, { value, count: 1 });
+    else if (typeof value === 'number') values.set(name, { value: earlier.value + value, count: earlier.count + 1 });
+  }
+}
+
+function toPoint({ timeMs, values }: Period): DevicePoint {
+  const means = Array.from(
+    values,
+    ([name, { value, count }]) => [name, typeof value === 'number' ? value / count : value] as const,
+  );
+  return { timeMs, properties: Object.fromEntries(means) };
+}
+
+function readStream(streams: Streams, name: string | undefined, topics: string): ReadDeviceHistory {
+  return async function* (_device, { fromMs, toMs }) {
+    const stream = await streams.open(name ?? (await findStream(streams, topics)));
+    // Reports that an edge kept arrive late, so the reading cannot end at the first one after the range.
+    for await (const event of stream.read({ from: { time: Math.max(0, fromMs) }, topics, untilNow: true })) {
+      const properties = readField(event.value, 'properties');
+      const timeMs = Number(readField(event.value, 'timeMs') ?? event.timeMs);
+      if (timeMs >= fromMs && timeMs < toMs && typeof properties === 'object') {
+        yield { timeMs, properties: { ...properties } };
+      }
+    }
+  };
+}
+
+async function findStream(streams: Streams, topic: string): Promise<string> {
+  const segments = topicToSegments(topic);
+  const found = (await streams.list()).find(
+    ({ definition }) =>
+      definition.topics?.flatMap(parsePattern).some((pattern) => matchesSegments(pattern.segments, segments)) === true,
+  );
+  if (found !== undefined) return found.name;
+  throw new ClusterError('not-found', `no stream records ${topic}: define one, or give the option stream or bridge`);
+}
+
+/** Milliseconds, or a text such as `5m`. Throws `invalid-options`. */
+export function toDurationMs(option: string, given: number | string): number {
+  const [, amount, unit = 'ms'] = /^(\d+(?:\.\d+)?) ?(ms|s|m|h|d)?$/.exec(String(given)) ?? [];
+  const durationMs = Math.round(Number(amount) * (unitsMs[unit] ?? 0));
+  if (durationMs >= 1) return durationMs;
+  throw optionError(option, 'give a duration, such as 30s, 5m, 2h or 7d', given);
+}
+
+function toTime(sources: HistorySources, option: string, given: Date | number | string, nowMs: number): number {
+  if (typeof given === 'string' && /\d ?(ms|s|m|h|d)$/.test(given)) {
+    return nowMs - toDurationMs(option, given.replace(/^-/, ''));
+  }
+  const timeMs = typeof given === 'string' && /^\d{4}-/.test(given) ? sources.parseDate(given) : Number(given);
+  if (Number.isFinite(timeMs)) return timeMs;
+  throw optionError(option, 'give a time such as 2026-01-31T08:00Z, or a duration before now such as 2h', given);
+}

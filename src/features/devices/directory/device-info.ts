@@ -1,0 +1,71 @@
+import { withoutUndefined } from '../../../core/option-checks.js';
+import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus } from '../api.js';
+import { nameToRef } from './device-name.js';
+import type { DeviceRecord } from './device-record.js';
+
+/** The state of a device as watchers get it from the owner, with what their filters need. */
+export interface StateEvent extends DeviceStatus, Pick<DeviceInfo, 'labels' | 'parent'> {
+  readonly version: number;
+  /** The epoch of the node that has the device now. */
+  readonly epoch?: number;
+}
+
+/** A filter, and the devices that its user may see: `*`, `product/*`, `product/id` or `label=value`. */
+export interface ScopedFilter extends DeviceFilter {
+  readonly scope?: readonly string[] | undefined;
+}
+
+/** A query with a scope. */
+export type ScopedQuery = DeviceQuery & ScopedFilter;
+
+function toStatus(device: string, { claim }: DeviceRecord): DeviceStatus {
+  if (claim === undefined) return { device, state: 'unknown' };
+  const { state, sinceMs, node, reason, via, edge } = claim;
+  return withoutUndefined({ device, state, sinceMs, node, reason, via, edge });
+}
+
+/** What watchers learn of a record. */
+export function toStateEvent(name: string, record: DeviceRecord): StateEvent {
+  const { entry, claim, revision: version } = record;
+  const epoch = claim?.session === undefined ? undefined : claim.epoch;
+  return Object.assign(
+    toStatus(name, record),
+    withoutUndefined({ labels: entry?.labels, parent: entry?.parent, version, epoch }),
+  );
+}
+
+/** What callers learn of a record. */
+export function toInfo(device: string, record: DeviceRecord): DeviceInfo {
+  const { secrets, ...entry } = record.entry ?? {};
+  const kept = (record.kept ?? []).map(({ id, name, untilMs }) => ({ id, name, untilMs }));
+  const more = withoutUndefined({
+    secretNames: secrets && Object.keys(secrets),
+    kept: kept.length > 0 ? kept : undefined,
+  });
+  return { ...toStatus(device, record), registered: record.entry !== undefined, ...entry, ...more };
+}
+
+/** The part of a query that needs no record. */
+export function matchesName({ product, devices, search }: ScopedQuery, name: string): boolean {
+  if (product !== undefined && nameToRef(name).product !== product) return false;
+  return (
+    devices?.includes(name) !== false && (search === undefined || name.toLowerCase().includes(search.toLowerCase()))
+  );
+}
+
+/** Says whether a query selects a device. */
+export function matches(query: ScopedQuery, info: Omit<StateEvent, 'version'>): boolean {
+  const { device, labels = {} } = info;
+  if (!matchesName(query, device) || (query.state ?? info.state) !== info.state) return false;
+  if (query.parent !== undefined && query.parent !== (info.parent ?? info.via)) return false;
+  if (Object.entries(query.labels ?? {}).some(([label, value]) => labels[label] !== value)) return false;
+  return query.scope?.some((selector) => selects(selector, device, labels)) ?? true;
+}
+
+function selects(selector: string, device: string, labels: Readonly<Record<string, string>>): boolean {
+  const [, label, value] = /^([^/=]+)=(.*)$/s.exec(selector) ?? [];
+  if (label !== undefined) return labels[label] === value;
+  return (
+    selector === '*' || selector === device || (selector.endsWith('/*') && device.startsWith(selector.slice(0, -1)))
+  );
+}

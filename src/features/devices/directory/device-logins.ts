@@ -1,0 +1,98 @@
+import type { DeviceRef } from '../api/device.js';
+import type { DeviceEntry, DeviceVerdict } from '../api.js';
+import type { ProductPolicy } from '../api/product.js';
+import { findName, refToName } from './device-name.js';
+import type { Owners } from './directory-calls.js';
+import { type DirectoryContext, reportRetry } from './directory-context.js';
+import type { HeldDevices } from './held-devices.js';
+
+/** A device that wants to come online. With `verify` it has to prove a secret. */
+export interface Applicant {
+  readonly device: DeviceRef;
+  readonly via?: DeviceRef | undefined;
+  readonly needsParent?: boolean;
+  readonly lacksProof?: boolean;
+  readonly verify?: (secrets: Readonly<Record<string, string>>) => boolean;
+}
+
+type Refusal = readonly [verdict: DeviceVerdict, why: string];
+
+/** Decides by the directory and the product which devices may connect. It needs no registry. */
+export class DeviceLogins {
+  readonly #context: DirectoryContext;
+  readonly #owners: Owners;
+  readonly #held: HeldDevices;
+
+  constructor(context: DirectoryContext, owners: Owners, held: HeldDevices) {
+    this.#context = context;
+    this.#owners = owners;
+    this.#held = held;
+  }
+
+  /** Never rejects. */
+  async decide(applicant: Applicant): Promise<DeviceVerdict> {
+    const name = findName(applicant.device);
+    if (name === undefined) return 'not-authorized';
+    const refusal = await this.#findRefusal(name, applicant).catch((error: unknown) => {
+      reportRetry(this.#context, error);
+      return this.#withoutRecord(applicant);
+    });
+    if (refusal === undefined) return 'admitted';
+    this.#context.count('refused');
+    this.#held.log(name, 'refused', refusal[1]);
+    return refusal[0];
+  }
+
+  async #findRefusal(name: string, applicant: Applicant): Promise<Refusal | undefined> {
+    const { ifUnknown } = this.#policyFor(applicant);
+    const { record, isPartial } = await this.#owners.call(name, 'get', undefined);
+    if (record.entry !== undefined) return this.#checkEntry(record.entry, applicant, ifUnknown !== 'refuse');
+    if (isPartial && record.entryRevision === undefined) return this.#withoutRecord(applicant);
+    if (ifUnknown === 'refuse') return ['not-authorized', 'it is not in the directory'];
+    if (ifUnknown === 'register') await this.#owners.call(name, 'put', { entry: {}, bySelf: true });
+    return undefined;
+  }
+
+  #checkEntry(
+    { disabled, parent, secrets }: DeviceEntry,
+    { via, verify, lacksProof }: Applicant,
+    isOpen: boolean,
+  ): Refusal | undefined {
+    if (disabled === true) return ['not-authorized', 'it is disabled'];
+    const isFree = isOpen && parent === undefined && secrets === undefined;
+    if (!isFree && via !== undefined && parent !== refToName(via)) {
+      return ['not-authorized', `${refToName(via)} is not its parent`];
+    }
+    if (lacksProof === true && secrets !== undefined) return ['bad-credentials', 'it sent no secret'];
+    if (verify === undefined) return undefined;
+    if (secrets === undefined) return isOpen ? undefined : ['not-authorized', 'it has no secret'];
+    try {
+      return isTrue(verify(secrets)) ? undefined : ['bad-credentials', 'its secret is wrong'];
+    } catch (error) {
+      this.#context.logger.warn('a device protocol failed to check a login', { error });
+      return ['bad-credentials', 'its protocol failed to check the login'];
+    }
+  }
+
+  /** A login is strict unless the product says otherwise. */
+  #policyFor({ device, verify, needsParent }: Applicant): ProductPolicy {
+    if (needsParent === true) return { ifUnknown: 'refuse' };
+    const policy = this.#context.products.find(device.product)?.model;
+    const ifUnknown = policy?.ifUnknown ?? (verify === undefined ? 'accept' : 'refuse');
+    const isOpen = ifUnknown === 'accept' && verify === undefined;
+    return { ifUnknown, ifUnreachable: policy?.ifUnreachable ?? (isOpen ? 'accept' : 'refuse') };
+  }
+
+  #withoutRecord(applicant: Applicant): Refusal | undefined {
+    const isAccepted = this.#policyFor(applicant).ifUnreachable === 'accept';
+    return isAccepted ? undefined : ['unavailable', 'its record is out of reach'];
+  }
+}
+
+/** Only `true` is a proof. A promise is none, whatever it resolves with. */
+function isTrue(answer: unknown): boolean {
+  if (!(answer instanceof Promise)) return answer === true;
+  // The error below is the report. A rejection without a handler would end the process.
+  void Promise.allSettled([answer]);
+  throw new TypeError('verify must not be async');
+}

@@ -1,0 +1,176 @@
+import { BytePool } from '../../../core/byte-pool.js';
+import { ClusterError } from '../../../core/errors.js';
+import { hashText } from '../../../core/hash.js';
+import { type Claim, mergeClaims } from '../machine/presence.js';
+import type { Codec } from '../../../io/codec/api.js';
+import type { DeviceCommandOutcome, DeviceEntry, DeviceState } from '../api.js';
+import { type Activity, mergeActivity, noActivity } from './activity.js';
+
+/** A command on its way to the node of a device. */
+export interface Order {
+  readonly name: string;
+  readonly input: unknown;
+  readonly wait: 'replied' | 'sent';
+  readonly timeoutMs: number;
+  /** The headers of its trace, on the way to the device's node. They are never stored. */
+  readonly trace?: Readonly<Record<string, string>>;
+}
+
+/** A command that waits for its device. */
+export interface KeptCommand extends Order {
+  readonly id: string;
+  readonly keptMs: number;
+  readonly untilMs: number;
+  /** An owner has begun to send it, so no other owner may. */
+  readonly isSending?: boolean;
+}
+
+/** Everything that the cluster keeps of one device. */
+export interface DeviceRecord {
+  /** Grows with each change of the claim or the entry. */
+  readonly revision: number;
+  readonly entry?: DeviceEntry | undefined;
+  /** The revision at which the entry was last changed or removed. */
+  readonly entryRevision?: number | undefined;
+  readonly claim?: Claim | undefined;
+  readonly kept?: readonly KeptCommand[] | undefined;
+  /** How the last kept commands ended. */
+  readonly ended?: readonly (readonly [id: string, outcome: DeviceCommandOutcome])[] | undefined;
+  /** An encoded `Activity`, which most readers of a record do not need. */
+  readonly activity?: Uint8Array | undefined;
+}
+
+/** The record of a device that nobody has seen. */
+export const noRecord: DeviceRecord = { revision: 0 };
+
+/** Outcomes that are kept for one device. */
+export const endedMax = 32;
+
+/** The first bytes of a record. A walk through a slot reads only these. */
+export interface RecordHead {
+  readonly hasKept: boolean;
+  readonly hasEntry: boolean;
+  /** The state of the device. Without it, the rest of the record must be read. */
+  readonly state: DeviceState | undefined;
+  /** The result of `hashHolder` for the node that has the device; 0 if none has it. */
+  readonly holder: number;
+  /** The result of `hashVersion` for the claim. */
+  readonly version: number;
+  /** The result of `hashVersion` for the revision. */
+  readonly revision: number;
+  /** The time of the revision, in seconds since 1970. */
+  readonly changedS: number;
+}
+
+const states = [undefined, 'online', 'offline', 'silent', 'unknown'] as const;
+const format = 1;
+const headBytes = 18;
+
+/** Identifies one life of a node. Never 0. */
+export function hashHolder(node: string, epoch: number): number {
+  return hashText(`${node} ${epoch}`) >>> 0 || 1;
+}
+
+/** Sums of these show whether two nodes know the same versions of the same devices. */
+export function hashVersion(name: string, version: number): number {
+  return hashText(name, version >>> 0) >>> 0;
+}
+
+/** Reads the head of a record. */
+export function readHead(bytes: Uint8Array): RecordHead {
+  const flags = bytes[1] ?? 0;
+  return {
+    hasKept: (flags & 1) > 0,
+    hasEntry: (flags & 2) > 0,
+    state: states[(flags >> 2) & 7],
+    holder: readWord(bytes, 2),
+    version: readWord(bytes, 6),
+    revision: readWord(bytes, 10),
+    changedS: readWord(bytes, 14),
+  };
+}
+
+function readWord(bytes: Uint8Array, at: number): number {
+  let word = 0;
+  for (let index = at; index < at + 4; index += 1) word = word * 256 + (bytes[index] ?? 0);
+  return word;
+}
+
+/** Converts records and the messages between members. Members trust each other, so their shape is not checked. */
+export class DirectoryWire {
+  readonly #codec: Codec;
+  readonly #viewing: Codec;
+  /** While V8 collects garbage, each new buffer makes it work for milliseconds. So no record gets a buffer of its own. */
+  readonly #pool = new BytePool();
+
+  /** `viewing` reads the format of `codec` without copying bytes. */
+  constructor(codec: Codec, viewing: Codec) {
+    this.#viewing = viewing;
+    this.#codec = codec;
+  }
+
+  encode(value: unknown): Uint8Array {
+    return this.#codec.encode(value);
+  }
+
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller knows what a member has encoded
+  decode<T>(bytes: Uint8Array, codec?: Codec): T;
+  decode(bytes: Uint8Array, codec: Codec = this.#codec): unknown {
+    return codec.decode(bytes);
+  }
+
+  writeRecord(name: string, record: DeviceRecord): Uint8Array {
+    const { claim, kept = [], entry, revision } = record;
+    const body = this.encode(record);
+    const writer = this.#pool.begin(headBytes + body.length);
+    writer.u8(format);
+    writer.u8(
+      (kept.length > 0 ? 1 : 0) +
+        (entry === undefined ? 0 : 2) +
+        4 * states.indexOf(claim?.state ?? (entry && 'unknown')),
+    );
+    writer.u32(claim?.session === undefined ? 0 : hashHolder(claim.node, claim.epoch));
+    writer.u32(hashVersion(name, claim?.version ?? 0));
+    writer.u32(hashVersion(name, revision));
+    writer.u32(Math.floor(revision / 1e6));
+    writer.bytes(body);
+    return this.#pool.end();
+  }
+
+  readRecord(bytes: Uint8Array | undefined): DeviceRecord {
+    if (bytes === undefined) return noRecord;
+    // The input of a kept command goes to the code of a protocol, which may change it.
+    const codec = readHead(bytes).hasKept ? this.#codec : this.#viewing;
+    if (bytes[0] === format) return this.decode(bytes.subarray(headBytes), codec);
+    throw new ClusterError('incompatible', `a device record has format ${bytes[0]}: update this node`);
+  }
+
+  activityOf({ activity }: DeviceRecord): Activity {
+    return activity === undefined ? noActivity : this.decode(activity);
+  }
+
+  /** Joins the records of two halves of a cluster. */
+  merge(one: DeviceRecord, other: DeviceRecord): DeviceRecord {
+    const { entry, entryRevision } = (other.entryRevision ?? 0) > (one.entryRevision ?? 0) ? other : one;
+    return {
+      revision: Math.max(one.revision, other.revision) + 1,
+      entry,
+      entryRevision,
+      claim: mergeClaims(one.claim, other.claim),
+      ...mergeCommands(one, other),
+      activity: this.encode(mergeActivity(this.activityOf(other), this.activityOf(one))),
+    };
+  }
+}
+
+function mergeCommands(one: DeviceRecord, other: DeviceRecord): Pick<DeviceRecord, 'kept' | 'ended'> {
+  const ended = new Map(other.ended);
+  for (const [id, outcome] of one.ended ?? []) {
+    if (!ended.has(id) || outcome.status !== 'failed') ended.set(id, outcome);
+  }
+  const kept = new Map<string, KeptCommand>();
+  for (const command of [...(one.kept ?? []), ...(other.kept ?? [])]) {
+    if (!ended.has(command.id) && kept.get(command.id)?.isSending !== true) kept.set(command.id, command);
+  }
+  return { kept: [...kept.values()].toSorted((a, b) => a.keptMs - b.keptMs), ended: [...ended].slice(-endedMax) };
+}

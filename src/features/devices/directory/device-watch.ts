@@ -1,0 +1,206 @@
+import { AbortListener } from '../../../core/abort-listener.js';
+import { readField } from '../../../core/errors.js';
+import { topicSegment } from '../../../core/topic.js';
+import type { BusSubscription } from '../../../cluster/bus/api.js';
+import type { DeviceState, DeviceStatus } from '../api.js';
+import { matches, type ScopedFilter, type StateEvent } from './device-info.js';
+import { type OwnerCalls, type Owners, statesPerPage } from './directory-calls.js';
+import type { DirectoryContext } from './directory-context.js';
+import { forEachAtOnce } from './pacer.js';
+import { forgetS } from './record-sweeper.js';
+import { Rounds } from './rounds.js';
+
+interface Watched {
+  event: StateEvent;
+  /** The state that the reader got last. */
+  told: DeviceState | undefined;
+  /** The count of events when the last one about this device arrived. */
+  arrival: number;
+  /** Since when the owner has no record of it. */
+  missingAt: number | undefined;
+}
+
+/** Time for a device's node to write a lost record again. */
+const repairMs = 10_000;
+
+/** One call of `watch`. It follows the owners' events. They can be lost with a node, so it also compares each slot with its owner. */
+export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefined> {
+  readonly #context: DirectoryContext;
+  readonly #owners: Owners;
+  readonly #filter: ScopedFilter;
+  readonly #all: Set<DeviceWatch>;
+  readonly #slots = new Map<number, Map<string, Watched>>();
+  /** Of slots without an event since they were read. */
+  readonly #digests = new Map<number, number>();
+  readonly #changed = new Set<Watched>();
+  readonly #readers: (() => void)[] = [];
+  readonly #subscription: BusSubscription;
+  readonly #rounds: Rounds;
+  readonly #abort: AbortListener | undefined;
+  #arrivals = 0;
+
+  /** The watch is in `all` until it ends. */
+  constructor(
+    context: DirectoryContext,
+    owners: Owners,
+    { signal, ...filter }: ScopedFilter & { signal?: AbortSignal },
+    all: Set<DeviceWatch>,
+  ) {
+    this.#context = context;
+    this.#owners = owners;
+    this.#filter = filter;
+    const pattern = `/device-state/${filter.product === undefined ? '*' : topicSegment(filter.product)}/*`;
+    const onLoss = (): void => this.compareSoon();
+    this.#subscription = context.bus.subscribe(
+      pattern,
+      ({ value, headers }) => headers['via'] ?? this.#onEvent(value),
+      { onGap: onLoss, onDropped: onLoss },
+    );
+    const slots =
+      filter.devices === undefined ? owners.slots : [...new Set(filter.devices.map((name) => owners.slotOf(name)))];
+    this.#rounds = new Rounds(context, 500, () => forEachAtOnce(slots, 8, (slot) => this.#compare(slot)));
+    this.#rounds.restart(0);
+    this.#all = all.add(this);
+    this.#abort = signal && new AbortListener(signal);
+    this.#abort?.start(() => this.stop());
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  async next(): Promise<IteratorResult<DeviceStatus, undefined>> {
+    while (this.#all.has(this)) {
+      for (const watched of this.#changed) {
+        this.#changed.delete(watched);
+        if (watched.told === watched.event.state) continue;
+        const { version: _version, epoch: _epoch, labels: _labels, parent: _parent, ...value } = watched.event;
+        watched.told = value.state;
+        return { done: false, value };
+      }
+      await new Promise<void>((resolve) => {
+        this.#readers.push(resolve);
+      });
+    }
+    return { done: true, value: undefined };
+  }
+
+  async return(): Promise<IteratorResult<DeviceStatus, undefined>> {
+    this.stop();
+    return { done: true, value: undefined };
+  }
+
+  compareSoon(): void {
+    this.#rounds.restart();
+  }
+
+  stop(): void {
+    this.#all.delete(this);
+    this.#subscription.stop();
+    this.#rounds.stop();
+    this.#abort?.stop();
+    for (const wake of this.#readers.splice(0)) wake();
+  }
+
+  #onEvent(event: unknown): void {
+    if (!isStateEvent(event)) return;
+    const slot = this.#owners.slotOf(event.device);
+    const known = this.#slots.get(slot)?.get(event.device);
+    const isWanted = matches(this.#filter, event);
+    if (!isWanted && known === undefined) return;
+    this.#digests.delete(slot);
+    // An owner with a slow clock may have begun the record again.
+    if (known !== undefined && (event.version < known.event.version || this.#isMistaken(event, known))) {
+      return this.compareSoon();
+    }
+    this.#arrivals += 1;
+    // Of a device that has left the filter, the reader learns nothing more.
+    this.#set(slot, isWanted ? event : { device: event.device, state: 'unknown', version: event.version }).arrival =
+      this.#arrivals;
+  }
+
+  /** The owner missed a node that this one still has. That node will correct the record. */
+  #isMistaken({ reason }: StateEvent, known: Watched | undefined): boolean {
+    const { node = '', epoch } = known?.event ?? {};
+    return reason === 'node-lost' && epoch !== undefined && this.#context.members.get(node) === epoch;
+  }
+
+  #set(slot: number, event: StateEvent): Watched {
+    const devices = this.#slots.get(slot) ?? new Map<string, Watched>();
+    const watched = devices.get(event.device) ?? { event, told: undefined, arrival: 0, missingAt: undefined };
+    this.#slots.set(slot, devices.set(event.device, watched));
+    watched.event = event;
+    watched.missingAt = undefined;
+    if (watched.told === event.state) return watched;
+    this.#changed.add(watched);
+    this.#readers.shift()?.();
+    return watched;
+  }
+
+  async #compare(slot: number): Promise<void> {
+    const begun = this.#arrivals;
+    const found = new Set<string>();
+    let digest: number | undefined;
+    for (let after: string | undefined = ''; after !== undefined;) {
+      if (!this.#all.has(this)) return;
+      const known = after === '' ? this.#digests.get(slot) : undefined;
+      const page: OwnerCalls['states'][1] = await this.#owners.call(slot, 'states', {
+        filter: this.#filter,
+        after,
+        digest: known,
+      });
+      if (page.states === undefined) return;
+      digest ??= page.digest;
+      await this.#context.pacer.take(page.states.length / 8);
+      for (const event of page.states) {
+        const watched = this.#slots.get(slot)?.get(event.device);
+        if (this.#isMistaken(event, watched)) continue;
+        found.add(event.device);
+        if (watched === undefined || watched.arrival <= begun || event.version > watched.event.version) {
+          this.#set(slot, event);
+        }
+      }
+      after = page.states[statesPerPage - 1]?.device;
+    }
+    if (this.#settle(slot, found, begun) && digest !== undefined) this.#digests.set(slot, digest);
+    else this.#digests.delete(slot);
+  }
+
+  /** Looks at the devices that the owner did not name. Returns false if the slot must be read again. */
+  #settle(slot: number, found: ReadonlySet<string>, begun: number): boolean {
+    let isSettled = true;
+    for (const [name, watched] of this.#slots.get(slot) ?? []) {
+      if (watched.arrival > begun || (!found.has(name) && !this.#settleMissing(slot, watched))) isSettled = false;
+    }
+    return isSettled;
+  }
+
+  /** The record is in another half of the cluster, or lost. Returns false while a node may still write it again. */
+  #settleMissing(slot: number, watched: Watched): boolean {
+    const { clock, members } = this.#context;
+    const { epoch, ...event } = watched.event;
+    if (epoch === undefined) {
+      if (event.version / 1e6 < clock.wallMs() / 1000 - forgetS) this.#slots.get(slot)?.delete(event.device);
+      return true;
+    }
+    const isLive = members.get(event.node ?? '') === epoch;
+    watched.missingAt ??= clock.now();
+    if (clock.now() < watched.missingAt + (isLive ? repairMs : 400)) {
+      this.compareSoon();
+      return false;
+    }
+    const state = isLive || event.edge !== undefined ? 'unknown' : 'offline';
+    this.#set(slot, { ...event, state, reason: isLive ? 'record-lost' : 'node-lost', sinceMs: clock.wallMs() });
+    return true;
+  }
+}
+
+const states: ReadonlySet<unknown> = new Set(['online', 'offline', 'silent', 'unknown']);
+
+function isStateEvent(value: unknown): value is StateEvent {
+  return (
+    typeof readField(value, 'device') === 'string' &&
+    typeof readField(value, 'version') === 'number' &&
+    states.has(readField(value, 'state'))
+  );
+}

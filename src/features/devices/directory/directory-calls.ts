@@ -1,0 +1,76 @@
+import type { Claim } from '../machine/presence.js';
+import type { DeviceCommandOutcome, DeviceEntry, DeviceInfo, DeviceState } from '../api.js';
+import type { Activity } from './activity.js';
+import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.js';
+import type { DeviceRecord, KeptCommand, Order } from './device-record.js';
+
+/** What a node has to tell about one device. */
+export interface DeviceNews {
+  readonly name: string;
+  readonly claim: Claim | undefined;
+  readonly activity: Activity | undefined;
+}
+
+/** Ends the session of a device at a node, unless it has a newer one. `version` is the newest that the owner knows. */
+export interface Eviction {
+  readonly name: string;
+  readonly session: number;
+  readonly version: number;
+  readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
+}
+
+/** The devices of a slot after this name. */
+interface SlotCursor {
+  readonly after: string;
+}
+
+/** The calls to the owner of a device or of a slot: the input and the answer of each. */
+export interface OwnerCalls {
+  readonly get: [undefined, { readonly record: DeviceRecord; readonly isPartial: boolean }];
+  readonly put: [{ readonly entry: DeviceEntry; readonly bySelf: boolean }, 'added' | 'changed' | 'unchanged'];
+  readonly remove: [undefined, boolean];
+  /** The device has said that it is offline, at a node that does not have it. */
+  readonly leave: [undefined, void];
+  readonly keep: [KeptCommand, undefined];
+  readonly tell: [readonly DeviceNews[], readonly Eviction[]];
+  /** If the digest differs: the devices that the records give to this holder, with the hashes of their versions. */
+  readonly compare: [
+    { readonly holder: number; readonly digest: number },
+    readonly (readonly [string, number])[] | undefined,
+  ];
+  readonly list: [SlotCursor & { readonly query: ScopedQuery; readonly limit: number }, readonly DeviceInfo[]];
+  readonly count: [ScopedFilter, Record<DeviceState, number>];
+  /** A page of states; none if the slot still has the given digest. */
+  readonly states: [
+    SlotCursor & { readonly filter: ScopedFilter; readonly digest: number | undefined },
+    { readonly digest: number; readonly states?: readonly StateEvent[] },
+  ];
+}
+
+/** States in one answer. */
+export const statesPerPage = 256;
+
+/** The way to the owners of records. */
+export interface Owners {
+  readonly slots: readonly number[];
+  slotOf(name: string): number;
+  /** Calls the owner of a device, given by its name, or of a slot. Rejects like a call of placement. */
+  call<Kind extends keyof OwnerCalls>(
+    target: string | number,
+    kind: Kind,
+    input: OwnerCalls[Kind][0],
+  ): Promise<OwnerCalls[Kind][1]>;
+}
+
+/** The way to the nodes that have devices. The methods reject like a call of a service. */
+export interface Holders {
+  /** `undefined` if the node does not have the device. */
+  command(node: string, name: string, order: Order, signal?: AbortSignal): Promise<DeviceCommandOutcome | undefined>;
+  evict(node: string, eviction: Eviction): Promise<boolean>;
+  /** What the node has not told the owner yet. */
+  activity(node: string, name: string): Promise<Activity>;
+  /** Says whether a node without the directory answers a command topic. */
+  hasOldResponder(topic: string): boolean;
+  /** Asks all nodes, for a short time, which one has a device. Never rejects. */
+  find(name: string): Promise<string | undefined>;
+}

@@ -1,0 +1,54 @@
+import { after, type Clock } from '../../../core/clock.js';
+import type { NodeId } from '../../../core/ids.js';
+import type { Logger } from '../../../core/logger.js';
+import type { BusApi } from '../../../cluster/bus/api.js';
+import type { Products } from '../api/product.js';
+import type { Pacer } from './pacer.js';
+
+/** What all parts of the directory on one node share. */
+export interface DirectoryContext {
+  readonly bus: BusApi;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly products: Pick<Products, 'find'>;
+  readonly pacer: Pacer;
+  /** This node. Its epoch can change. */
+  readonly self: NodeId;
+  /** The epoch of each member, by name. */
+  readonly members: ReadonlyMap<string, number>;
+  readonly count: (event: DirectoryEvent) => void;
+}
+
+/** What the directory counts. */
+export type DirectoryEvent =
+  | 'changed'
+  | 'node-lost'
+  | 'repaired'
+  | 'retried'
+  | 'dropped'
+  | 'refused'
+  | 'registered'
+  | 'kept'
+  | 'forgotten';
+
+/** Publishes an event about a device. If the bus refuses it, that is logged. */
+export function announce({ bus, logger }: DirectoryContext, topic: string, key: string, value: object): void {
+  try {
+    bus.publish(topic, value, { key });
+  } catch (error) {
+    logger.error('the bus refused an event about a device', { topic, error });
+  }
+}
+
+/** Reports a failure of work that is repeated by itself. */
+export function reportRetry({ count, logger }: DirectoryContext, error: unknown): void {
+  count('retried');
+  logger.debug('work of the device directory failed and will be repeated', { error });
+}
+
+/** Resolves after a time. */
+export function wait(clock: Clock, durationMs: number): Promise<void> {
+  return new Promise((resolve) => {
+    clock.setTimer(after(clock.now(), durationMs), resolve);
+  });
+}

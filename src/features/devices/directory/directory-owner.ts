@@ -1,0 +1,193 @@
+import { ClusterError } from '../../../core/errors.js';
+import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
+import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
+import { mergeActivity } from './activity.js';
+import { CommandSender } from './command-sender.js';
+import { changeEntry } from './device-entry.js';
+import { type DeviceRecord, type DirectoryWire, noRecord } from './device-record.js';
+import type { DeviceNews, Eviction, Holders, OwnerCalls, Owners } from './directory-calls.js';
+import { type DirectoryContext, reportRetry } from './directory-context.js';
+import { KeptCommands } from './kept-commands.js';
+import { OwnedRecords, type RecordUpdate } from './owned-records.js';
+import { RecordSweeper } from './record-sweeper.js';
+import { SlotQueries } from './slot-queries.js';
+
+/** What the owner of device records needs. */
+export interface OwnerDeps {
+  readonly placement: Placement;
+  readonly wire: DirectoryWire;
+  readonly holders: Holders;
+  readonly slots: number;
+}
+
+type Handlers = {
+  readonly [Kind in keyof OwnerCalls]: (call: OwnedCall, input: OwnerCalls[Kind][0]) => Promise<OwnerCalls[Kind][1]>;
+};
+
+const roleName = 'devices';
+
+/** This node's share of the device records, and its way to the other shares. */
+export class DirectoryOwner implements Owners {
+  readonly slots: readonly number[];
+  readonly #context: DirectoryContext;
+  readonly #deps: OwnerDeps;
+  readonly #records: OwnedRecords;
+  readonly #queries: SlotQueries;
+  readonly #kept: KeptCommands;
+  readonly #sweeper: RecordSweeper;
+  /** A key in each slot, to call its owner. */
+  readonly #slotKeys = new Map<number, string>();
+  readonly #isLive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
+  readonly #handlers: Handlers = {
+    get: async ({ key, slot }) => ({ record: this.#records.read(key), isPartial: this.#records.role.isPartial(slot) }),
+    put: ({ key }, input) => this.#put(key, input),
+    remove: ({ key }) => this.#remove(key),
+    leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
+    keep: ({ key }, command) => this.#kept.keep(key, command),
+    tell: (_call, news) => this.#tell(news),
+    compare: ({ slot }, input) => this.#queries.compare(slot, input),
+    list: ({ slot }, input) => this.#queries.list(slot, input),
+    count: ({ slot }, input) => this.#queries.count(slot, input),
+    states: ({ slot }, input) => this.#queries.states(slot, input),
+  };
+
+  constructor(context: DirectoryContext, deps: OwnerDeps) {
+    const { placement, wire, slots, holders } = deps;
+    this.#context = context;
+    this.#deps = deps;
+    let isJoined = false;
+    const role = placement.join({
+      name: roleName,
+      slots,
+      delaysStartup: false,
+      handle: (call) => this.#handle(call),
+      merge: (name, sides) =>
+        wire.writeRecord(
+          name,
+          sides.map(({ value }) => wire.readRecord(value)).reduce((one, other) => wire.merge(one, other)),
+        ),
+      loaded: (slot) => {
+        if (isJoined) this.#sweeper.onLoaded(slot);
+      },
+    });
+    isJoined = true;
+    this.#records = new OwnedRecords(context, role, wire);
+    this.#queries = new SlotQueries(this.#records, context.pacer);
+    this.#kept = new KeptCommands(context, this.#records, new CommandSender(context, holders));
+    this.#sweeper = new RecordSweeper(context, this.#records, (name) => this.#kept.wake(name));
+    this.#sweeper.restart();
+    this.slots = Array.from({ length: slots }, (_, slot) => slot);
+    for (let key = 0; this.#slotKeys.size < slots; key += 1) this.#slotKeys.set(role.slotOf(`${key}`), `${key}`);
+  }
+
+  slotOf(name: string): number {
+    return this.#records.role.slotOf(name);
+  }
+
+  async call<Kind extends keyof OwnerCalls>(
+    target: string | number,
+    kind: Kind,
+    input: OwnerCalls[Kind][0],
+  ): Promise<OwnerCalls[Kind][1]> {
+    const { placement, wire } = this.#deps;
+    const key = typeof target === 'string' ? target : (this.#slotKeys.get(target) ?? '');
+    // Every call is idempotent.
+    return wire.decode(await placement.call({ role: roleName, key, body: wire.encode([kind, input]), repeat: true }));
+  }
+
+  onMembersChanged(): void {
+    this.#sweeper.onMembersChanged();
+  }
+
+  stop(): void {
+    this.#sweeper.stop();
+    this.#kept.stop();
+  }
+
+  async #handle(call: OwnedCall): Promise<CallResult> {
+    const { wire } = this.#deps;
+    await this.#context.pacer.take(0.5 + call.body.length / 2000);
+    return {
+      answer: wire.encode(
+        await this.#dispatch(call, wire.decode<[keyof OwnerCalls, OwnerCalls[keyof OwnerCalls][0]]>(call.body)),
+      ),
+    };
+  }
+
+  #dispatch<Kind extends keyof OwnerCalls>(
+    call: OwnedCall,
+    [kind, input]: [Kind, OwnerCalls[Kind][0]],
+  ): Promise<OwnerCalls[Kind][1]> {
+    if (Object.hasOwn(this.#handlers, kind)) return this.#handlers[kind](call, input);
+    throw new ClusterError('incompatible', `the device directory of this node does not know ${kind}: update it`);
+  }
+
+  async #put(name: string, { entry: change, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
+    const before = this.#records.read(name);
+    const entry = changeEntry(before.entry, change);
+    if (entry === before.entry || (bySelf && before.entry !== undefined)) return 'unchanged';
+    await this.#records.write([{ name, before, after: { ...before, entry } }]);
+    if (entry.disabled === true) this.#evict(name, before.claim, 'kicked');
+    if (before.entry !== undefined) return 'changed';
+    this.#context.count('registered');
+    this.#records.announce(name, 'registered', { bySelf });
+    return 'added';
+  }
+
+  /** An empty record stays for a while, so that an older one from another half of the cluster does not bring the device back. */
+  async #remove(name: string): Promise<boolean> {
+    const before = this.#records.read(name);
+    if (isEmpty(before)) return false;
+    await this.#records.write([{ name, before, after: noRecord }]);
+    this.#evict(name, before.claim, 'removed');
+    this.#records.announce(name, 'unregistered', {});
+    return true;
+  }
+
+  async #tell(news: readonly DeviceNews[]): Promise<readonly Eviction[]> {
+    const { wire } = this.#deps;
+    await this.#context.pacer.take(news.length);
+    const evictions: Eviction[] = [];
+    const updates: RecordUpdate[] = [];
+    for (const { name, claim, activity } of news) {
+      const before = this.#records.read(name);
+      let after = claim === undefined ? before : this.#claim(name, before, claim, evictions);
+      // A stranger must not fill the directory with refused names.
+      if (activity !== undefined && !isEmpty(after)) {
+        after = { ...after, activity: wire.encode(mergeActivity(wire.activityOf(before), activity)) };
+      }
+      if (after !== before) updates.push({ name, before, after });
+    }
+    await this.#records.write(updates);
+    for (const { name, after } of updates) if ((after.kept?.length ?? 0) > 0) this.#kept.wake(name);
+    return evictions;
+  }
+
+  #claim(name: string, record: DeviceRecord, claim: Claim, evictions: Eviction[]): DeviceRecord {
+    const { session } = claim;
+    const present = record.claim;
+    const ruling = ruleOn(present, claim, this.#isLive);
+    const isDisabled = record.entry?.disabled === true;
+    if (session !== undefined && (isDisabled || ruling === 'superseded')) {
+      evictions.push({ name, session, version: present?.version ?? 0, reason: isDisabled ? 'kicked' : 'moved' });
+      return record;
+    }
+    if (ruling !== 'accepted') return record;
+    if (present?.node !== claim.node && claim.isOld !== true) this.#evict(name, present, 'moved');
+    if (!this.#isLive(claim)) this.#sweeper.restart();
+    return { ...record, claim: applyClaim(present, claim) };
+  }
+
+  /** If this fails, the node learns it when it next compares its devices with the records. */
+  #evict(name: string, claim: Claim | undefined, reason: Eviction['reason']): void {
+    if (claim?.session === undefined || claim.isOld === true || !this.#isLive(claim)) return;
+    const { node, session, version } = claim;
+    this.#deps.holders
+      .evict(node, { name, session, version, reason })
+      .catch((error: unknown) => reportRetry(this.#context, error));
+  }
+}
+
+function isEmpty({ entry, claim, kept = [] }: DeviceRecord): boolean {
+  return entry === undefined && claim === undefined && kept.length === 0;
+}

@@ -1,0 +1,113 @@
+import { commandTopic } from '../api/device-topic.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import type { DeviceRef } from '../api/device.js';
+import type { AttachedDevice, DevicePort } from '../api.js';
+import { findName, nameToRef } from './device-name.js';
+import type { DirectoryContext } from './directory-context.js';
+import { capturedName } from './gateway-host.js';
+import type { HeldDevices } from './held-devices.js';
+
+/** An edge that is connected to this node. */
+export interface DeviceEdge {
+  readonly name: string;
+  /** Stands before its topics, such as `/hall1`; or empty. */
+  readonly prefix: string;
+  readonly mayTell: (device: DeviceRef) => boolean;
+  readonly mayCommand: (topic: string) => boolean;
+}
+
+const devicesMax = 100_000;
+
+/** At a hub: the devices of one edge, for as long as one connection lasts. */
+export class EdgeDevices {
+  readonly #context: DirectoryContext;
+  readonly #held: HeldDevices;
+  readonly #edge: DeviceEdge;
+  /** By their names at the hub. Those that are online have a handle. */
+  readonly #devices = new Map<string, AttachedDevice | undefined>();
+  readonly #reports: BusSubscription;
+  #isEnded = false;
+
+  constructor(context: DirectoryContext, held: HeldDevices, edge: DeviceEdge) {
+    this.#context = context;
+    this.#held = held;
+    this.#edge = edge;
+    const pattern = `${edge.prefix}/device/{product}/{device}/message/property/report`;
+    this.#reports = context.bus.subscribe(pattern, (event) => this.#onReport(event), { broker: false });
+  }
+
+  /** Takes a state from the edge, which is not trusted. */
+  async take(status: unknown): Promise<void> {
+    await this.#context.pacer.take(1);
+    const own = findName(readField(status, 'device'));
+    const name = own === undefined ? undefined : findName(this.#atHub(own));
+    if (own === undefined || name === undefined || this.#isEnded || !this.#edge.mayTell(nameToRef(own))) return;
+    if (this.#devices.size >= devicesMax && !this.#devices.has(name)) return this.#context.count('dropped');
+    const state = readField(status, 'state');
+    if (state === 'online') return this.#attach(name, own, findName(readField(status, 'via')));
+    const given = readField(status, 'reason');
+    const reason = typeof given === 'string' ? given.slice(0, 64) : undefined;
+    this.#release(name, state === 'offline' || state === 'silent' ? state : 'unknown', reason);
+  }
+
+  /** The edge is cut off: nobody here knows how its devices are. */
+  async end(isReplaced: () => boolean): Promise<void> {
+    this.#isEnded = true;
+    this.#reports.stop();
+    for (const [name, attached] of this.#devices) {
+      await this.#context.pacer.take(1);
+      if (attached !== undefined) attached.close('edge-lost');
+      else if (!isReplaced()) this.#release(name, 'unknown', 'edge-lost');
+    }
+  }
+
+  #release(name: string, state: 'offline' | 'silent' | 'unknown', reason: string | undefined): void {
+    const edge = this.#edge.name;
+    this.#devices.set(name, undefined);
+    const held = this.#held.find(name);
+    if (held !== undefined && held.edge !== edge) return;
+    if (held !== undefined) this.#held.end(held, reason ?? state);
+    this.#held.release(name, { state, reason, edge });
+  }
+
+  #attach(name: string, own: string, via: string | undefined): void {
+    const { name: edge, prefix, mayCommand } = this.#edge;
+    if (this.#held.find(name)?.edge !== edge) {
+      this.#held.evict({ name, session: Infinity, version: 0, reason: 'moved' });
+    }
+    const port: DevicePort = {
+      clientId: edge,
+      remote: 'its edge link',
+      via: via === undefined ? undefined : this.#atHub(via),
+      command: async ({ name: command, input, wait, cancel }) => {
+        const topic = commandTopic(nameToRef(own), command);
+        if (!mayCommand(topic)) {
+          throw new ClusterError(
+            'unavailable',
+            `edge ${edge} may not answer ${topic}: add it to answer in its account`,
+          );
+        }
+        return (
+          await this.#context.bus.request(prefix + topic, input, { cancel, timeoutMs: 60_000, headers: { wait } })
+        ).value;
+      },
+      drop: () => this.#devices.delete(name),
+    };
+    this.#devices.set(name, this.#held.attach(nameToRef(name), port, edge));
+  }
+
+  #onReport(event: BusEvent): void {
+    const properties = readField(event.value, 'properties');
+    if (event.headers['via']?.split(' ').at(-1) !== this.#edge.name || typeof properties !== 'object') return;
+    // The first report arrives before the state.
+    const name = findName(this.#atHub(capturedName(event)));
+    if (name !== undefined) this.#held.outbox.report(name, this.#context.clock.wallMs(), { ...properties });
+  }
+
+  /** Edges with a prefix may use the same ids, so the prefix becomes a part of the id. */
+  #atHub(name: string): DeviceRef {
+    const { product, id } = nameToRef(name);
+    return { product, id: `${this.#edge.prefix}/${id}`.slice(1) };
+  }
+}

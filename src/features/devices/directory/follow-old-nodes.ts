@@ -1,0 +1,24 @@
+import { readField } from '../../../core/errors.js';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import type { DirectoryContext } from './directory-context.js';
+import { capturedName } from './gateway-host.js';
+import type { HeldDevices } from './held-devices.js';
+
+/** Nodes of the first release only publish `online` and `offline`, without a version. One newer node makes a claim of each such event. */
+export function followOldNodes({ bus, members, clock }: DirectoryContext, held: HeldDevices): BusSubscription {
+  const onEvent = (event: BusEvent): void => {
+    const { value, source: node, topic } = event;
+    const epoch = members.get(node);
+    if (readField(value, 'version') !== undefined || readField(value, 'node') !== node || epoch === undefined) return;
+    const name = capturedName(event);
+    const text = (field: string): string => String(readField(value, field)).slice(0, 200);
+    const facts = { node, epoch, isOld: true, clientId: text('clientId') };
+    if (topic.endsWith('/offline')) held.release(name, { ...facts, state: 'offline', reason: text('reason') }, true);
+    else held.release(name, { ...facts, state: 'online', session: held.versions.next(clock.wallMs()) });
+  };
+  const patterns = ['online', 'offline'].map((state) => `/device/{product}/{device}/${state}`);
+  return bus.subscribe(patterns, onEvent, {
+    id: 'devices of old nodes',
+    group: { name: 'scalebus.devices', strategy: 'by-key' },
+  });
+}

@@ -1,0 +1,170 @@
+import { CancelSource, type CancelToken } from '../../../core/cancel.js';
+import { after } from '../../../core/clock.js';
+import { commandPattern, onlinePattern } from '../api/device-topic.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { PushQueue } from '../../../core/push-queue.js';
+import { segmentToText } from '../../../core/topic.js';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import type { DeviceRef } from '../api/device.js';
+import type {
+  AttachedDevice,
+  ChildCheck,
+  DeviceCommandOutcome,
+  DeviceHost,
+  DeviceLogEntry,
+  DevicePort,
+  DeviceVerdict,
+  PortCommand,
+} from '../api.js';
+import { failure, gatewayErrorToOutcome } from './command-outcome.js';
+import { traceCommand } from './command-spans.js';
+import { DeviceLogins } from './device-logins.js';
+import { findName, refToName } from './device-name.js';
+import type { Order } from './device-record.js';
+import type { Owners } from './directory-calls.js';
+import type { DirectoryContext } from './directory-context.js';
+import { type HeldDevice, HeldDevices } from './held-devices.js';
+
+/** What the gateways of a node use. It has one responder for all their devices. */
+export class GatewayHost implements DeviceHost {
+  readonly held: HeldDevices;
+  readonly #context: DirectoryContext;
+  readonly #owners: Owners;
+  readonly #logins: DeviceLogins;
+  readonly #gateways = new Set<object>();
+  #subscriptions: readonly BusSubscription[] = [];
+
+  constructor(context: DirectoryContext, owners: Owners) {
+    this.#context = context;
+    this.#owners = owners;
+    this.held = new HeldDevices(context, owners);
+    this.#logins = new DeviceLogins(context, owners, this.held);
+  }
+
+  open(): Unlisten {
+    const { bus } = this.#context;
+    if (this.#gateways.size === 0) {
+      this.#subscriptions = [
+        // Each gateway limits its own commands.
+        bus.respond(commandPattern, (event, { cancel }) => this.#onRequest(event, cancel), {
+          id: 'device commands',
+          concurrencyMax: 65_536,
+        }),
+        bus.subscribe(onlinePattern, (event) => this.#onOnline(event), { id: 'device takeover', local: false }),
+      ];
+    }
+    const gateway = {};
+    this.#gateways.add(gateway);
+    return () => {
+      this.#gateways.delete(gateway);
+      if (this.#gateways.size === 0) for (const subscription of this.#subscriptions) subscription.stop();
+    };
+  }
+
+  admit(device: DeviceRef, via?: DeviceRef, check?: ChildCheck): DeviceVerdict | Promise<DeviceVerdict> {
+    if (findName(device) === undefined) return 'not-authorized';
+    const policy = this.#context.products.find(device.product)?.model;
+    const isOpen = policy === undefined || ((policy.ifUnknown ?? 'accept') === 'accept' && via === undefined);
+    return isOpen && check === undefined
+      ? 'admitted'
+      : this.#logins.decide({ device, via, needsParent: check === 'parent' });
+  }
+
+  login(device: DeviceRef, verify: (secrets: Readonly<Record<string, string>>) => boolean): Promise<DeviceVerdict> {
+    return this.#logins.decide({ device, verify });
+  }
+
+  /** A login that only names the device. */
+  identify(device: DeviceRef): Promise<DeviceVerdict> {
+    return this.#logins.decide({ device, lacksProof: true });
+  }
+
+  attach(device: DeviceRef, port: DevicePort): AttachedDevice {
+    return this.held.attach(device, port);
+  }
+
+  leave(device: DeviceRef): void {
+    this.#owners.call(refToName(device), 'leave', undefined).catch((error: unknown) => {
+      this.#context.logger.warn('a device said that it is offline, but its record is out of reach', { device, error });
+    });
+  }
+
+  log(device: DeviceRef, kind: DeviceLogEntry['kind'], text: string): void {
+    const name = findName(device);
+    if (name !== undefined) this.held.log(name, kind, text);
+  }
+
+  /** Sends a command to a device of this node; `undefined` if it is not here. */
+  command(name: string, order: Order, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
+    return traceCommand(this.#context.bus.tracing, { kind: 'server', name, order }, () =>
+      this.#command(name, order, caller),
+    );
+  }
+
+  async #command(name: string, order: Order, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
+    const { clock } = this.#context;
+    const held = this.held.find(name);
+    if (held === undefined) return undefined;
+    if (held.state === 'silent') return failure('silent', `device ${name} has sent nothing for ${held.quietMs} ms`);
+    const cancel = new CancelSource();
+    const unlisten = caller.listen(() => cancel.cancel());
+    const cancelTimer = clock.setTimer(after(clock.now(), order.timeoutMs), () => cancel.cancel());
+    try {
+      const output = await this.#run(held, { name: order.name, input: order.input, wait: order.wait, cancel });
+      return order.wait === 'sent' ? { status: 'sent' } : { status: 'replied', output };
+    } catch (error) {
+      if (readField(error, 'code') !== 'cancelled') return gatewayErrorToOutcome(error);
+      return failure('no-answer', `device ${name} did not answer in ${order.timeoutMs} ms`);
+    } finally {
+      unlisten();
+      cancelTimer();
+    }
+  }
+
+  async #run({ name, port, isConnected }: HeldDevice, command: PortCommand): Promise<unknown> {
+    try {
+      if (!isConnected) throw new ClusterError('unavailable', `device ${name} has no connection at the moment`);
+      const output = await port.command(command);
+      this.held.log(name, 'command', `${command.name}: ${command.wait}`);
+      return output;
+    } catch (error) {
+      this.held.log(name, 'command', `${command.name}: ${withoutCode(errorText(error))}`);
+      throw error;
+    }
+  }
+
+  /** Every node with a gateway gets the request. All but the device's node end it without an answer. */
+  #onRequest(event: BusEvent, cancel: CancelToken): unknown {
+    const held = this.held.find(capturedName(event));
+    if (held === undefined || held.edge !== undefined) return noAnswers();
+    const name = segmentToText(event.captures['name'] ?? '');
+    return this.#run(held, {
+      name,
+      input: event.value,
+      wait: event.headers['wait'] === 'sent' ? 'sent' : 'replied',
+      cancel,
+    });
+  }
+
+  #onOnline(event: BusEvent): void {
+    const { value, source, headers } = event;
+    // The header marks events from the other side of an edge link.
+    if (source === this.#context.self.name || headers['via'] !== undefined) return;
+    const version = readField(value, 'version');
+    const session = readField(value, 'session') ?? version;
+    if (typeof version === 'number') this.held.versions.see(version);
+    this.held.onOnlineAt(source, capturedName(event), typeof session === 'number' ? session : undefined);
+  }
+}
+
+/** The name of the device in the topic of an event. */
+export function capturedName({ captures: { product = '', device = '' } }: BusEvent): string {
+  return refToName({ product: segmentToText(product), id: segmentToText(device) });
+}
+
+function noAnswers(): AsyncIterable<never> {
+  const answers = new PushQueue<never>();
+  answers.end();
+  return answers;
+}

@@ -1,0 +1,297 @@
+import { after, type CancelTimer, type MonotonicMs } from '../../../core/clock.js';
+import { offlineTopic, onlineTopic } from '../api/device-topic.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import { type Claim, isNewerSession, Versions } from '../machine/presence.js';
+import type { DeviceRef } from '../api/device.js';
+import type { AttachedDevice, DeviceLogEntry, DevicePort } from '../api.js';
+import { refToName } from './device-name.js';
+import { hashHolder, hashVersion } from './device-record.js';
+import type { Eviction, Owners } from './directory-calls.js';
+import { announce, type DirectoryContext } from './directory-context.js';
+import { NewsOutbox } from './news-outbox.js';
+import { forEachAtOnce } from './pacer.js';
+import { Rounds } from './rounds.js';
+
+/** A device that this node has. */
+export interface HeldDevice {
+  readonly name: string;
+  readonly ref: DeviceRef;
+  readonly port: DevicePort;
+  /** Behind an edge. The edge publishes its events and answers its command topics. */
+  readonly edge: string | undefined;
+  readonly onlineForMs: number | undefined;
+  /** Time without a message after which it is silent. */
+  readonly quietMs: number | undefined;
+  readonly openedAt: MonotonicMs;
+  state: 'online' | 'silent' | 'ended';
+  isConnected: boolean;
+  session: number;
+  version: number;
+  sinceMs: number;
+  heardAt: MonotonicMs;
+  cancelTimer: CancelTimer | undefined;
+}
+
+/** Reasons after which a device is not expected back at once. */
+const finalReasons: ReadonlySet<string> = new Set(['silent', 'kicked', 'reported']);
+/** Old nodes take two connections within this time for simultaneous, and let the greater node name win. */
+const concurrentMs = 1000;
+
+/** The devices of this node. It announces them, and keeps their records in step with what it has. */
+export class HeldDevices {
+  readonly outbox: NewsOutbox;
+  readonly versions: Versions = new Versions();
+  readonly #context: DirectoryContext;
+  readonly #owners: Owners;
+  /** By slot, then by name. A slot stays when it is empty, because its records may still name this node. */
+  readonly #slots = new Map<number, Map<string, HeldDevice>>();
+  readonly #children = new Map<string, Set<HeldDevice>>();
+  readonly #rounds: Rounds;
+
+  constructor(context: DirectoryContext, owners: Owners) {
+    this.#context = context;
+    this.#owners = owners;
+    this.outbox = new NewsOutbox(context, owners, (eviction) => this.evict(eviction));
+    this.#rounds = new Rounds(context, 500, () =>
+      forEachAtOnce([...this.#slots], 16, (slot) => this.#compare(...slot)),
+    );
+  }
+
+  find(name: string): HeldDevice | undefined {
+    return this.#slots.get(this.#owners.slotOf(name))?.get(name);
+  }
+
+  attach(ref: DeviceRef, port: DevicePort, edge?: string): AttachedDevice {
+    const held = this.#create(ref, port, edge);
+    const { name } = held;
+    const earlier = this.find(name);
+    // A device that opens a connection for each message has been online all the time.
+    const continues =
+      earlier?.state === 'online' && earlier.onlineForMs !== undefined && parentOf(earlier) === parentOf(held);
+    if (earlier !== undefined) this.#remove(earlier);
+    this.#add(held);
+    if (continues) {
+      Object.assign(held, { session: earlier.session, version: earlier.version, sinceMs: earlier.sinceMs });
+    } else {
+      this.log(name, 'connected', `${port.clientId} from ${port.remote}`);
+      this.#assert(held);
+    }
+    return {
+      heard: () => this.#onHeard(held),
+      report: (properties, timeMs) => this.outbox.report(name, timeMs, properties),
+      close: (reason) => {
+        held.isConnected = false;
+        if (held.onlineForMs === undefined || reason === 'reported' || reason === 'stopping') this.end(held, reason);
+      },
+    };
+  }
+
+  log(name: string, kind: DeviceLogEntry['kind'], text: string): void {
+    const { clock, self } = this.#context;
+    const timeMs = clock.wallMs();
+    this.outbox.log(name, [this.versions.next(timeMs), timeMs, self.name, kind, text.slice(0, 200)]);
+  }
+
+  /** Says whether the device was here. */
+  evict({ name, session, version, reason }: Eviction): boolean {
+    const held = this.find(name);
+    this.versions.see(version);
+    if (held === undefined || held.session > session) return false;
+    this.#drop(held, reason === 'removed' ? 'kicked' : reason);
+    if (reason === 'removed') this.outbox.forget(name);
+    return true;
+  }
+
+  /** Another node has announced a device. Old nodes give no session. */
+  onOnlineAt(node: string, name: string, session: number | undefined): void {
+    const { clock, self } = this.#context;
+    const held = this.find(name);
+    if (held === undefined) return;
+    const hasMoved =
+      session === undefined
+        ? clock.now() >= after(held.openedAt, concurrentMs) || node > self.name
+        : isNewerSession({ node, session }, { node: self.name, session: held.session });
+    if (hasMoved) return this.#drop(held, 'moved');
+    if (session === undefined) held.session = 0;
+    this.#assert(held);
+  }
+
+  /** Tells the owner about a device that this node does not have. */
+  release(name: string, facts: Pick<Claim, 'state'> & Partial<Claim>, mayReturn = false): number {
+    const { clock, self } = this.#context;
+    const sinceMs = clock.wallMs();
+    const version = this.versions.next(sinceMs);
+    this.outbox.claim(
+      name,
+      withoutUndefined({ node: self.name, epoch: self.epoch, version, sinceMs, ...facts }),
+      mayReturn,
+    );
+    return version;
+  }
+
+  onMembersChanged(): void {
+    this.#rounds.restart();
+  }
+
+  stop(): Promise<void> {
+    this.#rounds.stop();
+    for (const devices of this.#slots.values()) for (const held of devices.values()) this.end(held, 'stopping');
+    return this.outbox.stop();
+  }
+
+  #create(ref: DeviceRef, port: DevicePort, edge: string | undefined): HeldDevice {
+    const { clock, products } = this.#context;
+    const policy = edge === undefined ? products.find(ref.product)?.model : undefined;
+    const onlineForMs = policy?.onlineForMs ?? port.onlineForMs;
+    const now = clock.now();
+    return {
+      name: refToName(ref),
+      ref,
+      port,
+      edge,
+      onlineForMs,
+      quietMs: onlineForMs ?? policy?.silentAfterMs,
+      openedAt: now,
+      state: 'online',
+      isConnected: true,
+      session: 0,
+      version: 0,
+      sinceMs: clock.wallMs(),
+      heardAt: now,
+      cancelTimer: undefined,
+    };
+  }
+
+  #add(held: HeldDevice): void {
+    const slot = this.#owners.slotOf(held.name);
+    this.#slots.set(slot, (this.#slots.get(slot) ?? new Map<string, HeldDevice>()).set(held.name, held));
+    const parent = parentOf(held);
+    const follows = parent !== undefined && held.onlineForMs === undefined && held.edge === undefined;
+    if (follows) this.#children.set(parent, (this.#children.get(parent) ?? new Set<HeldDevice>()).add(held));
+    this.#watchSilence(held);
+  }
+
+  #remove(held: HeldDevice): void {
+    held.state = 'ended';
+    held.cancelTimer?.();
+    this.#slots.get(this.#owners.slotOf(held.name))?.delete(held.name);
+    const parent = parentOf(held) ?? '';
+    const siblings = this.#children.get(parent);
+    if (siblings?.delete(held) === true && siblings.size === 0) this.#children.delete(parent);
+  }
+
+  #onHeard(held: HeldDevice): void {
+    if (held.quietMs === undefined || held.state === 'ended') return;
+    held.heardAt = this.#context.clock.now();
+    if (held.state === 'online') return;
+    this.#watchSilence(held);
+    this.#change(held, 'online');
+  }
+
+  #watchSilence(held: HeldDevice): void {
+    const { clock, pacer } = this.#context;
+    const { quietMs, heardAt } = held;
+    if (quietMs === undefined) return;
+    const check = (): void => {
+      if (held.state === 'ended') return;
+      if (held.heardAt > heardAt) this.#watchSilence(held);
+      else if (held.onlineForMs === undefined) this.#change(held, 'silent');
+      else this.#drop(held, 'silent');
+    };
+    held.cancelTimer = clock.setTimer(after(heardAt, quietMs), () => void pacer.take(0.5).then(check));
+  }
+
+  /** The device stays connected, so `online` and `offline` say nothing. */
+  #change(held: HeldDevice, state: 'online' | 'silent'): void {
+    held.state = state;
+    held.sinceMs = this.#context.clock.wallMs();
+    this.#claim(held);
+  }
+
+  #claim(held: HeldDevice): void {
+    const { clock, self } = this.#context;
+    held.version = this.versions.next(clock.wallMs());
+    held.session ||= held.version;
+    const { session, version, sinceMs, edge, port } = held;
+    const state = held.state === 'silent' ? 'silent' : 'online';
+    const claim: Claim = {
+      state,
+      node: self.name,
+      epoch: self.epoch,
+      session,
+      version,
+      sinceMs,
+      clientId: port.clientId,
+      via: parentOf(held),
+      edge,
+    };
+    this.outbox.claim(held.name, withoutUndefined(claim), false);
+  }
+
+  #assert(held: HeldDevice): void {
+    this.#claim(held);
+    const { version, session, port, ref } = held;
+    this.#announce(held, onlineTopic(ref), {
+      remote: port.remote,
+      version,
+      ...(session === version ? {} : { session }),
+    });
+  }
+
+  #drop(held: HeldDevice, reason: Parameters<DevicePort['drop']>[0]): void {
+    this.end(held, reason);
+    if (held.isConnected) held.port.drop(reason);
+  }
+
+  /** Ends a device without a word to its port. */
+  end(held: HeldDevice, reason: string): void {
+    if (held.state === 'ended') return;
+    const { name, edge, ref } = held;
+    this.#remove(held);
+    this.log(name, 'disconnected', reason);
+    const ownState = reason === 'silent' ? 'silent' : 'offline';
+    const facts = { state: edge === undefined ? ownState : 'unknown', reason, edge, via: parentOf(held) } as const;
+    // After a move the claim counts only if the other node fails before it has told the owner.
+    const version = this.release(name, facts, !finalReasons.has(reason));
+    if (reason !== 'moved') this.#announce(held, offlineTopic(ref), { reason, version });
+    for (const child of this.#children.get(name) ?? []) this.#drop(child, 'parent-offline');
+  }
+
+  #announce({ name, ref, port, edge }: HeldDevice, topic: string, more: object): void {
+    if (edge !== undefined) return;
+    const { clock, self } = this.#context;
+    announce(this.#context, topic, name, {
+      product: ref.product,
+      device: ref.id,
+      timeMs: clock.wallMs(),
+      node: self.name,
+      clientId: port.clientId,
+      ...more,
+    });
+  }
+
+  /** Records can be lost, or changed by an owner that missed this node. A digest finds that with one small call for each slot. */
+  async #compare(slot: number, devices: ReadonlyMap<string, HeldDevice>): Promise<void> {
+    const { pacer, self, count } = this.#context;
+    await pacer.take(1 + devices.size / 50);
+    const asked = new Map(Array.from(devices, ([name, { version }]) => [name, hashVersion(name, version)]));
+    const unsent = new Set([...asked.keys()].filter((name) => this.outbox.hasClaim(name)));
+    const digest = [...asked.values()].reduce((sum, hash) => sum + hash, 0);
+    const answer = await this.#owners.call(slot, 'compare', { holder: hashHolder(self.name, self.epoch), digest });
+    if (answer === undefined) return;
+    const stored = new Map(answer);
+    for (const name of new Set([...asked.keys(), ...stored.keys()])) {
+      if (asked.get(name) === stored.get(name) || unsent.has(name)) continue;
+      await pacer.take(1);
+      const held = devices.get(name);
+      if (this.outbox.hasClaim(name) || asked.get(name) !== (held && hashVersion(name, held.version))) continue;
+      count('repaired');
+      if (held === undefined) this.release(name, { state: 'offline', reason: 'lost' });
+      else this.#assert(held);
+    }
+  }
+}
+
+function parentOf({ port }: HeldDevice): string | undefined {
+  return port.via && refToName(port.via);
+}

@@ -1,0 +1,140 @@
+import { after, type CancelTimer } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { DeviceCommandOutcome } from '../api.js';
+import { canWait, failure } from './command-outcome.js';
+import type { CommandSender } from './command-sender.js';
+import { endedMax, type KeptCommand } from './device-record.js';
+import { type DirectoryContext, reportRetry } from './directory-context.js';
+import type { OwnedRecords } from './owned-records.js';
+
+const keptMax = 16;
+const retryMsMax = 10_000;
+const longAttemptMs = 900;
+/** Bytes of a kept command, and of its outcome. */
+const bytesMax = 16_384;
+
+interface Delivery {
+  isRunning: boolean;
+  /** The record changed while a step ran. */
+  isDue: boolean;
+  retryMs: number;
+  cancel?: CancelTimer;
+}
+
+/** Sends kept commands from the owner of the device's record: oldest first, one at a time, each at most once. */
+export class KeptCommands {
+  readonly #context: DirectoryContext;
+  readonly #records: OwnedRecords;
+  readonly #sender: CommandSender;
+  readonly #deliveries = new Map<string, Delivery>();
+  #isStopped = false;
+
+  constructor(context: DirectoryContext, records: OwnedRecords, sender: CommandSender) {
+    this.#context = context;
+    this.#records = records;
+    this.#sender = sender;
+  }
+
+  /** Keeping the same command twice changes nothing. */
+  async keep(name: string, command: KeptCommand): Promise<undefined> {
+    const before = this.#records.read(name);
+    const { kept = [], ended = [] } = before;
+    if (kept.some(({ id }) => id === command.id) || ended.some(([id]) => id === command.id)) return;
+    if (this.#records.wire.encode(command).length > bytesMax) {
+      throw new ClusterError('too-large', `a kept command has at most ${bytesMax} bytes`);
+    }
+    if (new Set([...kept, command].map((one) => one.name)).size > keptMax || kept.length >= 4 * keptMax) {
+      throw new ClusterError('overloaded', `${kept.length} commands are kept for device ${name} already`);
+    }
+    this.#context.count('kept');
+    await this.#records.write([{ name, before, after: { ...before, kept: [...kept, command] } }]);
+    this.wake(name);
+  }
+
+  /** Looks at the commands of a device, because something may have changed. */
+  wake(name: string): void {
+    const delivery = this.#deliveries.get(name) ?? { isRunning: false, isDue: false, retryMs: 0 };
+    this.#deliveries.set(name, delivery);
+    delivery.isDue = true;
+    delivery.retryMs = 50;
+    if (!delivery.isRunning) void this.#run(name, delivery);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const { cancel } of this.#deliveries.values()) cancel?.();
+  }
+
+  async #run(name: string, delivery: Delivery): Promise<void> {
+    const { clock, pacer } = this.#context;
+    delivery.cancel?.();
+    delivery.isRunning = true;
+    let delayMs: number | undefined = 0;
+    while (delayMs === 0 || delivery.isDue) {
+      await pacer.take(1);
+      delivery.isDue = false;
+      delayMs = await this.#step(name, delivery).catch((error: unknown) => {
+        reportRetry(this.#context, error);
+        return 1000;
+      });
+    }
+    delivery.isRunning = false;
+    if (delayMs === undefined || this.#isStopped) this.#deliveries.delete(name);
+    else delivery.cancel = clock.setTimer(after(clock.now(), delayMs), () => void this.#run(name, delivery));
+  }
+
+  /** Returns the time until the next step; `undefined` if nothing is left to do. */
+  async #step(name: string, delivery: Delivery): Promise<number | undefined> {
+    if (this.#isStopped || !this.#records.role.owns(name)) return undefined;
+    const { kept = [], claim } = this.#records.read(name);
+    const nowMs = this.#context.clock.wallMs();
+    const [first] = kept;
+    if (first === undefined) return undefined;
+    for (const command of kept) {
+      const outcome = findEnd(command, kept, nowMs);
+      if (outcome !== undefined) return this.#end(name, command, outcome);
+    }
+    const expiryMs = Math.min(3_600_000, ...kept.map(({ untilMs }) => untilMs - nowMs));
+    if (claim?.session === undefined || claim.state !== 'online') return expiryMs;
+    await this.#mark(name, first, true);
+    const outcome = await this.#sender.send(name, claim, first);
+    if (!canWait(outcome)) return this.#end(name, first, outcome);
+    // A device often reports before it subscribes to its commands.
+    await this.#mark(name, first, false);
+    delivery.retryMs = Math.min(2 * delivery.retryMs, retryMsMax);
+    // An attempt that waited for the device to ask was its own pause. The device may ask only for a moment.
+    const waitedMs = this.#context.clock.wallMs() - nowMs;
+    return waitedMs >= longAttemptMs ? 0 : Math.min(delivery.retryMs, expiryMs);
+  }
+
+  #mark(name: string, command: KeptCommand, isSending: boolean): Promise<void> {
+    const before = this.#records.read(name);
+    const marked = { ...command, isSending };
+    const kept = before.kept?.map((one) => (one.id === command.id ? marked : one));
+    return this.#records.write([{ name, before, after: { ...before, kept } }]);
+  }
+
+  async #end(name: string, { id, name: command }: KeptCommand, outcome: DeviceCommandOutcome): Promise<0> {
+    const before = this.#records.read(name);
+    const kept = before.kept?.filter((one) => one.id !== id);
+    const isSmall = this.#records.wire.encode(outcome).length <= bytesMax;
+    const stored = isSmall
+      ? outcome
+      : failure('unknown-answer', `the answer has more than ${bytesMax} bytes and was not kept`);
+    const ended = [...(before.ended ?? []), [id, stored] as const].slice(-endedMax);
+    await this.#records.write([{ name, before, after: { ...before, kept, ended } }]);
+    this.#records.announce(name, 'command-result', { id, command, ...outcome });
+    return 0;
+  }
+}
+
+/** Why a command will not be sent any more. */
+function findEnd(command: KeptCommand, kept: readonly KeptCommand[], nowMs: number): DeviceCommandOutcome | undefined {
+  if (command.isSending === true) {
+    return failure('unknown-answer', 'the node that sent the command lost the record of the device');
+  }
+  if (kept.findLast(({ name }) => name === command.name) !== command) {
+    return failure('replaced', `a newer command ${command.name} was kept`);
+  }
+  return command.untilMs <= nowMs ? failure('expired', 'the device did not return in time') : undefined;
+}

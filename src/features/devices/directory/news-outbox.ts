@@ -1,0 +1,214 @@
+import { hashText } from '../../../core/hash.js';
+import { SplitMap } from '../../../core/split-map.js';
+import { after } from '../../../core/clock.js';
+import { isData } from '../../../core/data.js';
+import { readField } from '../../../core/errors.js';
+import type { Claim } from '../machine/presence.js';
+import {
+  type Activity,
+  addLine,
+  isSmall,
+  type LastValue,
+  type LogLine,
+  mergeActivity,
+  noActivity,
+  propertiesMax,
+} from './activity.js';
+import { DelayedNames } from './delayed-names.js';
+import type { DeviceNews, Eviction, Owners } from './directory-calls.js';
+import { type DirectoryContext, reportRetry, wait } from './directory-context.js';
+import { devicesPerTurn } from './pacer.js';
+
+/** What the owner of a device's record has not confirmed yet. */
+interface Unsent {
+  claim: Claim | undefined;
+  /** Is sent while `claim` waits for the device to return. */
+  earlier: Claim | undefined;
+  values: Map<string, LastValue> | undefined;
+  log: readonly LogLine[];
+  /** Values or log have changed since they were last sent. */
+  isChanged: boolean;
+}
+
+/** A device that returns within this time was never offline. */
+const reconnectMs = 1000;
+const activityMs = 1000;
+/** With 250 names in each gap, a node stores the values of 1000 devices a second. Readers ask it for newer ones. */
+const activityGapMs = 250;
+const unsentMax = 500_000;
+const stopMsMax = 3000;
+
+/** Brings claims, values and log lines to the owners of the records. Only the newest of each device waits, and it is repeated until it arrives. */
+export class NewsOutbox {
+  readonly #context: DirectoryContext;
+  readonly #owners: Owners;
+  readonly #evict: (eviction: Eviction) => void;
+  readonly #unsent = new SplitMap<string, Unsent>(hashText);
+  /** The names to send, for each slot that is being sent to. */
+  readonly #due = new Map<number, Set<string>>();
+  readonly #leaving: DelayedNames;
+  readonly #active: DelayedNames;
+  #onIdle: (() => void) | undefined;
+  #isStopped = false;
+
+  constructor(context: DirectoryContext, owners: Owners, evict: (eviction: Eviction) => void) {
+    this.#context = context;
+    this.#owners = owners;
+    this.#evict = evict;
+    this.#leaving = new DelayedNames(context.clock, reconnectMs, 5, (name) => this.#send(name));
+    this.#active = new DelayedNames(context.clock, activityMs, activityGapMs, (name) => this.#send(name));
+  }
+
+  get size(): number {
+    return this.#unsent.size;
+  }
+
+  /** With `mayReturn`, the claim waits a moment for a new connection of the device. */
+  claim(name: string, claim: Claim, mayReturn: boolean): void {
+    const unsent = this.#open(name, unsentMax);
+    if (unsent === undefined) return;
+    this.#leaving.delete(name);
+    // A device that comes and goes within a moment was online all the same.
+    if (mayReturn && unsent.claim?.session !== undefined) unsent.earlier = unsent.claim;
+    unsent.claim = claim;
+    if (mayReturn) this.#leaving.add(name);
+    else this.#send(name);
+  }
+
+  hasClaim(name: string): boolean {
+    return this.#unsent.get(name)?.claim !== undefined;
+  }
+
+  /** Runs for each report. */
+  report(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>): void {
+    const unsent = this.#open(name, unsentMax);
+    if (unsent === undefined) return;
+    const values = (unsent.values ??= new Map<string, LastValue>());
+    for (const property in properties) {
+      const given = properties[property];
+      // A value that is too large still ends the one before it.
+      const value = typeof given === 'number' || isSmall(property, given) ? given : undefined;
+      const last = values.get(property);
+      if (value !== given) this.#context.count('dropped');
+      if (last !== undefined) {
+        if (timeMs < last[1]) continue;
+        last[1] = timeMs;
+        last[2] = value;
+      } else if (values.size < propertiesMax && property.length <= 256) values.set(property, [property, timeMs, value]);
+      else this.#context.count('dropped');
+    }
+    this.#markChanged(name, unsent);
+  }
+
+  log(name: string, line: LogLine): void {
+    // Refusals of made-up names leave room for claims.
+    const unsent = this.#open(name, unsentMax / 2);
+    if (unsent === undefined) return;
+    unsent.log = addLine(unsent.log, line);
+    this.#markChanged(name, unsent);
+  }
+
+  forget(name: string): void {
+    this.#unsent.delete(name);
+  }
+
+  activityOf(name: string): Activity {
+    const { values, log = [] } = this.#unsent.get(name) ?? {};
+    const data = [...(values?.values() ?? [])].filter(([, , value]) => isData(value, 8));
+    return { values: mergeActivity(noActivity, { values: data, log: [] }).values, log };
+  }
+
+  /** Sends what waits, for a limited time. The owners find out the rest when this node has left. */
+  async stop(): Promise<void> {
+    const { clock } = this.#context;
+    this.#leaving.clear();
+    this.#active.clear();
+    for (const name of this.#unsent.keys()) this.#send(name);
+    await new Promise<void>((resolve) => {
+      const cancel = clock.setTimer(after(clock.now(), stopMsMax), resolve);
+      this.#onIdle = () => {
+        cancel();
+        resolve();
+      };
+      if (this.#due.size === 0) this.#onIdle();
+    });
+    this.#isStopped = true;
+  }
+
+  #open(name: string, sizeMax: number): Unsent | undefined {
+    let unsent = this.#unsent.get(name);
+    if (unsent !== undefined) return unsent;
+    if (this.#unsent.size >= sizeMax || this.#isStopped) this.#context.count('dropped');
+    else {
+      this.#unsent.set(
+        name,
+        (unsent = { claim: undefined, earlier: undefined, values: undefined, log: [], isChanged: false }),
+      );
+    }
+    return unsent;
+  }
+
+  #markChanged(name: string, unsent: Unsent): void {
+    if (!unsent.isChanged) this.#active.add(name);
+    unsent.isChanged = true;
+  }
+
+  #send(name: string): void {
+    const slot = this.#owners.slotOf(name);
+    if (this.#due.get(slot)?.add(name) === undefined) void this.#sendSlot(slot, new Set([name]));
+  }
+
+  async #sendSlot(slot: number, names: Set<string>): Promise<void> {
+    const { pacer, clock } = this.#context;
+    this.#due.set(slot, names);
+    while (names.size > 0 && !this.#isStopped) {
+      await pacer.take(1);
+      await pacer.take(Math.min(names.size, devicesPerTurn) / 2);
+      const news = this.#take(names);
+      try {
+        const evictions = await this.#owners.call(slot, 'tell', news);
+        for (const sent of news) this.#confirm(sent);
+        for (const eviction of evictions) this.#evict(eviction);
+      } catch (error) {
+        reportRetry(this.#context, error);
+        // A value that cannot be encoded must not hold back the states of its slot.
+        if (readField(error, 'code') === 'invalid-value') this.#dropValues(news);
+        for (const { name } of news) names.add(name);
+        await wait(clock, readField(error, 'code') === 'overloaded' ? 1000 : 100);
+      }
+    }
+    this.#due.delete(slot);
+    if (this.#due.size === 0) this.#onIdle?.();
+  }
+
+  #take(names: Set<string>): readonly DeviceNews[] {
+    const news: DeviceNews[] = [];
+    for (const name of names) {
+      if (news.length === devicesPerTurn) break;
+      names.delete(name);
+      const unsent = this.#unsent.get(name);
+      if (unsent === undefined) continue;
+      unsent.isChanged = false;
+      this.#active.delete(name);
+      news.push({
+        name,
+        claim: this.#leaving.has(name) ? unsent.earlier : unsent.claim,
+        activity: this.activityOf(name),
+      });
+    }
+    return news;
+  }
+
+  #dropValues(news: readonly DeviceNews[]): void {
+    for (const { name } of news) this.#unsent.get(name)?.values?.clear();
+    this.#context.count('dropped');
+  }
+
+  #confirm({ name, claim }: DeviceNews): void {
+    const unsent = this.#unsent.get(name);
+    if (unsent === undefined) return;
+    if (unsent.earlier === claim) unsent.earlier = undefined;
+    if (unsent.claim === claim) unsent.claim = unsent.earlier = undefined;
+    if (unsent.claim === undefined && !unsent.isChanged) this.#unsent.delete(name);
+  }
+}

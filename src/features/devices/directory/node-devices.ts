@@ -1,0 +1,215 @@
+import { emptyBytes } from '../../../core/bytes.js';
+import { ClusterError } from '../../../core/errors.js';
+import { bytesToText, textToBytes } from '../../../core/text.js';
+import type { BusSubscription } from '../../../cluster/bus/api.js';
+import type { Admission, ConnectAttempt, DeviceLogin } from '../api/device.js';
+import type {
+  DeviceCommandOptions,
+  DeviceCommandResult,
+  DeviceEntry,
+  DeviceHistoryOptions,
+  DeviceInfo,
+  DeviceLogEntry,
+  DeviceName,
+  DevicePage,
+  DevicePoint,
+  Devices,
+  DeviceState,
+  DeviceValues,
+  DeviceVerdict,
+} from '../api.js';
+import type { Secrets } from '../../../core/secrets.js';
+import { type Activity, mergeActivity, noActivity } from './activity.js';
+import { checkNotAborted, ClusterCommands, type NamedOutcome, planCommand } from './cluster-commands.js';
+import { outcomeToResult } from './command-outcome.js';
+import { checkEntry } from './device-entry.js';
+import { type HistorySources, readHistory } from './device-history.js';
+import { type ScopedFilter, type ScopedQuery, toInfo } from './device-info.js';
+import { checkFilter, countDevices, listDevices } from './device-lists.js';
+import { findName, nameToRef, refToName, toName } from './device-name.js';
+import type { DeviceRecord } from './device-record.js';
+import { DeviceWatch } from './device-watch.js';
+import { type DirectoryContext, reportRetry } from './directory-context.js';
+import { DirectoryOwner, type OwnerDeps } from './directory-owner.js';
+import { type DeviceEdge, EdgeDevices } from './edge-devices.js';
+import { followOldNodes } from './follow-old-nodes.js';
+import { GatewayHost } from './gateway-host.js';
+
+/** What `node.devices` needs. */
+export interface NodeDevicesDeps extends OwnerDeps {
+  readonly history: HistorySources;
+  readonly secrets: Secrets;
+}
+
+/** The devices of the cluster, seen from one node. */
+export class NodeDevices implements Devices {
+  readonly host: GatewayHost;
+  readonly #context: DirectoryContext;
+  readonly #deps: NodeDevicesDeps;
+  readonly #owner: DirectoryOwner;
+  readonly #commands: ClusterCommands;
+  readonly #watches = new Set<DeviceWatch>();
+  readonly #oldNodes: BusSubscription;
+
+  constructor(context: DirectoryContext, deps: NodeDevicesDeps) {
+    this.#context = context;
+    this.#deps = deps;
+    this.#owner = new DirectoryOwner(context, deps);
+    this.host = new GatewayHost(context, this.#owner);
+    this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.held);
+    this.#oldNodes = followOldNodes(context, this.host.held);
+  }
+
+  async get(device: DeviceName): Promise<DeviceInfo> {
+    const name = toName(device);
+    return toInfo(name, await this.#record(name));
+  }
+
+  list(query: ScopedQuery = {}): Promise<DevicePage> {
+    return listDevices(this.#owner, query);
+  }
+
+  count(filter: ScopedFilter = {}): Promise<Record<DeviceState, number>> {
+    return countDevices(this.#owner, filter);
+  }
+
+  watch(options: ScopedFilter & { readonly signal?: AbortSignal } = {}): DeviceWatch {
+    checkFilter(options, 'signal');
+    return new DeviceWatch(this.#context, this.#owner, options, this.#watches);
+  }
+
+  async put(device: DeviceName, entry: DeviceEntry = {}): Promise<'added' | 'changed' | 'unchanged'> {
+    const name = toName(device);
+    checkEntry(name, entry);
+    return this.#owner.call(name, 'put', { entry, bySelf: false });
+  }
+
+  async remove(device: DeviceName): Promise<boolean> {
+    return this.#owner.call(toName(device), 'remove', undefined);
+  }
+
+  async kick(device: DeviceName): Promise<boolean> {
+    const name = toName(device);
+    const { claim } = await this.#record(name);
+    if (claim?.session === undefined) return false;
+    if (claim.edge !== undefined) {
+      throw new ClusterError('rejected', `device ${name} is behind edge ${claim.edge}: kick it there`);
+    }
+    return this.#deps.holders.evict(claim.node, {
+      name,
+      session: Number.MAX_SAFE_INTEGER,
+      version: 0,
+      reason: 'kicked',
+    });
+  }
+
+  async command(
+    device: DeviceName,
+    name: string,
+    input?: unknown,
+    options?: DeviceCommandOptions,
+  ): Promise<DeviceCommandResult> {
+    const plan = planCommand(name, input, options);
+    checkNotAborted(plan.signal);
+    const outcome = await this.#commands.send(toName(device), plan);
+    if (outcome.status === 'failed') checkNotAborted(plan.signal);
+    return outcomeToResult(outcome);
+  }
+
+  commandAll(
+    filter: ScopedFilter,
+    name: string,
+    input?: unknown,
+    options?: DeviceCommandOptions,
+  ): AsyncIterable<NamedOutcome> {
+    return this.#commands.sendAll(filter, planCommand(name, input, options));
+  }
+
+  async result(
+    device: DeviceName,
+    id: string,
+    options?: { readonly signal?: AbortSignal },
+  ): Promise<DeviceCommandResult> {
+    return outcomeToResult(await this.#commands.awaitEnd(toName(device), id, options?.signal));
+  }
+
+  async read(device: DeviceName): Promise<DeviceValues> {
+    const values = (await this.#activity(toName(device))).values.filter(([, , value]) => value !== undefined);
+    return {
+      properties: Object.fromEntries(values.map(([name, , value]) => [name, value])),
+      timesMs: Object.fromEntries(values.map(([name, timeMs]) => [name, timeMs])),
+    };
+  }
+
+  async history(device: DeviceName, options: DeviceHistoryOptions = {}): Promise<readonly DevicePoint[]> {
+    return readHistory(this.#deps.history, await this.get(device), options, this.#context.clock.wallMs());
+  }
+
+  async log(device: DeviceName): Promise<readonly DeviceLogEntry[]> {
+    const { log } = await this.#activity(toName(device));
+    return log.map(([, timeMs, node, kind, text]) => ({ timeMs, node, kind, text }));
+  }
+
+  /** Checks a login that a device protocol has read. One without a proof passes only for a device without secrets. */
+  async login({ device, secret, verify }: DeviceLogin): Promise<DeviceVerdict> {
+    if (verify !== undefined) {
+      return this.host.login(device, (secrets) => verify(secrets, this.#context.clock.wallMs()));
+    }
+    if (secret === undefined) return this.host.identify(device);
+    const { secrets } = this.#deps;
+    // Hashes have one length, so the comparison does not show the length of the secret.
+    const hash = (text: string): Uint8Array => secrets.hmac(textToBytes(device.id), textToBytes(text));
+    return this.host.login(
+      device,
+      ({ password }) => password !== undefined && secrets.isEqual(hash(password), hash(secret)),
+    );
+  }
+
+  async authenticate({ user, password = emptyBytes }: ConnectAttempt): Promise<Admission> {
+    const name = findName(user);
+    if (name === undefined) return { kind: 'refused', reason: 'not-authorized' };
+    const verdict = await this.login({ device: nameToRef(name), secret: bytesToText(password) });
+    return verdict === 'admitted'
+      ? { kind: verdict, allows: (device) => refToName(device) === name }
+      : { kind: 'refused', reason: verdict };
+  }
+
+  /** An edge begins to tell the states of its devices. */
+  openEdge(edge: DeviceEdge): EdgeDevices {
+    return new EdgeDevices(this.#context, this.host.held, edge);
+  }
+
+  /** Records and events may have been lost, or two halves of the cluster have met. */
+  onMembersChanged(): void {
+    this.#owner.onMembersChanged();
+    this.host.held.onMembersChanged();
+    for (const watch of this.#watches) watch.compareSoon();
+  }
+
+  async stop(): Promise<void> {
+    this.#oldNodes.stop();
+    await this.host.held.stop();
+    for (const watch of this.#watches) watch.stop();
+    this.#owner.stop();
+  }
+
+  async #record(name: string): Promise<DeviceRecord> {
+    return (await this.#owner.call(name, 'get', undefined)).record;
+  }
+
+  /** The device's node has the newest values. The record is read again after it, because the node forgets what it has stored there. */
+  async #activity(name: string): Promise<Activity> {
+    const { holders, wire } = this.#deps;
+    const { claim } = await this.#record(name);
+    const node = claim?.session === undefined ? await holders.find(name) : claim.node;
+    let unsent = this.host.held.outbox.activityOf(name);
+    if (node !== undefined && claim?.isOld !== true) {
+      const newest = await holders.activity(node, name).catch((error: unknown) => {
+        reportRetry(this.#context, error);
+        return noActivity;
+      });
+      unsent = mergeActivity(unsent, newest);
+    }
+    return mergeActivity(wire.activityOf(await this.#record(name)), unsent);
+  }
+}

@@ -1,0 +1,81 @@
+import { deviceTopic } from '../api/device-topic.js';
+import type { PlacedRole } from '../../../state/placement/api.js';
+import { toStateEvent } from './device-info.js';
+import { nameToRef, stateTopic } from './device-name.js';
+import type { DeviceRecord, DirectoryWire } from './device-record.js';
+import { announce, type DirectoryContext } from './directory-context.js';
+
+/** A record before and after a change. */
+export interface RecordUpdate {
+  readonly name: string;
+  readonly before: DeviceRecord;
+  readonly after: DeviceRecord;
+}
+
+/** Heads that cost as much as the work on one device. */
+const headsPerDevice = 100;
+
+/** The device records that this node owns. Every method throws `unavailable` for the records of other nodes. */
+export class OwnedRecords {
+  readonly role: PlacedRole;
+  readonly wire: DirectoryWire;
+  readonly #context: DirectoryContext;
+
+  constructor(context: DirectoryContext, role: PlacedRole, wire: DirectoryWire) {
+    this.#context = context;
+    this.role = role;
+    this.wire = wire;
+  }
+
+  read(name: string): DeviceRecord {
+    return this.wire.readRecord(this.role.read(name));
+  }
+
+  /** Visits the records of a slot, over several turns if they are many. */
+  async walk(slot: number, visit: (name: string, bytes: Uint8Array) => void): Promise<void> {
+    let visited = 0;
+    for (const [name, bytes] of this.role.records(slot)) {
+      visit(name, bytes);
+      visited += 1;
+      if (visited % headsPerDevice === 0) await this.#context.pacer.take(1);
+    }
+  }
+
+  /** Changes records of one slot at once. When that is confirmed, it tells the watchers and resolves. */
+  async write(updates: readonly RecordUpdate[]): Promise<void> {
+    if (updates[0] === undefined) return;
+    const context = this.#context;
+    const revised = updates.map((update) => this.#revise(update));
+    const changes = revised.map(({ name, after }) => ({ key: name, value: this.wire.writeRecord(name, after) }));
+    await this.role.writeSlot(this.role.slotOf(updates[0].name), changes);
+    await context.pacer.take(updates.length / 2);
+    for (const { name, before, after } of revised) {
+      if (!isNews(before, after)) continue;
+      context.count('changed');
+      announce(context, stateTopic(nameToRef(name)), name, toStateEvent(name, after));
+    }
+  }
+
+  /** Publishes an event below the topic of a device. */
+  announce(name: string, kind: string, more: object): void {
+    const ref = nameToRef(name);
+    const value = { product: ref.product, device: ref.id, timeMs: this.#context.clock.wallMs(), ...more };
+    announce(this.#context, `${deviceTopic(ref)}/${kind}`, name, value);
+  }
+
+  #revise(update: RecordUpdate): RecordUpdate {
+    const { name, before, after } = update;
+    if (before.claim === after.claim && before.entry === after.entry && before.kept === after.kept) return update;
+    const revision = Math.max(before.revision + 1, Math.floor(this.#context.clock.wallMs()) * 1000);
+    return {
+      name,
+      before,
+      after: { ...after, revision, ...(before.entry === after.entry ? {} : { entryRevision: revision }) },
+    };
+  }
+}
+
+/** Watchers also follow the node of a device: if the record is lost with that node, they alone can tell. */
+function isNews({ claim: one, entry }: DeviceRecord, { claim: other, entry: next }: DeviceRecord): boolean {
+  return entry !== next || one?.state !== other?.state || one?.node !== other?.node || one?.epoch !== other?.epoch;
+}

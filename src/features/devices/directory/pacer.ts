@@ -1,0 +1,58 @@
+import { after, type Clock } from '../../../core/clock.js';
+
+/** Devices that one turn of the event loop works on. */
+export const devicesPerTurn = 32;
+
+/** Spreads work on many devices over turns of the event loop, so that other work never waits long. */
+export class Pacer {
+  readonly #clock: Clock;
+  readonly #waiting = new Set<{ readonly devices: number; readonly resolve: () => void }>();
+  #used = 0;
+  #isScheduled = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Resolves when there is room for the work on this many devices, in the order of the calls. */
+  take(devices: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiting.add({ devices, resolve });
+      this.#proceed();
+    });
+  }
+
+  #proceed(): void {
+    for (const work of this.#waiting) {
+      if (this.#used >= devicesPerTurn) return this.#schedule();
+      this.#used += work.devices;
+      this.#waiting.delete(work);
+      work.resolve();
+    }
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#clock.setTimer(after(this.#clock.now(), 0.25), () => {
+      this.#isScheduled = false;
+      this.#used = 0;
+      this.#proceed();
+    });
+  }
+}
+
+/** Works on all items, on `width` of them at a time. Rejects with the first error, after all others were tried. */
+export async function forEachAtOnce<T>(
+  items: readonly T[],
+  width: number,
+  work: (item: T) => Promise<void>,
+): Promise<void> {
+  const rest = items.values();
+  const errors: unknown[] = [];
+  const run = async (): Promise<void> => {
+    for (const item of rest) await work(item).catch((error: unknown) => errors.push(error));
+  };
+  await Promise.all(Array.from({ length: Math.min(width, items.length) }, run));
+  if (errors.length > 0) throw errors[0];
+}

@@ -1,0 +1,113 @@
+import { loseNode } from '../machine/presence.js';
+import { addLine } from './activity.js';
+import { hashHolder, readHead, type RecordHead } from './device-record.js';
+import { type DirectoryContext, reportRetry } from './directory-context.js';
+import type { OwnedRecords, RecordUpdate } from './owned-records.js';
+import { devicesPerTurn, forEachAtOnce } from './pacer.js';
+import { Rounds } from './rounds.js';
+
+/** Time for claims that waited for a new owner, so that a device that has reconnected is not reported offline. */
+const arrivalMs = 400;
+/** When two halves meet, records can arrive before the news that their nodes are alive. */
+const meetingMs = 2000;
+/** A device without an entry is forgotten when it was offline for this time. */
+export const forgetS: number = 7 * 86_400;
+
+/** Walks through the owned records: reports the devices of dead nodes, finds kept commands, and forgets old records. */
+export class RecordSweeper {
+  readonly #context: DirectoryContext;
+  readonly #records: OwnedRecords;
+  readonly #onKept: (name: string) => void;
+  readonly #rounds: Rounds;
+  readonly #loadedAt = new Map<number, number>();
+  #live: ReadonlySet<number> = new Set();
+  #lostAt = -Infinity;
+  #pausedUntil = -Infinity;
+
+  constructor(context: DirectoryContext, records: OwnedRecords, onKept: (name: string) => void) {
+    this.#context = context;
+    this.#records = records;
+    this.#onKept = onKept;
+    this.#rounds = new Rounds(context, arrivalMs / 2, () => this.#sweepAll());
+  }
+
+  onMembersChanged(): void {
+    const { members, clock } = this.#context;
+    const live = new Set(Array.from(members, ([node, epoch]) => hashHolder(node, epoch)));
+    if ([...this.#live].some((holder) => !live.has(holder))) this.#lostAt = clock.now();
+    else if (live.size > this.#live.size && clock.now() > Math.max(this.#lostAt, this.#pausedUntil) + meetingMs) {
+      this.#pausedUntil = clock.now() + meetingMs;
+    }
+    if (this.#lostAt >= this.#pausedUntil - meetingMs) this.#pausedUntil = -Infinity;
+    this.#live = live;
+    this.restart();
+  }
+
+  restart(): void {
+    this.#rounds.restart();
+  }
+
+  onLoaded(slot: number): void {
+    this.#loadedAt.set(slot, this.#context.clock.now());
+    this.restart();
+  }
+
+  stop(): void {
+    this.#rounds.stop();
+  }
+
+  #sweepAll(): Promise<void> {
+    return forEachAtOnce([...this.#records.role.owned()], 32, (slot) => this.#sweep(slot));
+  }
+
+  async #sweep(slot: number): Promise<void> {
+    const { clock, pacer } = this.#context;
+    await pacer.take(0.5);
+    const lost: string[] = [];
+    const old: string[] = [];
+    const oldS = clock.wallMs() / 1000 - forgetS;
+    await this.#records.walk(slot, (name, bytes) => {
+      const head = readHead(bytes);
+      if (head.hasKept) this.#onKept(name);
+      if (head.holder !== 0 && !this.#live.has(head.holder)) lost.push(name);
+      else if (isUnused(head, oldS)) old.push(name);
+    });
+    if (lost.length > 0 && clock.now() < Math.max(this.#pausedUntil, (this.#loadedAt.get(slot) ?? 0) + arrivalMs)) {
+      return this.restart();
+    }
+    while (lost.length > 0) {
+      const names = lost.splice(-devicesPerTurn / 4);
+      // Each of them is a record and an event.
+      await pacer.take(1.5 * names.length);
+      await this.#records.write(names.flatMap((name) => this.#lose(name)));
+    }
+    for (const name of old) await pacer.take(1).then(() => this.#forget(name, oldS));
+  }
+
+  #lose(name: string): readonly RecordUpdate[] {
+    const { members, clock, count } = this.#context;
+    const { wire } = this.#records;
+    const before = this.#records.read(name);
+    if (before.claim?.session === undefined || members.get(before.claim.node) === before.claim.epoch) return [];
+    const claim = loseNode(before.claim, clock.wallMs());
+    const { node, clientId, reason, version, sinceMs } = claim;
+    count('node-lost');
+    // Before the write: if this node fails too, the event is repeated instead of lost.
+    if (claim.edge === undefined) this.#records.announce(name, 'offline', { node, clientId, reason, version });
+    const { values, log } = wire.activityOf(before);
+    const line = [Math.max(version, sinceMs * 1000), sinceMs, node, 'disconnected', 'node-lost'] as const;
+    return [{ name, before, after: { ...before, claim, activity: wire.encode({ values, log: addLine(log, line) }) } }];
+  }
+
+  #forget(name: string, oldS: number): void {
+    const { role } = this.#records;
+    const bytes = role.read(name);
+    if (bytes === undefined || !isUnused(readHead(bytes), oldS)) return;
+    this.#context.count('forgotten');
+    role.write(name, undefined).catch((error: unknown) => reportRetry(this.#context, error));
+  }
+}
+
+function isUnused({ holder, hasEntry, hasKept, changedS }: RecordHead, oldS: number): boolean {
+  return holder === 0 && !hasEntry && !hasKept && changedS < oldS;
+}

@@ -1,0 +1,146 @@
+import { checkFraming } from '../network/framing/check-framing.js';
+import { isBytes } from '../../../core/data.js';
+import { readField } from '../../../core/errors.js';
+import { checkFlag, checkFunction, checkOptionNames } from '../../../core/option-checks.js';
+import { bytesToText } from '../../../core/text.js';
+import type { CommandFrame, DecodeContext, ProtocolDefinition } from '../api/device-definition.js';
+import type {
+  DecodedItem,
+  DeviceClient,
+  DeviceCommand,
+  DeviceFault,
+  DeviceProtocol,
+  DeviceRef,
+  EncodedCommand,
+} from '../api/device.js';
+import { addItems, findDeviceByName, frameToMessage, type Speaker } from './frame-items.js';
+
+/**
+ * Makes a protocol from a function that reads frames and one that writes commands. Throws `invalid-options`.
+ *
+ * @example
+ * const protocol = defineDeviceProtocol({
+ *   product: 'sensor',
+ *   frame: { size: 2 },
+ *   decode: (_, { view }) => ({ device: view.getUint8(0), properties: { temperature: view.getInt8(1) / 2 } }),
+ * });
+ */
+export function defineDeviceProtocol<State = Record<string, unknown>>(
+  definition: ProtocolDefinition<State>,
+): DeviceProtocol {
+  checkOptionNames(definition, fields, 'defineDeviceProtocol');
+  const { product = 'device', name = product, frame, needsLogin = false, filters } = definition;
+  checkFunction('option decode', readField(definition, 'decode') ?? null);
+  if (definition.encode !== undefined) checkFunction('option encode', readField(definition, 'encode'));
+  if (frame !== undefined) checkFraming('option frame', frame);
+  checkFlag('option needsLogin', needsLogin);
+  return {
+    name,
+    frame,
+    needsLogin,
+    filters,
+    decode: ({ topic, payload }, client) => {
+      const connection = connectionOf(client);
+      const bytes = new Uint8Array(payload);
+      const items: DecodedItem[] = [];
+      try {
+        const said =
+          definition.decode(bytes, new FrameContext<State>(bytes, topic, client.remote, connection.state)) ?? [];
+        for (const message of Array.isArray(said) ? said : [said]) addItems(items, message, product, connection);
+      } catch (error) {
+        return errorToFault(error);
+      }
+      return items;
+    },
+    findCommandTarget: (filter) => findDeviceByName(/^([^/+#]+\/[^/+#]+)\/command\/[^/]+$/.exec(filter)?.[1]),
+    grantsFilter: () => filters !== undefined,
+    encode: (device, command, client) => {
+      try {
+        return encode(
+          definition,
+          device,
+          command,
+          client === undefined ? createConnection(undefined) : connectionOf(client),
+        );
+      } catch (error) {
+        return errorToFault(error);
+      }
+    },
+  };
+}
+
+const fields: ReadonlySet<string> = new Set(['product', 'name', 'frame', 'needsLogin', 'filters', 'decode', 'encode']);
+
+interface ConnectionState extends Speaker {
+  readonly state: object;
+  sequence: number;
+}
+
+/** Shared by all protocols, so that connections keep their login when a listener gets a new version of its protocol. */
+const connections = new WeakMap<DeviceClient, ConnectionState>();
+
+function connectionOf(client: DeviceClient): ConnectionState {
+  const known = connections.get(client);
+  if (known !== undefined) return known;
+  const connection = createConnection(client);
+  connections.set(client, connection);
+  return connection;
+}
+
+function createConnection(client: DeviceClient | undefined): ConnectionState {
+  return { device: findDeviceByName(client?.user), isPooled: client?.isPooled === true, state: {}, sequence: 0 };
+}
+
+function encode<State>(
+  definition: ProtocolDefinition<State>,
+  device: DeviceRef,
+  command: DeviceCommand,
+  connection: ConnectionState,
+): EncodedCommand {
+  const { name, input, via } = command;
+  connection.sequence += 1;
+  const { state, sequence } = connection;
+  const result = definition.encode?.({
+    product: device.product,
+    device: device.id,
+    via: via?.id,
+    name,
+    input,
+    sequence,
+    state,
+  });
+  if (result === undefined) throw new TypeError('the protocol does not have this command');
+  const { frame, id, reply, topic, timeoutMs }: CommandFrame =
+    typeof result === 'string' || isBytes(result) ? { frame: result } : result;
+  const carrier = via ?? device;
+  const message = { ...frameToMessage(frame, topic ?? `${carrier.product}/${carrier.id}/command/${name}`), timeoutMs };
+  if (reply === false) return { ...message, reply: 'none' };
+  return id === undefined ? { ...message, reply: 'next' } : { ...message, commandId: String(id) };
+}
+
+function errorToFault(error: unknown): DeviceFault {
+  return { fault: 'payload-invalid', why: (error instanceof Error ? error.message : String(error)).slice(0, 300) };
+}
+
+/** Makes `text` and `view` only for protocols that read them. */
+class FrameContext<State> implements DecodeContext<State> {
+  readonly topic: string;
+  readonly remote: string;
+  readonly state: Partial<State>;
+  readonly #frame: Uint8Array;
+
+  constructor(frame: Uint8Array, topic: string, remote: string, state: Partial<State>) {
+    this.#frame = frame;
+    this.topic = topic;
+    this.remote = remote;
+    this.state = state;
+  }
+
+  get text(): string {
+    return bytesToText(this.#frame);
+  }
+
+  get view(): DataView {
+    return new DataView(this.#frame.buffer, this.#frame.byteOffset, this.#frame.length);
+  }
+}

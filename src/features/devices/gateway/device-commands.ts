@@ -1,0 +1,246 @@
+import type { CancelToken } from '../../../core/cancel.js';
+import { after, type Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Random } from '../../../core/random.js';
+import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../api/device.js';
+
+/** What sending commands needs. */
+export interface CommandDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly protocol: DeviceProtocol;
+}
+
+/** How many commands can wait, and how long. */
+export interface CommandLimits {
+  /** Longest wait for a reply. An earlier deadline of the caller counts. */
+  readonly timeoutMs: number;
+  readonly perDeviceMax: number;
+  readonly pendingMax: number;
+}
+
+/** A request on the bus, as a command to a device. */
+export interface CommandRequest {
+  readonly session: DeviceSession;
+  readonly name: string;
+  readonly input: unknown;
+  /** The parent that carries the device. */
+  readonly via?: DeviceRef | undefined;
+  /** `sent`: the command is done when the transport has delivered it. @defaultValue 'replied' */
+  readonly wait?: 'sent' | 'replied' | undefined;
+  /** Cancelled when the caller has gone or its deadline has passed. */
+  readonly cancel: CancelToken;
+}
+
+/** A device's reply to a command. */
+export interface CommandReply {
+  readonly commandId?: string | undefined;
+  readonly success: boolean;
+  readonly output: unknown;
+}
+
+/**
+ * Sends commands to devices and waits for their replies. A reply has the id of its command and must come from the session that got the
+ * command. Ids begin with a random text, so that a reply to a command from before a restart matches nothing. Commands whose replies
+ * have no id go to a device one at a time.
+ */
+export class DeviceCommands {
+  readonly #deps: CommandDeps;
+  readonly #limits: CommandLimits;
+  readonly #prefix: string;
+  readonly #pending = new Map<string, Pending>();
+  readonly #bySession = new Map<DeviceSession, Set<Pending>>();
+  /** Ids of commands that ended without a reply, oldest first. A reply with one of them is late; with any other id it is unknown. */
+  readonly #expired = new Set<string>();
+  #lastNumber = 0;
+
+  constructor(deps: CommandDeps, limits: CommandLimits) {
+    this.#deps = deps;
+    this.#limits = limits;
+    this.#prefix = deps.random.below(0x1_0000_0000).toString(36);
+  }
+
+  /** How many commands wait for a reply. */
+  get size(): number {
+    return this.#pending.size;
+  }
+
+  /**
+   * Sends a command and waits for the reply. Rejects with `overloaded`, `invalid-value` or `unavailable` if the command was not sent. Rejects
+   * with `link-lost` if the device disconnected, `deadline-exceeded` or `cancelled` if time ran out, and `remote` if the device refused.
+   */
+  async run(request: CommandRequest): Promise<unknown> {
+    const { session, name, input, via } = request;
+    const carried = this.#bySession.get(session)?.size ?? 0;
+    if (carried >= this.#limits.perDeviceMax || this.#pending.size >= this.#limits.pendingMax) {
+      throw new ClusterError('overloaded', `${carried} commands already wait for ${deviceText(session)}`);
+    }
+    this.#lastNumber += 1;
+    const id = `${this.#prefix}-${this.#lastNumber.toString(36)}`;
+    const command = { id, name, input, sequence: this.#lastNumber, via };
+    const message = this.#deps.protocol.encode(session.device, command, session.client);
+    if ('fault' in message) throw new ClusterError('invalid-value', `command ${name}: ${message.why}`);
+    if (message.commandId !== undefined && this.#find(session, message.commandId) !== undefined) {
+      throw new ClusterError(
+        'overloaded',
+        `a command with the id ${message.commandId} already waits for ${deviceText(session)}`,
+      );
+    }
+    const reply = this.#await(id, request, message);
+    const pending = this.#pending.get(id);
+    if (message.reply === 'next') this.#sendNext(session);
+    else if (pending !== undefined) void this.#send(pending);
+    return reply;
+  }
+
+  async #send(pending: Pending): Promise<void> {
+    const { id, session, message } = pending;
+    pending.sentTo = session.client;
+    if (message.timeoutMs !== undefined) pending.releases.push(this.#failAfter(id, message.timeoutMs));
+    try {
+      await session.client.send(message);
+    } catch (error) {
+      this.#fail(id, ClusterError.from(error, 'unavailable'));
+      return;
+    }
+    if (message.reply !== 'none' && pending.wait !== 'sent') return;
+    pending.resolve(undefined);
+    // A reply without an id is still to come, and must not answer the next command.
+    if (message.reply === 'next') return;
+    this.#settle(pending);
+    this.#remember(pending);
+  }
+
+  #sendNext(session: DeviceSession): void {
+    const next = this.#find(session, undefined);
+    if (next !== undefined && next.sentTo === undefined) void this.#send(next);
+  }
+
+  /** The oldest command of a session that a reply with this id, or without one, answers. */
+  #find(session: DeviceSession, replyId: string | undefined): Pending | undefined {
+    for (const pending of this.#bySession.get(session) ?? []) if (pending.replyId === replyId) return pending;
+    return undefined;
+  }
+
+  /**
+   * Gives a reply to its command. `late`: nobody waits for it any more. `unknown`: this session got no such command. `unasked`: it has no
+   * id, and no command waits.
+   */
+  answer(session: DeviceSession, reply: CommandReply): 'matched' | 'late' | 'unknown' | 'unasked' {
+    const { commandId } = reply;
+    const pending = this.#find(session, commandId);
+    if (pending === undefined) {
+      if (commandId === undefined) return 'unasked';
+      return this.#expired.delete(commandId) ? 'late' : 'unknown';
+    }
+    this.#settle(pending);
+    if (reply.success) pending.resolve(reply.output);
+    else pending.reject(new ClusterError('remote', refusalText(session, reply.output), { details: reply.output }));
+    this.#sendNext(session);
+    return 'matched';
+  }
+
+  /** Keeps the commands of a session open while `replace` makes the next one. */
+  carryOver(previous: DeviceSession, replace: () => DeviceSession | undefined): DeviceSession | undefined {
+    const carried = this.#bySession.get(previous);
+    this.#bySession.delete(previous);
+    const next = replace();
+    if (carried === undefined) return next;
+    const session = next ?? previous;
+    for (const pending of carried) pending.session = session;
+    this.#bySession.set(session, new Set([...carried, ...(this.#bySession.get(session) ?? [])]));
+    return next;
+  }
+
+  /** Rejects every command that waits for a session that has ended. */
+  abandon(session: DeviceSession): void {
+    for (const pending of this.#bySession.get(session) ?? []) {
+      this.#settle(pending);
+      this.#remember(pending);
+      pending.reject(
+        withdraw(pending) ?? new ClusterError('link-lost', `${deviceText(session)} disconnected before it replied`),
+      );
+    }
+  }
+
+  #await(id: string, { session, cancel, wait }: CommandRequest, message: EncodedCommand): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const replyId = message.reply === 'next' ? undefined : (message.commandId ?? id);
+      const releases = [this.#failAfter(id, this.#limits.timeoutMs)];
+      const pending: Pending = { id, replyId, session, message, wait, sentTo: undefined, resolve, reject, releases };
+      this.#pending.set(id, pending);
+      const carried = this.#bySession.get(session);
+      if (carried === undefined) this.#bySession.set(session, new Set([pending]));
+      else carried.add(pending);
+      releases.push(
+        cancel.listen(() => this.#fail(id, new ClusterError('cancelled', 'no reply while the caller waited'))),
+      );
+    });
+  }
+
+  #failAfter(id: string, timeoutMs: number): () => void {
+    const { clock } = this.#deps;
+    return clock.setTimer(after(clock.now(), timeoutMs), () =>
+      this.#fail(id, new ClusterError('deadline-exceeded', `no reply in ${timeoutMs} ms`)),
+    );
+  }
+
+  #fail(id: string, error: ClusterError): void {
+    const pending = this.#pending.get(id);
+    if (pending === undefined) return;
+    this.#settle(pending);
+    this.#remember(pending);
+    pending.reject(withdraw(pending) ?? error);
+    this.#sendNext(pending.session);
+  }
+
+  #settle(pending: Pending): void {
+    for (const release of pending.releases) release();
+    this.#pending.delete(pending.id);
+    const carried = this.#bySession.get(pending.session);
+    carried?.delete(pending);
+    if (carried?.size === 0) this.#bySession.delete(pending.session);
+  }
+
+  #remember({ replyId }: Pending): void {
+    if (replyId !== undefined) this.#expired.add(replyId);
+    if (this.#expired.size <= expiredMax) return;
+    const [oldest] = this.#expired;
+    if (oldest !== undefined) this.#expired.delete(oldest);
+  }
+}
+
+interface Pending {
+  readonly id: string;
+  session: DeviceSession;
+  /** `undefined` if the reply has no id. */
+  readonly replyId: string | undefined;
+  readonly message: EncodedCommand;
+  readonly wait: CommandRequest['wait'];
+  /** `undefined` while it waits for the command before it. */
+  sentTo: DeviceClient | undefined;
+  readonly resolve: (output: unknown) => void;
+  readonly reject: (error: ClusterError) => void;
+  /** Stop the timers and the listener for the caller's cancellation. */
+  readonly releases: (() => void)[];
+}
+
+/** These ids only separate late from unknown replies in the counters, so a few are enough. */
+const expiredMax = 1024;
+
+/** A command that has failed must not reach its device later. Returns an error if it is certain that it was not sent. */
+function withdraw({ sentTo, session, message }: Pending): ClusterError | undefined {
+  if (sentTo !== undefined && sentTo.withdraw?.(message) !== true) return undefined;
+  const why = sentTo === undefined ? 'has not answered the command before it' : 'did not fetch it';
+  return new ClusterError('unavailable', `the command was not sent: ${deviceText(session)} ${why}`);
+}
+
+function deviceText(session: DeviceSession): string {
+  return `device ${session.device.product}/${session.device.id}`;
+}
+
+function refusalText(session: DeviceSession, output: unknown): string {
+  return typeof output === 'string'
+    ? `${deviceText(session)} says: ${output.slice(0, 200)}`
+    : `${deviceText(session)} refused`;
+}

@@ -1,0 +1,248 @@
+import { assert } from '../../../core/assert.js';
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { LimitedLog } from '../../../core/limited-log.js';
+import type { Logger } from '../../../core/logger.js';
+import type { Random } from '../../../core/random.js';
+import type { BusApi, ConfirmLevel } from '../../../cluster/bus/api.js';
+import type {
+  DeviceClient,
+  DeviceProtocol,
+  DeviceSession,
+  MessageOutcome,
+  NetworkComponent,
+  Sessions,
+  SubscribeOutcome,
+} from '../api/device.js';
+import type { DeviceHost, PortCommand } from '../api.js';
+import type { Startable } from '../../../core/life-cycle.js';
+import type { Products } from '../api/product.js';
+import { DeviceCommands } from './device-commands.js';
+import { type CheckLogin, DeviceInbox, type InboxDeps } from './device-inbox.js';
+import { DevicePublisher } from './device-publisher.js';
+import {
+  createGatewayCounters,
+  type GatewayCounters,
+  type GatewayStats,
+  type RefusedMessage,
+} from './gateway-counters.js';
+import { GuardedProtocol } from './guarded-protocol.js';
+import { OnlineDevices } from './online-devices.js';
+
+/** What a gateway needs. */
+export interface GatewayDeps {
+  readonly bus: BusApi;
+  readonly component: NetworkComponent;
+  readonly protocol: DeviceProtocol;
+  /** Gateways of one node can share this table: then a device has one session, whatever transport it uses. */
+  readonly sessions: Sessions;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly host: DeviceHost;
+  /** Without it no value is checked. */
+  readonly products?: Products;
+  /** Checks the `login` items of the protocol. Without it every login is accepted. */
+  readonly login?: CheckLogin;
+}
+
+/** How a gateway behaves. */
+export interface GatewayOptions {
+  /**
+   * When a device's QoS 1 message is acknowledged. `accepted`: as soon as this node's bus has accepted it. `written`, `delivered` and
+   * `handled` are the levels of `publishConfirmed`: they cost a round trip, and the device sends an unconfirmed message again.
+   * @defaultValue 'accepted'
+   */
+  readonly acknowledge?: 'accepted' | ConfirmLevel;
+  /** Longest wait for a confirmation, in milliseconds. 1000 to 30000 is sensible. @defaultValue 5000 */
+  readonly acknowledgeTimeoutMs?: number;
+  /** Longest wait for a device's reply to a command, in milliseconds. An earlier deadline of the caller counts. @defaultValue 30000 */
+  readonly commandTimeoutMs?: number;
+  /** Commands that can wait for one device. Further ones are refused with `overloaded`. @defaultValue 32 */
+  readonly commandsPerDeviceMax?: number;
+  /** Commands that can wait for all devices of this gateway together. @defaultValue 10000 */
+  readonly commandsMax?: number;
+}
+
+/**
+ * Connects a network component and a device protocol to the bus: messages of devices become events, and requests on the bus become
+ * commands to devices.
+ *
+ * A device is online from its first message, or from its subscription to its commands. A client that subscribes to the commands of a device
+ * takes the device over from the client that had it. A client that only sends messages for the device does not.
+ */
+export class DeviceGateway implements Startable {
+  readonly partName: string;
+  readonly #deps: GatewayDeps;
+  readonly #protocol: GuardedProtocol;
+  readonly #commands: DeviceCommands;
+  readonly #inboxes: InboxDeps;
+  readonly #devices: OnlineDevices;
+  readonly #counters = createGatewayCounters();
+  /** Clients of which a refused message was logged. */
+  readonly #warned = new WeakSet<DeviceClient>();
+  readonly #log: LimitedLog;
+  #lastRefused: RefusedMessage | undefined;
+  #started = false;
+  #stopping: Promise<void> | undefined;
+
+  constructor(deps: GatewayDeps, options: GatewayOptions = {}) {
+    const { bus, clock, random, logger, host, sessions } = deps;
+    const counters = this.#counters;
+    this.#deps = deps;
+    this.#log = new LimitedLog(logger, clock);
+    this.partName = `gateway ${deps.component.kind}`;
+    const protocol = new GuardedProtocol(deps.protocol, logger);
+    this.#protocol = protocol;
+    this.#commands = new DeviceCommands(
+      { clock, random, protocol },
+      {
+        timeoutMs: options.commandTimeoutMs ?? 30_000,
+        perDeviceMax: options.commandsPerDeviceMax ?? 32,
+        pendingMax: options.commandsMax ?? 10_000,
+      },
+    );
+    const publisher = new DevicePublisher(
+      { bus, clock, counters, refuse: ({ client }, ...refused) => this.#refuse(client, ...refused) },
+      { level: options.acknowledge ?? 'accepted', timeoutMs: options.acknowledgeTimeoutMs ?? 5000 },
+    );
+    this.#devices = new OnlineDevices({
+      host,
+      sessions,
+      counters,
+      command: (session, command) => this.#onCommand(session, command),
+      onGone: (session) => this.#commands.abandon(session),
+    });
+    this.#inboxes = {
+      protocol,
+      // A timer alone can fire in the same turn, and `afterTurn` alone runs the work of all clients in one callback.
+      pause: () => new Promise((resolve) => clock.afterTurn(() => void clock.setTimer(clock.now(), resolve))),
+      needsLogin: deps.protocol.needsLogin === true,
+      isShared: deps.component.isShared === true,
+      sessions,
+      devices: this.#devices,
+      commands: this.#commands,
+      publisher,
+      counters,
+      host,
+      products: deps.products,
+      login: deps.login,
+      refuse: (...refused) => this.#refuse(...refused),
+    };
+  }
+
+  /** The present values of all counters. */
+  get counters(): Readonly<GatewayCounters> {
+    return { ...this.#counters, commandsPending: this.#commands.size, devices: this.#devices.size };
+  }
+
+  /** The state of the gateway, for a person and for metrics. */
+  stats(): GatewayStats {
+    return { counters: this.counters, network: this.#deps.component.stats?.() ?? {}, lastRefused: this.#lastRefused };
+  }
+
+  async start(): Promise<void> {
+    assert(!this.#started, 'a gateway that was not started before');
+    this.#started = true;
+    this.#devices.start();
+    try {
+      await this.#deps.component.start((client) => this.#onClient(client));
+    } catch (error) {
+      this.#devices.stop();
+      throw error;
+    }
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  async #stop(): Promise<void> {
+    if (this.#started) await this.#deps.component.stop();
+    this.#devices.stop();
+  }
+
+  #onClient(client: DeviceClient): void {
+    this.#devices.add(client);
+    const inbox = new DeviceInbox(this.#inboxes, client);
+    client.listen({
+      onMessage: (message) => inbox.onMessage(message),
+      isChecking: () => inbox.isWaiting,
+      onSubscribe: (filter) => this.#onSubscribe(client, inbox, filter),
+      // Filters of one device may overlap, so its session ends with the connection and not with a filter.
+      onUnsubscribe: () => undefined,
+      onClosed: (end) => inbox.close(() => this.#devices.remove(client, end)),
+    });
+  }
+
+  #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string): SubscribeOutcome {
+    const device = this.#protocol.findCommandTarget(filter, client);
+    if (device === undefined && this.#protocol.grantsFilter(filter, client)) {
+      this.#sendHostState(client, filter);
+      return 'granted';
+    }
+    if (device === undefined || !inbox.allows({ device })) {
+      if (device !== undefined || this.#deps.component.isShared !== true) this.#counters.filtersRefused += 1;
+      return 'not-authorized';
+    }
+    return inbox.takeOver(device);
+  }
+
+  /** A client that has reached this gateway has reached the host, so no state is stored. The filter counts only after this call. */
+  #sendHostState(client: DeviceClient, filter: string): void {
+    const {
+      clock,
+      protocol: { hostState },
+    } = this.#deps;
+    if (hostState?.isInFilter(filter) !== true || client.isPooled === true) return;
+    clock.afterTurn(() => {
+      const payload = hostState.write(true, clock.wallMs());
+      client.send({ topic: hostState.topic, payload, qos: 1, retain: true, headers: {} }).catch(() => {
+        this.#counters.answersFailed += 1;
+      });
+    });
+  }
+
+  #refuse(client: DeviceClient, topic: string, outcome: MessageOutcome, why: string): MessageOutcome {
+    this.#counters.messagesRefused += 1;
+    const { clientId, remote } = client;
+    this.#lastRefused = { clientId, remote, topic, outcome, why, timeMs: this.#deps.clock.wallMs() };
+    const [session, other] =
+      client.isPooled === true && client.user === undefined ? [] : this.#deps.sessions.of(client);
+    if (session !== undefined && other === undefined) {
+      this.#deps.host.log(
+        session.device,
+        outcome.endsWith('-invalid') ? 'unreadable' : 'refused',
+        `${topic} ${why}`.trim(),
+      );
+    }
+    if (this.#warned.has(client) && client.isPooled !== true) return outcome;
+    // One line for each connection is enough: a device that is wrong once is wrong with every message.
+    this.#warned.add(client);
+    this.#log.warn('a message of a device was refused', { clientId, remote, topic, reason: why });
+    return outcome;
+  }
+
+  async #onCommand(session: DeviceSession, command: PortCommand): Promise<unknown> {
+    this.#counters.commands += 1;
+    try {
+      const checked = this.#deps.products?.find(session.device.product)?.checkCommand(command.name, command.input);
+      if (checked?.isRefused === true) {
+        throw new ClusterError('invalid-value', checked.why ?? 'the model refuses the command');
+      }
+      const via = this.#devices.find(session)?.via;
+      const output = await this.#commands.run({
+        session,
+        via,
+        ...command,
+        input: checked === undefined ? command.input : checked.value,
+      });
+      this.#counters.commandsAnswered += 1;
+      return output;
+    } catch (error) {
+      this.#counters.commandsFailed += 1;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,392 @@
+import { findDataFault } from '../../../core/data.js';
+import { errorText } from '../../../core/errors.js';
+import type {
+  Decoded,
+  DecodedItem,
+  DeviceClient,
+  DeviceFault,
+  DeviceLogin,
+  DeviceOrigin,
+  DeviceRef,
+  DeviceSession,
+  MessageOutcome,
+  Sessions,
+  SubscribeOutcome,
+  TransportMessage,
+} from '../api/device.js';
+import type { ChildCheck, DeviceHost, DeviceVerdict } from '../api.js';
+import type { Products } from '../api/product.js';
+import type { DeviceCommands } from './device-commands.js';
+import { checkByModel, type DevicePublisher } from './device-publisher.js';
+import type { GatewayCounters } from './gateway-counters.js';
+import type { GuardedProtocol } from './guarded-protocol.js';
+import type { OnlineDevices } from './online-devices.js';
+
+/** Checks a client's claim to be a device, within a limited time. Resolves with the reason of a refusal, or `undefined`. */
+export type CheckLogin = (login: DeviceLogin, client: DeviceClient) => Promise<string | undefined>;
+
+/** What the inboxes of a gateway share. */
+export interface InboxDeps {
+  readonly protocol: GuardedProtocol;
+  /** Resolves in a callback of its own, after the node has read its sockets. */
+  readonly pause: () => Promise<void>;
+  readonly needsLogin: boolean;
+  readonly isShared: boolean;
+  readonly host: DeviceHost;
+  readonly products: Products | undefined;
+  readonly sessions: Sessions;
+  readonly devices: OnlineDevices;
+  readonly commands: DeviceCommands;
+  readonly publisher: DevicePublisher;
+  readonly counters: GatewayCounters;
+  readonly login: CheckLogin | undefined;
+  /** Counts and reports a message that was not accepted; returns `outcome`. */
+  readonly refuse: (client: DeviceClient, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
+}
+
+type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'more' }>;
+type Outcome = MessageOutcome | Promise<MessageOutcome>;
+
+/** Handles the messages of one client, in order. */
+export class DeviceInbox {
+  readonly #deps: InboxDeps;
+  readonly #client: DeviceClient;
+  /** After a login the client speaks only for this device and its children. */
+  #identity: DeviceRef | undefined;
+  /** The login had a secret, so the directory must confirm each child. */
+  #isProven = false;
+  /** The end of the last message that later ones must wait for. */
+  #tail: Promise<MessageOutcome> | undefined;
+  #waiting = 0;
+  #waitingBytes = 0;
+  /** Bytes that were queued since the last pause. */
+  #bytesSincePause = 0;
+  /** How often the directory was asked. */
+  #admissions = 0;
+  #isClosed = false;
+
+  constructor(deps: InboxDeps, client: DeviceClient) {
+    this.#deps = deps;
+    this.#client = client;
+  }
+
+  /** Messages wait, as they do while the directory is asked. */
+  get isWaiting(): boolean {
+    return this.#tail !== undefined;
+  }
+
+  /** The client has gone. Calls `done` after its messages that still wait: many devices send one and hang up. */
+  close(done: () => void): void {
+    const end = (): void => {
+      this.#isClosed = true;
+      done();
+    };
+    if (this.#tail === undefined) end();
+    else void this.#tail.then(end, end);
+  }
+
+  /** The client asks for the commands of a device. If the directory must be asked, it gets them after the answer. */
+  takeOver(device: DeviceRef): SubscribeOutcome {
+    const { host, devices, counters, isShared } = this.#deps;
+    if (this.#waiting >= waitingMax && this.#client.isPooled !== true) return 'overloaded';
+    const open = (verdict: DeviceVerdict): SubscribeOutcome => {
+      if (verdict === 'admitted') {
+        return this.#open({ device }, this.#deps.sessions.find(device)) === undefined ? 'overloaded' : 'granted';
+      }
+      counters.filtersRefused += 1;
+      return 'not-authorized';
+    };
+    const session = this.#deps.sessions.find(device);
+    if (session?.client === this.#client) {
+      // A device that only polls for commands is alive too.
+      devices.heard(session, { device });
+      return 'granted';
+    }
+    const verdict = host.admit(device);
+    if (typeof verdict === 'string') return open(verdict);
+    const finish = async (): Promise<MessageOutcome> => {
+      const [answer] = await Promise.all([verdict, this.#tail]);
+      // On a broker, a client that is no known device may still watch the topics.
+      const mayStay = open(answer) === 'granted' || (isShared && answer === 'not-authorized');
+      if (!mayStay) this.#client.close(answer === 'not-authorized' ? answer : 'overloaded');
+      return 'taken';
+    };
+    void this.#hold(finish());
+    return 'granted';
+  }
+
+  /** Whether the client may speak for a device, or get its commands. */
+  allows({ device, via }: DeviceOrigin): boolean {
+    const identity = this.#identity;
+    if (identity === undefined ? this.#deps.needsLogin : !isSameDevice(identity, via ?? device)) return false;
+    // For a child the directory decides, see `#admit`.
+    return this.#client.allows(via ?? device);
+  }
+
+  onMessage(message: TransportMessage): Outcome {
+    // Requests come from many devices, and have no order among each other.
+    return this.#tail === undefined || message.response !== undefined
+      ? this.#read(message)
+      : this.#enqueue(this.#tail, message);
+  }
+
+  #enqueue(tail: Promise<MessageOutcome>, message: TransportMessage): Outcome {
+    if (this.#waiting >= waitingMax && this.#waitingBytes >= waitingBytesMax) {
+      return this.#refuse(message, 'overloaded', 'too many of its messages wait');
+    }
+    const kept = { ...message, payload: new Uint8Array(message.payload) };
+    // Without pauses, all messages that have waited would be read in one callback.
+    this.#bytesSincePause += kept.payload.length;
+    const pauses = this.#bytesSincePause > bytesPerCallbackMax;
+    if (pauses) this.#bytesSincePause = 0;
+    const turn: Promise<unknown> = pauses ? tail.then(this.#deps.pause) : tail;
+    return this.#hold(
+      turn.then(() => this.#read(kept)),
+      kept.topic.length + kept.payload.length + waitingCostBytes,
+    );
+  }
+
+  #hold(work: Promise<MessageOutcome>, bytes = 0): Promise<MessageOutcome> {
+    this.#waiting += 1;
+    this.#waitingBytes += bytes;
+    this.#tail = work.finally(() => {
+      this.#waiting -= 1;
+      this.#waitingBytes -= bytes;
+      if (this.#waiting === 0) this.#tail = undefined;
+    });
+    return this.#tail;
+  }
+
+  #read(message: TransportMessage): Outcome {
+    const decoded = this.#deps.protocol.decode(message, this.#client);
+    if (this.#deps.needsLogin && this.#identity === undefined && !this.#deps.isShared) {
+      const [first] = [decoded].flat();
+      if (first !== undefined && 'fault' in first) {
+        return this.#turnAway(message, `its first message is no login: ${first.why}`);
+      }
+      if (first?.kind !== 'login') return this.#turnAway(message, 'its first message is no login');
+    }
+    return this.#onDecoded(decoded, message);
+  }
+
+  #onDecoded(decoded: Decoded, message: TransportMessage): Outcome {
+    if ('fault' in decoded) {
+      this.#logUnreadable(decoded);
+      const isOtherTopic =
+        decoded.fault === 'topic-invalid' && (this.#deps.isShared || this.#client.hasOtherTopics === true);
+      return isOtherTopic ? decoded.fault : this.#refuse(message, decoded.fault, decoded.why);
+    }
+    const isPlain = 'kind' in decoded && decoded.kind !== 'login' && decoded.kind !== 'more';
+    const admissions = this.#admissions;
+    const outcome = isPlain
+      ? this.#onItem(decoded, message)
+      : this.#onItems('kind' in decoded ? [decoded] : decoded, message, 0, 'taken');
+    if (isPlain && admissions === this.#admissions) return outcome;
+    return typeof outcome === 'string' || this.#tail !== undefined || message.response !== undefined
+      ? outcome
+      : this.#hold(outcome);
+  }
+
+  /** The gateway logs the refusals of a client that has one device. For other clients only the protocol knows the device. */
+  #logUnreadable({ sender: device, why }: DeviceFault): void {
+    const { sessions, host } = this.#deps;
+    const client = this.#client;
+    if (device === undefined || !this.allows({ device })) return;
+    const isAnonymous = client.isPooled === true && client.user === undefined;
+    if (isAnonymous || sessions.of(client).length !== 1) host.log(device, 'unreadable', why);
+  }
+
+  /** One refused item does not cost the others. The frame has the outcome of the first refusal. */
+  #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, before: MessageOutcome): Outcome {
+    let result = before;
+    for (let index = from; index < items.length; index += 1) {
+      const item = items[index];
+      if (item === undefined || isSkippedAfter(result, item)) continue;
+      const outcome = this.#onItem(item, message);
+      if (typeof outcome === 'string') result = combine(result, outcome);
+      else {
+        const earlier = result;
+        return outcome.then((last) => this.#onItems(items, message, index + 1, combine(earlier, last)));
+      }
+    }
+    return result;
+  }
+
+  #onItem(item: DecodedItem, message: TransportMessage): Outcome {
+    if (this.#isClosed) return this.#refuse(message, 'retry', 'the connection ended before the message was handled');
+    if (item.kind === 'send') return this.#send(item.message, message);
+    if (item.kind === 'more') return this.#readMore(item.read, message);
+    if (item.kind === 'login') return this.#logIn(item, message);
+    const { sessions, devices } = this.#deps;
+    if (item.kind === 'offline') {
+      const session = sessions.find(item.device);
+      // The will of an old connection must not end the session of a new one.
+      if (session?.client === this.#client) devices.leave(session);
+      // A shared subscription spreads the messages of one device over the nodes.
+      else if (this.#client.isPooled === true && this.allows({ device: item.device })) {
+        this.#deps.host.leave(item.device);
+      }
+      return 'taken';
+    }
+    return this.#onVerdict(this.#admit(item), item, message);
+  }
+
+  async #readMore(read: () => Decoded, message: TransportMessage): Promise<MessageOutcome> {
+    await this.#deps.pause();
+    const decoded = this.#deps.protocol.readMore(read, this.#client);
+    if ('fault' in decoded) return this.#onDecoded(decoded, message);
+    return this.#onItems([decoded].flat(), message, 0, 'taken');
+  }
+
+  #onAdmitted(item: DeviceItem, message: TransportMessage): Outcome {
+    const { devices, publisher, commands, counters } = this.#deps;
+    const session = this.#sessionFor(item, item.kind === 'online' || this.#client.takesOver === true);
+    if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
+    devices.heard(session, item);
+    if (item.kind === 'online') return 'taken';
+    if (item.kind !== 'reply') {
+      const checked = checkByModel(this.#deps.products?.find(item.device.product), item);
+      if (typeof checked === 'string') {
+        return this.#onDecoded({ fault: 'payload-invalid', why: checked, sender: item.device }, message);
+      }
+      return publisher.publish(session, devices.find(session), checked, message);
+    }
+    const match = commands.answer(session, item);
+    if (match === 'late') counters.repliesLate += 1;
+    else if (match === 'unknown') counters.repliesUnknown += 1;
+    return 'taken';
+  }
+
+  /** Asks about a device that is not online here, and about its parent. */
+  #admit(origin: DeviceOrigin): DeviceVerdict | Promise<DeviceVerdict> {
+    const { sessions, host } = this.#deps;
+    const { device, via } = origin;
+    const session = sessions.find(device);
+    // `#sessionFor` refuses what the client may not send.
+    if ((session !== undefined && via === undefined) || !this.allows(origin)) return 'admitted';
+    const own = (parent: DeviceVerdict): DeviceVerdict | Promise<DeviceVerdict> =>
+      parent !== 'admitted' || session?.client === this.#client
+        ? parent
+        : host.admit(device, via, via && this.#findChildCheck(device));
+    const parent = via === undefined ? 'admitted' : this.#admit({ device: via });
+    return typeof parent === 'string' ? own(parent) : parent.then(own);
+  }
+
+  #findChildCheck(child: DeviceRef): ChildCheck | undefined {
+    if (this.#isProven || !this.#client.allows(child)) return 'parent';
+    // A login without a secret must not be a way around the secret of another device.
+    return this.#identity === undefined ? undefined : 'entry';
+  }
+
+  #onVerdict(verdict: DeviceVerdict | Promise<DeviceVerdict>, item: DeviceItem, message: TransportMessage): Outcome {
+    if (verdict === 'admitted') return this.#onAdmitted(item, message);
+    const name = `${item.device.product}/${item.device.id}`;
+    if (verdict === 'unavailable') return this.#refuse(message, 'retry', `the record of ${name} is out of reach`);
+    if (typeof verdict === 'string') {
+      return this.#refuse(message, 'not-authorized', `the device directory refuses ${name}`);
+    }
+    this.#admissions += 1;
+    // Bytes in the item may be a part of the payload, which is valid only during this call.
+    const kept = findDataFault(item) === undefined ? structuredClone(item) : item;
+    return verdict.then((answer) => this.#onVerdict(answer, kept, message));
+  }
+
+  /** The device's session; a new one if it has none. */
+  #sessionFor(origin: DeviceOrigin, takesOver: boolean): DeviceSession | 'not-authorized' | 'overloaded' {
+    const { sessions, devices } = this.#deps;
+    if (origin.via !== undefined) {
+      const own = { device: origin.via };
+      const parent = this.#sessionFor(own, takesOver);
+      if (typeof parent === 'string') return parent;
+      devices.heard(parent, own);
+    }
+    const session = sessions.find(origin.device);
+    const isOwn = session?.client === this.#client;
+    // The rights of a pool change when its credentials are checked again.
+    if ((!isOwn || this.#client.isPooled === true) && !this.allows(origin)) return 'not-authorized';
+    if (isOwn) return session;
+    if (session !== undefined && !takesOver && origin.via === undefined) return session;
+    return this.#open(origin, session) ?? 'overloaded';
+  }
+
+  /** A device without a connection has only changed its address, so it can still answer its commands. */
+  #open(origin: DeviceOrigin, previous: DeviceSession | undefined): DeviceSession | undefined {
+    const { devices, commands } = this.#deps;
+    const open = (): DeviceSession | undefined => devices.open(origin, this.#client);
+    return previous?.client.onlineForMs === undefined ? open() : commands.carryOver(previous, open);
+  }
+
+  async #logIn(login: DecodedItem & { kind: 'login' }, message: TransportMessage): Promise<MessageOutcome> {
+    if (this.#client.isPooled === true) {
+      return this.#refuse(
+        message,
+        'not-authorized',
+        'a login needs a connection of the device: use the option authenticate',
+      );
+    }
+    const { device, refusal } = login;
+    const why = this.#client.allows(device)
+      ? await this.#deps.login?.(login, this.#client).catch(errorText)
+      : 'the client may not speak for it';
+    if (why === undefined) {
+      this.#identity = device;
+      this.#deps.devices.onLogin(this.#client, device);
+      this.#isProven = login.secret !== undefined || login.verify !== undefined;
+      return this.#onAdmitted({ kind: 'online', device }, message);
+    }
+    if (refusal !== undefined) this.#send(refusal, message);
+    return this.#turnAway(message, `the login of ${device.product}/${device.id} was refused: ${why}`);
+  }
+
+  #send(message: TransportMessage, { response }: TransportMessage): MessageOutcome {
+    if (response !== undefined) {
+      response.body =
+        response.body === undefined ? message.payload : Uint8Array.from([...response.body, ...message.payload]);
+      return 'taken';
+    }
+    this.#client.send(message).catch(() => {
+      this.#deps.counters.answersFailed += 1;
+    });
+    return 'taken';
+  }
+
+  #refuseDevice(device: DeviceRef, message: TransportMessage, outcome: MessageOutcome): MessageOutcome {
+    const name = `${device.product}/${device.id}`;
+    if (outcome === 'overloaded') {
+      return this.#refuse(message, outcome, `too many devices are connected already; ${name} is one more`);
+    }
+    if (this.#identity === undefined && this.#deps.needsLogin) return this.#turnAway(message, `${name} did not log in`);
+    return this.#refuse(message, outcome, name);
+  }
+
+  #turnAway(message: TransportMessage, why: string): MessageOutcome {
+    this.#isClosed = true;
+    this.#client.close('not-authorized');
+    return this.#refuse(message, 'not-authorized', why);
+  }
+
+  #refuse(message: TransportMessage, outcome: MessageOutcome, why: string): MessageOutcome {
+    if (message.response !== undefined) message.response.why ??= why;
+    return this.#deps.refuse(this.#client, message.topic, outcome, why);
+  }
+}
+
+/** More than a broker reads from one client before it waits. Further messages may wait while they are small. */
+const waitingMax = 128;
+const waitingBytesMax = 1_048_576;
+/** About the memory of a waiting message without its topic and payload. */
+const waitingCostBytes = 1024;
+
+const bytesPerCallbackMax = 16_384;
+
+function isSkippedAfter(outcome: MessageOutcome, { kind }: DecodedItem): boolean {
+  return kind === 'send' ? outcome !== 'taken' : kind === 'more' && outcome === 'not-authorized';
+}
+
+function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
+  return before !== 'taken' || next === 'no-subscribers' ? before : next;
+}
+
+function isSameDevice(one: DeviceRef, other: DeviceRef): boolean {
+  return one.id === other.id && one.product === other.product;
+}

@@ -1,0 +1,114 @@
+import type { Clock } from '../../../core/clock.js';
+import { eventTopic, reportTopic } from '../api/device-topic.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { BusApi, ConfirmLevel } from '../../../cluster/bus/api.js';
+import type { DeviceMessage, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
+import type { Product } from '../api/product.js';
+import type { GatewayCounters } from './gateway-counters.js';
+import { type OnlineDevice, orderKeyOf } from './online-devices.js';
+
+/** What publishing needs. */
+export interface PublisherDeps {
+  readonly bus: BusApi;
+  readonly clock: Clock;
+  readonly counters: GatewayCounters;
+  /** Counts and reports a message that the bus did not accept; returns `outcome`. */
+  readonly refuse: (session: DeviceSession, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
+}
+
+/** What the acknowledgement of a device's message means. */
+export interface AcknowledgeOptions {
+  readonly level: 'accepted' | ConfirmLevel;
+  readonly timeoutMs: number;
+}
+
+/** A message that is published: a report or an event. */
+export type PublishedMessage = DeviceMessage & { readonly kind: 'report' | 'event' };
+
+/** Publishes the reports and events of devices on the bus, and decides how each message is acknowledged. */
+export class DevicePublisher {
+  readonly #deps: PublisherDeps;
+  readonly #acknowledge: AcknowledgeOptions;
+
+  constructor(deps: PublisherDeps, acknowledge: AcknowledgeOptions) {
+    this.#deps = deps;
+    this.#acknowledge = acknowledge;
+  }
+
+  /** `known` has the texts that are the same for all messages of the device. */
+  publish(
+    session: DeviceSession,
+    known: OnlineDevice | undefined,
+    decoded: PublishedMessage,
+    message: TransportMessage,
+  ): MessageOutcome | Promise<MessageOutcome> {
+    const { bus, clock, counters } = this.#deps;
+    const { product, id } = session.device;
+    const timeMs = decoded.timeMs ?? clock.wallMs();
+    const topic =
+      decoded.kind === 'report'
+        ? (known?.reportTopic ?? reportTopic(session.device))
+        : eventTopic(session.device, decoded.event);
+    const value =
+      decoded.kind === 'report'
+        ? { product, device: id, timeMs, properties: decoded.properties }
+        : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
+    this.#keep(known, decoded, timeMs);
+    const options = { key: known?.orderKey ?? orderKeyOf(session.device), headers: message.headers };
+    try {
+      if (message.qos > 0 && this.#acknowledge.level !== 'accepted') {
+        return this.#confirm(topic, value, options).catch((error: unknown) => this.#onFault(session, topic, error));
+      }
+      const receipt = bus.publish(topic, value, options);
+      counters.published += 1;
+      if (receipt.local + receipt.nodes + receipt.groups > 0) return 'taken';
+      return receipt.dropped > 0 ? 'overloaded' : 'no-subscribers';
+    } catch (error) {
+      return this.#onFault(session, topic, error);
+    }
+  }
+
+  #keep(known: OnlineDevice | undefined, decoded: PublishedMessage, timeMs: number): void {
+    if (decoded.kind !== 'report') return;
+    // A device whose clock is ahead must not hide its later values.
+    const keptMs = decoded.timeMs === undefined ? timeMs : Math.min(timeMs, this.#deps.clock.wallMs());
+    known?.attached.report(decoded.properties, keptMs);
+  }
+
+  async #confirm(
+    topic: string,
+    value: unknown,
+    options: { key: string; headers: Readonly<Record<string, string>> },
+  ): Promise<MessageOutcome> {
+    const { level, timeoutMs } = this.#acknowledge;
+    const { bus, counters } = this.#deps;
+    const confirmed = level === 'accepted' ? 'written' : level;
+    const report = await bus.publishConfirmed(topic, value, { ...options, level: confirmed, timeoutMs });
+    counters.published += 1;
+    if (report.missing.length > 0 || report.dropped > 0) return 'retry';
+    return report.local + report.nodes + report.groups > 0 ? 'taken' : 'no-subscribers';
+  }
+
+  #onFault(session: DeviceSession, topic: string, error: unknown): MessageOutcome {
+    const { code, message } = ClusterError.from(error, 'internal');
+    return this.#deps.refuse(session, topic, outcomeOf(code), message);
+  }
+}
+
+/** The message with the values that its product has converted, or why the product refuses it. */
+export function checkByModel(product: Product | undefined, message: PublishedMessage): PublishedMessage | string {
+  if (product === undefined) return message;
+  if (message.kind === 'event') {
+    const { isRefused, why = '', value } = product.checkEvent(message.event, message.data);
+    return isRefused ? why : { ...message, data: value };
+  }
+  const { isRefused, why = '', value } = product.checkReport(message.properties);
+  if (isRefused) return why;
+  return value === message.properties ? message : { ...message, properties: value };
+}
+
+/** A message that the bus can never accept must not be sent again. */
+function outcomeOf(code: string): MessageOutcome {
+  if (code === 'invalid-topic') return 'topic-invalid';
+  return code === 'invalid-value' || code === 'too-large' ? 'payload-invalid' : 'retry';
+}

@@ -1,0 +1,141 @@
+import { isBytes } from '../../../core/data.js';
+import { isPlainObject } from '../../../core/data.js';
+import { textToBytes } from '../../../core/text.js';
+import type { FrameMessage } from '../api/device-definition.js';
+import type { DecodedItem, DeviceOrigin, DeviceRef, TransportMessage } from '../api/device.js';
+
+/** The device that a connection is. */
+export interface Speaker {
+  device: DeviceRef | undefined;
+  readonly isPooled: boolean;
+}
+
+/** Adds what one result of a definition's `decode` says. Throws for a wrong one, because JavaScript has no types. */
+export function addItems(items: DecodedItem[], message: FrameMessage, product: string, speaker: Speaker): void {
+  const count = countFields(message);
+  const { login, send } = message;
+  const isOnlyAnswer = count === 1 && send !== undefined && speaker.device === undefined;
+  const origin = isOnlyAnswer ? undefined : readOrigin(message, product, speaker);
+  if (origin !== undefined) {
+    const before = items.length;
+    if (login !== undefined) {
+      items.push(toLogin(origin.device, login === true ? {} : login));
+      if (!speaker.isPooled) speaker.device = origin.device;
+    }
+    addContent(items, message, origin);
+    if (message.online === false) items.push({ kind: 'offline', ...origin });
+    else if (items.length === before) items.push({ kind: 'online', ...origin });
+  }
+  if (send === undefined) return;
+  const topic = origin === undefined ? '' : `${origin.device.product}/${origin.device.id}/answer`;
+  items.push({ kind: 'send', message: frameToMessage(send, topic) });
+}
+
+/** Reads `product/id`. */
+export function findDeviceByName(name: string | undefined): DeviceRef | undefined {
+  const [, product, id] = /^([^/]{1,64})\/(.{1,64})$/.exec(name ?? '') ?? [];
+  return product === undefined || id === undefined ? undefined : { product, id };
+}
+
+/** Throws if the frame is neither bytes nor a text. */
+export function frameToMessage(frame: unknown, topic: string): TransportMessage {
+  const payload = typeof frame === 'string' ? textToBytes(frame) : frame;
+  if (!isBytes(payload)) throw new TypeError('a frame for a device must be a Uint8Array or a text');
+  return { topic, payload, qos: 1, headers: {} };
+}
+
+const fields: ReadonlySet<string> = new Set([
+  'device',
+  'product',
+  'via',
+  'login',
+  'online',
+  'properties',
+  'event',
+  'data',
+  'reply',
+  'send',
+  'timeMs',
+  'onlineForMs',
+]);
+
+function countFields(message: unknown): number {
+  if (message instanceof Promise) {
+    // The error below is the report. A rejection without a handler would end the process.
+    void Promise.allSettled([message]);
+    throw new TypeError('decode must not be async');
+  }
+  if (typeof message !== 'object' || message === null) {
+    throw new TypeError('decode must return objects such as { device, properties }');
+  }
+  const names = Object.keys(message);
+  for (const name of names) {
+    if (!fields.has(name)) throw new TypeError(`decode returned the unknown field ${name}: put values into properties`);
+  }
+  return names.length;
+}
+
+function readOrigin(message: FrameMessage, product: string, speaker: Speaker): DeviceOrigin {
+  const { via, timeMs, onlineForMs } = message;
+  if (!Number.isFinite(timeMs ?? 0) || !((onlineForMs ?? 1) > 0)) {
+    throw new TypeError('timeMs and onlineForMs must be numbers of milliseconds');
+  }
+  const device = toDevice(message.product ?? product, message.device ?? true, speaker);
+  return { device, via: via === undefined ? undefined : toDevice(product, via, speaker), timeMs, onlineForMs };
+}
+
+function toDevice(product: string, id: string | number | true, { device }: Speaker): DeviceRef {
+  if (id !== true) return { product: toName('product', product), id: toName('device', id) };
+  if (device === undefined) throw new TypeError('the message names no device, and the connection has not logged in');
+  return device;
+}
+
+function toName(field: string, value: unknown): string {
+  const name = typeof value === 'number' && Number.isSafeInteger(value) ? String(value) : value;
+  if (typeof name === 'string' && name !== '' && name.length <= 64) return name;
+  throw new TypeError(`${field} must be a whole number, or a text of 1 to 64 characters`);
+}
+
+function toLogin(device: DeviceRef, login: Extract<FrameMessage['login'], object>): DecodedItem {
+  checkLogin(login);
+  const { secret, verify, refusal } = login;
+  // A device that leaves out its secret must not get further than one with a wrong secret.
+  const needsProof = 'secret' in login || 'verify' in login;
+  return {
+    kind: 'login',
+    device,
+    secret: needsProof && verify === undefined ? (secret ?? '') : secret,
+    verify,
+    refusal: refusal === undefined ? undefined : frameToMessage(refusal, ''),
+  };
+}
+
+const loginFields: ReadonlySet<string> = new Set(['secret', 'verify', 'refusal']);
+
+/** `false`, a promise or a misspelled field must not count as a login without a secret. */
+function checkLogin(login: unknown): void {
+  const isObject = typeof login === 'object' && login !== null && isPlainObject(login);
+  if (isObject && Object.keys(login).every((name) => loginFields.has(name))) return;
+  throw new TypeError('login must be true, or { secret, verify, refusal }');
+}
+
+function addContent(
+  items: DecodedItem[],
+  { properties, event, data, reply }: FrameMessage,
+  origin: DeviceOrigin,
+): void {
+  const { device, via, timeMs, onlineForMs } = origin;
+  if (properties !== undefined) items.push({ kind: 'report', device, via, timeMs, onlineForMs, properties });
+  if (event !== undefined) {
+    items.push({ kind: 'event', device, via, timeMs, onlineForMs, event: toName('event', event), data });
+  }
+  if (reply === undefined) return;
+  const success = reply.error === undefined || reply.error === null;
+  items.push({
+    kind: 'reply',
+    ...origin,
+    commandId: reply.id?.toString(),
+    success,
+    output: success ? reply.output : reply.error,
+  });
+}

@@ -1,0 +1,133 @@
+import { isBytes } from '../../../core/data.js';
+import { errorText } from '../../../core/errors.js';
+import type { Logger } from '../../../core/logger.js';
+import type {
+  DeviceClient,
+  DeviceCommand,
+  DeviceFault,
+  Decoded,
+  EncodedCommand,
+  DeviceProtocol,
+  DeviceRef,
+  TransportMessage,
+} from '../api/device.js';
+
+/**
+ * Protects the gateway from a program's protocol, whose input comes from devices. An exception, or a result that `DeviceProtocol` does not allow,
+ * becomes a fault of this one message.
+ */
+export class GuardedProtocol implements DeviceProtocol {
+  readonly name: string;
+  readonly #protocol: DeviceProtocol;
+  readonly #logger: Logger;
+
+  constructor(protocol: DeviceProtocol, logger: Logger) {
+    this.name = protocol.name;
+    this.#protocol = protocol;
+    this.#logger = logger;
+  }
+
+  decode(message: TransportMessage, client: DeviceClient): Decoded {
+    try {
+      return this.#check(this.#protocol.decode(message, client), client);
+    } catch (error) {
+      return this.#fail('decode', errorText(error), client);
+    }
+  }
+
+  /** Runs the function of an item `more`. A login must be in the first part, where the listener checks it. */
+  readMore(read: () => Decoded, client: DeviceClient): Decoded {
+    try {
+      const decoded = this.#check(read(), client);
+      const hasLogin = [decoded].flat().some((item) => 'kind' in item && item.kind === 'login');
+      return hasLogin ? this.#fail('decode', 'a login cannot come from an item more', client) : decoded;
+    } catch (error) {
+      return this.#fail('decode', errorText(error), client);
+    }
+  }
+
+  findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
+    try {
+      const device = this.#protocol.findCommandTarget(filter, client);
+      if (device === undefined || isDevice(device)) return device;
+      this.#fail('findCommandTarget', 'it returned something else than a device or undefined', client);
+    } catch (error) {
+      this.#fail('findCommandTarget', errorText(error), client);
+    }
+    return undefined;
+  }
+
+  grantsFilter(filter: string, client: DeviceClient): boolean {
+    try {
+      return this.#protocol.grantsFilter?.(filter, client) === true;
+    } catch (error) {
+      this.#fail('grantsFilter', errorText(error), client);
+      return false;
+    }
+  }
+
+  encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
+    try {
+      const message = this.#protocol.encode(device, command, client);
+      if (isFault(message) || isTransportMessage(message)) return message;
+      return this.#fail('encode', 'it returned neither a message nor a fault');
+    } catch (error) {
+      return this.#fail('encode', errorText(error));
+    }
+  }
+
+  #check(decoded: Decoded, client: DeviceClient): Decoded {
+    if (Array.isArray(decoded) ? decoded.every(isItem) : isItem(decoded) || isFault(decoded)) return decoded;
+    return this.#fail('decode', 'it returned neither a device message nor a fault', client);
+  }
+
+  #fail(method: string, why: string, client?: DeviceClient): DeviceFault {
+    const { name } = this;
+    this.#logger.error('a device protocol failed', { protocol: name, method, clientId: client?.clientId, why });
+    return { fault: 'payload-invalid', why: `${method} of protocol ${name}: ${why}` };
+  }
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null;
+}
+
+function isFault(value: unknown): value is DeviceFault {
+  return isObject(value) && 'fault' in value && (value.fault === 'topic-invalid' || value.fault === 'payload-invalid');
+}
+
+function isDevice(value: unknown): value is DeviceRef {
+  return isObject(value) && 'product' in value && 'id' in value && isName(value.product) && isName(value.id);
+}
+
+function isName(value: unknown): boolean {
+  return typeof value === 'string' && value !== '';
+}
+
+function isItem(value: unknown): boolean {
+  if (!isObject(value) || !('kind' in value)) return false;
+  if (value.kind === 'send') return 'message' in value && isTransportMessage(value.message);
+  if (value.kind === 'more') return true;
+  if (!('device' in value) || !isDevice(value.device)) return false;
+  if ('via' in value && value.via !== undefined && !isDevice(value.via)) return false;
+  return hasFieldsOfKind(value);
+}
+
+function hasFieldsOfKind(value: { readonly kind: unknown }): boolean {
+  if (value.kind === 'report') return 'properties' in value && isObject(value.properties);
+  if (value.kind === 'event') return 'event' in value && isName(value.event);
+  if (value.kind === 'reply') {
+    return !('commandId' in value) || value.commandId === undefined || isName(value.commandId);
+  }
+  return value.kind === 'online' || value.kind === 'offline' || value.kind === 'login';
+}
+
+function isTransportMessage(value: unknown): value is TransportMessage {
+  return (
+    isObject(value) &&
+    'topic' in value &&
+    typeof value.topic === 'string' &&
+    'payload' in value &&
+    isBytes(value.payload)
+  );
+}

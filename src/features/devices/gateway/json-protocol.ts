@@ -1,0 +1,159 @@
+import { isDate } from '../../../core/data.js';
+import { findJsonFault } from '../../../core/json-data.js';
+import { bytesToText, textToBytes } from '../../../core/text.js';
+import type {
+  DeviceCommand,
+  DeviceFault,
+  DeviceMessage,
+  DeviceProtocol,
+  DeviceRef,
+  TransportMessage,
+} from '../api/device.js';
+
+/**
+ * The protocol of devices that send JSON on topics, for example on those of MQTT. The topic names the device, so the client id has no meaning:
+ *
+ *     {product}/{device}/report            { "temperature": 21.5 }                       properties
+ *     {product}/{device}/event/{event}     any JSON, or nothing                          something happened
+ *     {product}/{device}/command/{name}    { "id": "k3-1", "input": … }                  a command to the device
+ *     {product}/{device}/reply             { "id": "k3-1", "output": … }                 the command succeeded
+ *     {product}/{device}/reply             { "id": "k3-1", "error": "no such fan" }      the command failed
+ */
+export class JsonProtocol implements DeviceProtocol {
+  readonly name = 'json';
+  readonly filters: readonly string[] = ['+/+/report', '+/+/event/+', '+/+/reply'];
+
+  decode({ topic, payload }: TransportMessage): DeviceMessage | DeviceFault {
+    const productEnd = topic.indexOf('/');
+    const deviceEnd = topic.indexOf('/', productEnd + 1);
+    if (deviceEnd <= productEnd) return topicFault(topic);
+    const device = findDevice(topic.slice(0, productEnd), topic.slice(productEnd + 1, deviceEnd));
+    if (device === undefined) return topicFault(topic);
+    const what = topic.slice(deviceEnd + 1);
+    if (what === 'report') return withSender(device, decodeReport(device, payload));
+    if (what === 'reply') return withSender(device, decodeReply(device, payload));
+    const event = what.startsWith(eventPrefix) ? what.slice(eventPrefix.length) : undefined;
+    return isName(event) ? withSender(device, decodeEvent(device, event, payload)) : topicFault(topic);
+  }
+
+  findCommandTarget(filter: string): DeviceRef | undefined {
+    const levels = filter.split('/');
+    const [, , kind, name] = levels;
+    const named = kind === 'command' && levels.length === 4 && name !== undefined && name !== '';
+    // A filter for all topics of the device includes its commands.
+    const all = (kind === '#' && levels.length === 3) || (kind === 'command' && name === '#' && levels.length === 4);
+    return named || all ? findDevice(levels[0], levels[1]) : undefined;
+  }
+
+  encode(device: DeviceRef, command: DeviceCommand): TransportMessage | DeviceFault {
+    if (!isName(command.name)) {
+      return { fault: 'topic-invalid', why: `the command name ${JSON.stringify(command.name)} is no topic level` };
+    }
+    const { id, input } = command;
+    // JSON would make {} of a Map and null of NaN, and the device would get a command that nobody sent.
+    const fault = input === undefined ? undefined : findJsonFault(input, isDate);
+    if (fault !== undefined) return payloadFault(`input${fault.path === '' ? '' : `.${fault.path}`}: ${fault.why}`);
+    const topic = `${device.product}/${device.id}/command/${command.name}`;
+    return { topic, payload: textToBytes(JSON.stringify({ id, input })), qos: 1, headers: {} };
+  }
+}
+
+/** Longest product, device, event or command name. Bus topics are limited in length, and an escaped character takes three. */
+const nameLengthMax = 64;
+
+/** Deepest nesting of a payload. Reports need far less, and code that reads them later may be recursive. */
+const depthMax = 32;
+
+const eventPrefix = 'event/';
+
+function findDevice(product: string | undefined, id: string | undefined): DeviceRef | undefined {
+  return isName(product) && isName(id) ? { product, id } : undefined;
+}
+
+function withSender(device: DeviceRef, read: DeviceMessage | DeviceFault): DeviceMessage | DeviceFault {
+  return 'fault' in read ? { ...read, sender: device } : read;
+}
+
+function isName(level: string | undefined): level is string {
+  return level !== undefined && level !== '' && level.length <= nameLengthMax && !/[/+#]/.test(level);
+}
+
+function decodeReport(device: DeviceRef, payload: Uint8Array): DeviceMessage | DeviceFault {
+  const read = readJson(payload);
+  if ('fault' in read) return read;
+  if (!isRecord(read.value)) return payloadFault('a report is a JSON object, such as {"temperature":21.5}');
+  return { kind: 'report', device, properties: read.value };
+}
+
+function decodeEvent(device: DeviceRef, event: string, payload: Uint8Array): DeviceMessage | DeviceFault {
+  // Some events need no data: their name says it all.
+  const read = payload.length === 0 ? { value: undefined } : readJson(payload);
+  return 'fault' in read ? read : { kind: 'event', device, event, data: read.value };
+}
+
+function decodeReply(device: DeviceRef, payload: Uint8Array): DeviceMessage | DeviceFault {
+  const read = readJson(payload);
+  if ('fault' in read) return read;
+  const reply = read.value;
+  const commandId = isRecord(reply) ? reply['id'] : undefined;
+  if (!isRecord(reply) || typeof commandId !== 'string') return payloadFault('a reply needs the id of its command');
+  const { output, error } = reply;
+  const success = noErrors.has(error);
+  return { kind: 'reply', device, commandId, success, output: success ? output : error };
+}
+
+/** Many devices write the field although nothing went wrong. */
+const noErrors: ReadonlySet<unknown> = new Set([undefined, null, false, '', 0]);
+
+function readJson(payload: Uint8Array): { readonly value: unknown } | DeviceFault {
+  if (isTooDeep(payload)) return payloadFault(`nested deeper than ${depthMax}`);
+  try {
+    const value: unknown = JSON.parse(bytesToText(payload));
+    return { value };
+  } catch {
+    // The error of JSON.parse quotes the payload, which does not belong into logs.
+    return payloadFault('not JSON');
+  }
+}
+
+/** Counts brackets outside of strings. It is exact for well-formed JSON; anything else is refused later. */
+function isTooDeep(payload: Uint8Array): boolean {
+  let open = 0;
+  // `[` and `{` differ in one bit, so one comparison finds both. Most payloads have few of them.
+  for (let index = 0; index < payload.length; index += 1) if (((payload[index] ?? 0) & 0xdf) === openBracket) open += 1;
+  if (open <= depthMax) return false;
+  let depth = 0;
+  let inString = false;
+  for (let index = 0; index < payload.length; index += 1) {
+    const byte = payload[index];
+    if (inString) {
+      if (byte === backslash) index += 1;
+      else if (byte === quote) inString = false;
+    } else if (byte === quote) inString = true;
+    else if (byte === openBracket || byte === openBrace) {
+      depth += 1;
+      if (depth > depthMax) return true;
+    } else if (byte === closeBracket || byte === closeBrace) depth -= 1;
+  }
+  return false;
+}
+
+const quote = 0x22;
+const backslash = 0x5c;
+const openBracket = 0x5b;
+const closeBracket = 0x5d;
+const openBrace = 0x7b;
+const closeBrace = 0x7d;
+
+function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function topicFault(topic: string): DeviceFault {
+  const forms = '{product}/{device}/report, {product}/{device}/event/{event} or {product}/{device}/reply';
+  return { fault: 'topic-invalid', why: `the topic of a device is ${forms}, not ${topic}` };
+}
+
+function payloadFault(why: string): DeviceFault {
+  return { fault: 'payload-invalid', why };
+}

@@ -1,0 +1,104 @@
+import { textToBytes } from '../../../core/text.js';
+import { GuardedProtocol } from '../gateway/guarded-protocol.js';
+import type { Accept, ComponentContext } from '../network/clients/component-context.js';
+import { type Converse, Redialer } from '../network/clients/redialer.js';
+import { type ConnectionService, SocketComponent } from '../network/clients/socket-component.js';
+import { Framer } from '../network/framing/framer.js';
+import { ModbusPoller } from '../network/modbus/modbus-poller.js';
+import { BrokerClient, type BrokerClientOptions } from '../network/mqtt-client/broker-client.js';
+import { createSharedRoute } from '../network/mqtt-client/shared-route.js';
+import { frameConnection } from '../network/tcp/framed-connection.js';
+import { createTcpService } from '../network/tcp/tcp-service.js';
+import { createUdpService } from '../network/udp/udp-service.js';
+import type { Connections } from '../../../io/transport/connections.js';
+import type { DeviceProtocol, Framing, NetworkComponent } from '../api/device.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { ListenerPlan } from './listener-plan.js';
+
+/** What a component is made from. */
+export interface ComponentDeps {
+  readonly node: ClusterNode;
+  readonly plan: ListenerPlan;
+  readonly context: ComponentContext;
+  readonly connections: Connections;
+  readonly protocol: DeviceProtocol;
+}
+
+/** Makes the component of a transport. Only nodes that use a transport load its library. */
+export async function createComponent(deps: ComponentDeps): Promise<NetworkComponent> {
+  const { node, plan, context, connections } = deps;
+  const { transport, address, scheme, options } = plan;
+  const isLeaving = (): boolean => node.state !== 'running' && node.members().length > 1;
+  const listen = (serve: (accept: Accept) => ConnectionService): NetworkComponent =>
+    new SocketComponent(context, { kind: scheme, address, connections, serve, isLeaving });
+  const dial = (converse: Converse): NetworkComponent =>
+    new Redialer(context, { kind: transport.kind, address, connections, converse });
+  if (transport.kind === 'tcp') return listen((accept) => createTcpService(context, accept, transport.framing));
+  if (transport.kind === 'tcp-client') return dial(converseInFrames(deps, transport.framing));
+  if (transport.kind === 'mqtt-client') return dial(converseWithBroker(deps, transport.filters));
+  if (transport.kind === 'modbus') {
+    return dial((connection, accept, onEnd) => {
+      const poller = new ModbusPoller(context, connection, transport.polls, onEnd);
+      accept(poller);
+      return poller;
+    });
+  }
+  if (transport.kind === 'http') {
+    const { HttpService } = await import('../network/http/http-service.js');
+    return listen((accept) => new HttpService(context, accept));
+  }
+  if (transport.kind === 'ws') {
+    const { WebSocketService } = await import('../network/http/websocket-service.js');
+    return listen((accept) => new WebSocketService(context, accept, options.origins));
+  }
+  const place = { kind: scheme, address, datagrams: node.parts.deviceDatagrams };
+  if (transport.kind === 'udp') {
+    return new SocketComponent(context, {
+      ...place,
+      receive: (accept, socket) => createUdpService(context, accept, socket),
+    });
+  }
+  const { CoapService } = await import('../network/coap/coap-service.js');
+  return new SocketComponent(context, {
+    ...place,
+    receive: (accept, socket) => new CoapService(context, accept, socket),
+  });
+}
+
+function converseInFrames({ context, plan }: ComponentDeps, framing: Framing): Converse {
+  const { device, greeting = [] } = plan.options;
+  const first = typeof greeting === 'string' ? textToBytes(greeting) : Uint8Array.from(greeting);
+  return (connection, accept, onEnd) => {
+    const client = frameConnection(context, connection, {
+      framing,
+      user: device,
+      onEnd: (end) => onEnd(`the connection has ended: ${end}`),
+    });
+    // A greeting that has its delimiter already goes out as it is.
+    if (first.length > 0) connection.write(new Framer(framing).wrap(first) ?? first);
+    client.open(accept);
+    if (device !== undefined) client.subscribe(`${device}/command/#`);
+    return client;
+  };
+}
+
+function converseWithBroker({ node, context, plan, protocol }: ComponentDeps, filters: readonly string[]): Converse {
+  const { user, password, clientId, share, version = '3.1.1' } = plan.options;
+  const ownId = share === undefined ? clientId : clientId?.concat('-', node.name);
+  const login: BrokerClientOptions['login'] = {
+    level: version === '3.1.1' ? 4 : 5,
+    clientId: ownId ?? `scalebus${context.random.below(2 ** 32).toString(36)}`,
+    cleanStart: clientId === undefined,
+    keepAlive: 30,
+    will: undefined,
+    user,
+    password: password === undefined ? undefined : textToBytes(password),
+    properties: clientId === undefined ? {} : { sessionExpiry: 86_400 },
+  };
+  const guarded = new GuardedProtocol(protocol, node.parts.logger);
+  const route: BrokerClientOptions['route'] = (client, handlers) =>
+    share === undefined ? handlers : createSharedRoute({ bus: node.bus, protocol: guarded, share }, client, handlers);
+  const { hostState } = plan.protocol;
+  return (connection, accept, onEnd) =>
+    new BrokerClient(context, connection, { login, hostState, filters, route, accept, onEnd });
+}

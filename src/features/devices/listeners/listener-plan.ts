@@ -1,0 +1,283 @@
+import { type Address, findAddress, isLoopbackHost } from '../../../core/address.js';
+import { checkFraming, deviceFrameBytesMax } from '../network/framing/check-framing.js';
+import { isBytes } from '../../../core/data.js';
+import { ClusterError } from '../../../core/errors.js';
+import {
+  checkFlag,
+  checkInteger,
+  checkObject,
+  checkWord,
+  optionError,
+  secretOptionError,
+} from '../../../core/option-checks.js';
+import { findDeviceByName } from '../gateway/frame-items.js';
+import { JsonProtocol } from '../gateway/json-protocol.js';
+import type { ListenerLimits } from '../network/clients/component-context.js';
+import type { ModbusPlan } from '../network/modbus/modbus-poller.js';
+import { createModbusProtocol } from '../network/modbus/modbus-protocol.js';
+import { registersToBlocks, resolveRegisters } from '../network/modbus/register-table.js';
+import type { DeviceProtocol, DeviceRef, Framing } from '../api/device.js';
+import {
+  type Check,
+  checkKinds,
+  checkTexts,
+  count,
+  type Kinds,
+  sharedGatewayKinds,
+} from '../../../config/option-kinds.js';
+import type { DeviceListenerOptions } from './device-listener-options.js';
+
+/** A transport, with what only it needs. */
+export type TransportPlan =
+  | { readonly kind: 'tcp'; readonly framing: Framing }
+  | { readonly kind: 'tcp-client'; readonly framing: Framing }
+  | { readonly kind: 'modbus'; readonly polls: ModbusPlan }
+  | { readonly kind: 'mqtt-client'; readonly filters: readonly string[] }
+  | { readonly kind: 'udp' | 'http' | 'ws' | 'coap' };
+
+/** A listener whose options are checked. */
+export interface ListenerPlan {
+  readonly options: DeviceListenerOptions;
+  readonly scheme: string;
+  readonly address: Address;
+  readonly isSecure: boolean;
+  readonly protocol: DeviceProtocol;
+  readonly transport: TransportPlan;
+}
+
+type Kind = TransportPlan['kind'];
+
+/** The limits of a listener that gives none. */
+export const defaultLimits: ListenerLimits = {
+  clientsMax: 20_000,
+  messageBytesMax: 65_536,
+  bufferedBytesMax: 262_144,
+  connectTimeoutMs: 10_000,
+  firstMessageMs: 60_000,
+  idleMs: 600_000,
+  onlineForMs: 600_000,
+  pollMs: 30_000,
+};
+
+/** Checks the options. Throws `invalid-options` or `insecure-address`. */
+export function planListener(options: DeviceListenerOptions): ListenerPlan {
+  checkObject('the options of a listener', "give an object, such as { listen: 'tcp://127.0.0.1:7000' }", options);
+  const { kind, ...place } = readUrl(options);
+  const kinds = { ...commonKinds, ...ownKinds[kind], ...(place.isSecure ? { tls: checkTls(options) } : {}) };
+  checkKinds(options, kinds, `a listener for ${place.scheme}://`);
+  if (kind === 'modbus') return { options, ...place, ...planModbus(options) };
+  const { protocol = new JsonProtocol() } = options;
+  const plan = { options, ...place, protocol, transport: planTransport(kind, options, protocol) };
+  checkLogins(plan);
+  if (options.listen !== undefined) checkExposure(plan);
+  return plan;
+}
+
+const schemes: Readonly<Record<'listen' | 'connect', ReadonlyMap<string, Kind>>> = {
+  listen: new Map([
+    ['tcp', 'tcp'],
+    ['tls', 'tcp'],
+    ['udp', 'udp'],
+    ['http', 'http'],
+    ['https', 'http'],
+    ['ws', 'ws'],
+    ['wss', 'ws'],
+    ['coap', 'coap'],
+  ]),
+  connect: new Map([
+    ['tcp', 'tcp-client'],
+    ['tls', 'tcp-client'],
+    ['modbus', 'modbus'],
+    ['modbuss', 'modbus'],
+    ['mqtt', 'mqtt-client'],
+    ['mqtts', 'mqtt-client'],
+  ]),
+};
+const secureSchemes: ReadonlySet<string> = new Set(['tls', 'https', 'wss', 'modbuss', 'mqtts']);
+const ports: Readonly<Record<string, number>> = { coap: 5683, modbus: 502, modbuss: 802, mqtt: 1883, mqtts: 8883 };
+
+function readUrl(
+  options: DeviceListenerOptions,
+): Pick<ListenerPlan, 'scheme' | 'address' | 'isSecure'> & { kind: Kind } {
+  const side = options.connect === undefined ? 'listen' : 'connect';
+  const url = String(options[side]);
+  if (url.includes('@')) {
+    throw new ClusterError('invalid-options', `option ${side}: give the login as user and password, not in the URL`);
+  }
+  const [, scheme = '', host = ''] = /^(\w+):\/\/([^/]+)\/?$/.exec(url) ?? [];
+  const kind = schemes[side].get(scheme);
+  const address = findAddress(host, ports[scheme]);
+  if (kind !== undefined && address !== undefined) {
+    return { kind, scheme, address, isSecure: secureSchemes.has(scheme) };
+  }
+  if (scheme === 'coaps') {
+    throw new ClusterError(
+      'invalid-options',
+      `option ${side}: there is no DTLS; put a DTLS proxy in front of coap://, see docs/guide/devices.md`,
+    );
+  }
+  const other = side === 'listen' ? '; Modbus and existing MQTT brokers need connect instead' : '';
+  throw optionError(
+    `option ${side}`,
+    `give SCHEME://HOST:PORT with one of ${[...schemes[side].keys()].join(', ')}${other}`,
+    options[side],
+  );
+}
+
+function planTransport(
+  kind: Exclude<Kind, 'modbus'>,
+  options: DeviceListenerOptions,
+  protocol: DeviceProtocol,
+): TransportPlan {
+  if (kind === 'mqtt-client') {
+    const { filters = protocol.filters ?? [], share } = options;
+    if (filters.length === 0) {
+      throw optionError('option filters', "give the topics to subscribe to, such as ['meters/#']", options.filters);
+    }
+    if (protocol.hostState !== undefined && options.clientId !== undefined) {
+      throw new ClusterError(
+        'invalid-options',
+        'option clientId: remove it, because a primary host must not have a stored session',
+      );
+    }
+    if (share === undefined) return { kind, filters: withHostState(filters, protocol) };
+    if (protocol.needsAllMessages === true) {
+      throw new ClusterError(
+        'invalid-options',
+        `option share: remove it, because ${protocol.name} needs all messages on one node`,
+      );
+    }
+    if (!/^[\w.-]{1,64}$/.test(share)) throw optionError('option share', 'give a name of letters and digits', share);
+    return { kind, filters: filters.map((filter) => `$share/${share}/${filter}`) };
+  }
+  if (kind !== 'tcp' && kind !== 'tcp-client') return { kind };
+  const framing = options.frame ?? protocol.frame ?? (protocol.filters === undefined ? {} : { delimiter: '\n' });
+  checkFraming('option frame', framing);
+  return { kind, framing };
+}
+
+function withHostState(filters: readonly string[], { hostState }: DeviceProtocol): readonly string[] {
+  return hostState === undefined || filters.some((filter) => hostState.isInFilter(filter))
+    ? filters
+    : [...filters, hostState.topic];
+}
+
+function planModbus(options: DeviceListenerOptions): Pick<ListenerPlan, 'protocol' | 'transport'> {
+  const { units: given = {}, registers: rows = {}, everyMs = 1000, answerMs = 1000 } = options;
+  if (options.protocol !== undefined) {
+    throw new ClusterError('invalid-options', 'option protocol: Modbus takes registers instead');
+  }
+  const names = Object.values(given);
+  if (names.length === 0 || new Set(names).size < names.length) {
+    throw optionError('option units', "give each unit id its own device, such as { 1: 'meter/m1' }", options.units);
+  }
+  const units = Object.entries(given).map(([unit, name]) => {
+    checkInteger('an id in option units', Number(unit), 0, 255);
+    return { unit: Number(unit), device: toDevice(`option units.${unit}`, name) };
+  });
+  const registers = resolveRegisters(rows);
+  const polls = { units, blocks: registersToBlocks(registers), everyMs, answerMs };
+  return { protocol: createModbusProtocol(registers), transport: { kind: 'modbus', polls } };
+}
+
+function checkLogins({ options, protocol, scheme, transport: { kind } }: ListenerPlan): void {
+  if (protocol.needsLogin === true && ['http', 'coap', 'mqtt-client'].includes(kind)) {
+    throw new ClusterError(
+      'invalid-options',
+      `option protocol: needsLogin is for connections, which devices do not have with ${scheme}://`,
+    );
+  }
+  if (options.authenticate === 'directory' && (kind === 'tcp' || kind === 'udp')) {
+    throw new ClusterError(
+      'invalid-options',
+      `option authenticate: ${scheme}:// carries no password; use a protocol with needsLogin`,
+    );
+  }
+}
+
+/** Whether only the logins of the protocol keep strangers out. */
+export function needsSecrets({ options, address }: ListenerPlan): boolean {
+  const { tls = {}, listen, authenticate, insecure } = options;
+  const checksClients = authenticate !== undefined || (tls.ca !== undefined && tls.mutual !== false);
+  return listen !== undefined && !checksClients && insecure !== true && !isLoopbackHost(address.host);
+}
+
+function checkExposure(plan: ListenerPlan): void {
+  const { options, protocol, isSecure } = plan;
+  const { tls = {}, listen } = options;
+  if (isSecure && (tls.cert === undefined || tls.key === undefined)) {
+    throw new ClusterError('invalid-options', `option tls: give cert and key for ${listen}`);
+  }
+  if (protocol.needsLogin === true || !needsSecrets(plan)) return;
+  const todo = 'give authenticate, a protocol with needsLogin, tls with a ca, or insecure: true';
+  throw new ClusterError(
+    'insecure-address',
+    `option listen: everybody who reaches ${listen} could speak for any device; ${todo}`,
+  );
+}
+
+function toDevice(option: string, name: unknown): DeviceRef {
+  const device = typeof name === 'string' ? findDeviceByName(name) : undefined;
+  if (device === undefined) throw optionError(option, 'give product/id', name);
+  return device;
+}
+
+const text: Check = (option, value) => {
+  if (typeof value !== 'string' || value === '') throw secretOptionError(option, 'give a text', value);
+};
+const table: Check = (option, value) => checkObject(option, 'give an object', value);
+
+function checkTls({ listen }: DeviceListenerOptions): Check {
+  return (option, value) => {
+    if (typeof value !== 'object' || value === null) throw secretOptionError(option, 'give { cert, key, ca }', value);
+    checkKinds(
+      value,
+      { cert: text, key: text, ca: text, ...(listen === undefined ? {} : { crl: text, mutual: checkFlag }) },
+      'tls',
+    );
+  };
+}
+
+const commonKinds: Kinds = {
+  ...sharedGatewayKinds,
+  ...Object.fromEntries(Object.keys(defaultLimits).map((name) => [name, count])),
+  messageBytesMax: (option, value) => checkInteger(option, value, 1, deviceFrameBytesMax),
+  paused: checkFlag,
+};
+
+const serverKinds: Kinds = {
+  listen: text,
+  insecure: checkFlag,
+  authenticate: (option, value) => {
+    if (typeof value !== 'function' && value !== 'directory') {
+      throw optionError(option, "give 'directory' or a function", value);
+    }
+  },
+};
+
+const ownKinds: Readonly<Record<Kind, Kinds>> = {
+  tcp: { ...serverKinds, frame: checkFraming },
+  udp: serverKinds,
+  http: serverKinds,
+  coap: serverKinds,
+  ws: { ...serverKinds, origins: (option, value) => checkTexts(option, 'https://example.com', value) },
+  'tcp-client': {
+    connect: text,
+    frame: checkFraming,
+    device: (option, value) => void toDevice(option, value),
+    greeting: (option, value) => {
+      if (Array.isArray(value)) for (const byte of value) checkInteger(option, byte, 0, 255);
+      else if (!isBytes(value)) text(option, value);
+    },
+  },
+  modbus: { connect: text, units: table, registers: table, everyMs: count, answerMs: count },
+  'mqtt-client': {
+    connect: text,
+    user: text,
+    password: text,
+    clientId: text,
+    share: text,
+    filters: (option, value) => checkTexts(option, 'meters/#', value),
+    version: (option, value) => checkWord(option, value === 5 ? '5' : value, new Set(['3.1.1', '5'])),
+  },
+};

@@ -1,0 +1,107 @@
+import { isDeepStrictEqual } from 'node:util';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.js';
+import type { Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { createGateway, type NodeGateway } from '../gateway.js';
+import { sharedGatewayKinds } from '../../../config/option-kinds.js';
+import { createComponent } from './create-component.js';
+import { defaultLimits, type ListenerPlan, needsSecrets } from './listener-plan.js';
+import { ListenerSockets } from './listener-sockets.js';
+
+/** A listener on one socket. */
+export interface OpenDeviceListener {
+  readonly gateway: NodeGateway;
+  readonly plan: ListenerPlan;
+  /** Takes new options while the devices stay connected. Returns false, and changes nothing, if that is not possible. */
+  change(plan: ListenerPlan): Promise<boolean>;
+  stop(): Promise<void>;
+}
+
+/** Rejects with `address-in-use`, `unavailable` or `invalid-options`; nothing stays open then. */
+export async function openDeviceListener(node: ClusterNode, first: ListenerPlan): Promise<OpenDeviceListener> {
+  let plan = first;
+  const context = new ComponentContext(node.parts, toSettings(node, plan));
+  const connections = new ListenerSockets(node.parts);
+  const protocol = followProtocol(() => plan);
+  const gateway = createGateway(node, {
+    ...Object.fromEntries(Object.entries(plan.options).filter(([name]) => name in sharedGatewayKinds)),
+    protocol,
+    component: await createComponent({ node, plan, context, connections, protocol }),
+  });
+  try {
+    await connections.use(plan);
+    await gateway.start();
+  } catch (error) {
+    connections.stop();
+    throw error;
+  }
+  return {
+    gateway,
+    get plan() {
+      return plan;
+    },
+    change: async (next) => {
+      if (!isDeepStrictEqual(fixedPart(plan), fixedPart(next))) return false;
+      await connections.use(next);
+      plan = next;
+      context.change(toSettings(node, next));
+      return true;
+    },
+    stop: () => gateway.stop().finally(() => connections.stop()),
+  };
+}
+
+const changeable: ReadonlySet<string> = new Set([
+  ...Object.keys(defaultLimits),
+  'paused',
+  'protocol',
+  'tls',
+  'insecure',
+  'frame',
+]);
+
+/** What a connection depends on: how it is read, and who was admitted. */
+function fixedPart({ options, transport, protocol }: ListenerPlan): unknown {
+  const { ca, crl, mutual } = options.tls ?? {};
+  const rest = Object.fromEntries(Object.entries(options).filter(([name]) => !changeable.has(name)));
+  return [rest, transport, ca, crl, mutual, protocol.needsLogin === true, protocol.hostState?.topic];
+}
+
+function toSettings(node: ClusterNode, { options, protocol, transport }: ListenerPlan): ComponentSettings {
+  const { authenticate, paused = false } = options;
+  return {
+    ...defaultLimits,
+    // The device list of a Zigbee bridge is large, and a lamp that has said `online` may be quiet for days.
+    ...(transport.kind === 'mqtt-client' ? { messageBytesMax: 4_194_304, onlineForMs: Infinity } : {}),
+    ...withoutUndefined(options),
+    paused,
+    hasTopics: protocol.filters !== undefined,
+    authenticate: authenticate === 'directory' ? (attempt) => node.devices.authenticate(attempt) : authenticate,
+  };
+}
+
+/** Only a message shows whether the logins of a protocol have a secret, so the check of the options cannot. */
+function checkSecrets(decoded: Decoded, plan: ListenerPlan): Decoded {
+  if ('fault' in decoded) return decoded;
+  const isUnproven = 'kind' in decoded ? lacksSecret(decoded) : decoded.some(lacksSecret);
+  if (!isUnproven || !needsSecrets(plan)) return decoded;
+  const why = 'beyond loopback a login needs secret or verify; or give the listener tls with a ca, or insecure: true';
+  return { fault: 'payload-invalid', why };
+}
+
+function lacksSecret(item: DecodedItem): boolean {
+  return item.kind === 'login' && item.secret === undefined && item.verify === undefined;
+}
+
+function followProtocol(plan: () => ListenerPlan): DeviceProtocol {
+  const current = (): DeviceProtocol => plan().protocol;
+  return {
+    name: current().name,
+    needsLogin: current().needsLogin,
+    decode: (message, client) => checkSecrets(current().decode(message, client), plan()),
+    encode: (device, command, client) => current().encode(device, command, client),
+    findCommandTarget: (filter, client) => current().findCommandTarget(filter, client),
+    grantsFilter: (filter, client) => current().grantsFilter?.(filter, client) === true,
+  };
+}

@@ -1,0 +1,107 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { GatewayStats } from '../gateway/gateway-counters.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { DeviceListenerOptions } from './device-listener-options.js';
+import { type ListenerPlan, planListener } from './listener-plan.js';
+import { ListenerSockets } from './listener-sockets.js';
+import { type OpenDeviceListener, openDeviceListener } from './open-device-listener.js';
+
+/** The devices of one address on one node. */
+export interface DeviceListener {
+  /** `host:port` that it listens on, or connects to. */
+  readonly address: string;
+  /**
+   * Replaces all options. Devices stay connected if only `protocol`, `paused`, limits or the own certificate differ. If it rejects, the earlier
+   * options go on.
+   */
+  update(options: DeviceListenerOptions): Promise<void>;
+  /** Counters of the gateway and of its transport, and the last message that was refused. */
+  stats(): GatewayStats;
+  /** Disconnects every device. Idempotent. A node stops its listeners when it stops. */
+  stop(): Promise<void>;
+}
+
+/** A listener through all versions of its options. */
+export class RunningListener implements DeviceListener {
+  readonly #node: ClusterNode;
+  readonly #forget: Unlisten;
+  #open: OpenDeviceListener;
+  /** `down`: neither the new nor the earlier options could be opened. */
+  #state: 'open' | 'down' | 'stopped' = 'open';
+  #lastCall: Promise<unknown> = Promise.resolve();
+
+  static async start(node: ClusterNode, options: DeviceListenerOptions): Promise<RunningListener> {
+    return new RunningListener(node, await openDeviceListener(node, planListener(options)));
+  }
+
+  constructor(node: ClusterNode, open: OpenDeviceListener) {
+    this.#node = node;
+    this.#open = open;
+    this.#forget = node.parts.onStop('listener', () => this.stop());
+  }
+
+  get address(): string {
+    return this.#open.gateway.address;
+  }
+
+  stats(): GatewayStats {
+    return this.#open.gateway.stats();
+  }
+
+  update(options: DeviceListenerOptions): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.#state === 'stopped') throw new ClusterError('stopped', 'the listener has stopped: start a new one');
+      const plan = planListener(options);
+      if (this.#state === 'down') await this.#reopen(plan);
+      else if (!(await this.#open.change(plan))) await this.#replace(plan);
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.#inTurn(() => {
+      this.#state = 'stopped';
+      this.#forget();
+      return this.#open.stop();
+    });
+  }
+
+  async #replace(plan: ListenerPlan): Promise<void> {
+    const old = this.#open;
+    const hasOtherPort = plan.options.listen !== undefined && !this.address.endsWith(`:${plan.address.port}`);
+    if (hasOtherPort) {
+      await this.#reopen(plan);
+      return old.stop();
+    }
+    await this.#rehearse(plan);
+    await old.stop();
+    this.#state = 'down';
+    try {
+      await this.#reopen(plan);
+    } catch (error) {
+      await this.#reopen(old.plan);
+      throw error;
+    }
+  }
+
+  /** Finds a wrong host or certificate before the devices are disconnected. */
+  async #rehearse(plan: ListenerPlan): Promise<void> {
+    const sockets = new ListenerSockets(this.#node.parts);
+    await sockets.use(plan);
+    sockets.stop();
+    if (plan.options.listen === undefined) return;
+    const trial = await sockets.listen({ ...plan.address, port: 0 }, (connection) => connection.destroy());
+    await trial.close();
+  }
+
+  async #reopen(plan: ListenerPlan): Promise<void> {
+    this.#open = await openDeviceListener(this.#node, plan);
+    this.#state = 'open';
+  }
+
+  #inTurn(call: () => Promise<void>): Promise<void> {
+    const result = this.#lastCall.then(call);
+    this.#lastCall = Promise.allSettled([result]);
+    return result;
+  }
+}

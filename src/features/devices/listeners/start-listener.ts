@@ -1,0 +1,17 @@
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { checkRunning } from '../../../host/running-node.js';
+import type { DeviceListenerOptions } from './device-listener-options.js';
+import type { DeviceListener } from './running-listener.js';
+
+/**
+ * Connects devices to a running node by TCP, UDP, HTTP, WebSocket, CoAP, Modbus or an existing MQTT broker. Rejects with `invalid-options`,
+ * `insecure-address`, `address-in-use`, `not-started` or `stopped`.
+ *
+ * @example
+ * const listener = await startListener(node, { listen: 'http://127.0.0.1:8080' });
+ */
+export async function startListener(node: ClusterNode, options: DeviceListenerOptions): Promise<DeviceListener> {
+  checkRunning(node);
+  const { RunningListener } = await import('./running-listener.js');
+  return RunningListener.start(node, options);
+}

@@ -1,0 +1,108 @@
+import type { Logger } from '../../../core/logger.js';
+import { describeGiven } from '../../../core/option-checks.js';
+import type { Counter, Metrics } from '../../../io/metrics/api.js';
+import type { Checked, Product, ProductModel, ValueModel } from '../api/product.js';
+import { findOwn, isRecord } from './document-field.js';
+import { listNames, ValueCheck } from './value-check.js';
+
+/** Where a product reports wrong values. */
+export interface ProductDeps {
+  readonly metrics: Metrics;
+  readonly logger: Pick<Logger, 'warn'>;
+}
+
+type Finding = 'invalid' | 'unknown' | 'commandsRefused';
+
+/** A product that checks messages against its model. */
+export class CheckedProduct implements Product {
+  readonly model: ProductModel;
+  readonly #deps: ProductDeps;
+  readonly #properties: ValueModel;
+  /** A product without mistakes has no series. */
+  readonly #counters: Partial<Record<Finding, Counter>> = {};
+
+  constructor(model: ProductModel, deps: ProductDeps) {
+    this.model = model;
+    this.#deps = deps;
+    this.#properties = { type: 'object', ...(model.properties && { fields: model.properties }) };
+  }
+
+  checkReport(properties: Readonly<Record<string, unknown>>): Checked<Readonly<Record<string, unknown>>> {
+    const check = new ValueCheck(false);
+    return this.#judge(check.fields(properties, this.#properties), check);
+  }
+
+  checkEvent(event: string, data: unknown): Checked<unknown> {
+    const check = new ValueCheck(false);
+    const known = findOwn(this.model.events, event);
+    if (known === undefined && this.model.events !== undefined) check.unknown += 1;
+    return this.#judge(known?.data === undefined ? data : check.value(event, data, known.data), check);
+  }
+
+  checkCommand(name: string, input: unknown): Checked<unknown> {
+    const check = new ValueCheck(true);
+    const value = this.#checkInput(name, input, check);
+    if (check.why !== undefined) this.#count('commandsRefused', 1);
+    return { value, why: check.why, isRefused: check.why !== undefined };
+  }
+
+  #checkInput(name: string, input: unknown, check: ValueCheck): unknown {
+    const { commands, properties } = this.model;
+    const command = findOwn(commands, name);
+    if (command !== undefined) return command.input === undefined ? input : check.value('input', input, command.input);
+    if (name === 'read') return properties === undefined ? input : this.#checkRead(input, check);
+    if (name === 'write') return properties === undefined ? input : this.#checkWrite(input, check);
+    if (commands !== undefined) check.why = this.#lacks('command', name, commands);
+    return input;
+  }
+
+  /** One name counts as a list, and no input as all properties. */
+  #checkRead(input: unknown, check: ValueCheck): unknown {
+    const { properties = {} } = this.model;
+    const names: unknown[] = [input ?? Object.keys(properties)].flat();
+    for (const name of names) {
+      if (typeof name !== 'string') check.why ??= 'the input of read is a list of property names';
+      else if (!Object.hasOwn(properties, name)) check.why ??= this.#lacks('property', name, properties);
+    }
+    return names;
+  }
+
+  #checkWrite(input: unknown, check: ValueCheck): unknown {
+    const { properties = {} } = this.model;
+    if (!isRecord(input) || Object.keys(input).length === 0) {
+      check.why = 'the input of write is an object with at least one property';
+      return input;
+    }
+    for (const name of Object.keys(input)) {
+      const property = findOwn(properties, name);
+      if (property === undefined) check.why ??= this.#lacks('property', name, properties);
+      else if (property.write !== true) check.why ??= `${name} is read-only; its model needs write: true`;
+    }
+    return check.fields(input, this.#properties);
+  }
+
+  #lacks(what: string, name: string, known: Readonly<Record<string, unknown>>): string {
+    return `product ${this.model.name} has no ${what} ${describeGiven(name)}; ${listNames(known)}`;
+  }
+
+  #judge<T>(value: T, { why, unknown }: ValueCheck): Checked<T> {
+    if (unknown > 0) this.#count('unknown', unknown);
+    if (why === undefined) return { value, why, isRefused: false };
+    const isRefused = this.model.ifInvalid === 'refuse';
+    if (!isRefused && this.#counters.invalid === undefined) {
+      const fields = { product: this.model.name, why };
+      this.#deps.logger.warn('a value does not fit its product; such values pass, and are counted', fields);
+    }
+    this.#count('invalid', 1);
+    return { value, why, isRefused };
+  }
+
+  #count(event: Finding, count: number): void {
+    this.#counters[event] ??= this.#deps.metrics.counter(
+      'scalebus_product_events_total',
+      'What did not fit the model of a product, by event',
+      { product: this.model.name, event },
+    );
+    this.#counters[event].add(count);
+  }
+}

@@ -1,0 +1,96 @@
+import { withoutUndefined } from '../../../core/option-checks.js';
+import type { CommandModel, ThingModel, ValueModel } from '../api/product.js';
+import type { DocumentField } from './document-field.js';
+import { readListed, readRange } from './own-model.js';
+
+/** Reads the thing model that JetLinks exports. */
+export function readJetLinksModel(root: DocumentField): ThingModel {
+  return {
+    properties: readListed(root.at('properties').items(), 'id', (item) => ({
+      ...readMember(item),
+      write: isWritable(item),
+    })),
+    events: readListed(root.at('events').items(), 'id', (item) =>
+      withoutUndefined({ title: item.at('name').given?.text(), data: readType(item.at('valueType')) }),
+    ),
+    commands: readListed(root.at('functions').items(), 'id', readFunction),
+  };
+}
+
+/** JetLinks 2 lists the kinds of access. JetLinks 1 has `readOnly`. */
+function isWritable(property: DocumentField): boolean {
+  const expands = property.at('expands');
+  const access = expands.at('type').given?.items();
+  return access?.some(({ value }) => value === 'write') ?? expands.at('readOnly').given?.flag() !== true;
+}
+
+function readFunction(field: DocumentField): CommandModel {
+  const title = field.at('name').given?.text();
+  return withoutUndefined({ title, input: readObject(field.at('inputs')), output: readType(field.at('output')) });
+}
+
+function readObject(members: DocumentField): ValueModel {
+  return { type: 'object', fields: readListed(members.items(), 'id', readMember) };
+}
+
+function readMember(field: DocumentField): ValueModel {
+  const required = field.at('expands').at('required').given?.flag();
+  return withoutUndefined({ ...readType(field.at('valueType')), title: field.at('name').given?.text(), required });
+}
+
+const readers = new Map<unknown, (field: DocumentField) => ValueModel>([
+  ['short', (field) => readNumber(field, 'integer')],
+  ['int', (field) => readNumber(field, 'integer')],
+  ['long', (field) => readNumber(field, 'integer')],
+  ['float', (field) => readNumber(field, 'number')],
+  ['double', (field) => readNumber(field, 'number')],
+  ['string', readText],
+  ['password', readText],
+  ['boolean', readBoolean],
+  ['enum', readEnum],
+  ['date', () => ({ type: 'time' })],
+  ['array', (field) => ({ type: 'list', items: readType(field.at('elementType')) })],
+  [
+    'object',
+    (field) => (field.at('properties').items().length > 0 ? readObject(field.at('properties')) : { type: 'object' }),
+  ],
+]);
+
+/** Files, positions and the types of plug-ins have several forms, and are not checked. */
+function readType(field: DocumentField): ValueModel {
+  const type = field.at('type').value ?? field.value;
+  return readers.get(typeof type === 'string' ? type.trim().toLowerCase() : type)?.(field) ?? { type: 'any' };
+}
+
+function readNumber(field: DocumentField, type: 'number' | 'integer'): ValueModel {
+  return withoutUndefined({ type, unit: field.at('unit').given?.text(), ...readRange(field) });
+}
+
+function readText(field: DocumentField): ValueModel {
+  return withoutUndefined({ type: 'text', lengthMax: field.at('expands').at('maxLength').given?.number() } as const);
+}
+
+function readEnum(field: DocumentField): ValueModel {
+  if (field.at('multi').given?.flag() === true) return { type: 'any' };
+  return toChoice(
+    field
+      .at('elements')
+      .items()
+      .map((element) => String(element.at('value').value)),
+  );
+}
+
+/** A device may have its own two values, such as `on` and `off`. Commands must keep them. */
+function readBoolean(field: DocumentField): ValueModel {
+  const values = ['trueValue', 'falseValue']
+    .flatMap((name) => field.at(name).given ?? [])
+    .map(({ value }) => String(value));
+  return values.length < 2 || values[0] === 'true' ? { type: 'boolean' } : toChoice(values);
+}
+
+/** JetLinks writes every choice as text, also for devices that send numbers. */
+function toChoice(values: readonly string[]): ValueModel {
+  if (values.length === 0) return { type: 'any' };
+  const areNumbers = values.every((value) => /^(?:0|-?[1-9]\d{0,14})$/.test(value));
+  return areNumbers ? { type: 'integer', oneOf: values.map(Number) } : { type: 'text', oneOf: values };
+}

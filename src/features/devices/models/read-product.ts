@@ -1,0 +1,82 @@
+import { errorText } from '../../../core/errors.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import type { ProductModel, ProductPolicy, ThingModel } from '../api/product.js';
+import { readAliyunModel } from './aliyun-model.js';
+import { DocumentField } from './document-field.js';
+import { readDtdlModel } from './dtdl-model.js';
+import { readJetLinksModel } from './jetlinks-model.js';
+import { readOwnModel } from './own-model.js';
+
+const policyNames = ['ifInvalid', 'ifUnknown', 'ifUnreachable', 'onlineForMs', 'silentAfterMs', 'login'];
+
+/** Reads a product, or the model of another platform. `defaultName` is for one that does not name itself. Throws `invalid-options`. */
+export function readProduct(document: unknown, defaultName: string, typed?: unknown): ProductModel {
+  const root = new DocumentField(document, [], typed);
+  const foreign = root.at('kind').given === undefined ? findForeignModel(root.items()) : undefined;
+  if (foreign !== undefined) return { name: defaultName, ...foreign };
+  root.at('kind').given?.word(['product']);
+  root.only(['kind', 'name', 'product', 'title', 'model', 'properties', 'events', 'commands', ...policyNames]);
+  const base = readModelField(root.at('model'));
+  const own = readOwnModel(root);
+  return withoutUndefined({
+    name: findName(root) ?? defaultName,
+    title: root.at('title').given?.text(),
+    ...readPolicy(root),
+    properties: merge(base.properties, own.properties),
+    events: merge(base.events, own.events),
+    commands: merge(base.commands, own.commands),
+  });
+}
+
+function findName(root: DocumentField): string | undefined {
+  const field = root.at('name').given ?? root.at('product').given;
+  if (field?.text().includes('/') === true) throw field.expected('a name without /');
+  return field?.text();
+}
+
+function merge<T extends object>(base: T | undefined, own: T | undefined): T | undefined {
+  return base === undefined ? own : { ...base, ...own };
+}
+
+function readPolicy(root: DocumentField): ProductPolicy {
+  return withoutUndefined({
+    ifInvalid: root.at('ifInvalid').given?.word(['count', 'refuse']),
+    ifUnknown: root.at('ifUnknown').given?.word(['accept', 'register', 'refuse']),
+    ifUnreachable: root.at('ifUnreachable').given?.word(['accept', 'refuse']),
+    onlineForMs: root.at('onlineForMs').given?.count(),
+    silentAfterMs: root.at('silentAfterMs').given?.count(),
+    login: root.at('login').given?.word(['jetlinks']),
+  });
+}
+
+function readModelField(field: DocumentField): ThingModel {
+  if (field.value === undefined) return {};
+  const model = findForeignModel(field.items().flatMap((item) => parsed(item).items()));
+  if (model === undefined) throw field.error('give a thing model of JetLinks or Aliyun, or DTDL 2');
+  return model;
+}
+
+function parsed(field: DocumentField): DocumentField {
+  if (typeof field.value !== 'string') return field;
+  try {
+    return new DocumentField(JSON.parse(field.value), ['model']);
+  } catch (error) {
+    throw field.error(`give JSON, as in !file model.json: ${errorText(error)}`);
+  }
+}
+
+function findForeignModel([first, ...others]: readonly DocumentField[]): ThingModel | undefined {
+  if (first === undefined) return undefined;
+  if ((first.at('@type').given ?? first.at('@id').given) !== undefined) return readDtdlModel(first, others);
+  if (others.length > 0) return undefined;
+  // The export of a whole JetLinks product has the model as text.
+  const root = first.at('metadata').given === undefined ? first : parsed(first.at('metadata'));
+  const members = ['properties', 'events', 'functions', 'services']
+    .map((name) => root.at(name))
+    .filter(({ value }) => Array.isArray(value))
+    .flatMap((list) => list.items());
+  if (members.some((member) => member.at('identifier').given !== undefined)) return readAliyunModel(root);
+  // A new product of these platforms has only empty lists.
+  if (members.length === 0 && ['functions', 'services'].some((name) => Array.isArray(root.at(name).value))) return {};
+  return members.some((member) => member.at('id').given !== undefined) ? readJetLinksModel(root) : undefined;
+}

@@ -1,0 +1,123 @@
+import { isDate } from '../../../core/data.js';
+import { describeGiven } from '../../../core/option-checks.js';
+import type { ValueModel } from '../api/product.js';
+import { findNumber, findOwn, isRecord } from './document-field.js';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Checks the values of one message. A value is copied only if something in it is converted. */
+export class ValueCheck {
+  /** The first mistake. */
+  why: string | undefined;
+  /** Fields that the model does not have. */
+  unknown = 0;
+  readonly #isCommand: boolean;
+  readonly #path: (string | number)[] = [];
+
+  /** A device may send unknown fields, and `null` for a value that it does not have. A command may not. */
+  constructor(isCommand: boolean) {
+    this.#isCommand = isCommand;
+  }
+
+  /** Returns the value to pass on. */
+  value(name: string | number, value: unknown, model: ValueModel): unknown {
+    if ((value === null || value === undefined) && !this.#isCommand) return value;
+    this.#path.push(name);
+    if (this.#isCommand && model.write === false) this.why ??= `${this.#path.join('.')} is read-only`;
+    const result = this.#convert(value, model);
+    if (model.oneOf?.some((choice) => choice === result) === false) {
+      this.#fail(value, `not one of ${model.oneOf.slice(0, 20).join(', ')}`);
+    }
+    this.#path.pop();
+    return result;
+  }
+
+  /** The same for the fields of an object. */
+  fields(given: Fields, { fields, items }: ValueModel): Fields {
+    if (fields === undefined && items === undefined) return given;
+    let copy: Record<string, unknown> | undefined;
+    for (const name in given) {
+      const model = findOwn(fields, name) ?? items;
+      const value = given[name];
+      if (value === undefined) continue;
+      if (model === undefined) this.#onUnknown(name, fields);
+      else {
+        const result = this.value(name, value, model);
+        if (result !== value) (copy ??= { ...given })[name] = result;
+      }
+    }
+    return copy ?? given;
+  }
+
+  #convert(value: unknown, model: ValueModel): unknown {
+    const { type } = model;
+    if (type === 'number' || type === 'integer') return this.#number(value, model);
+    if (type === 'boolean') return flags.get(value) ?? this.#fail(value, 'not true or false');
+    if (type === 'text') return this.#text(value, model);
+    if (type === 'time') return isTime(value) ? value : (findNumber(value) ?? this.#fail(value, 'not a time'));
+    if (type === 'list') return this.#list(value, model);
+    return type === 'object' ? this.#object(value, model) : value;
+  }
+
+  #number(value: unknown, { type, min = -Infinity, max = Infinity }: ValueModel): unknown {
+    const number = typeof value === 'bigint' ? Number(value) : findNumber(value);
+    if (number === undefined) return this.#fail(value, 'not a number');
+    if (type === 'integer' && !Number.isInteger(number)) this.#fail(number, 'not a whole number');
+    if (number < min) this.#fail(number, `below the minimum ${min}`);
+    if (number > max) this.#fail(number, `above the maximum ${max}`);
+    // A number would lose digits of a 64-bit counter.
+    return type === 'integer' && Math.abs(number) > Number.MAX_SAFE_INTEGER ? value : number;
+  }
+
+  #text(value: unknown, { lengthMax = Infinity, oneOf }: ValueModel): unknown {
+    if (oneOf !== undefined && (typeof value === 'number' || typeof value === 'boolean')) return String(value);
+    if (typeof value !== 'string') return this.#fail(value, 'not a text');
+    return value.length > lengthMax ? this.#fail(value, `longer than ${lengthMax} characters`) : value;
+  }
+
+  #list(value: unknown, { lengthMax = Infinity, items }: ValueModel): unknown {
+    if (!Array.isArray(value)) return this.#fail(value, 'not a list');
+    if (value.length > lengthMax) return this.#fail(value, `longer than ${lengthMax} items`);
+    return items === undefined ? value : value.map((item, index) => this.value(index, item, items));
+  }
+
+  #object(value: unknown, model: ValueModel): unknown {
+    const given = value ?? {};
+    if (!isRecord(given)) return this.#fail(value, 'not an object');
+    for (const name in model.fields) {
+      const isMissing = model.fields[name]?.required === true && (findOwn(given, name) ?? undefined) === undefined;
+      if (isMissing) this.why ??= `${[...this.#path, name].join('.')} is missing`;
+    }
+    return given === value ? this.fields(given, model) : value;
+  }
+
+  #onUnknown(name: string, fields: Fields = {}): void {
+    if (!this.#isCommand) this.unknown += 1;
+    else this.why ??= `${this.#path.join('.')} has no field ${describeGiven(name)}; ${listNames(fields)}`;
+  }
+
+  #fail(value: unknown, why: string): unknown {
+    this.why ??= `${this.#path.join('.').slice(0, 200)} is ${describeGiven(value)}, ${why}`;
+    return value;
+  }
+}
+
+/** The end of a message about an unknown name. */
+export function listNames(known: Fields): string {
+  const names = Object.keys(known);
+  return names.length === 0
+    ? 'it has none'
+    : `it has ${names.slice(0, 20).join(', ')}${names.length > 20 ? ', …' : ''}`;
+}
+
+const flags = new Map<unknown, boolean>([
+  ...[true, 'true', 1, '1'].map((value) => [value, true] as const),
+  ...[false, 'false', 0, '0'].map((value) => [value, false] as const),
+]);
+
+function isTime(value: unknown): boolean {
+  if (typeof value !== 'string') return isRecord(value) && isDate(value);
+  return /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d(?::?\d\d)?)?)?$/.test(
+    value,
+  );
+}

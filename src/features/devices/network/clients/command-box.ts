@@ -1,0 +1,68 @@
+import { ClusterError } from '../../../../core/errors.js';
+import type { Unlisten } from '../../../../core/listeners.js';
+import type { TransportMessage } from '../../api/device.js';
+
+/** A command on its way. The transport that takes it settles it. */
+export interface WaitingCommand {
+  readonly message: TransportMessage;
+  readonly resolve: () => void;
+  readonly reject: (error: ClusterError) => void;
+}
+
+/** A device that waits for commands. */
+export interface CommandWatcher {
+  onCommand(): void;
+  /** A newer request waits for the same path, so this one is probably dead. */
+  onReplaced(): void;
+}
+
+/** Commands that wait until their device asks for a path above their topic. The gateway limits their number and withdraws them in time. */
+export class CommandBox {
+  readonly #byPath = new Map<string, Map<TransportMessage, WaitingCommand>>();
+  readonly #watchers = new Map<string, CommandWatcher>();
+
+  put(message: TransportMessage): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const command = { message, resolve, reject };
+      const paths = pathsAbove(message.topic);
+      for (const path of paths) this.#byPath.set(path, (this.#byPath.get(path) ?? new Map()).set(message, command));
+      for (const path of paths) if (this.#byPath.has(path)) this.#watchers.get(path)?.onCommand();
+    });
+  }
+
+  /** Removes the oldest command below a path. */
+  take(path: string): WaitingCommand | undefined {
+    const [command] = this.#byPath.get(path)?.values() ?? [];
+    if (command !== undefined) this.#remove(command.message);
+    return command;
+  }
+
+  withdraw(message: TransportMessage): boolean {
+    const command = this.#byPath.get(message.topic)?.get(message);
+    this.#remove(message);
+    command?.reject(new ClusterError('unavailable', 'the device did not ask for its commands'));
+    return command !== undefined;
+  }
+
+  watch(path: string, watcher: CommandWatcher): Unlisten {
+    this.#watchers.get(path)?.onReplaced();
+    this.#watchers.set(path, watcher);
+    return () => {
+      if (this.#watchers.get(path) === watcher) this.#watchers.delete(path);
+    };
+  }
+
+  #remove(message: TransportMessage): void {
+    for (const path of pathsAbove(message.topic)) {
+      const commands = this.#byPath.get(path);
+      commands?.delete(message);
+      if (commands?.size === 0) this.#byPath.delete(path);
+    }
+  }
+}
+
+/** The topic itself first. */
+function pathsAbove(topic: string): readonly string[] {
+  const levels = topic.split('/');
+  return levels.map((_, cut) => levels.slice(0, levels.length - cut).join('/'));
+}

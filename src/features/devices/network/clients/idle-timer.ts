@@ -1,0 +1,38 @@
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../../core/clock.js';
+import { whenOverdue } from '../../../../core/when-overdue.js';
+
+/** A deadline that each message moves, without a new timer for each of them. */
+export class IdleTimer {
+  readonly #clock: Clock;
+  readonly #onIdle: () => void;
+  #deadline: MonotonicMs | undefined;
+  #timerAt = Infinity;
+  #cancel: CancelTimer | undefined;
+
+  constructor(clock: Clock, onIdle: () => void) {
+    this.#clock = clock;
+    this.#onIdle = onIdle;
+  }
+
+  /** Sets the deadline, from now. */
+  allow(durationMs: number): void {
+    this.#deadline = after(this.#clock.now(), durationMs);
+    if (this.#deadline < this.#timerAt) this.#plan(this.#deadline);
+  }
+
+  /** Final: later calls of `allow` do nothing. */
+  stop(): void {
+    this.#cancel?.();
+    this.#timerAt = -Infinity;
+  }
+
+  #plan(at: MonotonicMs): void {
+    this.#cancel?.();
+    this.#timerAt = at;
+    this.#cancel = whenOverdue(this.#clock, at, () => {
+      this.#timerAt = Infinity;
+      if (this.#deadline !== undefined && this.#deadline > at) this.#plan(this.#deadline);
+      else this.#onIdle();
+    });
+  }
+}

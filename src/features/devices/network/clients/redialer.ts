@@ -1,0 +1,96 @@
+import { type Address, addressToText } from '../../../../core/address.js';
+import { after, type CancelTimer } from '../../../../core/clock.js';
+import { errorText } from '../../../../core/errors.js';
+import type { Connection, Connections } from '../../../../io/transport/connections.js';
+import type { ClientEnd, NetworkComponent } from '../../api/device.js';
+import type { Accept, ComponentContext } from './component-context.js';
+
+/** Speaks on a new connection. It calls `onEnd` once, with the reason, when the connection is over. */
+export type Converse = (connection: Connection, accept: Accept, onEnd: (why: string) => void) => Conversation;
+
+/** What runs on one connection. */
+export interface Conversation {
+  close(end: ClientEnd): void;
+}
+
+/** Where a component connects to, and what it does there. */
+export interface DialTarget {
+  readonly kind: string;
+  readonly address: Address;
+  readonly connections: Pick<Connections, 'dial'>;
+  readonly converse: Converse;
+}
+
+/** A component that keeps one outgoing connection, with growing pauses after failures. While it is paused it has none. */
+export class Redialer implements NetworkComponent {
+  readonly kind: string;
+  readonly local: Address;
+  readonly #context: ComponentContext;
+  readonly #target: DialTarget;
+  #accept: Accept | undefined;
+  #conversation: Conversation | undefined;
+  #cancelPause: CancelTimer | undefined;
+  #isDialing = false;
+  #pauseMs = firstPauseMs;
+
+  constructor(context: ComponentContext, target: DialTarget) {
+    this.kind = target.kind;
+    this.local = target.address;
+    this.#context = context;
+    this.#target = target;
+    context.changes.add(() => this.#refresh());
+  }
+
+  /** A device that is switched off is no fault of the node, so this does not wait for the connection. */
+  async start(accept: Accept): Promise<void> {
+    this.#accept = accept;
+    this.#refresh();
+  }
+
+  async stop(): Promise<void> {
+    this.#accept = undefined;
+    this.#refresh();
+  }
+
+  stats(): Readonly<Record<string, number>> {
+    return { ...this.#context.counters, connections: this.#conversation === undefined ? 0 : 1 };
+  }
+
+  #isWanted(): boolean {
+    return this.#accept !== undefined && !this.#context.settings.paused;
+  }
+
+  #refresh(): void {
+    this.#cancelPause?.();
+    if (!this.#isWanted()) this.#conversation?.close('stopping');
+    else if (!this.#isDialing && this.#conversation === undefined) void this.#dial();
+  }
+
+  async #dial(): Promise<void> {
+    const { connections, address, converse } = this.#target;
+    const { clock, settings } = this.#context;
+    this.#isDialing = true;
+    const connection = await connections.dial(address, { timeoutMs: settings.connectTimeoutMs }).catch(errorText);
+    this.#isDialing = false;
+    if (typeof connection === 'string') return this.#retry(connection);
+    if (this.#accept === undefined || !this.#isWanted()) return connection.destroy();
+    const since = clock.now();
+    this.#conversation = converse(connection, this.#accept, (why) => {
+      this.#conversation = undefined;
+      if (clock.now() - since >= lastPauseMs) this.#pauseMs = firstPauseMs;
+      this.#retry(why);
+    });
+  }
+
+  #retry(why: string): void {
+    if (!this.#isWanted()) return;
+    const { clock, random } = this.#context;
+    this.#context.report('dialsFailed', addressToText(this.local), why);
+    const pauseMs = this.#pauseMs - random.below(Math.floor(this.#pauseMs / 4));
+    this.#pauseMs = Math.min(2 * this.#pauseMs, lastPauseMs);
+    this.#cancelPause = clock.setTimer(after(clock.now(), pauseMs), () => this.#refresh());
+  }
+}
+
+const firstPauseMs = 500;
+const lastPauseMs = 30_000;

@@ -1,0 +1,100 @@
+import { textToBytes } from '../../../../core/text.js';
+import type { PeerCertificate } from '../../../../io/transport/connections.js';
+import type { Admission, ConnectAttempt } from '../../api/device.js';
+import type { Accept, ComponentContext } from './component-context.js';
+import { RequestClient } from './request-client.js';
+
+/** What a request says about its sender. */
+export interface Credentials {
+  readonly remote: string;
+  readonly user: string | undefined;
+  readonly password: string | undefined;
+  readonly certificate: PeerCertificate | undefined;
+}
+
+/** The client of a request, or why it has none. */
+export type FoundClient = RequestClient | 'bad-credentials' | 'overloaded' | 'retry';
+
+/** The clients of an HTTP or CoAP listener, by their credentials. */
+export class RequestClients {
+  readonly #context: ComponentContext;
+  readonly #accept: Accept;
+  readonly #clients = new Map<string, RequestClient>();
+  #asking = 0;
+  #isStopped = false;
+
+  constructor(context: ComponentContext, accept: Accept) {
+    this.#context = context;
+    this.#accept = accept;
+  }
+
+  find(credentials: Credentials): FoundClient | Promise<FoundClient> {
+    const { settings, clock, counters } = this.#context;
+    const { remote, user, password, certificate } = credentials;
+    if (settings.paused) {
+      counters.dropped += 1;
+      return 'retry';
+    }
+    if ((user?.length ?? 0) > userLengthMax) return 'bad-credentials';
+    if (settings.authenticate === undefined) return this.#open(user ?? '', credentials);
+    // A hook can decide by the address, so an admission holds only for the host that got it.
+    const key = JSON.stringify([user, password, certificate, remote.slice(0, remote.lastIndexOf(':'))]);
+    const known = this.#clients.get(key);
+    if (known !== undefined && clock.now() < known.admittedUntil) return known.onRequest(remote);
+    return this.#context.hasRoom(this.#asking, remote) ? this.#admit(key, credentials) : 'overloaded';
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const client of this.#clients.values()) client.end('stopping');
+  }
+
+  async #admit(key: string, credentials: Credentials): Promise<FoundClient> {
+    this.#asking += 1;
+    const admission = await this.#context.admit(credentialsToAttempt(credentials));
+    this.#asking -= 1;
+    if (admission.kind === 'refused') {
+      if (admission.reason !== 'unavailable') this.#clients.get(key)?.end('not-authorized');
+      return refusalToOutcome(admission);
+    }
+    const client = this.#open(key, credentials);
+    if (typeof client === 'string') return client;
+    client.allows = admission.allows;
+    client.admittedUntil = this.#context.clock.now() + admissionMs;
+    return client;
+  }
+
+  #open(key: string, { user, remote }: Credentials): FoundClient {
+    const known = this.#clients.get(key);
+    if (known !== undefined) return known.onRequest(remote);
+    if (this.#isStopped) return 'retry';
+    if (!this.#context.hasRoom(this.#clients.size, remote)) return 'overloaded';
+    const { counters } = this.#context;
+    const client = new RequestClient(this.#context, user, () => {
+      this.#clients.delete(key);
+      counters.clients -= 1;
+    });
+    this.#clients.set(key, client);
+    counters.clients += 1;
+    counters.accepted += 1;
+    this.#accept(client.onRequest(remote));
+    return client;
+  }
+}
+
+const userLengthMax = 256;
+const admissionMs = 60_000;
+
+/** Credentials as the hook gets them. */
+export function credentialsToAttempt({ password, ...rest }: Credentials): ConnectAttempt {
+  return {
+    ...rest,
+    clientId: rest.user ?? rest.remote,
+    password: password === undefined ? undefined : textToBytes(password),
+  };
+}
+
+/** A device that could not be checked must try again. */
+export function refusalToOutcome({ reason }: Admission & { kind: 'refused' }): 'retry' | 'bad-credentials' {
+  return reason === 'unavailable' ? 'retry' : 'bad-credentials';
+}

@@ -1,0 +1,95 @@
+import type { Address } from '../../../../core/address.js';
+import { after } from '../../../../core/clock.js';
+import type { Connection, Connections } from '../../../../io/transport/connections.js';
+import type { Datagrams, DatagramSocket } from '../../../../io/transport/datagrams.js';
+import type { DeviceClient, NetworkComponent } from '../../api/device.js';
+import type { Accept, ComponentContext } from './component-context.js';
+
+/** Speaks one transport on accepted connections, and counts them in `connections`. */
+export interface ConnectionService {
+  /** Clients that reconnect when they lose their connection. */
+  readonly clients?: ReadonlySet<DeviceClient>;
+  onConnection(connection: Connection): void;
+  stop(): void;
+}
+
+/** Speaks one transport on a datagram socket. */
+export interface DatagramService {
+  onDatagram(from: string, bytes: Uint8Array): void;
+  stop(): void;
+}
+
+/** What a component listens on, and what serves the clients. */
+export type SocketPlan = { readonly kind: string; readonly address: Address } & (
+  | {
+      readonly connections: Pick<Connections, 'listen'>;
+      readonly serve: (accept: Accept) => ConnectionService;
+      /** The node stops, and others remain. */
+      readonly isLeaving: () => boolean;
+    }
+  | { readonly datagrams: Datagrams; readonly receive: (accept: Accept, socket: DatagramSocket) => DatagramService }
+);
+
+/** A component that listens on one socket. */
+export class SocketComponent implements NetworkComponent {
+  readonly kind: string;
+  readonly #context: ComponentContext;
+  readonly #plan: SocketPlan;
+  #socket: Pick<DatagramSocket, 'local' | 'close'> | undefined;
+  #service: ConnectionService | DatagramService | undefined;
+
+  constructor(context: ComponentContext, plan: SocketPlan) {
+    this.kind = plan.kind;
+    this.#context = context;
+    this.#plan = plan;
+  }
+
+  get local(): Address {
+    return this.#socket?.local ?? this.#plan.address;
+  }
+
+  async start(accept: Accept): Promise<void> {
+    const [context, plan] = [this.#context, this.#plan];
+    if ('datagrams' in plan) {
+      const socket = await plan.datagrams.bind(plan.address);
+      const service = plan.receive(accept, socket);
+      socket.listen((from, bytes) => service.onDatagram(from, bytes));
+      [this.#socket, this.#service] = [socket, service];
+      return;
+    }
+    const service = plan.serve(accept);
+    this.#service = service;
+    this.#socket = await plan.connections.listen(plan.address, (connection) => {
+      const isOpen = this.#service !== undefined;
+      if (isOpen && context.hasRoom(context.counters.connections, connection.remote)) service.onConnection(connection);
+      else connection.destroy();
+    });
+  }
+
+  async stop(): Promise<void> {
+    const service = this.#service;
+    this.#service = undefined;
+    await this.#socket?.close();
+    if (service === undefined) return;
+    if ('clients' in service && 'isLeaving' in this.#plan && this.#plan.isLeaving()) {
+      await this.#moveAway(service.clients);
+    }
+    service.stop();
+  }
+
+  /** Disconnects in steps over five seconds at most, so that the clients do not all arrive at the other nodes at once. */
+  async #moveAway(clients: ReadonlySet<DeviceClient>): Promise<void> {
+    const { clock } = this.#context;
+    const stepSize = Math.max(50, Math.ceil(clients.size / 50));
+    for (const [index, client] of [...clients].entries()) {
+      if (index > 0 && index % stepSize === 0) {
+        await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), 100), resolve));
+      }
+      client.close('stopping');
+    }
+  }
+
+  stats(): Readonly<Record<string, number>> {
+    return { ...this.#context.counters };
+  }
+}

@@ -1,0 +1,125 @@
+import { generate, type Packet, parse, type ParsedPacket } from 'coap-packet';
+import { after, type CancelTimer } from '../../../../core/clock.js';
+import { errorText } from '../../../../core/errors.js';
+import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
+import type { ComponentContext } from '../clients/component-context.js';
+import type { CoapAnswer } from './coap-options.js';
+import { RecentMap } from './recent-map.js';
+
+/** Answers a request. It MUST NOT reject. */
+export type ServeCoap = (from: string, request: ParsedPacket) => CoapAnswer | Promise<CoapAnswer>;
+
+/** What became of a confirmable message. */
+export type Confirmation = 'acknowledged' | 'reset' | 'silent';
+
+/** The message layer of CoAP (RFC 7252, section 4): acknowledgements, retransmission and duplicates. */
+export class CoapEndpoint {
+  readonly #context: ComponentContext;
+  readonly #socket: DatagramSocket;
+  readonly #serve: ServeCoap;
+  /** A repeated request gets the first answer again. */
+  readonly #answers: RecentMap<CoapAnswer | 'open'>;
+  readonly #unconfirmed = new Map<string, (confirmation: Confirmation) => void>();
+  #lastId: number;
+
+  constructor(context: ComponentContext, socket: DatagramSocket, serve: ServeCoap) {
+    this.#context = context;
+    this.#socket = socket;
+    this.#serve = serve;
+    this.#answers = new RecentMap(context.clock, 131_072, exchangeLifeMs);
+    this.#lastId = context.random.below(0x1_0000);
+  }
+
+  onDatagram(from: string, bytes: Uint8Array): void {
+    const packet = readPacket(bytes);
+    if (typeof packet === 'string') return this.#context.report('malformed', from, `no CoAP message: ${packet}`);
+    const { messageId, code } = packet;
+    if (packet.ack || packet.reset) {
+      this.#unconfirmed.get(`${from} ${messageId}`)?.(packet.ack ? 'acknowledged' : 'reset');
+    } else if (code !== '0.00' && code.startsWith('0.')) this.#onRequest(from, packet);
+    else if (packet.confirmable) this.#socket.send(from, generate({ code: '0.00', reset: true, messageId }));
+  }
+
+  /** Sends a confirmable message, up to five times. */
+  confirm(to: string, token: Buffer, answer: CoapAnswer): Promise<Confirmation> {
+    const { clock, random } = this.#context;
+    let messageId = this.#nextId();
+    while (this.#unconfirmed.has(`${to} ${messageId}`)) messageId = this.#nextId();
+    const key = `${to} ${messageId}`;
+    const bytes = generate({ ...toPacket(answer, token, messageId), confirmable: true });
+    return new Promise((resolve) => {
+      let cancel: CancelTimer | undefined;
+      const finish = (confirmation: Confirmation): void => {
+        cancel?.();
+        this.#unconfirmed.delete(key);
+        resolve(confirmation);
+      };
+      const send = (left: number, waitMs: number): void => {
+        if (left === 0) return finish('silent');
+        cancel = clock.setTimer(after(clock.now(), waitMs), () => send(left - 1, 2 * waitMs));
+        this.#socket.send(to, bytes);
+      };
+      this.#unconfirmed.set(key, finish);
+      send(5, 2000 + random.below(1000));
+    });
+  }
+
+  stop(): void {
+    for (const finish of this.#unconfirmed.values()) finish('silent');
+  }
+
+  #onRequest(from: string, request: ParsedPacket): void {
+    // With the token, because a device that restarts may begin with the same message id.
+    const key = `${from} ${request.messageId} ${request.token.toString('latin1')}`;
+    const known = this.#answers.get(key);
+    if (known !== undefined) {
+      this.#context.counters.repeated += 1;
+      if (known !== 'open' && request.confirmable) this.#respond(from, request, known);
+      return;
+    }
+    const finish = (answer: CoapAnswer): void => {
+      this.#answers.set(key, answer);
+      this.#respond(from, request, answer);
+    };
+    const answer = this.#serve(from, request);
+    if (!(answer instanceof Promise)) return finish(answer);
+    this.#answers.set(key, 'open');
+    void answer.then(finish);
+  }
+
+  #respond(to: string, { confirmable, messageId, token }: ParsedPacket, answer: CoapAnswer): void {
+    const packet = toPacket(answer, token, confirmable ? messageId : this.#nextId());
+    packet.ack = confirmable;
+    this.#socket.send(to, generate(packet));
+  }
+
+  #nextId(): number {
+    this.#lastId = (this.#lastId + 1) & 0xff_ff;
+    return this.#lastId;
+  }
+}
+
+/** EXCHANGE_LIFETIME of the standard. */
+const exchangeLifeMs = 247_000;
+const noPayload = Buffer.alloc(0);
+
+function toPacket({ code, options = [], payload }: CoapAnswer, token: Buffer, messageId: number): Packet {
+  return {
+    code,
+    token,
+    messageId,
+    options: [...options],
+    payload: payload === undefined ? noPayload : Buffer.from(payload),
+  };
+}
+
+function readPacket(bytes: Uint8Array): ParsedPacket | string {
+  try {
+    const packet = parse(Buffer.from(bytes));
+    const { length } = packet.token;
+    if (length > 8 || length !== ((bytes[0] ?? 0) & 15)) return 'the token has a wrong length';
+    return bytes.length - packet.payload.length > 1024 ? 'its options have more than 1024 bytes' : packet;
+  } catch (error) {
+    return errorText(error);
+  }
+}

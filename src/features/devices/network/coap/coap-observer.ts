@@ -1,0 +1,82 @@
+import { ClusterError } from '../../../../core/errors.js';
+import type { Unlisten } from '../../../../core/listeners.js';
+import type { CommandBox, CommandWatcher, WaitingCommand } from '../clients/command-box.js';
+import type { ComponentContext } from '../clients/component-context.js';
+import { IdleTimer } from '../clients/idle-timer.js';
+import { transferPauseMs } from './block-transfers.js';
+import type { Confirmation } from './coap-endpoint.js';
+
+/** What an observer needs. */
+export interface ObserverDeps {
+  readonly box: CommandBox;
+  readonly path: string;
+  /** Sends a notification. `onFetched` is called with its last block. */
+  readonly notify: (command: WaitingCommand, onFetched: () => void) => Promise<Confirmation>;
+  readonly onEnd: () => void;
+}
+
+/** A device that observes its commands (RFC 7641). It gets one at a time, because a client drops a notification that a newer one has passed. */
+export class CoapObserver implements CommandWatcher {
+  readonly #context: ComponentContext;
+  readonly #deps: ObserverDeps;
+  readonly #idle: IdleTimer;
+  readonly #unwatch: Unlisten;
+  #isBusy = true;
+  #isEnded = false;
+
+  constructor(context: ComponentContext, deps: ObserverDeps) {
+    this.#context = context;
+    this.#deps = deps;
+    this.#idle = new IdleTimer(context.clock, () => this.end());
+    this.#idle.allow(2 * context.settings.onlineForMs);
+    this.#unwatch = deps.box.watch(deps.path, this);
+    this.#proceedLater();
+  }
+
+  onCommand(): void {
+    const command = this.#isBusy || this.#isEnded ? undefined : this.#deps.box.take(this.#deps.path);
+    if (command !== undefined) void this.#send(command);
+  }
+
+  onReplaced(): void {
+    this.end();
+  }
+
+  end(): void {
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#idle.stop();
+    this.#unwatch();
+    this.#deps.onEnd();
+  }
+
+  async #send(command: WaitingCommand): Promise<void> {
+    this.#isBusy = true;
+    this.#idle.allow(transferPauseMs);
+    let steps = 2;
+    // The acknowledgement and the request for the last block can come in any order.
+    const step = (): void => {
+      steps -= 1;
+      if (steps > 0) return;
+      command.resolve();
+      this.#idle.allow(2 * this.#context.settings.onlineForMs);
+      this.#proceedLater();
+    };
+    const confirmation = await this.#deps.notify(command, step);
+    if (confirmation === 'acknowledged') return step();
+    this.end();
+    command.reject(
+      confirmation === 'reset'
+        ? new ClusterError('unavailable', 'the device does not observe its commands any more')
+        : new ClusterError('link-lost', 'the device did not acknowledge the command'),
+    );
+  }
+
+  /** The response that is being made goes out before the next notification. */
+  #proceedLater(): void {
+    this.#context.clock.afterTurn(() => {
+      this.#isBusy = false;
+      this.onCommand();
+    });
+  }
+}

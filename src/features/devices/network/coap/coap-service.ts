@@ -1,0 +1,168 @@
+import type { NamedOption, ParsedPacket } from 'coap-packet';
+import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
+import type { MessageOutcome } from '../../api/device.js';
+import type { WaitingCommand } from '../clients/command-box.js';
+import { type Accept, type ComponentContext, isAccepted } from '../clients/component-context.js';
+import type { RequestClient } from '../clients/request-client.js';
+import { type FoundClient, RequestClients } from '../clients/request-clients.js';
+import type { DatagramService } from '../clients/socket-component.js';
+import { messageToLine, noHeaders } from '../framing/topic-line.js';
+import { BlockTransfers } from './block-transfers.js';
+import { CoapEndpoint } from './coap-endpoint.js';
+import { CoapObserver } from './coap-observer.js';
+import {
+  blockBytesMax,
+  blockOption,
+  type CoapAnswer,
+  findBlock,
+  findNumber,
+  hasUnknownOption,
+  numberOption,
+  readTexts,
+} from './coap-options.js';
+
+interface Request {
+  readonly from: string;
+  readonly packet: ParsedPacket;
+  readonly client: RequestClient;
+  readonly path: string;
+  /** Sender, credentials and resource. */
+  readonly key: string;
+  /** The size of the blocks that the client takes. */
+  readonly size: number;
+}
+
+/** Serves devices by CoAP. The path is the topic: POST and PUT send a message, and GET fetches or observes commands. */
+export class CoapService implements DatagramService {
+  readonly #context: ComponentContext;
+  readonly #endpoint: CoapEndpoint;
+  readonly #clients: RequestClients;
+  readonly #blocks: BlockTransfers;
+  readonly #observers = new Map<string, CoapObserver>();
+  #sequence = 1;
+
+  constructor(context: ComponentContext, accept: Accept, socket: DatagramSocket) {
+    this.#context = context;
+    this.#endpoint = new CoapEndpoint(context, socket, (from, packet) => this.#serve(from, packet));
+    this.#clients = new RequestClients(context, accept);
+    this.#blocks = new BlockTransfers(context);
+  }
+
+  onDatagram(from: string, bytes: Uint8Array): void {
+    this.#endpoint.onDatagram(from, bytes);
+  }
+
+  stop(): void {
+    this.#clients.stop();
+    for (const observer of this.#observers.values()) observer.end();
+    this.#endpoint.stop();
+  }
+
+  #serve(from: string, packet: ParsedPacket): CoapAnswer | Promise<CoapAnswer> {
+    if (hasUnknownOption(packet)) return { code: '4.02' };
+    if (packet.code > put) return { code: '4.05' };
+    const query = readTexts(packet, 'Uri-Query');
+    const find = (name: string): string | undefined => query.find((one) => one.startsWith(name))?.slice(name.length);
+    const serve = (client: FoundClient): CoapAnswer | Promise<CoapAnswer> => {
+      if (typeof client === 'string') return refuse(client);
+      const path = readTexts(packet, 'Uri-Path').join('/');
+      const key = `${from} ${path}?${query.join('&')}`;
+      const block = findBlock(packet, 'Block2');
+      if (block !== undefined && block.index > 0) return this.#blocks.download(key, block);
+      const request = { from, packet, client, path, key, size: block?.size ?? blockBytesMax };
+      return packet.code === get ? this.#poll(request) : this.#push(request);
+    };
+    const found = this.#clients.find({
+      remote: from,
+      user: find('user='),
+      password: find('password='),
+      certificate: undefined,
+    });
+    return found instanceof Promise ? found.then(serve) : serve(found);
+  }
+
+  #push({ packet, client, path, key, size }: Request): CoapAnswer | Promise<CoapAnswer> {
+    const block = findBlock(packet, 'Block1');
+    const bytes = new Uint8Array(packet.payload.buffer, packet.payload.byteOffset, packet.payload.length);
+    const payload = block === undefined ? bytes : this.#blocks.upload(key, block, bytes);
+    if ('code' in payload) return payload;
+    if (payload.length > this.#context.settings.messageBytesMax) return this.#blocks.refuseSize();
+    const response: { body?: Uint8Array; why?: string } = {};
+    const finish = (outcome: MessageOutcome): CoapAnswer => {
+      // The address of a sender can be forged, so a refusal is never much larger than its request.
+      if (!isAccepted(outcome)) {
+        return refuse(outcome, response.why?.slice(0, Math.min(200, 2 * (path.length + bytes.length))));
+      }
+      const answer =
+        response.body === undefined ? changed : this.#blocks.offer(key, { ...changed, body: response.body }, size);
+      return block === undefined ? answer : withOptions(answer, blockOption('Block1', block));
+    };
+    const outcome = client.onMessage({
+      topic: path,
+      payload,
+      qos: packet.confirmable ? 1 : 0,
+      headers: noHeaders,
+      response,
+    });
+    return typeof outcome === 'string' ? finish(outcome) : outcome.then(finish);
+  }
+
+  #poll(request: Request): CoapAnswer {
+    const { packet, client, path, key, from } = request;
+    const observe = findNumber(packet, 'Observe');
+    if (observe !== undefined) this.#observers.get(key)?.end();
+    if (observe === 1) return noCommand;
+    const outcome = client.onPoll(path);
+    if (outcome !== 'taken') return refuse(outcome);
+    if (observe === 0) {
+      return this.#context.hasRoom(this.#observers.size, from) ? this.#observe(request) : refuse('overloaded');
+    }
+    const command = client.box.take(path);
+    return command === undefined ? noCommand : withOptions(this.#offer(request, command, command.resolve), notCached);
+  }
+
+  #observe({ from, packet, client, path, key, size }: Request): CoapAnswer {
+    // The packet is a part of a large buffer, which an observer must not keep.
+    const token = Buffer.from(Uint8Array.from(packet.token).buffer);
+    const observer = new CoapObserver(this.#context, {
+      box: client.box,
+      path,
+      notify: (command, onFetched) =>
+        this.#endpoint.confirm(from, token, this.#toNotification(this.#offer({ key, size }, command, onFetched))),
+      onEnd: () => void this.#observers.delete(key),
+    });
+    this.#observers.set(key, observer);
+    return this.#toNotification({ code: content });
+  }
+
+  #offer({ key, size }: Pick<Request, 'key' | 'size'>, { message }: WaitingCommand, onFetched: () => void): CoapAnswer {
+    const body = this.#context.settings.hasTopics ? messageToLine(message) : message.payload;
+    return this.#blocks.offer(key, { code: content, body, onFetched }, size);
+  }
+
+  /** A client registers again when Max-Age has passed, which keeps its device online. */
+  #toNotification(answer: CoapAnswer): CoapAnswer {
+    this.#sequence = (this.#sequence + 1) & 0xff_ff_ff;
+    const age = Math.ceil(this.#context.settings.onlineForMs / 2000);
+    return withOptions(answer, numberOption('Observe', this.#sequence), numberOption('Max-Age', age));
+  }
+}
+
+const [get, put, content] = ['0.01', '0.03', '2.05'];
+const changed: CoapAnswer = { code: '2.04' };
+const notCached = numberOption('Max-Age', 0);
+const noCommand: CoapAnswer = { code: content, options: [notCached] };
+const codes: Readonly<Record<string, string>> = {
+  'payload-invalid': '4.00',
+  'bad-credentials': '4.01',
+  'not-authorized': '4.03',
+  'topic-invalid': '4.04',
+};
+
+function refuse(outcome: string, why?: string): CoapAnswer {
+  return { code: codes[outcome] ?? '5.03', payload: why };
+}
+
+function withOptions(answer: CoapAnswer, ...more: readonly NamedOption[]): CoapAnswer {
+  return { ...answer, options: [...(answer.options ?? []), ...more] };
+}

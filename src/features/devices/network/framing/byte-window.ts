@@ -1,0 +1,45 @@
+import { emptyBytes } from '../../../../core/bytes.js';
+
+/** Bytes that are added at the end and taken from the start, in one piece. It holds no memory while it is empty. */
+export class ByteWindow {
+  #buffer = emptyBytes;
+  #start = 0;
+  #end = 0;
+
+  get length(): number {
+    return this.#end - this.#start;
+  }
+
+  /** The bytes. Later calls never change them. */
+  view(): Uint8Array {
+    return this.#buffer.subarray(this.#start, this.#end);
+  }
+
+  add(bytes: Uint8Array): void {
+    if (this.#end + bytes.length > this.#buffer.length) {
+      const kept = this.view();
+      this.#buffer = new Uint8Array(2 * kept.length + bytes.length);
+      this.#buffer.set(kept);
+      this.#start = 0;
+      this.#end = kept.length;
+    }
+    this.#buffer.set(bytes, this.#end);
+    this.#end += bytes.length;
+  }
+
+  drop(count: number): void {
+    this.#start += count;
+    if (this.#start < this.#end) return;
+    this.#buffer = emptyBytes;
+    this.#start = 0;
+    this.#end = 0;
+  }
+}
+
+/** Two pieces as one new one. */
+export function joinBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
+  const joined = new Uint8Array(first.length + second.length);
+  joined.set(first);
+  joined.set(second, first.length);
+  return joined;
+}

@@ -1,0 +1,114 @@
+import { emptyBytes } from '../../../../core/bytes.js';
+import { errorText } from '../../../../core/errors.js';
+import { textToBytes } from '../../../../core/text.js';
+import type { Framing, LengthField } from '../../api/device.js';
+import { ByteWindow, joinBytes } from './byte-window.js';
+
+/** Cuts the bytes of one connection into frames. Between calls it keeps less than one frame. */
+export class Framer {
+  readonly #framing: Framing;
+  readonly #max: number;
+  readonly #delimiter: Uint8Array;
+  readonly #rest = new ByteWindow();
+  /** Bytes of the rest that were searched for the delimiter already. */
+  #searched = 0;
+
+  /** `framing` has passed `checkFraming`. */
+  constructor(framing: Framing, max = 65_536) {
+    const { delimiter = emptyBytes } = framing;
+    this.#framing = framing;
+    this.#max = framing.max ?? framing.size ?? max;
+    this.#delimiter = typeof delimiter === 'string' ? textToBytes(delimiter) : Uint8Array.from(delimiter);
+  }
+
+  /** Bytes of a frame that is not complete. */
+  get waitingBytes(): number {
+    return this.#rest.length;
+  }
+
+  /** Calls `take` with each complete frame, which is valid during the call. Returns a reason if the connection must end. */
+  push(chunk: Uint8Array, take: (frame: Uint8Array) => void): string | undefined {
+    const hasRest = this.#rest.length > 0;
+    if (hasRest) this.#rest.add(chunk);
+    const bytes = hasRest ? this.#rest.view() : chunk;
+    const trailer = this.#delimiter.length;
+    let start = 0;
+    while (start < bytes.length) {
+      const size = this.#measure(bytes, start);
+      if (typeof size === 'string') return size;
+      if ((size ?? bytes.length - start + 1) - trailer > this.#max) return `a frame has more than ${this.#max} bytes`;
+      if (size === undefined || start + size > bytes.length) break;
+      if (size > trailer) take(bytes.subarray(start, start + size - trailer));
+      start += size;
+    }
+    if (hasRest) this.#rest.drop(start);
+    else if (start < bytes.length) this.#rest.add(bytes.subarray(start));
+    return undefined;
+  }
+
+  /** The bytes to send for a frame; `undefined` if the other side would read it as several. */
+  wrap(frame: Uint8Array): Uint8Array | undefined {
+    const bytes = joinBytes(frame, this.#delimiter);
+    return this.#delimiter.length === 0 || findEnd(bytes, this.#delimiter, 0) === bytes.length ? bytes : undefined;
+  }
+
+  #measure(bytes: Uint8Array, start: number): number | string | undefined {
+    const { size, length, measure } = this.#framing;
+    if (size !== undefined) return size;
+    if (length !== undefined) return readLength(length, bytes, start);
+    if (measure !== undefined) return measureByCode(measure, bytes.subarray(start));
+    const end = findEnd(bytes, this.#delimiter, start + this.#searched);
+    this.#searched = end === undefined ? Math.max(0, bytes.length - start - this.#delimiter.length + 1) : 0;
+    return end === undefined ? undefined : end - start;
+  }
+}
+
+function findEnd(bytes: Uint8Array, delimiter: Uint8Array, from: number): number | undefined {
+  const first = delimiter[0] ?? 0;
+  for (let at = bytes.indexOf(first, from); at >= 0; at = bytes.indexOf(first, at + 1)) {
+    let same = 1;
+    while (same < delimiter.length && bytes[at + same] === delimiter[same]) same += 1;
+    if (same === delimiter.length) return at + same;
+  }
+  return undefined;
+}
+
+function readLength(field: LengthField, bytes: Uint8Array, start: number): number | string | undefined {
+  const { at = 0, digits, adds = 0 } = field;
+  const header = at + (digits ?? field.bytes ?? 0);
+  if (bytes.length - start < header) return undefined;
+  const value =
+    digits === undefined
+      ? readBinary(bytes, start + at, start + header, field.littleEndian === true)
+      : readDigits(bytes, start + at, start + header);
+  if (value === undefined) return 'the length field has other characters than digits';
+  return value + adds < 0 ? `the length field says ${value}, which is less than the header` : header + value + adds;
+}
+
+function readBinary(bytes: Uint8Array, start: number, end: number, isLittleEndian: boolean): number {
+  let value = 0;
+  for (let at = start; at < end; at += 1) {
+    value = value * 256 + (bytes[isLittleEndian ? end - 1 - at + start : at] ?? 0);
+  }
+  return value;
+}
+
+function readDigits(bytes: Uint8Array, start: number, end: number): number | undefined {
+  let value = 0;
+  for (let at = start; at < end; at += 1) {
+    const digit = (bytes[at] ?? 0) - 0x30;
+    if (digit < 0 || digit > 9) return undefined;
+    value = value * 10 + digit;
+  }
+  return value;
+}
+
+function measureByCode(measure: NonNullable<Framing['measure']>, bytes: Uint8Array): number | string | undefined {
+  try {
+    const size = measure(bytes);
+    if (size === undefined || (Number.isInteger(size) && size > 0)) return size;
+    return 'frame.measure must return a positive whole number, or undefined while it needs more bytes';
+  } catch (error) {
+    return `frame.measure failed: ${errorText(error)}`;
+  }
+}

@@ -1,0 +1,65 @@
+import { Duplex } from 'node:stream';
+import type { Connection } from '../../../../io/transport/connections.js';
+import type { ComponentContext } from '../clients/component-context.js';
+import { IdleTimer } from '../clients/idle-timer.js';
+
+/** A connection as a stream, so that `node:http` and `ws` also run on the simulated network. */
+export class ConnectionStream extends Duplex {
+  readonly connection: Connection;
+  /** Ends the connection of a client that is too slow. */
+  readonly deadline: IdleTimer;
+  /** Requests without a response. */
+  requests = 0;
+  #onDrain: (() => void) | undefined;
+
+  constructor(context: ComponentContext, connection: Connection) {
+    super({ allowHalfOpen: false, decodeStrings: true });
+    this.connection = connection;
+    this.deadline = new IdleTimer(context.clock, () => {
+      if (this.requests > 0) context.report('timedOut', connection.remote, 'a request was not complete in time');
+      this.destroy();
+    });
+    this.deadline.allow(context.settings.firstMessageMs);
+    connection.listen({
+      onBytes: (bytes) => {
+        if (!this.destroyed && !this.push(Buffer.from(bytes))) connection.pause();
+      },
+      onDrain: () => this.#drain(),
+      onClosed: (end) => {
+        if (end === 'ended') this.push(null);
+        else this.destroy();
+        this.#drain();
+      },
+    });
+    // After an upgrade nobody else listens. A write to a peer that has gone is reported by `close`.
+    this.on('error', () => this.destroy());
+  }
+
+  override _read(): void {
+    this.connection.resume();
+  }
+
+  override _writev(chunks: readonly { readonly chunk: Buffer }[], done: () => void): void {
+    this.connection.write(Buffer.concat(chunks.map(({ chunk }) => chunk)));
+    if (this.connection.bufferedBytes === 0) done();
+    else this.#onDrain = done;
+  }
+
+  override _final(done: () => void): void {
+    this.connection.end();
+    done();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.deadline.stop();
+    this.connection.resume();
+    this.connection.end();
+    done(error);
+  }
+
+  #drain(): void {
+    const done = this.#onDrain;
+    this.#onDrain = undefined;
+    done?.();
+  }
+}

@@ -1,0 +1,66 @@
+import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
+import type { Connection } from '../../../../io/transport/connections.js';
+import type { ComponentContext } from '../clients/component-context.js';
+import type { Credentials } from '../clients/request-clients.js';
+import { ConnectionStream } from './connection-stream.js';
+
+/** Reads HTTP requests from connections. Its time limits use the node's clock. */
+export class HttpFront {
+  readonly server: Server = createServer({ keepAliveTimeout: 0, requireHostHeader: false, maxHeaderSize: 8192 });
+  readonly #context: ComponentContext;
+  readonly #streams = new Set<ConnectionStream>();
+
+  constructor(context: ComponentContext) {
+    this.#context = context;
+    this.server.on('clientError', (error, stream) => {
+      if (!(stream instanceof ConnectionStream) || stream.destroyed) return;
+      context.report('malformed', stream.connection.remote, error.message);
+      turnAway(stream, 400);
+    });
+  }
+
+  add(connection: Connection): void {
+    const { counters } = this.#context;
+    const stream = new ConnectionStream(this.#context, connection);
+    counters.connections = this.#streams.add(stream).size;
+    stream.once('close', () => {
+      this.#streams.delete(stream);
+      counters.connections = this.#streams.size;
+    });
+    this.server.emit('connection', stream);
+  }
+
+  stop(): void {
+    for (const stream of this.#streams) stream.destroy();
+  }
+}
+
+/** Answers with a status and closes the connection. */
+export function turnAway(stream: ConnectionStream, status: number): void {
+  stream.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
+  stream.destroy();
+}
+
+/** The parameters behind the path. */
+export function findQuery({ url = '' }: IncomingMessage): URLSearchParams | undefined {
+  const at = url.indexOf('?');
+  return at < 0 ? undefined : new URLSearchParams(url.slice(at + 1));
+}
+
+/** From the header `Authorization`, or from the query, because browsers cannot give headers to a WebSocket. */
+export function readCredentials(request: IncomingMessage, { remote, certificate }: Connection): Credentials {
+  const [scheme = '', token] = request.headers.authorization?.split(/ +/) ?? [];
+  if (scheme.toLowerCase() === 'basic') {
+    const [user, ...rest] = Buffer.from(token ?? '', 'base64')
+      .toString()
+      .split(':');
+    return { remote, certificate, user, password: rest.join(':') };
+  }
+  const query = findQuery(request);
+  return {
+    remote,
+    certificate,
+    user: query?.get('user') ?? undefined,
+    password: token ?? query?.get('password') ?? undefined,
+  };
+}

@@ -1,0 +1,169 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { after } from '../../../../core/clock.js';
+import type { Connection } from '../../../../io/transport/connections.js';
+import type { MessageOutcome } from '../../api/device.js';
+import { type Accept, type ComponentContext, isAccepted } from '../clients/component-context.js';
+import type { RequestClient } from '../clients/request-client.js';
+import { RequestClients } from '../clients/request-clients.js';
+import type { ConnectionService } from '../clients/socket-component.js';
+import { ByteWindow } from '../framing/byte-window.js';
+import { noHeaders } from '../framing/topic-line.js';
+import { ConnectionStream } from './connection-stream.js';
+import { findQuery, HttpFront, readCredentials, turnAway } from './http-front.js';
+
+interface Exchange {
+  readonly stream: ConnectionStream;
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+}
+
+/** Serves devices by HTTP. The path is the topic: POST and PUT send a message, and GET waits for a command. */
+export class HttpService implements ConnectionService {
+  readonly #context: ComponentContext;
+  readonly #front: HttpFront;
+  readonly #clients: RequestClients;
+
+  constructor(context: ComponentContext, accept: Accept) {
+    this.#context = context;
+    this.#front = new HttpFront(context);
+    this.#clients = new RequestClients(context, accept);
+    this.#front.server.on('request', (request, response) => {
+      const stream: unknown = request.socket;
+      if (stream instanceof ConnectionStream && !stream.destroyed) this.#onRequest({ stream, request, response });
+    });
+  }
+
+  onConnection(connection: Connection): void {
+    this.#front.add(connection);
+  }
+
+  stop(): void {
+    this.#clients.stop();
+    this.#front.stop();
+  }
+
+  #onRequest(exchange: Exchange): void {
+    const { stream, request, response } = exchange;
+    const { messageBytesMax, firstMessageMs } = this.#context.settings;
+    stream.requests += 1;
+    if (stream.requests > pipelinedMax) return this.#turnAway(stream, 429, 'too many requests wait on one connection');
+    response.on('finish', () => {
+      stream.requests -= 1;
+      stream.deadline.allow(firstMessageMs);
+    });
+    const refuseSize = (): void => this.#turnAway(stream, 413, `a body has more than ${messageBytesMax} bytes`);
+    if (Number(request.headers['content-length']) > messageBytesMax) return refuseSize();
+    const body = new ByteWindow();
+    request.on('data', (chunk: Buffer) =>
+      body.length + chunk.length > messageBytesMax ? refuseSize() : body.add(chunk),
+    );
+    request.on('end', () => {
+      if (!stream.destroyed) void this.#serve(exchange, body.view());
+    });
+  }
+
+  #turnAway(stream: ConnectionStream, status: number, why: string): void {
+    if (stream.destroyed) return;
+    this.#context.report('malformed', stream.connection.remote, why);
+    turnAway(stream, status);
+  }
+
+  async #serve(exchange: Exchange, payload: Uint8Array): Promise<void> {
+    const { stream, request, response } = exchange;
+    const { method = '', headers, url = '' } = request;
+    stream.deadline.allow(this.#context.settings.pollMs + this.#context.settings.firstMessageMs);
+    if (!methods.includes(method)) return void response.writeHead(405, { allow: methods.join(', ') }).end();
+    // Any page that a person opens can reach a listener on the same network.
+    if (headers.origin !== undefined || headers['sec-fetch-site']?.endsWith('-site') === true) {
+      return refuse(response, 'not-authorized', 'web pages cannot use this listener');
+    }
+    const topic = findTopic(url);
+    if (topic === undefined) return refuse(response, 'topic-invalid', 'the path has a wrong escape');
+    const found = this.#clients.find(readCredentials(request, stream.connection));
+    const client = found instanceof Promise ? await found : found;
+    if (typeof client === 'string') return refuse(response, client);
+    return method === 'GET' ? this.#poll(exchange, client, topic) : push(response, client, topic, payload);
+  }
+
+  #poll({ stream, request, response }: Exchange, client: RequestClient, path: string): void {
+    const { clock, settings } = this.#context;
+    if (!stream.writable) return;
+    const outcome = client.onPoll(path);
+    if (outcome !== 'taken') {
+      return refuse(response, outcome, 'ask for the commands of your device: /{product}/{device}/command');
+    }
+    const askedMs = 1000 * Number(findQuery(request)?.get('wait') ?? Infinity);
+    const release = (): void => {
+      cancelTimer();
+      unwatch();
+    };
+    const giveUp = (): void => {
+      release();
+      response.writeHead(204, { 'cache-control': 'no-store' }).end();
+    };
+    const onCommand = (): void => {
+      const command = stream.writable ? client.box.take(path) : undefined;
+      if (command === undefined) return;
+      release();
+      const { topic, payload } = command.message;
+      // `Buffer` replaces halves of characters, which `encodeURI` refuses.
+      const location = encodeURI(Buffer.from(`/${topic}`).toString());
+      response.writeHead(200, {
+        'cache-control': 'no-store',
+        'content-location': location,
+        'content-length': payload.length,
+      });
+      response.end(payload);
+      command.resolve();
+    };
+    const cancelTimer = clock.setTimer(
+      after(clock.now(), askedMs >= 0 ? Math.min(askedMs, settings.pollMs) : 0),
+      giveUp,
+    );
+    const unwatch = client.box.watch(path, { onCommand, onReplaced: giveUp });
+    response.once('close', release);
+    onCommand();
+  }
+}
+
+async function push(
+  response: ServerResponse,
+  client: RequestClient,
+  topic: string,
+  payload: Uint8Array,
+): Promise<void> {
+  const answer: { body?: Uint8Array; why?: string } = {};
+  const outcome = await client.onMessage({ topic, payload, qos: 1, headers: noHeaders, response: answer });
+  if (!isAccepted(outcome)) return refuse(response, outcome, answer.why);
+  response.statusCode = answer.body === undefined ? 204 : 200;
+  response.end(answer.body);
+}
+
+function refuse(response: ServerResponse, outcome: MessageOutcome | 'bad-credentials', why?: string): void {
+  response.statusCode = statuses[outcome] ?? 503;
+  response.setHeader('content-type', 'text/plain; charset=utf-8');
+  if (response.statusCode === 401) response.setHeader('www-authenticate', 'Basic realm="devices"');
+  if (response.statusCode === 503) response.setHeader('retry-after', '5');
+  response.end(why === undefined ? `${outcome}\n` : `${outcome}: ${why}\n`);
+}
+
+function findTopic(url: string): string | undefined {
+  const query = url.indexOf('?');
+  const path = url.slice(1, query < 0 ? undefined : query);
+  const topic = path.endsWith('/') ? path.slice(0, -1) : path;
+  try {
+    return topic.includes('%') ? decodeURIComponent(topic) : topic;
+  } catch {
+    // The caller answers that the escape is wrong.
+    return undefined;
+  }
+}
+
+const pipelinedMax = 64;
+const methods = ['GET', 'POST', 'PUT'];
+const statuses: Readonly<Record<string, number>> = {
+  'payload-invalid': 400,
+  'bad-credentials': 401,
+  'not-authorized': 403,
+  'topic-invalid': 404,
+};

@@ -1,0 +1,124 @@
+import { isUtf8 } from 'node:buffer';
+import type { IncomingMessage } from 'node:http';
+import { type WebSocket, WebSocketServer } from 'ws';
+import { ClusterError } from '../../../../core/errors.js';
+import type { Connection } from '../../../../io/transport/connections.js';
+import type { ClientEnd } from '../../api/device.js';
+import type { Accept, ComponentContext } from '../clients/component-context.js';
+import { FrameClient } from '../clients/frame-client.js';
+import { type Credentials, credentialsToAttempt } from '../clients/request-clients.js';
+import type { ConnectionService } from '../clients/socket-component.js';
+import { ConnectionStream } from './connection-stream.js';
+import { HttpFront, readCredentials, turnAway } from './http-front.js';
+
+/** Serves devices by WebSocket. One message is one frame; a device gets text if it sends text. */
+export class WebSocketService implements ConnectionService {
+  readonly #context: ComponentContext;
+  readonly #accept: Accept;
+  readonly #origins: readonly string[];
+  readonly #front: HttpFront;
+  readonly #upgrades = new WebSocketServer({ noServer: true, clientTracking: false, autoPong: false });
+  readonly #clients = new Set<FrameClient>();
+
+  constructor(context: ComponentContext, accept: Accept, origins: readonly string[] = []) {
+    this.#context = context;
+    this.#accept = accept;
+    this.#origins = origins;
+    this.#front = new HttpFront(context);
+    this.#front.server.on('request', (_request, response) => {
+      response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('connect with WebSocket\n');
+    });
+    this.#front.server.on('upgrade', (request, stream, head) => {
+      if (stream instanceof ConnectionStream) void this.#upgrade(request, stream, head);
+    });
+    context.changes.add(() => {
+      for (const client of this.#clients) client.proceed();
+    });
+  }
+
+  get clients(): ReadonlySet<FrameClient> {
+    return this.#clients;
+  }
+
+  onConnection(connection: Connection): void {
+    this.#front.add(connection);
+  }
+
+  stop(): void {
+    for (const client of this.#clients) client.close('stopping');
+    this.#front.stop();
+  }
+
+  async #upgrade(request: IncomingMessage, stream: ConnectionStream, head: Buffer): Promise<void> {
+    const context = this.#context;
+    const credentials = readCredentials(request, stream.connection);
+    const { origin, host } = request.headers;
+    if (context.settings.paused) return turnAway(stream, 503);
+    if (origin !== undefined && !this.#allowsOrigin(origin, host)) {
+      context.report('notAuthorized', credentials.remote, `the option origins does not have ${origin.slice(0, 100)}`);
+      return turnAway(stream, 403);
+    }
+    const admission = await context.admit(credentialsToAttempt(credentials));
+    if (admission.kind === 'refused') return turnAway(stream, admission.reason === 'unavailable' ? 503 : 401);
+    this.#upgrades.options.maxPayload = context.settings.messageBytesMax;
+    this.#upgrades.handleUpgrade(request, stream, head, (socket) => {
+      stream.deadline.stop();
+      const client = this.#createClient(socket, stream, credentials);
+      this.#clients.add(client);
+      client.allows = admission.allows;
+      client.open(this.#accept);
+    });
+  }
+
+  /** Libraries of devices name `file://` or the server itself. A web page can give its own DNS name our address, so a name needs logins. */
+  #allowsOrigin(origin: string, host = ''): boolean {
+    if (origin === 'file://' || this.#origins.includes(origin)) return true;
+    const isAddress = /^(?:[\d.]+|\[.+\]|localhost)(?::\d+)?$/.test(host);
+    return (
+      origin.replace(/^https?:\/\//, '') === host && (isAddress || this.#context.settings.authenticate !== undefined)
+    );
+  }
+
+  #createClient(socket: WebSocket, stream: ConnectionStream, { remote, user }: Credentials): FrameClient {
+    const context = this.#context;
+    const isFull = (): boolean => socket.bufferedAmount > context.settings.bufferedBytesMax;
+    let sendsBinary = false;
+    const client: FrameClient = new FrameClient(context, {
+      remote,
+      user,
+      write: (frame) => {
+        if (socket.readyState !== socket.OPEN) throw new ClusterError('unavailable', `${remote} has disconnected`);
+        if (isFull()) throw new ClusterError('overloaded', `${remote} does not read its messages`);
+        socket.send(Buffer.from(frame), { binary: sendsBinary || !isUtf8(frame) });
+      },
+      setReading: (isReading) => (isReading ? socket.resume() : socket.pause()),
+      close: (end) => {
+        this.#clients.delete(client);
+        socket.close(closeCodes[end] ?? 1000, end);
+        stream.destroy();
+      },
+    });
+    socket.on('message', (data: Buffer, isBinary) => {
+      sendsBinary = isBinary;
+      client.onFrame(new Uint8Array(data.buffer, data.byteOffset, data.length));
+      client.proceed();
+    });
+    socket.on('ping', (data) => {
+      client.onAlive();
+      if (!isFull()) socket.pong(data);
+    });
+    socket.on('error', (error) => {
+      context.report('malformed', remote, error.message);
+      client.onEnd('protocol');
+    });
+    socket.on('close', (code) => client.onEnd(code === 1006 ? 'lost' : 'left'));
+    return client;
+  }
+}
+
+const closeCodes: Partial<Record<ClientEnd, number>> = {
+  stopping: 1001,
+  protocol: 1002,
+  'not-authorized': 1008,
+  overloaded: 1013,
+};

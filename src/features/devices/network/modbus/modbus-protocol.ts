@@ -1,0 +1,69 @@
+import { emptyBytes } from '../../../../core/bytes.js';
+import type { DecodedItem, DeviceCommand, DeviceProtocol, DeviceRef, TransportMessage } from '../../api/device.js';
+import { noHeaders } from '../framing/topic-line.js';
+import { type RegisterBlock, registersToBlocks } from './register-table.js';
+import { type Register, valueToRequest } from './register-values.js';
+
+/** The requests of one command. After a write, the registers are read again. */
+export interface ModbusJob {
+  readonly device: DeviceRef;
+  readonly commandId: string;
+  readonly writes: readonly Uint8Array[];
+  readonly reads: readonly RegisterBlock[];
+}
+
+/** A response means nothing without its request, so the poller decodes it, and messages carry the result. */
+export interface ModbusMessage extends TransportMessage {
+  readonly item?: DecodedItem;
+  readonly job?: ModbusJob;
+}
+
+/** The fields of such a message that have no meaning. */
+export const blankMessage: TransportMessage = { topic: '', payload: emptyBytes, qos: 0, headers: noHeaders };
+
+/** The protocol for a table of registers. It has the commands `read` and `write`. */
+export function createModbusProtocol(registers: readonly Register[]): DeviceProtocol {
+  const byName = new Map(registers.map((register) => [register.name, register]));
+  return {
+    name: 'modbus',
+    decode: (message: ModbusMessage) => message.item ?? [],
+    findCommandTarget: () => undefined,
+    encode: (device, command) => {
+      const requests = planRequests(byName, command);
+      if (typeof requests === 'string') return { fault: 'payload-invalid', why: requests };
+      const message: ModbusMessage = { ...blankMessage, job: { device, commandId: command.id, ...requests } };
+      return message;
+    },
+  };
+}
+
+function planRequests(
+  byName: ReadonlyMap<string, Register>,
+  command: DeviceCommand,
+): Pick<ModbusJob, 'writes' | 'reads'> | string {
+  const values = findValues(command, [...byName.keys()]);
+  if (values === undefined) {
+    return 'a Modbus device has the commands read, with a list of names, and write, with an object of values';
+  }
+  const writes: Uint8Array[] = [];
+  const registers: Register[] = [];
+  for (const [name, value] of values) {
+    const register = byName.get(name);
+    if (register === undefined) return `the table of registers does not have ${name}`;
+    registers.push(register);
+    if (command.name === 'read') continue;
+    const request = register.write ? valueToRequest(register, value) : `${name} does not have write: true`;
+    if (typeof request === 'string') return request;
+    writes.push(request);
+  }
+  return { writes, reads: registersToBlocks(registers) };
+}
+
+function findValues(
+  { name, input }: DeviceCommand,
+  all: readonly string[],
+): readonly (readonly [string, unknown?])[] | undefined {
+  const names = input ?? all;
+  if (Array.isArray(names)) return name === 'read' ? names.map((one) => [String(one)]) : undefined;
+  return name === 'write' && typeof names === 'object' ? Object.entries(names) : undefined;
+}

@@ -1,0 +1,270 @@
+import { ClusterError, errorText } from '../../../../core/errors.js';
+import { ClientMachine } from '../../../../io/mqtt/machine/client/client-machine.js';
+import { type ClientLogin, serverCodeToText } from '../../../../io/mqtt/machine/client/client-packets.js';
+import type { PublishPacket, WillFields } from '../../../../io/mqtt/machine/packets.js';
+import type { Connection } from '../../../../io/transport/connections.js';
+import type {
+  ClientEnd,
+  DeviceClient,
+  DeviceClientHandlers,
+  HostState,
+  MessageOutcome,
+  TransportMessage,
+} from '../../api/device.js';
+import type { WaitingCommand } from '../clients/command-box.js';
+import type { Accept, ComponentContext } from '../clients/component-context.js';
+import { IdleTimer } from '../clients/idle-timer.js';
+import { noHeaders } from '../framing/topic-line.js';
+
+/** How a client of another broker works. */
+export interface BrokerClientOptions {
+  readonly login: ClientLogin;
+  readonly filters: readonly string[];
+  readonly hostState: HostState | undefined;
+  /** Called when the broker has accepted the login. */
+  readonly accept: Accept;
+  /** Puts something between the client and the gateway. */
+  readonly route: (client: DeviceClient, handlers: DeviceClientHandlers) => DeviceClientHandlers;
+  readonly onEnd: (why: string) => void;
+}
+
+/** A message of the broker. One that was too large has no payload. */
+type Arrival = Pick<PublishPacket, 'topic' | 'qos' | 'packetId'> & { readonly payload?: Uint8Array | undefined };
+
+/** One connection to an existing MQTT broker, which carries all devices of that broker. */
+export class BrokerClient implements DeviceClient {
+  readonly clientId: string;
+  readonly remote: string;
+  readonly user: undefined = undefined;
+  readonly takesOver = true;
+  readonly isPooled = true;
+  readonly hasOtherTopics = true;
+  readonly devicesMax: number = Infinity;
+  readonly #context: ComponentContext;
+  readonly #connection: Connection;
+  readonly #options: BrokerClientOptions;
+  readonly #machine: ClientMachine<WaitingCommand>;
+  readonly #timer: IdleTimer;
+  readonly #unsent = new Map<TransportMessage, WaitingCommand>();
+  readonly #unconfirmed = new Set<WaitingCommand>();
+  /** Messages at the gateway. MQTT wants them acknowledged in order. */
+  readonly #handling: { readonly arrival: Arrival; isDone: boolean }[] = [];
+  /** The rest of the last read, while `#handling` is full. */
+  readonly #backlog: Arrival[] = [];
+  readonly #sinceMs: number;
+  #handlers: DeviceClientHandlers | undefined;
+  #isEnded = false;
+  #isFlushPlanned = false;
+
+  constructor(context: ComponentContext, connection: Connection, options: BrokerClientOptions) {
+    const { clock, settings } = context;
+    this.clientId = options.login.clientId;
+    this.remote = connection.remote;
+    this.#context = context;
+    this.#connection = connection;
+    this.#options = options;
+    this.#sinceMs = clock.wallMs();
+    const login = { ...options.login, will: this.#findState(false) };
+    const limits = { answerMs: settings.connectTimeoutMs, inFlightMax: 1024, packetBytesMax: settings.messageBytesMax };
+    this.#machine = new ClientMachine(clock.now(), login, limits, {
+      connected: () => this.#onConnected(),
+      message: (packet) => this.#onArrival(packet),
+      skipped: ({ topic, qos, packetId }) => {
+        context.report('malformed', this.remote, `a message of ${topic.slice(0, 200)} is larger than messageBytesMax`);
+        this.#onArrival({ topic, qos, packetId });
+      },
+      published: (command, code) => this.#onPublished(command, code),
+      subscribed: (_packetId, codes) => this.#onSubscribed(codes),
+      failed: (_kind, reason) => this.#end('lost', reason),
+    });
+    this.#timer = new IdleTimer(clock, () => {
+      this.#machine.tick(clock.now(), this.#backlog.length > 0);
+      this.#flush();
+    });
+    connection.listen({
+      onBytes: (bytes) => {
+        if (this.#isEnded) return;
+        this.#machine.receive(clock.now(), bytes);
+        this.#flush();
+      },
+      onDrain: () => this.#planFlush(),
+      onClosed: () => this.#end('lost', 'the broker has closed the connection'),
+    });
+    this.#flush();
+  }
+
+  get onlineForMs(): number | undefined {
+    const { onlineForMs } = this.#context.settings;
+    return onlineForMs === Infinity ? undefined : onlineForMs;
+  }
+
+  allows(): boolean {
+    return true;
+  }
+
+  listen(handlers: DeviceClientHandlers): void {
+    this.#handlers = this.#options.route(this, handlers);
+  }
+
+  async send(message: TransportMessage): Promise<void> {
+    if (this.#isEnded) throw new ClusterError('unavailable', 'the connection to the broker has ended');
+    if (!/^[^+#\p{Cc}]{1,4096}$/u.test(message.topic)) {
+      throw new ClusterError('invalid-value', 'the topic is not valid in MQTT');
+    }
+    if (this.#unsent.size >= unsentMax) throw new ClusterError('overloaded', 'the broker does not take its messages');
+    this.#planFlush();
+    await new Promise<void>((resolve, reject) => void this.#unsent.set(message, { message, resolve, reject }));
+  }
+
+  withdraw(message: TransportMessage): boolean {
+    this.#unsent.get(message)?.reject(new ClusterError('unavailable', 'the broker did not take the message'));
+    return this.#unsent.delete(message);
+  }
+
+  /** The connection stays for the other devices when one of them is disconnected. */
+  close(end: ClientEnd): void {
+    if (end === 'stopping') this.#end(end, 'the listener stops');
+  }
+
+  #onConnected(): void {
+    const { filters, accept } = this.#options;
+    accept(this);
+    this.#machine.subscribe(
+      this.#context.clock.now(),
+      filters.map((filter) => ({ filter, qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 })),
+    );
+  }
+
+  #onSubscribed(codes: readonly number[]): void {
+    const refused = this.#options.filters.filter((_, index) => (codes[index] ?? 0x80) >= 0x80);
+    const why = `the broker refuses the subscription to ${refused.join(', ')}`;
+    if (refused.length === this.#options.filters.length) return this.#end('not-authorized', why);
+    if (refused.length > 0) this.#context.report('requestsFailed', this.remote, why);
+    this.#context.counters.clients = 1;
+    this.#sayOnline();
+  }
+
+  #findState(isOnline: boolean): WillFields | undefined {
+    const { hostState } = this.#options;
+    return (
+      hostState && {
+        topic: hostState.topic,
+        payload: hostState.write(isOnline, this.#sinceMs),
+        qos: 1,
+        retain: true,
+        properties: {},
+      }
+    );
+  }
+
+  #sayOnline(): void {
+    const state = this.#findState(true);
+    if (state === undefined) return;
+    this.send({ ...state, headers: noHeaders }).catch((error: unknown) => {
+      if (!this.#isEnded) this.#context.report('requestsFailed', this.remote, errorText(error));
+    });
+  }
+
+  #onPublished(command: WaitingCommand, code: number): void {
+    this.#unconfirmed.delete(command);
+    if (code === 0) command.resolve();
+    else {
+      const why = code < 0x80 ? 'no client subscribes to it' : serverCodeToText(code);
+      command.reject(new ClusterError('unavailable', `the broker did not deliver ${command.message.topic}: ${why}`));
+    }
+  }
+
+  #onArrival(arrival: Arrival): void {
+    this.#context.counters.received += 1;
+    const { hostState } = this.#options;
+    // The will of an earlier connection can come after this one has said that it is online.
+    if (arrival.topic === hostState?.topic && arrival.payload !== undefined && hostState.saysOffline(arrival.payload)) {
+      this.#sayOnline();
+    }
+    if (this.#handling.length < handlingMax && this.#backlog.length === 0) this.#handle(arrival);
+    else this.#backlog.push({ ...arrival, payload: arrival.payload && Uint8Array.from(arrival.payload) });
+  }
+
+  #handle(arrival: Arrival): void {
+    const { topic, payload, qos } = arrival;
+    if (this.#isEnded) return;
+    const outcome =
+      payload === undefined
+        ? 'payload-invalid'
+        : (this.#handlers?.onMessage({ topic, payload, qos, headers: noHeaders }) ?? 'retry');
+    const entry = { arrival, isDone: false };
+    this.#handling.push(entry);
+    if (typeof outcome === 'string') this.#finish(entry, outcome);
+    else void outcome.then((later) => this.#finish(entry, later)).then(() => this.#planFlush());
+  }
+
+  #finish(entry: { readonly arrival: Arrival; isDone: boolean }, outcome: MessageOutcome): void {
+    if (outcome === 'retry' && entry.arrival.qos > 0) {
+      return this.#end('overloaded', 'a message was not accepted, so the broker must send it again');
+    }
+    if (outcome === 'retry') this.#context.counters.dropped += 1;
+    entry.isDone = true;
+    for (let first = this.#handling[0]; first?.isDone === true; first = this.#handling[0]) {
+      this.#handling.shift();
+      this.#machine.acknowledge(first.arrival);
+    }
+  }
+
+  #planFlush(): void {
+    if (this.#isFlushPlanned) return;
+    this.#isFlushPlanned = true;
+    this.#context.clock.afterTurn(() => {
+      this.#isFlushPlanned = false;
+      this.#flush();
+    });
+  }
+
+  #flush(): void {
+    const { clock, settings, counters } = this.#context;
+    while (this.#handling.length < handlingMax) {
+      const arrival = this.#backlog.shift();
+      if (arrival === undefined) break;
+      this.#handle(arrival);
+    }
+    if (this.#isEnded) return;
+    const isFull = this.#connection.bufferedBytes > settings.bufferedBytesMax;
+    for (const command of this.#unsent.values()) {
+      if (isFull || this.#machine.room <= 0) break;
+      const { topic, payload, qos, retain = false } = command.message;
+      this.#unsent.delete(command.message);
+      this.#unconfirmed.add(command);
+      counters.sent += 1;
+      this.#machine.publish(clock.now(), { topic, payload, qos: qos === 0 ? 0 : 1, retain }, command);
+    }
+    this.#write();
+    if (isFull || this.#backlog.length > 0) this.#connection.pause();
+    else this.#connection.resume();
+    this.#timer.allow(this.#machine.nextMs - clock.now());
+  }
+
+  #write(): void {
+    const output = this.#machine.takeOutput();
+    if (output !== undefined) this.#connection.write(output);
+  }
+
+  #end(end: ClientEnd, why: string): void {
+    if (this.#isEnded) return;
+    const { counters } = this.#context;
+    this.#isEnded = true;
+    this.#timer.stop();
+    // Without DISCONNECT the broker publishes the will.
+    if (this.#options.hostState === undefined) this.#machine.disconnect();
+    this.#write();
+    this.#connection.resume();
+    this.#connection.end();
+    counters.clients = 0;
+    counters.dropped += this.#backlog.splice(0).filter(({ qos }) => qos === 0).length;
+    this.#handlers?.onClosed(end);
+    for (const message of this.#unsent.keys()) this.withdraw(message);
+    for (const { reject } of this.#unconfirmed) reject(new ClusterError('link-lost', why));
+    this.#options.onEnd(why);
+  }
+}
+
+const handlingMax = 32;
+const unsentMax = 10_000;

@@ -1,0 +1,74 @@
+import { isBytes } from '../../../../core/data.js';
+import { ClusterError, readField } from '../../../../core/errors.js';
+import { topicSegment } from '../../../../core/topic.js';
+import type { BusApi } from '../../../../cluster/bus/api.js';
+import type {
+  DeviceClient,
+  DeviceClientHandlers,
+  DeviceProtocol,
+  MessageOutcome,
+  TransportMessage,
+} from '../../api/device.js';
+import { noHeaders } from '../framing/topic-line.js';
+
+/** What the members of a shared subscription have in common. */
+export interface SharedRouteOptions {
+  readonly bus: BusApi;
+  /** MUST NOT throw. */
+  readonly protocol: DeviceProtocol;
+  readonly share: string;
+}
+
+/**
+ * A broker gives each message of a shared subscription to any member. A device would then move between nodes with every message, and its
+ * replies would miss their commands. So each member passes a message on to the one member that has its device.
+ */
+export function createSharedRoute(
+  { bus, protocol, share }: SharedRouteOptions,
+  client: DeviceClient,
+  gateway: DeviceClientHandlers,
+): DeviceClientHandlers {
+  const channel = `/scalebus/listener/${topicSegment(share)}`;
+  const member = bus.subscribe(
+    channel,
+    ({ value }) => {
+      const [topic, payload] = [readField(value, 'topic'), readField(value, 'payload')];
+      if (typeof topic !== 'string' || !isBytes(payload)) {
+        throw new ClusterError('invalid-value', `only listeners publish on ${channel}`);
+      }
+      const outcome = gateway.onMessage({
+        topic,
+        payload,
+        qos: readField(value, 'qos') === 0 ? 0 : 1,
+        headers: noHeaders,
+      });
+      return typeof outcome === 'string' ? checkOutcome(outcome) : outcome.then(checkOutcome);
+    },
+    { group: { name: 'listener', strategy: 'by-key' } },
+  );
+  const forward = async ({ topic, payload, qos }: TransportMessage, key: string): Promise<MessageOutcome> => {
+    const report = await bus.publishConfirmed(
+      channel,
+      { topic, payload: Uint8Array.from(payload), qos },
+      { key, level: 'handled' },
+    );
+    return report.missing.length > 0 || report.dropped > 0 ? 'retry' : 'taken';
+  };
+  return {
+    ...gateway,
+    onMessage: (message) => {
+      const item = [protocol.decode(message, client)].flat().find((one) => 'device' in one);
+      if (item === undefined) return gateway.onMessage(message);
+      const { product, id } = ('via' in item ? item.via : undefined) ?? item.device;
+      return forward(message, `${product}/${id}`).catch(() => 'retry');
+    },
+    onClosed: (end) => {
+      member.stop();
+      gateway.onClosed(end);
+    },
+  };
+}
+
+function checkOutcome(outcome: MessageOutcome): void {
+  if (outcome === 'retry') throw new ClusterError('unavailable', 'the gateway did not accept the message of a device');
+}

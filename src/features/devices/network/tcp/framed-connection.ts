@@ -1,0 +1,66 @@
+import { ClusterError } from '../../../../core/errors.js';
+import type { Connection } from '../../../../io/transport/connections.js';
+import type { ClientEnd, Framing } from '../../api/device.js';
+import type { ComponentContext } from '../clients/component-context.js';
+import { FrameClient } from '../clients/frame-client.js';
+import { Framer } from '../framing/framer.js';
+
+/** How a connection becomes a client. */
+export interface FramedOptions {
+  readonly framing: Framing;
+  readonly user?: string | undefined;
+  readonly onEnd: (end: ClientEnd) => void;
+}
+
+/** The client of a TCP or TLS connection, whichever side has dialed. */
+export function frameConnection(
+  context: ComponentContext,
+  connection: Connection,
+  { framing, user, onEnd }: FramedOptions,
+): FrameClient {
+  const { remote } = connection;
+  const framer = new Framer(framing, context.settings.messageBytesMax);
+  let isOver = false;
+  const client = new FrameClient(context, {
+    remote,
+    user,
+    write: (frame) => {
+      const bytes = framer.wrap(frame);
+      if (bytes === undefined) throw new ClusterError('invalid-value', 'the message contains the delimiter of frames');
+      if (connection.bufferedBytes > context.settings.bufferedBytesMax) {
+        throw new ClusterError('overloaded', `${remote} does not read its messages`);
+      }
+      connection.write(bytes);
+    },
+    setReading: (isReading) => (isReading ? connection.resume() : connection.pause()),
+    close: (end) => {
+      isOver = true;
+      connection.resume();
+      connection.end();
+      onEnd(end);
+    },
+  });
+  connection.listen({
+    onBytes: (bytes) => {
+      if (isOver) return;
+      const fault = framer.push(bytes, client.onFrame);
+      if (fault === undefined) return client.proceed();
+      isOver = true;
+      context.report('malformed', remote, fault);
+      client.onEnd('protocol');
+      connection.destroy();
+    },
+    onDrain: () => undefined,
+    onClosed: (end) => {
+      if (!isOver && framer.waitingBytes > 0) {
+        context.report(
+          'malformed',
+          remote,
+          `the connection ended ${framer.waitingBytes} bytes into a frame: check the option frame`,
+        );
+      }
+      client.onEnd(end === 'ended' ? 'left' : 'lost');
+    },
+  });
+  return client;
+}

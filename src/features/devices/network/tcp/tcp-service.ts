@@ -1,0 +1,33 @@
+import type { Framing } from '../../api/device.js';
+import type { Accept, ComponentContext } from '../clients/component-context.js';
+import type { FrameClient } from '../clients/frame-client.js';
+import type { ConnectionService } from '../clients/socket-component.js';
+import { frameConnection } from './framed-connection.js';
+
+/** Serves devices that connect by TCP or TLS. */
+export function createTcpService(context: ComponentContext, accept: Accept, framing: Framing): ConnectionService {
+  const clients = new Set<FrameClient>();
+  const { counters } = context;
+  context.changes.add(() => {
+    for (const client of clients) client.proceed();
+  });
+  return {
+    clients,
+    onConnection: (connection) => {
+      if (context.settings.paused) {
+        counters.dropped += 1;
+        return connection.destroy();
+      }
+      const onEnd = (): void => {
+        clients.delete(client);
+        counters.connections = clients.size;
+      };
+      const client = frameConnection(context, connection, { framing, onEnd });
+      counters.connections = clients.add(client).size;
+      void client.admit(accept, connection.certificate);
+    },
+    stop: () => {
+      for (const client of clients) client.close('stopping');
+    },
+  };
+}

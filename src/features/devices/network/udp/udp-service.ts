@@ -1,0 +1,40 @@
+import { ClusterError } from '../../../../core/errors.js';
+import { datagramBytesMax } from '../../../../core/limits.js';
+import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
+import type { Accept, ComponentContext } from '../clients/component-context.js';
+import { FrameClient } from '../clients/frame-client.js';
+import type { DatagramService } from '../clients/socket-component.js';
+
+/** Serves devices that send one frame in each datagram. Commands go to the address of a device's latest message. */
+export function createUdpService(context: ComponentContext, accept: Accept, socket: DatagramSocket): DatagramService {
+  const clients = new Map<string, FrameClient>();
+  const open = (remote: string): FrameClient | undefined => {
+    if (!context.hasRoom(clients.size, remote)) return undefined;
+    const write = (frame: Uint8Array): void => {
+      if (frame.length > datagramBytesMax) {
+        throw new ClusterError('too-large', `a datagram has at most ${datagramBytesMax} bytes`);
+      }
+      socket.send(remote, frame);
+    };
+    const client = new FrameClient(context, { remote, write, close: () => void clients.delete(remote) });
+    clients.set(remote, client);
+    void client.admit(accept);
+    return client;
+  };
+  return {
+    onDatagram: (from, bytes) => {
+      const { paused, messageBytesMax } = context.settings;
+      if (paused) context.counters.dropped += 1;
+      else if (bytes.length > messageBytesMax) {
+        context.report('malformed', from, `a datagram has more than ${messageBytesMax} bytes`);
+      } else {
+        const client = clients.get(from) ?? open(from);
+        client?.onFrame(bytes);
+        client?.proceed();
+      }
+    },
+    stop: () => {
+      for (const client of clients.values()) client.close('stopping');
+    },
+  };
+}

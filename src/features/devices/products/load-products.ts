@@ -1,0 +1,20 @@
+import type { ProductModel } from '../api/product.js';
+import type { ResourceSource } from '../../../state/resources/api.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+
+/**
+ * Gives one node the products of files or folders, without a registry. Give each node the same ones. Rejects with `invalid-options`, and names
+ * file and line; then no product is added.
+ *
+ * @example
+ * await loadProducts(node, ['boiler.yaml', 'thermostat.dtdl.json']);
+ */
+export async function loadProducts(
+  node: ClusterNode,
+  sources: readonly (string | ResourceSource)[],
+): Promise<readonly ProductModel[]> {
+  const { addProducts, readProductFiles } = await import('./product-files.js');
+  const models = await readProductFiles(sources);
+  addProducts(node, models);
+  return models;
+}

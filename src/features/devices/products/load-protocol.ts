@@ -1,0 +1,19 @@
+import type { DeviceProtocol } from '../api/device.js';
+import type { ResourceSource } from '../../../state/resources/api.js';
+
+/** The name of an included protocol, the path of a profile, the text of a profile, or a protocol in code. */
+export type ProtocolSource = string | ResourceSource | DeviceProtocol;
+
+/**
+ * Makes one protocol for a listener. The included ones are `json`, `tasmota`, `zigbee2mqtt`, `shelly`, `homeassistant`, `things-stack`,
+ * `jetlinks` and `sparkplug`. Rejects with `invalid-options`, and names file and line.
+ *
+ * @example
+ * createMqttBroker(node, { devices: { protocol: await loadDeviceProtocol(['tasmota', 'meter.yaml']) } });
+ */
+export async function loadDeviceProtocol(
+  sources: ProtocolSource | readonly ProtocolSource[],
+  { clock = { wallMs: Date.now } }: { readonly clock?: { wallMs(): number } } = {},
+): Promise<DeviceProtocol> {
+  return (await import('./open-protocols.js')).openProtocols([sources].flat(), clock);
+}

@@ -1,0 +1,86 @@
+import { readField } from '../../../core/errors.js';
+import { optionError } from '../../../core/option-checks.js';
+import { JsonProtocol } from '../gateway/json-protocol.js';
+import { ProfileProtocol } from '../profiles/profile-protocol.js';
+import { readProfile } from '../profiles/read-profile.js';
+import { readyProfiles } from '../profiles/ready-profiles.js';
+import { CombinedProtocol } from '../protocols/combined-protocol.js';
+import { HomeAssistantProtocol } from '../protocols/home-assistant/home-assistant-protocol.js';
+import { JetLinksProtocol } from '../protocols/jetlinks-protocol.js';
+import { SparkplugProtocol } from '../protocols/sparkplug/sparkplug-protocol.js';
+import type { DeviceProtocol } from '../api/device.js';
+import type { ResourceDocument } from '../../../host/resource-kind.js';
+import type { ResourceSource } from '../../../state/resources/api.js';
+import { readResourceFiles } from '../../../state/resources/resource-files.js';
+import { readDocuments, readPlaced } from './yaml-documents.js';
+
+type Source = string | ResourceSource | DeviceProtocol;
+type WallClock = { wallMs(): number };
+
+const inCode = new Map<string, (clock: WallClock) => DeviceProtocol>([
+  ['homeassistant', () => new HomeAssistantProtocol()],
+  ['jetlinks', (clock) => new JetLinksProtocol(clock)],
+  ['sparkplug', (clock) => new SparkplugProtocol(clock)],
+  ['json', () => new JsonProtocol()],
+]);
+const names = [...readyProfiles.keys(), ...inCode.keys()];
+/** The id of the primary host follows. */
+const sparkplugHost = 'sparkplug:';
+
+/** These have topics that may begin with anything, so they are asked last. */
+const lastNames: readonly Source[] = ['shelly', 'json', 'homeassistant'];
+
+/** See `loadDeviceProtocol`. */
+export async function openProtocols(sources: readonly Source[], clock: WallClock): Promise<DeviceProtocol> {
+  const protocols: DeviceProtocol[] = [];
+  for (const source of [...new Set(sources)].toSorted(
+    (left, right) => lastNames.indexOf(left) - lastNames.indexOf(right),
+  )) {
+    protocols.push(...(await open(source, clock)));
+  }
+  const [first] = protocols;
+  if (first === undefined) throw optionError('protocol', 'give at least one', 'an empty list');
+  return protocols.length === 1 ? first : new CombinedProtocol(protocols);
+}
+
+/** Reads the field `protocol` of a resource: names, profiles from `!file`, or profiles in place. It never reads a file of the node. */
+export function openProtocolField(
+  { fields, texts, files, source }: ResourceDocument,
+  clock: WallClock,
+): Promise<DeviceProtocol> {
+  const typed = [texts['protocol']].flat();
+  const sources = [fields['protocol']].flat().map((value, index): Source => {
+    const base = Array.isArray(fields['protocol']) ? ['protocol', String(index)] : ['protocol'];
+    if (typeof value !== 'string') return readPlaced(source, base, () => toProtocol(value, typed[index]));
+    const file = String(typed[index]);
+    if (files.has(file)) return { file: `protocol ${file}`, text: value };
+    if (names.includes(value) || value.startsWith(sparkplugHost)) return value;
+    throw optionError(
+      'protocol',
+      `give ${names.join(', ')}, or a file such as !file meter.yaml or !file meter.js`,
+      value,
+    );
+  });
+  return openProtocols(sources, clock);
+}
+
+async function open(source: Source, clock: WallClock): Promise<readonly DeviceProtocol[]> {
+  if (typeof source !== 'string') {
+    if ((readField(source, 'decode') ?? readField(source, 'text')) === undefined) {
+      throw optionError('protocol', 'give a name, a path, { file, text } or a protocol', source);
+    }
+    return 'decode' in source ? [source] : readDocuments(source, toProtocol);
+  }
+  if (source.startsWith(sparkplugHost)) return [new SparkplugProtocol(clock, source.slice(sparkplugHost.length))];
+  const [create, text] = [inCode.get(source), readyProfiles.get(source)];
+  if (create !== undefined) return [create(clock)];
+  if (text !== undefined) return readDocuments({ file: source, text }, toProtocol);
+  if (!/[./\\]/.test(source)) {
+    throw optionError('protocol', `give ${names.join(', ')}, or the path of a profile`, source);
+  }
+  return (await readResourceFiles([source], undefined)).flatMap((file) => readDocuments(file, toProtocol));
+}
+
+function toProtocol(document: unknown, typed: unknown): DeviceProtocol {
+  return new ProfileProtocol(readProfile(document, typed));
+}

@@ -1,0 +1,33 @@
+import { basename } from 'node:path';
+import { ClusterError } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { CheckedProduct } from '../models/checked-product.js';
+import { readProduct } from '../models/read-product.js';
+import type { ProductModel } from '../api/product.js';
+import type { ResourceSource } from '../../../state/resources/api.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { readResourceFiles } from '../../../state/resources/resource-files.js';
+import { productsOf } from './node-products.js';
+import { readDocuments } from './yaml-documents.js';
+
+/** Reads products. One without a name has that of its file, up to the first dot. Rejects with `invalid-options`. */
+export async function readProductFiles(
+  sources: readonly (string | ResourceSource)[],
+): Promise<readonly ProductModel[]> {
+  const fileOf = new Map<string, string>();
+  return (await readResourceFiles(sources, undefined)).flatMap((source) =>
+    readDocuments(source, (document, typed) => {
+      const model = readProduct(document, basename(source.file).replace(/\..*/, ''), typed);
+      const other = fileOf.get(model.name);
+      if (other !== undefined) throw new ClusterError('invalid-options', `product ${model.name} is also in ${other}`);
+      fileOf.set(model.name, source.file);
+      return model;
+    }),
+  );
+}
+
+/** Gives a node products. The returned function removes them. */
+export function addProducts(node: ClusterNode, models: readonly ProductModel[]): Unlisten {
+  const added = models.map((model) => productsOf(node).add(new CheckedProduct(model, node.parts)));
+  return () => added.forEach((remove) => remove());
+}

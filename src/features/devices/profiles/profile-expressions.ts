@@ -1,0 +1,86 @@
+import { type Environment, Optional } from '@marcbachmann/cel-js';
+import { isBytes, isDate, isPlainObject } from '../../../core/data.js';
+import { ClusterError, errorText } from '../../../core/errors.js';
+import { type DocumentField, isRecord } from '../models/document-field.js';
+
+/** The values of the names that an expression can use. */
+export type Scope = Record<string, unknown>;
+
+/** Throws `protocol` if the payload does not have what it needs. */
+export type Expression = (scope: Scope) => unknown;
+
+/** Compiles the expressions of one entry of a profile. */
+export class ProfileExpressions {
+  readonly #environment: Environment;
+  readonly #names: readonly string[];
+
+  constructor(base: Environment, names: readonly string[], owner: DocumentField) {
+    this.#environment = base.clone();
+    this.#names = names;
+    for (const name of names) {
+      try {
+        this.#environment.registerVariable(name, 'dyn');
+      } catch (error) {
+        throw owner.error(`expressions cannot use the name {${name}}; choose another one (${errorText(error)})`);
+      }
+    }
+  }
+
+  find(field: DocumentField): Expression | undefined {
+    return field.given && this.compile(field);
+  }
+
+  /** A text is an expression. Maps and lists hold expressions, and a field whose value is `null` is left out. */
+  compile(field: DocumentField): Expression {
+    const { value } = field;
+    if (typeof value === 'string') return this.#compileText(value.replaceAll('\u00a0', ' ').trim(), field);
+    if (Array.isArray(value)) {
+      const items = field.items().map((item) => this.compile(item));
+      return (scope) => items.map((item) => item(scope));
+    }
+    if (!isRecord(value)) return () => value ?? null;
+    const fields = field.entries().map(([name, inner]) => {
+      if (inner.value === undefined) throw inner.error('give an expression; put one with a comma or braces in quotes');
+      return [name, this.compile(inner)] as const;
+    });
+    return (scope) =>
+      Object.fromEntries(fields.map(([name, run]) => [name, run(scope)]).filter(([, result]) => result !== null));
+  }
+
+  #compileText(text: string, field: DocumentField): Expression {
+    if (text !== 'payload' && this.#names.includes(text)) return (scope) => scope[text];
+    const { valid, error } = this.#environment.check(text);
+    if (!valid) {
+      const hint =
+        error?.code === 'unknown_variable' ? `; use ${this.#names.join(', ')}, or write a text as '"text"'` : '';
+      throw field.error(`${error?.summary ?? 'the expression is wrong'}${hint}`);
+    }
+    const run = this.#environment.parse(text);
+    return (scope) => {
+      try {
+        return toData(run(scope));
+      } catch (cause) {
+        throw new ClusterError('protocol', `${text}: ${errorText(cause).replace(/\n.*/s, '').slice(0, 200)}`, {
+          cause,
+        });
+      }
+    };
+  }
+}
+
+/** Integers and times of CEL become numbers, and texts above 2^53. Bytes are copied, because a payload is valid only while it is read. */
+function toData(value: unknown): unknown {
+  if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(toData);
+  if (isBytes(value)) return Uint8Array.from(value);
+  if (value instanceof Optional) return value.hasValue() ? toData(value.value()) : null;
+  // `isDate` is slow for other objects.
+  if (!isPlainObject(value)) {
+    if (isDate(value)) return value.getTime();
+    // An unsigned integer or a duration.
+    const plain: unknown = value.valueOf();
+    if (plain !== value) return toData(plain);
+  }
+  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, toData(inner)]));
+}

@@ -1,0 +1,213 @@
+import { ClusterError, withoutCode } from '../../../core/errors.js';
+import { describeGiven } from '../../../core/option-checks.js';
+import { bytesToText } from '../../../core/text.js';
+import type {
+  Decoded,
+  DecodedItem,
+  DeviceClient,
+  DeviceCommand,
+  DeviceFault,
+  DeviceOrigin,
+  DeviceProtocol,
+  DeviceRef,
+  EncodedCommand,
+  TransportMessage,
+} from '../api/device.js';
+import { findNumber, isRecord } from '../models/document-field.js';
+import { ClientMemory } from '../protocols/client-memory.js';
+import { findJson, isName, nameLengthMax, payloadFault, valueToPayload } from '../protocols/payloads.js';
+import { filtersOverlap, widestFilters } from '../protocols/topic-filters.js';
+import type { Expression, Scope } from './profile-expressions.js';
+import type { Profile, TopicEntry } from './read-profile.js';
+
+/** Runs a profile. The first entry whose topic and condition fit reads a message, or writes a command. */
+export class ProfileProtocol implements DeviceProtocol {
+  readonly name: string;
+  readonly filters: readonly string[];
+  readonly #profile: Profile;
+  readonly #granted: readonly string[];
+  readonly #unknownTopic: DeviceFault;
+  readonly #remembered = new ClientMemory<Scope>();
+
+  constructor(profile: Profile) {
+    this.name = profile.product ?? 'profile';
+    this.filters = widestFilters(profile.topics.filter(({ isSkipped }) => !isSkipped).map(({ topic }) => topic.filter));
+    this.#profile = profile;
+    this.#granted = [...profile.commands.map(({ topic }) => topic.filter), ...profile.ignore];
+    this.#unknownTopic = {
+      fault: 'topic-invalid',
+      why: `no entry of ${this.name} fits; it reads ${this.filters.join(', ')}`,
+    };
+  }
+
+  decode(message: TransportMessage, client: DeviceClient): Decoded {
+    let content: Scope | undefined;
+    let naming: Readonly<Record<string, string>> | undefined;
+    try {
+      for (const entry of this.#profile.topics) {
+        const names = entry.topic.match(message.topic);
+        if (names === undefined) continue;
+        if (entry.isSkipped && entry.where === undefined) return [];
+        naming = entry.device === undefined ? names : undefined;
+        content ??= readContent(message, client);
+        const scope = { ...content };
+        for (const name of entry.topic.names) scope[name] = names[name];
+        if (holds(entry.where, scope)) return entry.isSkipped ? [] : this.#read(entry, scope, client);
+      }
+      return this.#unknownTopic;
+    } catch (error) {
+      // An empty message only removes a retained one.
+      return message.payload.length === 0 && error instanceof ClusterError
+        ? []
+        : { ...toFault(error), ...this.#findSender(naming) };
+    }
+  }
+
+  /** A filter names no device: group topics look the same, and other programs listen to commands too. */
+  findCommandTarget(): undefined {
+    return undefined;
+  }
+
+  claimsFilter(filter: string): boolean {
+    return [...this.#granted, ...this.filters].some((own) => !/^[+#]/.test(own) && filtersOverlap(own, filter));
+  }
+
+  grantsFilter(filter: string): boolean {
+    return this.#granted.some((own) => filtersOverlap(own, filter));
+  }
+
+  encode(
+    { product, id: device }: DeviceRef,
+    command: DeviceCommand,
+    client?: DeviceClient,
+  ): EncodedCommand | DeviceFault {
+    const { id, name, input = null, via } = command;
+    const scope = {
+      ...this.#remembered.find(client, `${product}/${device}`),
+      product,
+      device,
+      via: via?.id ?? null,
+      id,
+      name,
+      input,
+    };
+    try {
+      const entry = this.#profile.commands.find(({ where }) => holds(where, scope));
+      if (entry === undefined) {
+        return { fault: 'topic-invalid', why: `${this.name} has no command ${describeGiven(name)} with this input` };
+      }
+      const { qos, reply, timeoutMs } = entry;
+      const payload = valueToPayload(entry.payload(scope));
+      return 'fault' in payload
+        ? payload
+        : { topic: entry.topic.write(scope), payload, qos, headers: {}, reply, timeoutMs };
+    } catch (error) {
+      return toFault(error);
+    }
+  }
+
+  #read(entry: TopicEntry, scope: Scope, client: DeviceClient): Decoded {
+    if (entry.payload !== undefined) scope['payload'] = entry.payload(scope);
+    if (entry.each === undefined) return readItems(entry, scope, this.#originOf(entry, scope, client));
+    const items = entry.each(scope);
+    if (!Array.isArray(items) || items.length > itemsMax) {
+      throw wrong('each', `a list of up to ${itemsMax} items`, items);
+    }
+    return items.flatMap((item: unknown) => {
+      scope['item'] = item;
+      return readItems(entry, scope, this.#originOf(entry, scope, client));
+    });
+  }
+
+  /** The names can come from different topics. */
+  #remember(client: DeviceClient, device: string, scope: Scope): void {
+    const known = this.#remembered.find(client, device) ?? {};
+    for (const name of this.#profile.remembered) if (isName(scope[name])) known[name] = scope[name];
+    this.#remembered.set(client, device, known);
+  }
+
+  #findSender({ product = this.#profile.product, device: id }: Readonly<Record<string, string>> = {}): Pick<
+    DeviceFault,
+    'sender'
+  > {
+    return isName(product) && isName(id) ? { sender: { product, id } } : {};
+  }
+
+  #originOf(entry: TopicEntry, scope: Scope, client: DeviceClient): DeviceOrigin {
+    const { onlineForMs, remembered } = this.#profile;
+    const product = toName('product', scope['product'] ?? this.#profile.product);
+    const id = toName('device', entry.device === undefined ? scope['device'] : entry.device(scope));
+    const via = entry.via?.(scope) ?? scope['via'];
+    if (remembered.length > 0) this.#remember(client, `${product}/${id}`, scope);
+    return {
+      device: { product, id },
+      via: via === undefined ? undefined : { product, id: toName('via', via) },
+      timeMs: toTime(entry.time?.(scope) ?? undefined),
+      onlineForMs,
+    };
+  }
+}
+
+const itemsMax = 1000;
+
+function readContent({ topic, payload, headers }: TransportMessage, { clientId }: DeviceClient): Scope {
+  const text = bytesToText(payload);
+  return { value: findJson(text) ?? text, text, payload, topic, headers, clientId };
+}
+
+function readItems(entry: TopicEntry, scope: Scope, origin: DeviceOrigin): DecodedItem[] {
+  const items: DecodedItem[] = [];
+  const isOnline = entry.online && holds(entry.online, scope);
+  if (isOnline === false) return [{ kind: 'offline', ...origin }];
+  if (isOnline === true) items.push({ kind: 'online', ...origin });
+  const properties = entry.report?.(scope) ?? null;
+  if (isRecord(properties)) items.push({ kind: 'report', ...origin, properties });
+  else if (properties !== null) throw wrong('report', 'an object of properties', properties);
+  const event = entry.event?.(scope) ?? '';
+  if (event !== '') {
+    items.push({ kind: 'event', ...origin, event: toName('event', event), data: orValue(entry.data, scope) });
+  }
+  const reply = findReply(entry, scope, origin);
+  if (reply !== undefined) items.push(reply);
+  return items;
+}
+
+function findReply(entry: TopicEntry, scope: Scope, origin: DeviceOrigin): DecodedItem | undefined {
+  const id = entry.reply === undefined ? null : entry.reply(scope);
+  if (id === null) return undefined;
+  const error = entry.error?.(scope) ?? false;
+  const success = error === false || error === '' || error === 0;
+  const commandId = id === undefined ? undefined : toName('reply', id);
+  return { kind: 'reply', ...origin, commandId, success, output: success ? orValue(entry.output, scope) : error };
+}
+
+function orValue(expression: Expression | undefined, scope: Scope): unknown {
+  return expression === undefined ? (scope['item'] ?? scope['value']) : expression(scope);
+}
+
+function holds(condition: Expression | undefined, scope: Scope): boolean {
+  const result = condition === undefined || condition(scope);
+  if (typeof result !== 'boolean') throw wrong('a condition', 'true or false', result);
+  return result;
+}
+
+function toName(field: string, value: unknown): string {
+  const name = Number.isSafeInteger(value) ? String(value) : value;
+  if (!isName(name)) throw wrong(field, `a text of 1 to ${nameLengthMax} characters`, value);
+  return name;
+}
+
+function toTime(value: unknown): number | undefined {
+  const timeMs = findNumber(value);
+  if (timeMs === undefined && value !== undefined) throw wrong('time', 'milliseconds or a timestamp()', value);
+  return timeMs === undefined ? undefined : Math.round(timeMs);
+}
+
+function wrong(field: string, what: string, value: unknown): ClusterError {
+  return new ClusterError('protocol', `${field} must give ${what}, not ${describeGiven(value)}`);
+}
+
+function toFault(error: unknown): DeviceFault {
+  if (!(error instanceof ClusterError)) throw error;
+  return payloadFault(withoutCode(error.message));
+}

@@ -1,0 +1,183 @@
+import type { Environment } from '@marcbachmann/cel-js';
+import { DocumentField } from '../models/document-field.js';
+import { type Expression, ProfileExpressions } from './profile-expressions.js';
+import { createEnvironment } from '../../../expression/profile-functions.js';
+import { TopicTemplate } from './topic-template.js';
+
+const expressionNames = [
+  'where',
+  'payload',
+  'each',
+  'device',
+  'via',
+  'time',
+  'online',
+  'report',
+  'event',
+  'data',
+  'reply',
+  'output',
+  'error',
+] as const;
+
+/** What the messages of one topic mean. */
+export interface TopicEntry extends Readonly<
+  Partial<Record<(typeof expressionNames)[number], Expression | undefined>>
+> {
+  readonly topic: TopicTemplate;
+  /** It says nothing about a device, and only keeps later entries from reading the topic. */
+  readonly isSkipped: boolean;
+}
+
+/** How some commands are sent. */
+export interface CommandEntry {
+  readonly topic: TopicTemplate;
+  readonly where: Expression | undefined;
+  readonly payload: Expression;
+  readonly reply: 'id' | 'next' | 'none';
+  readonly qos: 0 | 1;
+  readonly timeoutMs: number | undefined;
+}
+
+/** The topics and payloads of a family of devices. */
+export interface Profile {
+  readonly product: string | undefined;
+  readonly onlineForMs: number | undefined;
+  readonly topics: readonly TopicEntry[];
+  readonly commands: readonly CommandEntry[];
+  /** Names in the topics of commands whose values come from the latest message of the device. */
+  readonly remembered: readonly string[];
+  /** Further filters that devices may subscribe to. */
+  readonly ignore: readonly string[];
+}
+
+const commandNames = ['product', 'device', 'via', 'name', 'input', 'id'];
+
+/** Checks and compiles a profile. Throws `invalid-options`. */
+export function readProfile(document: unknown, typed?: unknown): Profile {
+  const root = new DocumentField(document, [], typed).only([
+    'product',
+    'onlineForMs',
+    'topics',
+    'command',
+    'commands',
+    'ignore',
+  ]);
+  const environment = createEnvironment();
+  const product = root.at('product').given?.text();
+  const fields = root.at('topics').items();
+  const topics = fields.map((field) => readTopic(field, environment, product));
+  if (topics.length === 0) {
+    throw root.at('topics').error("give a list, such as [{ topic: 'meters/{device}', report: value }]");
+  }
+  const known = new Set([...commandNames, ...topics.flatMap(({ topic }) => topic.names)]);
+  const replies = new Set(
+    fields.flatMap((field) => field.at('reply').given ?? []).map(({ value }) => (value === 'next' ? value : 'id')),
+  );
+  const commands = [...root.at('commands').items(), ...root.at('command').items()].map((field) =>
+    readCommand(field, environment, known, [...replies]),
+  );
+  return {
+    product,
+    onlineForMs: root.at('onlineForMs').given?.count(),
+    topics,
+    commands,
+    remembered: [...new Set(commands.flatMap(({ topic }) => topic.names))].filter(
+      (name) => !commandNames.includes(name),
+    ),
+    ignore: root
+      .at('ignore')
+      .items()
+      .map((filter) => filter.text().replaceAll(/[^/]+/g, (level) => (level.includes('*') ? '+' : level))),
+  };
+}
+
+function readTopic(field: DocumentField, environment: Environment, product: string | undefined): TopicEntry {
+  field.only(['topic', ...expressionNames]);
+  checkFilled(field);
+  checkPartners(field);
+  const topic = new TopicTemplate(field.at('topic'));
+  const has = (name: string): boolean => field.at(name).given !== undefined;
+  const isSkipped = !meanings.some(has);
+  if (!isSkipped && !has('device') && !topic.names.includes('device')) {
+    throw field
+      .at('topic')
+      .error('name the device: put {device} into the topic, or add a field such as device: value.id');
+  }
+  if (!isSkipped && product === undefined && !topic.names.includes('product')) {
+    throw field
+      .at('topic')
+      .error('name the product: put {product} into the topic, or give the profile a field product');
+  }
+  const names = [
+    'value',
+    'text',
+    'payload',
+    'topic',
+    'headers',
+    'clientId',
+    ...(has('each') ? ['item'] : []),
+    ...topic.names,
+  ];
+  const expressions = new ProfileExpressions(environment, names, field.at('topic'));
+  const compile = (name: string): Expression | undefined => {
+    const inner = field.at(name);
+    // The device `007` is not the device `7`.
+    if (typeof inner.value === 'number' && ['device', 'via', 'event'].includes(name)) return () => inner.text();
+    return name === 'reply' && inner.value === 'next' ? () => undefined : expressions.find(inner);
+  };
+  return { ...Object.fromEntries(expressionNames.map((name) => [name, compile(name)])), topic, isSkipped };
+}
+
+function checkFilled(field: DocumentField): void {
+  for (const [, inner] of field.entries()) {
+    if (inner.given === undefined) throw inner.error(`give a value, or remove the field; an empty text is '""'`);
+  }
+}
+
+const meanings = ['online', 'report', 'event', 'reply'];
+const partners = {
+  data: ['event'],
+  output: ['reply'],
+  error: ['reply'],
+  payload: meanings,
+  each: meanings,
+  device: meanings,
+  via: meanings,
+  time: meanings,
+};
+
+/** Without its partner a field does nothing, and the messages would vanish. */
+function checkPartners(field: DocumentField): void {
+  for (const [name, others] of Object.entries(partners)) {
+    if (field.at(name).given !== undefined && others.every((other) => field.at(other).given === undefined)) {
+      throw field.at(name).error(`it has no effect without ${others.join(' or ')}`);
+    }
+  }
+}
+
+function readCommand(
+  field: DocumentField,
+  environment: Environment,
+  known: ReadonlySet<string>,
+  replies: readonly ('id' | 'next')[],
+): CommandEntry {
+  field.only(['topic', 'where', 'payload', 'reply', 'qos', 'timeoutMs']);
+  checkFilled(field);
+  const topic = new TopicTemplate(field.at('topic'));
+  if (/[+#]/.test(field.at('topic').text()) || !topic.names.every((name) => known.has(name))) {
+    throw field.at('topic').expected(`a topic without wildcards, with names from ${[...known].join(', ')}`);
+  }
+  const qos = field.at('qos').given?.number() ?? 1;
+  if (qos !== 0 && qos !== 1) throw field.at('qos').expected('0 or 1');
+  const reply = field.at('reply');
+  const expressions = new ProfileExpressions(environment, commandNames, field);
+  return {
+    topic,
+    where: expressions.find(field.at('where')),
+    payload: expressions.find(field.at('payload')) ?? (({ input }) => input),
+    reply: reply.given === undefined && replies.length < 2 ? (replies[0] ?? 'none') : reply.word([...replies, 'none']),
+    qos,
+    timeoutMs: field.at('timeoutMs').given?.count(),
+  };
+}

@@ -1,0 +1,52 @@
+import { isBytes, isDate } from '../../../core/data.js';
+import { findJsonFault } from '../../../core/json-data.js';
+import { bytesToText, textToBytes } from '../../../core/text.js';
+import type { DeviceFault } from '../api/device.js';
+
+/** Longest product, device or event name. Bus topics are limited in length. */
+export const nameLengthMax = 128;
+
+/** Whether a value can be the name of a product, device or event. */
+export function isName(value: unknown): value is string {
+  return typeof value === 'string' && value !== '' && value.length <= nameLengthMax;
+}
+
+/** The fault for a payload or input that cannot be used. */
+export function payloadFault(why: string): DeviceFault {
+  return { fault: 'payload-invalid', why };
+}
+
+/** The value of JSON text. `undefined` if it is no JSON, or nested too deeply for the code that reads it later. */
+export function findJson(text: string): unknown {
+  // Many devices send words, and an exception is slow.
+  if (!/^\s*(?:[-\d"[{]|true|false|null)/.test(text)) return undefined;
+  try {
+    const value: unknown = JSON.parse(text);
+    return isDeeper(value, 32) ? undefined : value;
+  } catch {
+    // The caller decides whether other text is a fault.
+    return undefined;
+  }
+}
+
+/** The same for a payload. An empty one counts as an empty object. */
+export function findJsonBody(payload: Uint8Array): unknown {
+  return payload.length === 0 ? {} : findJson(bytesToText(payload));
+}
+
+function isDeeper(value: unknown, depth: number): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  if (depth === 0) return true;
+  for (const inner of Object.values(value)) if (isDeeper(inner, depth - 1)) return true;
+  return false;
+}
+
+/** Bytes and text stay as they are, no value is an empty payload, and the rest is JSON. */
+export function valueToPayload(value: unknown): Uint8Array | DeviceFault {
+  if (isBytes(value)) return value;
+  if (value === undefined || value === null || typeof value === 'string') return textToBytes(value ?? '');
+  const fault = findJsonFault(value, isDate);
+  return fault === undefined
+    ? textToBytes(JSON.stringify(value))
+    : payloadFault(`${fault.path || 'input'}: ${fault.why}`);
+}

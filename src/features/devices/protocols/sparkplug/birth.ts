@@ -1,0 +1,116 @@
+import { ClusterError } from '../../../../core/errors.js';
+import { textToBytes } from '../../../../core/text.js';
+import type { DeviceMessage, DeviceOrigin } from '../../api/device.js';
+import {
+  findMetricName,
+  findMembers,
+  type MetricShape,
+  readType,
+  metricFields,
+  payloadFields,
+  readMetricValue,
+  writeMetricValue,
+} from './metric-values.js';
+import { type WireInteger, type WireMessage, writeField } from './protobuf.js';
+
+/** What a birth message says about a metric. */
+export interface KnownMetric extends MetricShape {
+  readonly name: string;
+  readonly alias?: WireInteger | undefined;
+}
+
+/** The metrics that an edge node or a device has announced. Later messages have only aliases, and no types. */
+export class Birth {
+  /** An estimate of its memory. */
+  bytes = 500;
+  readonly #byName = new Map<string, KnownMetric>();
+  readonly #byAlias = new Map<WireInteger | undefined, KnownMetric>();
+
+  /** Takes a part of the birth message. */
+  add(metrics: readonly WireMessage[]): void {
+    const count = (name: string): void => {
+      this.bytes += 150 + name.length;
+    };
+    for (const metric of metrics) {
+      const name = findMetricName(metric);
+      if (name === undefined || name.length > 1024) {
+        throw new ClusterError('protocol', 'each metric of a birth needs a name of up to 1024 characters');
+      }
+      const known = {
+        name,
+        type: readType(metric),
+        alias: metric.integer(metricFields.alias),
+        members: findMembers(metric, count),
+      };
+      this.#byName.set(name, known);
+      if (known.alias !== undefined) this.#byAlias.set(known.alias, known);
+      count(name);
+    }
+  }
+
+  find(name: string): KnownMetric | undefined {
+    return this.#byName.get(name);
+  }
+
+  /** One report, and a further one for each stored or repeated value. `unknown` counts aliases that the birth did not have. */
+  read(
+    metrics: readonly WireMessage[],
+    origin: DeviceOrigin,
+    sentAt: WireInteger,
+  ): { readonly reports: DeviceMessage[]; readonly unknown: number } {
+    const groups: Group[] = [];
+    let unknown = 0;
+    for (const metric of metrics) {
+      const known = this.#identify(metric);
+      if (known === undefined) unknown += 1;
+      else if (known.name !== 'bdSeq') {
+        const value = readMetricValue(metric, known);
+        if (value !== undefined) groupFor(groups, metric, known.name, sentAt).values.set(known.name, value);
+      }
+    }
+    const toReport = ({ time, values }: Group): DeviceMessage => ({
+      kind: 'report',
+      ...origin,
+      ...(time > 0 && { timeMs: time }),
+      properties: Object.fromEntries(values),
+    });
+    return { reports: groups.map(toReport), unknown };
+  }
+
+  #identify(metric: WireMessage): KnownMetric | undefined {
+    const name = findMetricName(metric);
+    if (name === undefined) return this.#byAlias.get(metric.integer(metricFields.alias));
+    return this.#byName.get(name) ?? (readType(metric) === 0 ? undefined : { name, type: readType(metric) });
+  }
+}
+
+interface Group {
+  time: number;
+  readonly isStored: boolean;
+  readonly values: Map<string, unknown>;
+}
+
+function groupFor(groups: Group[], metric: WireMessage, name: string, sentAt: WireInteger): Group {
+  const time = Number(metric.integer(metricFields.timestamp) ?? sentAt);
+  const isStored = metric.integer(metricFields.isHistorical) === 1;
+  const last = groups.at(-1);
+  if (last?.isStored === isStored && !last.values.has(name) && (!isStored || last.time === time)) {
+    last.time = Math.max(last.time, time);
+    return last;
+  }
+  const group = { time, isStored, values: new Map() };
+  groups.push(group);
+  return group;
+}
+
+/** A metric of a command. `undefined` if the value does not fit. It has name and alias, because edge nodes look for either. */
+export function writeMetric({ name, type, alias }: KnownMetric, value: unknown): number[] | undefined {
+  const written = writeMetricValue(value, type);
+  if (written === undefined) return undefined;
+  return writeField(payloadFields.metrics, [
+    ...writeField(metricFields.name, textToBytes(name)),
+    ...(alias === undefined ? [] : writeField(metricFields.alias, BigInt(alias))),
+    ...writeField(metricFields.type, BigInt(type)),
+    ...written,
+  ]);
+}

@@ -1,0 +1,214 @@
+import { isBytes } from '../../../../core/data.js';
+import { ClusterError } from '../../../../core/errors.js';
+import { bytesToText, textToBytes } from '../../../../core/text.js';
+import {
+  damaged,
+  fieldsMax,
+  tooMany,
+  type WireInteger,
+  type WireMessage,
+  wireTypes,
+  writeField,
+  writeFloat,
+} from './protobuf.js';
+
+/** Field numbers of a payload (Sparkplug 3.0, 6.4.1). */
+export const payloadFields = { timestamp: 1, metrics: 2, seq: 3, uuid: 4, body: 5 } as const;
+
+/** Field numbers of a metric. */
+export const metricFields = {
+  name: 1,
+  alias: 2,
+  timestamp: 3,
+  type: 4,
+  isHistorical: 5,
+  isNull: 7,
+  scalar: 10,
+  bytes: 16,
+  dataSet: 17,
+  template: 18,
+} as const;
+
+/** Data types. 1 to 4 are signed integers of 8 to 64 bits, 5 to 8 unsigned ones. From 22 on they are arrays of the types from 1 on. */
+export const dataTypes = {
+  float: 9,
+  double: 10,
+  boolean: 11,
+  string: 12,
+  dateTime: 13,
+  text: 14,
+  uuid: 15,
+  bytes: 17,
+  firstArray: 22,
+} as const;
+
+/** Metrics and the cells of data sets have their scalar fields in this order. */
+const offsets = { int: 0, long: 1, float: 2, double: 3, boolean: 4, string: 5 } as const;
+
+/** The data type of a metric, and those of the members of a template. Only births must have them. */
+export interface MetricShape {
+  readonly type: number;
+  readonly members?: ReadonlyMap<string, MetricShape> | undefined;
+}
+
+const templateFields = { members: 2, isDefinition: 5 } as const;
+const depthMax = 16;
+/** One value is read in one piece. */
+const compoundBytesMax = 262_144;
+
+/** The name of a metric, if it has one. */
+export function findMetricName(metric: WireMessage): string | undefined {
+  const name = metric.text(metricFields.name);
+  return name === '' ? undefined : name;
+}
+
+/** The data type that a metric names, or 0. */
+export function readType(metric: WireMessage): number {
+  return Number(metric.integer(metricFields.type) ?? 0);
+}
+
+/** The shapes of the members, if the metric is a template. `onMember` gets each name. */
+export function findMembers(metric: WireMessage, onMember: (name: string) => void, depth = 0): MetricShape['members'] {
+  const template = metric.message(metricFields.template);
+  if (template === undefined) return undefined;
+  checkCompound(metric, depth);
+  const members = new Map<string, MetricShape>();
+  for (const member of template.messages(templateFields.members)) {
+    const name = findMetricName(member) ?? '';
+    onMember(name);
+    members.set(name, { type: readType(member), members: findMembers(member, onMember, depth + 1) });
+  }
+  return members;
+}
+
+/** The value of a metric. A template is an object, its definition is `undefined`, and a data set is a list of objects. Throws for damaged bytes. */
+export function readMetricValue(metric: WireMessage, { type, members }: MetricShape, depth = 0): unknown {
+  if (metric.integer(metricFields.isNull) === 1) return null;
+  const scalar = readScalar(metric, metricFields.scalar, type);
+  if (scalar !== null) return scalar;
+  const bytes = metric.bytes(metricFields.bytes);
+  if (bytes !== undefined && type < dataTypes.firstArray) return new Uint8Array(bytes);
+  checkCompound(metric, depth);
+  if (bytes !== undefined) return readArray(bytes, type - dataTypes.firstArray + 1);
+  const dataSet = metric.message(metricFields.dataSet);
+  if (dataSet !== undefined) return readDataSet(dataSet);
+  const template = metric.message(metricFields.template);
+  if (template === undefined) return null;
+  if (depth === 0 && template.integer(templateFields.isDefinition) === 1) return undefined;
+  const values = Array.from(template.messages(templateFields.members), (member) => {
+    const name = findMetricName(member) ?? '';
+    return [name, readMetricValue(member, members?.get(name) ?? { type: readType(member) }, depth + 1)];
+  });
+  return Object.fromEntries(values);
+}
+
+function checkCompound(metric: WireMessage, depth: number): void {
+  if (depth > depthMax) throw damaged();
+  if (metric.size > compoundBytesMax) {
+    throw new ClusterError('too-large', 'an array, data set or template has more than 256 KiB');
+  }
+}
+
+function readScalar(message: WireMessage, first: number, type: number): unknown {
+  const integer = message.integer(first + offsets.int) ?? message.integer(first + offsets.long);
+  if (integer !== undefined) return toInteger(integer, type);
+  const float =
+    message.bytes(first + offsets.float, wireTypes.float) ?? message.bytes(first + offsets.double, wireTypes.double);
+  if (float !== undefined) return toFloat(float);
+  const flag = message.integer(first + offsets.boolean);
+  if (flag !== undefined) return flag !== 0;
+  return message.text(first + offsets.string) ?? null;
+}
+
+function bitsOf(type: number): number {
+  if (type === dataTypes.float) return 32;
+  return type >= 1 && type <= 8 ? 8 << ((type - 1) % 4) : 64;
+}
+
+function wrap(raw: bigint, type: number): bigint {
+  return type <= 4 ? BigInt.asIntN(bitsOf(type), raw) : BigInt.asUintN(bitsOf(type), raw);
+}
+
+/** An integer that a number cannot hold exactly becomes decimal text. */
+function toInteger(raw: WireInteger, type: number): number | string {
+  if (typeof raw === 'number' && raw < 2 ** (bitsOf(type) - 1)) return raw;
+  const value = wrap(BigInt(raw), type);
+  return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
+}
+
+/** The shortest decimal that gives the same 32 bits: 21.1, not 21.100000381469727. */
+function toFloat(bytes: Uint8Array): number {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  if (bytes.length === 8) return view.getFloat64(0, true);
+  const exact = view.getFloat32(0, true);
+  for (let digits = 6; digits <= 8; digits += 1) {
+    const short = Number(exact.toPrecision(digits));
+    if (Math.fround(short) === exact) return short;
+  }
+  return exact;
+}
+
+function readLittleEndian(bytes: Uint8Array): bigint {
+  return bytes.reduceRight((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
+}
+
+function readArray(bytes: Uint8Array, type: number): readonly unknown[] {
+  if (type === dataTypes.string) return bytesToText(bytes).split('\0').slice(0, -1);
+  if (type === dataTypes.boolean) {
+    const length = Number(readLittleEndian(bytes.subarray(0, 4)));
+    if (length > (bytes.length - 4) * 8) throw damaged();
+    if (length > fieldsMax) throw tooMany();
+    return Array.from({ length }, (_, index) => ((bytes[4 + (index >> 3)] ?? 0) & (0x80 >> (index & 7))) !== 0);
+  }
+  const size = bitsOf(type) / 8;
+  if (bytes.length % size !== 0) throw damaged();
+  if (bytes.length / size > fieldsMax) throw tooMany();
+  return Array.from({ length: bytes.length / size }, (_, index) => {
+    const item = bytes.subarray(index * size, (index + 1) * size);
+    return type === dataTypes.float || type === dataTypes.double
+      ? toFloat(item)
+      : toInteger(readLittleEndian(item), type);
+  });
+}
+
+function readDataSet(dataSet: WireMessage): readonly unknown[] {
+  // Each row repeats the names, so long ones would multiply the payload.
+  const columns = Array.from(dataSet.texts(2), (name) => name.slice(0, 128));
+  const types = dataSet.smallNumbers(3);
+  return Array.from(dataSet.messages(4), (row) =>
+    Object.fromEntries(
+      Array.from(row.messages(1), (cell, index) => [columns[index] ?? index, readScalar(cell, 1, types[index] ?? 0)]),
+    ),
+  );
+}
+
+const textTypes: ReadonlySet<number> = new Set([dataTypes.string, dataTypes.text, dataTypes.uuid]);
+
+/** The value field of a metric. `undefined` if the value does not fit the type, or the type is no scalar. */
+export function writeMetricValue(value: unknown, type: number): number[] | undefined {
+  const { scalar } = metricFields;
+  if (value === null) return writeField(metricFields.isNull, 1n);
+  if (type <= 8 || type === dataTypes.dateTime) return writeIntegerValue(value, type);
+  if (typeof value === 'boolean' && type === dataTypes.boolean) {
+    return writeField(scalar + offsets.boolean, BigInt(value));
+  }
+  if (typeof value === 'number') return writeFloatValue(value, type);
+  if (typeof value === 'string' && textTypes.has(type)) return writeField(scalar + offsets.string, textToBytes(value));
+  return isBytes(value) && type === dataTypes.bytes ? writeField(metricFields.bytes, value) : undefined;
+}
+
+function writeFloatValue(value: number, type: number): number[] | undefined {
+  if (type === dataTypes.double) return writeFloat(metricFields.scalar + offsets.double, value, 8);
+  const fits = type === dataTypes.float && Number.isFinite(Math.fround(value));
+  return fits ? writeFloat(metricFields.scalar + offsets.float, value, 4) : undefined;
+}
+
+function writeIntegerValue(value: unknown, type: number): number[] | undefined {
+  if (typeof value !== 'number' && typeof value !== 'string' && typeof value !== 'bigint') return undefined;
+  if (!/^-?\d{1,20}$/.test(String(value)) || wrap(BigInt(value), type) !== BigInt(value)) return undefined;
+  const isLong = bitsOf(type) === 64;
+  return writeField(
+    metricFields.scalar + (isLong ? offsets.long : offsets.int),
+    BigInt.asUintN(isLong ? 64 : 32, BigInt(value)),
+  );
+}

@@ -1,0 +1,153 @@
+import { ClusterError } from '../../../../core/errors.js';
+import { sliceToText } from '../../../../core/text.js';
+
+/** A variable-length integer. It is a `bigint` only if a number cannot hold it. */
+export type WireInteger = number | bigint;
+
+/** The fields of one Protocol Buffers message, by number. It shares memory with its bytes. Throws `protocol` for damaged bytes. */
+export class WireMessage {
+  /** In bytes. */
+  readonly size: number;
+  /** Two numbers for each field: its key, and where its value begins. Values are read when they are asked for. */
+  readonly #fields: number[] = [];
+  readonly #bytes: Uint8Array;
+  #at: number;
+
+  constructor(bytes: Uint8Array, start = 0, end: number = bytes.length) {
+    this.size = end - start;
+    this.#bytes = bytes;
+    this.#at = start;
+    while (this.#at < end) {
+      const key = this.#readNumber();
+      if (this.#fields.push(key, this.#at) > 2 * fieldsMax) throw tooMany();
+      if ((key & 7) === wireTypes.integer) this.#readNumber();
+      else this.#at = this.#readEnd(key & 7);
+    }
+    if (this.#at > end) throw damaged();
+  }
+
+  integer(field: number): WireInteger | undefined {
+    return this.#seek(field, wireTypes.integer) ? this.#readInteger() : undefined;
+  }
+
+  bytes(field: number, wireType: number = wireTypes.bytes): Uint8Array | undefined {
+    if (!this.#seek(field, wireType)) return undefined;
+    const end = this.#readEnd(wireType);
+    return this.#bytes.subarray(this.#at, end);
+  }
+
+  text(field: number): string | undefined {
+    return this.#seek(field, wireTypes.bytes) ? this.#readText() : undefined;
+  }
+
+  message(field: number): WireMessage | undefined {
+    return this.#seek(field, wireTypes.bytes) ? this.#readMessage() : undefined;
+  }
+
+  messages(field: number): Iterable<WireMessage> {
+    return this.#readEach(field * 8 + wireTypes.bytes, () => this.#readMessage());
+  }
+
+  texts(field: number): Iterable<string> {
+    return this.#readEach(field * 8 + wireTypes.bytes, () => this.#readText());
+  }
+
+  /** A repeated field of numbers below 128, packed or not. */
+  smallNumbers(field: number): ArrayLike<number> {
+    return this.bytes(field) ?? [...this.#readEach(field * 8 + wireTypes.integer, () => this.#readNumber())];
+  }
+
+  *#readEach<T>(key: number, read: () => T): Iterable<T> {
+    for (let index = 0; index < this.#fields.length; index += 2) {
+      if (this.#fields[index] !== key) continue;
+      this.#at = this.#fields[index + 1] ?? 0;
+      yield read();
+    }
+  }
+
+  /** Goes to the last value of a field, if there is one. */
+  #seek(field: number, wireType: number): boolean {
+    const fields = this.#fields;
+    const key = field * 8 + wireType;
+    for (let index = fields.length - 2; index >= 0; index -= 2) {
+      if (fields[index] !== key) continue;
+      this.#at = fields[index + 1] ?? 0;
+      return true;
+    }
+    return false;
+  }
+
+  #readText(): string {
+    const end = this.#readEnd(wireTypes.bytes);
+    return sliceToText(this.#bytes, this.#at, end);
+  }
+
+  #readMessage(): WireMessage {
+    const end = this.#readEnd(wireTypes.bytes);
+    return new WireMessage(this.#bytes, this.#at, end);
+  }
+
+  /** Goes to the content of a value, and returns where it ends. */
+  #readEnd(wireType: number): number {
+    const length = wireType === wireTypes.bytes ? this.#readNumber() : fixedLengths[wireType];
+    if (length === undefined) throw damaged();
+    return this.#at + length;
+  }
+
+  #readInteger(): WireInteger {
+    const start = this.#at;
+    const value = this.#readNumber();
+    if (value <= Number.MAX_SAFE_INTEGER) return value;
+    return this.#bytes.subarray(start, this.#at).reduceRight((sum, one) => (sum << 7n) | BigInt(one & 0x7f), 0n);
+  }
+
+  /** Rounds above 2^53. */
+  #readNumber(): number {
+    let value = 0;
+    for (let count = 0, factor = 1; count < 10; count += 1, factor *= 128) {
+      const byte = this.#bytes[this.#at++];
+      if (byte === undefined) break;
+      if (byte < 0x80) return count === 0 ? byte : value + byte * factor;
+      value += (byte & 0x7f) * factor;
+    }
+    throw damaged();
+  }
+}
+
+/** How a value is written. */
+export const wireTypes = { integer: 0, double: 1, bytes: 2, float: 5 } as const;
+
+/** The error for more than `fieldsMax` of something. */
+export function tooMany(): ClusterError {
+  return new ClusterError('too-large', `it has more than ${fieldsMax} metrics, rows or items`);
+}
+
+/** Most fields of a message, and items of an array. */
+export const fieldsMax = 50_000;
+const fixedLengths: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
+
+/** The error for bytes that do not follow the format. */
+export function damaged(): ClusterError {
+  return new ClusterError('protocol', 'it is no payload of Sparkplug B');
+}
+
+/** The bytes of a field with an integer that is not negative, or with bytes of any length. */
+export function writeField(field: number, value: bigint | ArrayLike<number>): number[] {
+  if (typeof value === 'bigint') return [...writeInteger(field * 8), ...writeInteger(value)];
+  return [...writeInteger(field * 8 + 2), ...writeInteger(value.length), ...Array.from(value)];
+}
+
+/** The bytes of a field with a floating-point number of 4 or 8 bytes. */
+export function writeFloat(field: number, value: number, length: 4 | 8): number[] {
+  const view = new DataView(new ArrayBuffer(length));
+  if (length === 4) view.setFloat32(0, value, true);
+  else view.setFloat64(0, value, true);
+  return [...writeInteger(field * 8 + (length === 4 ? 5 : 1)), ...new Uint8Array(view.buffer)];
+}
+
+function writeInteger(value: bigint | number): number[] {
+  const bytes = [];
+  let rest = BigInt(value);
+  for (; rest >= 0x80n; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
+  return [...bytes, Number(rest)];
+}

@@ -1,0 +1,225 @@
+import { ClusterError } from '../../../../core/errors.js';
+import { describeGiven } from '../../../../core/option-checks.js';
+import type {
+  Decoded,
+  DecodedItem,
+  DeviceClient,
+  DeviceCommand,
+  DeviceFault,
+  DeviceOrigin,
+  DeviceProtocol,
+  DeviceRef,
+  EncodedCommand,
+  HostState,
+  TransportMessage,
+} from '../../api/device.js';
+import { isRecord } from '../../models/document-field.js';
+import { isName, payloadFault } from '../payloads.js';
+import { Birth, writeMetric } from './birth.js';
+import { createHostState } from './host-state.js';
+import { dataTypes, findMetricName, payloadFields, readMetricValue } from './metric-values.js';
+import { openPayload, readInParts, runSteps, type Steps } from './payload-parts.js';
+import { type WireInteger, type WireMessage, writeField } from './protobuf.js';
+
+/** The edge nodes of one connection, by `group/node`. */
+interface Edges {
+  readonly byName: Map<string, Edge>;
+  bytes: number;
+}
+
+interface Edge {
+  readonly all: Edges;
+  /** By device id. */
+  readonly births: Map<string, Birth>;
+  /** Pairs a death with its birth. */
+  bdSeq?: unknown;
+  seq?: WireInteger | undefined;
+  askedAtMs: number;
+}
+
+/** A host of Sparkplug B. The group is the product, an edge node is a device, and its devices are its children, named `node/device`. */
+export class SparkplugProtocol implements DeviceProtocol {
+  readonly name = 'sparkplug';
+  readonly filters: readonly string[] = ['spBv1.0/#'];
+  readonly needsAllMessages = true;
+  readonly hostState: HostState | undefined;
+  readonly #clock: { wallMs(): number };
+  readonly #clients = new WeakMap<DeviceClient, Edges>();
+
+  constructor(clock: { wallMs(): number }, hostId?: string) {
+    this.hostState = hostId === undefined ? undefined : createHostState(hostId);
+    this.#clock = clock;
+  }
+
+  decode({ topic, payload }: TransportMessage, client: DeviceClient): Decoded {
+    if (/^spBv1\.0\/(?:STATE|[^/]+\/[ND]CMD)\//.test(topic)) return [];
+    const place = findPlace(topic);
+    return place === undefined ? unknownTopic : runSteps(this.#read(client, place, payload), place.origin.device);
+  }
+
+  /** Only a birth brings a device online. */
+  findCommandTarget(): undefined {
+    return undefined;
+  }
+
+  claimsFilter(filter: string): boolean {
+    return filter.startsWith('spBv1.0/') || filter.startsWith('STATE/');
+  }
+
+  grantsFilter(filter: string): boolean {
+    return this.claimsFilter(filter);
+  }
+
+  encode(device: DeviceRef, { name, input }: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
+    const node = { product: device.product, id: device.id.replace(/\/.*/s, '') };
+    if (name === 'rebirth' || name === 'read') return this.#rebirth(node);
+    const birth = client && this.#clients.get(client)?.byName.get(`${node.product}/${node.id}`)?.births.get(device.id);
+    const values = name === 'write' ? input : { [name]: input };
+    if (!isRecord(values)) return payloadFault('the input of write is an object of metrics and their values');
+    const metrics = [];
+    for (const [metric, value] of Object.entries(values)) {
+      const known = birth?.find(metric);
+      if (known === undefined) return payloadFault(`the birth of ${device.id} has no metric ${describeGiven(metric)}`);
+      const written = writeMetric(known, value);
+      if (written === undefined) return payloadFault(`${describeGiven(value)} does not fit the data type of ${metric}`);
+      metrics.push(written);
+    }
+    return this.#command(device, metrics.flat());
+  }
+
+  *#read(client: DeviceClient, place: Place, payload: Uint8Array): Steps<Decoded> {
+    const { type, origin } = place;
+    const node = origin.via ?? origin.device;
+    const message = yield* openPayload(payload);
+    const { birth, bdSeq } = type.endsWith('DATA') ? {} : yield* readAnnouncement(type, message);
+    const edge = this.#edgeOf(client, node);
+    if (type === 'NDEATH') return readDeath(edge, origin, bdSeq);
+    const seq = message.integer(payloadFields.seq);
+    const hasGap = type !== 'NBIRTH' && isGap(edge.seq, seq);
+    edge.seq = seq;
+    if (type === 'NBIRTH') edge.bdSeq = bdSeq;
+    const changes = changeBirths(edge, place, birth);
+    const first = hasGap || !edge.births.has(node.id) ? [...this.#askForRebirth(edge, node), ...changes] : changes;
+    return type === 'DDEATH' ? first : yield* this.#readValues(edge, origin, message, [...first]);
+  }
+
+  /** `waiting` goes before the first report. */
+  *#readValues(edge: Edge, origin: DeviceOrigin, message: WireMessage, waiting: DecodedItem[]): Steps<Decoded> {
+    const birth = edge.births.get(origin.device.id);
+    const sentAt = message.integer(payloadFields.timestamp) ?? 0;
+    const ask = (): readonly DecodedItem[] => this.#askForRebirth(edge, origin.via ?? origin.device);
+    let isKnown = birth !== undefined;
+    const last =
+      birth === undefined
+        ? [...ask(), ...waiting]
+        : yield* readInParts(message, (metrics) => {
+            const { reports, unknown } = birth.read(metrics, origin, sentAt);
+            isKnown = unknown === 0;
+            return [...(isKnown ? [] : ask()), ...waiting.splice(0), ...reports];
+          });
+    return isKnown || last.length > 0
+      ? last
+      : payloadFault('its birth is not known; the edge node was asked for a rebirth');
+  }
+
+  #askForRebirth(edge: Edge, node: DeviceRef): readonly DecodedItem[] {
+    const nowMs = this.#clock.wallMs();
+    if (Math.abs(nowMs - edge.askedAtMs) < rebirthPauseMs) return [];
+    edge.askedAtMs = nowMs;
+    return [{ kind: 'send', message: this.#rebirth(node) }];
+  }
+
+  #edgeOf(client: DeviceClient, { product, id }: DeviceRef): Edge {
+    const all = this.#clients.get(client) ?? { byName: new Map<string, Edge>(), bytes: 0 };
+    this.#clients.set(client, all);
+    let edge = all.byName.get(`${product}/${id}`);
+    if (edge === undefined) {
+      reserve(all, edgeBytes);
+      edge = { all, births: new Map(), askedAtMs: -Infinity };
+      all.byName.set(`${product}/${id}`, edge);
+    }
+    return edge;
+  }
+
+  #rebirth(node: DeviceRef): EncodedCommand {
+    return this.#command(node, writeMetric({ name: 'Node Control/Rebirth', type: dataTypes.boolean }, true) ?? []);
+  }
+
+  /** An edge node reports only changes, so a command has no certain reply. */
+  #command({ product, id }: DeviceRef, metrics: readonly number[]): EncodedCommand {
+    const time = writeField(payloadFields.timestamp, BigInt(Math.floor(this.#clock.wallMs())));
+    const topic = `spBv1.0/${product}/${id.includes('/') ? 'DCMD' : 'NCMD'}/${id}`;
+    return { topic, payload: Uint8Array.from([...time, ...metrics]), qos: 0, headers: {}, reply: 'none' };
+  }
+}
+
+const rebirthPauseMs = 5000;
+const edgeBytes = 600;
+const birthBytesMax = 64 * 1024 * 1024;
+const unknownTopic: DeviceFault = {
+  fault: 'topic-invalid',
+  why: 'it is no topic of Sparkplug B, such as spBv1.0/{group}/NDATA/{node}',
+};
+
+interface Place {
+  readonly type: string;
+  readonly origin: DeviceOrigin;
+}
+
+function findPlace(topic: string): Place | undefined {
+  const [, product, type = '', id, node = ''] =
+    /^spBv1\.0\/([^/]+)\/([ND](?:BIRTH|DATA|DEATH))\/(([^/]+)(?:\/[^/]+)?)$/.exec(topic) ?? [];
+  if (!isName(product) || !isName(id) || type.startsWith('N') !== (id === node)) return undefined;
+  return { type, origin: { device: { product, id }, ...(id !== node && { via: { product, id: node } }) } };
+}
+
+function isGap(last: WireInteger | undefined, next: WireInteger | undefined): boolean {
+  return last !== undefined && next !== undefined && Number(next) % 256 !== (Number(last) + 1) % 256;
+}
+
+function changeBirths(edge: Edge, { type, origin }: Place, birth: Birth | undefined): readonly DecodedItem[] {
+  if (type.endsWith('DATA')) return [];
+  const { id } = origin.device;
+  forget(edge, type === 'NBIRTH' ? edge.births.keys() : [id]);
+  if (birth === undefined) return [{ kind: 'offline', ...origin }];
+  reserve(edge.all, birth.bytes);
+  edge.births.set(id, birth);
+  return [{ kind: 'online', ...origin }];
+}
+
+/** The will of an earlier connection can come after the next birth. */
+function readDeath(edge: Edge, origin: DeviceOrigin, bdSeq: unknown): Decoded {
+  if (bdSeq !== undefined && edge.bdSeq !== undefined && bdSeq !== edge.bdSeq) return [];
+  forget(edge, edge.births.keys());
+  edge.all.byName.delete(`${origin.device.product}/${origin.device.id}`);
+  edge.all.bytes -= edgeBytes;
+  return { kind: 'offline', ...origin };
+}
+
+/** A birth is complete before its device is online, because a kept command then needs its types. */
+function* readAnnouncement(type: string, message: WireMessage): Steps<{ birth?: Birth | undefined; bdSeq?: unknown }> {
+  const birth = type.endsWith('BIRTH') ? new Birth() : undefined;
+  let bdSeq: unknown;
+  yield* readInParts(message, (metrics) => {
+    birth?.add(metrics);
+    const metric =
+      type.startsWith('N') && bdSeq === undefined ? metrics.find((one) => findMetricName(one) === 'bdSeq') : undefined;
+    if (metric !== undefined) bdSeq = readMetricValue(metric, { type: 0 });
+    return [];
+  });
+  return { birth, bdSeq };
+}
+
+function forget({ births, all }: Edge, ids: Iterable<string>): void {
+  for (const id of ids) {
+    all.bytes -= births.get(id)?.bytes ?? 0;
+    births.delete(id);
+  }
+}
+
+function reserve(all: Edges, bytes: number): void {
+  if (all.bytes + bytes > birthBytesMax) {
+    throw new ClusterError('overloaded', 'the births of this connection take more than 64 MiB');
+  }
+  all.bytes += bytes;
+}

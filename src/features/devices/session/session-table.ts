@@ -1,0 +1,86 @@
+import { hashText } from '../../../core/hash.js';
+import { SplitMap } from '../../../core/split-map.js';
+import { Listeners, type Unlisten } from '../../../core/listeners.js';
+import type { DeviceClient, DeviceRef, DeviceSession, SessionEvent, Sessions } from '../api/device.js';
+
+/** Limits of a session table. */
+export interface SessionTableOptions {
+  /** Devices that can be connected to this node. Further ones are refused. @defaultValue 100000 */
+  readonly sessionsMax?: number;
+  /** Devices that one client can carry, so that one connection cannot fill the table. @defaultValue 1024 */
+  readonly perClientMax?: number;
+}
+
+/** The devices that are connected to this node, in memory. It has one map by device and one by client, for when a client disconnects. */
+export class SessionTable implements Sessions {
+  readonly #sessionsMax: number;
+  readonly #perClientMax: number;
+  readonly #byDevice = new SplitMap<string, DeviceSession>(hashText);
+  readonly #byClient = new SplitMap<DeviceClient, Set<DeviceSession>>(({ clientId }) => hashText(clientId));
+  readonly #listeners = new Listeners<SessionEvent>();
+  #lastEpoch = 0;
+
+  constructor(options: SessionTableOptions = {}) {
+    this.#sessionsMax = options.sessionsMax ?? 100_000;
+    this.#perClientMax = options.perClientMax ?? 1024;
+  }
+
+  get size(): number {
+    return this.#byDevice.size;
+  }
+
+  open(device: DeviceRef, client: DeviceClient): DeviceSession | undefined {
+    const key = deviceKey(device);
+    const previous = this.#byDevice.get(key);
+    if (previous?.client === client) return previous;
+    const carried = this.#byClient.get(client);
+    if (carried !== undefined && carried.size >= (client.devicesMax ?? this.#perClientMax)) return undefined;
+    if (previous === undefined && this.#byDevice.size >= this.#sessionsMax) return undefined;
+    this.#lastEpoch += 1;
+    const session: DeviceSession = { device, client, epoch: this.#lastEpoch };
+    if (previous !== undefined) this.#detach(previous);
+    this.#byDevice.set(key, session);
+    if (carried === undefined) this.#byClient.set(client, new Set([session]));
+    else carried.add(session);
+    this.#listeners.tell(
+      previous === undefined ? { kind: 'opened', session } : { kind: 'replaced', session, previous },
+    );
+    return session;
+  }
+
+  find(device: DeviceRef): DeviceSession | undefined {
+    return this.#byDevice.get(deviceKey(device));
+  }
+
+  close(session: DeviceSession): boolean {
+    const key = deviceKey(session.device);
+    if (this.#byDevice.get(key) !== session) return false;
+    this.#byDevice.delete(key);
+    this.#detach(session);
+    this.#listeners.tell({ kind: 'closed', session });
+    return true;
+  }
+
+  of(client: DeviceClient): readonly DeviceSession[] {
+    return [...(this.#byClient.get(client) ?? [])];
+  }
+
+  all(): readonly DeviceSession[] {
+    return [...this.#byDevice.values()];
+  }
+
+  listen(listener: (event: SessionEvent) => void): Unlisten {
+    return this.#listeners.add(listener);
+  }
+
+  #detach(session: DeviceSession): void {
+    const carried = this.#byClient.get(session.client);
+    carried?.delete(session);
+    if (carried?.size === 0) this.#byClient.delete(session.client);
+  }
+}
+
+/** Product and id as one key. The length prefix keeps `ab` + `c` and `a` + `bc` apart. */
+function deviceKey(device: DeviceRef): string {
+  return `${device.product.length}:${device.product}${device.id}`;
+}

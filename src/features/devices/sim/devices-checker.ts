@@ -1,0 +1,58 @@
+import type { DeviceStatus } from '../api.js';
+
+/** A command, and what really happened around it. */
+export interface CommandFacts {
+  /** `answer`, `refuse`, `ignore` or `hang-up`: what the device does with it. */
+  readonly name: string;
+  readonly token: number;
+  /** The status or the reason that the caller got. */
+  readonly result: string;
+  readonly output: unknown;
+  /** How often the device got it. */
+  readonly received: number;
+  /** The device kept one connection all the time. */
+  readonly wasConnected: boolean;
+  /** No node had failed, stopped or been cut off by then. */
+  readonly wasCalm: boolean;
+  /** The cluster had been split by then. */
+  readonly wasSplit: boolean;
+  readonly wasKept: boolean;
+}
+
+const truths: Readonly<Record<string, (facts: CommandFacts) => boolean>> = {
+  replied: ({ name, output, token, received }) => name === 'answer' && output === token && received > 0,
+  refused: ({ name, output, token, received }) => name === 'refuse' && output === token && received > 0,
+  'no-answer': ({ name, received }) => name === 'ignore' && received > 0,
+  'unknown-answer': ({ wasCalm, wasConnected }) => !wasCalm || !wasConnected,
+  offline: ({ received, wasConnected, wasSplit }) => received === 0 && (!wasConnected || wasSplit),
+  unreachable: ({ received, wasCalm }) => received === 0 && !wasCalm,
+  expired: isUnsentKept,
+  replaced: isUnsentKept,
+};
+
+/** Each half of a split cluster has the kept command, and speaks only for itself. */
+function isUnsentKept({ wasKept, received, wasSplit }: CommandFacts): boolean {
+  return wasKept && (received === 0 || wasSplit);
+}
+
+/** Says what is wrong with the result of a command. */
+export function findCommandFault(facts: CommandFacts): string | undefined {
+  const isTrue = truths[facts.result]?.(facts) === true && (facts.received < 2 || (facts.wasKept && facts.wasSplit));
+  return isTrue ? undefined : `a command has a false result: ${JSON.stringify(facts)}`;
+}
+
+/** Says what is wrong with the states that one watcher got, given the devices that are connected in the end. */
+export function findWatchFaults(seen: readonly DeviceStatus[], connected: ReadonlySet<string>): readonly string[] {
+  const faults: string[] = [];
+  const last = new Map<string, string>();
+  for (const { device, state } of seen) {
+    if (last.get(device) === state) faults.push(`${device} was ${state} twice in a row`);
+    last.set(device, state);
+  }
+  for (const device of new Set([...last.keys(), ...connected])) {
+    if ((last.get(device) === 'online') !== connected.has(device)) {
+      faults.push(`${device} is still ${last.get(device)}`);
+    }
+  }
+  return faults;
+}

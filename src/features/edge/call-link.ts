@@ -1,0 +1,111 @@
+import { isEdgeInstance } from '../../cluster/rpc/edge-instance.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { RpcApi, ServiceDescription } from '../../cluster/rpc/api.js';
+import type { CallMessage } from './call-message.js';
+import { MadeCalls } from './made-calls.js';
+import { ServedCalls } from './served-calls.js';
+
+/** What a call link needs. */
+export interface CallLinkParts {
+  readonly rpc: RpcApi;
+  /** Says whether the other side may call a service of this one. Services of scalebus itself are never asked for. */
+  readonly isOffered: (service: string) => boolean;
+  /** Says whether a service of the other side may be called here. */
+  readonly isWanted: (service: string) => boolean;
+  /** Makes a service of the other side a service of this cluster, until the returned function is called. */
+  readonly register: (service: ServiceDescription, calls: MadeCalls) => Unlisten;
+  readonly send: (message: CallMessage) => void;
+}
+
+/** Services of scalebus itself trust members and never cross a link. */
+const internalPrefix = 'scalebus.';
+
+/** A service of the other side that can be called here. */
+interface RegisteredService {
+  readonly text: string;
+  readonly unregister: Unlisten;
+}
+
+/** One side of the link between an edge and its hub that carries calls. Each side shows the services of the other to its cluster. */
+export class CallLink {
+  readonly #parts: CallLinkParts;
+  readonly #made: MadeCalls;
+  readonly #served: ServedCalls;
+  readonly #registered = new Map<string, RegisteredService>();
+  readonly #unlisten: Unlisten;
+  /** The services as the other side knows them. */
+  #offered = '[]';
+
+  constructor(parts: CallLinkParts) {
+    this.#parts = parts;
+    const { rpc, send } = parts;
+    this.#made = new MadeCalls(send);
+    this.#served = new ServedCalls({ rpc, send, isAllowed: (service) => this.#isOffered(service) });
+    this.#unlisten = rpc.listen(() => this.#offer());
+    this.#offer();
+  }
+
+  /** Handles a message of the other side. */
+  receive(message: CallMessage): void {
+    switch (message.kind) {
+      case 'services':
+        this.#update(message.services);
+        break;
+      case 'call':
+        void this.#served.serve(message);
+        break;
+      case 'credit':
+        this.#served.addCredit(message.id, message.count);
+        break;
+      case 'cancel':
+        this.#served.cancel(message.id);
+        break;
+      case 'answer':
+      case 'item':
+      case 'end':
+      case 'refusal':
+        this.#made.receive(message);
+    }
+  }
+
+  stop(): void {
+    this.#unlisten();
+    this.#update([]);
+    this.#made.stop();
+    this.#served.stop();
+  }
+
+  #isOffered(service: string): boolean {
+    return !service.startsWith(internalPrefix) && this.#parts.isOffered(service);
+  }
+
+  /** Says which services the other side may call, if that has changed. What comes from another link is not passed on. */
+  #offer(): void {
+    const services = new Map<string, ServiceDescription>();
+    for (const instance of this.#parts.rpc.instances()) {
+      const { service } = instance;
+      if (!isEdgeInstance(instance) && this.#isOffered(service.name)) services.set(service.name, service);
+    }
+    const list = [...services.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
+    const text = JSON.stringify(list);
+    if (text === this.#offered) return;
+    this.#offered = text;
+    this.#parts.send({ kind: 'services', services: list });
+  }
+
+  #update(services: readonly ServiceDescription[]): void {
+    const { isWanted, register } = this.#parts;
+    const wanted = new Map(
+      services.filter(({ name }) => !name.startsWith(internalPrefix) && isWanted(name)).map((one) => [one.name, one]),
+    );
+    for (const [name, { text, unregister }] of this.#registered) {
+      if (text === JSON.stringify(wanted.get(name))) continue;
+      unregister();
+      this.#registered.delete(name);
+    }
+    for (const [name, service] of wanted) {
+      if (this.#registered.has(name)) continue;
+      this.#registered.set(name, { text: JSON.stringify(service), unregister: register(service, this.#made) });
+    }
+  }
+}

@@ -1,0 +1,145 @@
+import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import type { Clock } from '../../core/clock.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import { Follower, type FollowedSource, type PartReader } from './follower.js';
+import type { Chunk } from '../../state/streams/machine/chunk.js';
+import type { LocalStreams } from '../../state/streams/local-streams.js';
+import { mergeSources } from '../../state/streams/reading/merge-sources.js';
+import type { NodeStreams } from '../../state/streams/node-streams.js';
+import { PendingSource } from '../../state/streams/reading/pending-source.js';
+import type { EdgeMethods } from './edge-contract.js';
+import { findLog } from './edge-service.js';
+import type { HubPort } from './hub-port.js';
+import { RemoteChunks } from '../../state/streams/remote-streams.js';
+import type { SourcePaths } from './source-paths.js';
+
+/** What the collecting streams of a node need. */
+export interface CollectionsParts {
+  readonly streams: NodeStreams;
+  readonly local: LocalStreams;
+  readonly paths: SourcePaths;
+  readonly hub: HubPort;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** A source with the stream that collects it. */
+interface Collection {
+  readonly target: string;
+  readonly stream: string;
+  readonly isAtHub: boolean;
+  readonly topics: readonly string[] | undefined;
+}
+
+/** Chunks of a hub that may be on their way: 4 MiB, so that a long way does not slow the transfer down. */
+const hubChunksAhead = 16;
+
+/** Lets the streams of this node collect from other streams of the cluster and of the hub. What edges have is sent by them. */
+export class Collections {
+  readonly #parts: CollectionsParts;
+  readonly #followers = new Map<string, Follower<Chunk>>();
+  readonly #unlisten: readonly Unlisten[];
+
+  constructor(parts: CollectionsParts) {
+    this.#parts = parts;
+    this.#unlisten = [parts.streams.listen(() => this.#update()), parts.hub.listen(() => this.#update())];
+    this.#update();
+  }
+
+  stop(): void {
+    for (const unlisten of this.#unlisten) unlisten();
+    for (const follower of this.#followers.values()) follower.stop();
+    this.#followers.clear();
+  }
+
+  /** Begins what was defined, and ends what was removed. The rest tries again if it waits for its source. */
+  #update(): void {
+    const wanted = new Map(this.#collections().map((one) => [JSON.stringify(one), one]));
+    for (const [key, follower] of this.#followers) {
+      if (wanted.has(key)) continue;
+      follower.stop();
+      this.#followers.delete(key);
+    }
+    for (const [key, collection] of wanted) {
+      const follower = this.#followers.get(key) ?? this.#create(collection);
+      this.#followers.set(key, follower);
+      follower.wake();
+    }
+  }
+
+  #collections(): readonly (Collection & { readonly log: string })[] {
+    const { local } = this.#parts;
+    return [...local.names()].flatMap((target) => {
+      const definition = local.definitionOf(target) ?? {};
+      const log = local.logOf(target).id;
+      return [undefined, 'hub'].flatMap((edge) => {
+        const isAtHub = edge === 'hub';
+        return Array.from(mergeSources(definition, edge), ([stream, topics]) => ({
+          target,
+          log,
+          stream,
+          isAtHub,
+          topics,
+        }));
+      });
+    });
+  }
+
+  #create(collection: Collection): Follower<Chunk> {
+    const { local, clock, logger } = this.#parts;
+    const { target, isAtHub } = collection;
+    return new Follower({
+      source: isAtHub ? this.#hubSource(collection) : this.#ownSource(collection),
+      target: {
+        stream: target,
+        position: (log) => local.transferPosition(target, log),
+        store: (log, from, chunk) => local.transfer(target, { log, from, ...chunk }),
+      },
+      clock,
+      logger,
+    });
+  }
+
+  /** Another home may have defined the other half of a circle meanwhile. */
+  async #checkPath(target: string): Promise<void> {
+    await this.#parts.paths.check(target, this.#parts.local.definitionOf(target));
+  }
+
+  #ownSource({ target, stream, topics: patterns }: Collection): FollowedSource<Chunk> {
+    const { streams } = this.#parts;
+    return {
+      text: stream,
+      find: async () => {
+        await this.#checkPath(target);
+        return findLog(streams, stream);
+      },
+      read: (log, sequence) => {
+        const from = { kind: 'sequence', sequence } as const;
+        const request = { stream, from, patterns, untilNow: false, tellsProgress: true, log };
+        return new PendingSource(async () => streams.hostOf(stream).read(request));
+      },
+      stored: (before) => {
+        const request = { stream, consumer: `to.${target}`, settings: {} };
+        return streams.hostOf(stream).acknowledge(request, before - 1);
+      },
+    };
+  }
+
+  #hubSource({ target, stream, topics }: Collection): FollowedSource<Chunk> {
+    const hub = (): ServiceClient<EdgeMethods> => this.#parts.hub.client;
+    return {
+      text: `${stream} of the hub`,
+      find: async () => {
+        const found = await hub().find({ stream });
+        await this.#checkPath(target);
+        return found;
+      },
+      read: (log, from): PartReader<Chunk> => {
+        const request = { stream, log, from, ...(topics === undefined ? {} : { topics }) };
+        return new RemoteChunks(hub().follow(request, { credit: hubChunksAhead }));
+      },
+      stored: (before) => hub().followed({ stream, target, before }),
+    };
+  }
+}

@@ -1,0 +1,114 @@
+import { call, defineService, oneWay, type MethodDefinition, stream } from '../../cluster/rpc/contract.js';
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
+import type { CallContext } from '../../cluster/rpc/service-types.js';
+import { nameEdgeInstance } from '../../cluster/rpc/edge-instance.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import { PushQueue } from '../../core/push-queue.js';
+import { CallLink } from './call-link.js';
+import type { CallMessage } from './call-message.js';
+import { viaHeader } from './live-link.js';
+import type { EdgeCall, MadeCalls } from './made-calls.js';
+import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
+import { cancelOf } from '../../cluster/rpc/cancel-of.js';
+
+/** One side of the calls between an edge and its hub. */
+export interface EdgeCallsParts {
+  readonly rpc: RpcManager;
+  readonly logger: Logger;
+  /** The edge's account. */
+  readonly edge: string;
+  /** The other side: the edge's account, or `hub`. */
+  readonly peer: string;
+  /** Says whether the other side may call a service of this one. */
+  readonly isOffered: (service: string) => boolean;
+  /** Says whether a service of the other side may be called here. */
+  readonly isWanted: (service: string) => boolean;
+  /** At a hub: what ends the channel of each edge. A new one replaces the old one, whose connection may be dead without a sign. */
+  readonly running?: Map<string, () => void>;
+}
+
+/** Carries calls over a channel, from its beginning to its end. Yields the messages for the other side. */
+export async function* carryCalls(
+  messages: AsyncIterable<CallMessage>,
+  { rpc, logger, edge, peer, isOffered, isWanted, running }: EdgeCallsParts,
+): AsyncGenerator<CallMessage, undefined> {
+  const queue = new PushQueue<CallMessage>();
+  const register = (service: ServiceDescription, calls: MadeCalls): Unlisten => {
+    try {
+      return registerService({ rpc, edge, peer }, service, calls);
+    } catch (error) {
+      logger.warn('a service on the other side of an edge link cannot be called here', { peer, error });
+      return () => undefined;
+    }
+  };
+  const link = new CallLink({ rpc, isOffered, isWanted, register, send: (message) => queue.push(message) });
+  const end = (): void => {
+    link.stop();
+    queue.end();
+  };
+  running?.get(edge)?.();
+  running?.set(edge, end);
+  const receive = async (): Promise<void> => {
+    for await (const message of messages) link.receive(message);
+  };
+  // The end of the other side's messages is the end of the link.
+  void receive().then(
+    () => queue.end(),
+    (error: unknown) => queue.fail(ClusterError.from(error, 'link-lost')),
+  );
+  try {
+    yield* queue;
+  } finally {
+    if (running?.get(edge) === end) running.delete(edge);
+    link.stop();
+  }
+  return undefined;
+}
+
+/** A method whose types only its program knows. */
+type ForwardedMethod = MethodDefinition<MethodKind, unknown, unknown>;
+
+function registerService(
+  { rpc, edge, peer }: Pick<EdgeCallsParts, 'rpc' | 'edge' | 'peer'>,
+  service: ServiceDescription,
+  calls: MadeCalls,
+): Unlisten {
+  const handlers: Record<string, (input: unknown, context: CallContext) => unknown> = {};
+  const methods: Record<string, ForwardedMethod> = {};
+  for (const [method, description] of Object.entries(service.methods)) {
+    const definition = toDefinition(description);
+    if (definition === undefined) continue;
+    methods[method] = definition;
+    const toCall = (input: unknown, context: CallContext): EdgeCall => toEdgeCall(edge, input, context);
+    handlers[method] =
+      description.kind === 'stream'
+        ? (input, context) => calls.stream(toCall(input, context))
+        : (input, context) => calls.call(toCall(input, context));
+  }
+  const contract = defineService(service.name, { version: service.version, methods });
+  const registration = rpc.register(contract, handlers, nameEdgeInstance(peer));
+  return () => registration.stop();
+}
+
+/** Channels do not cross: their methods are missing on the other side. */
+function toDefinition({ kind, idempotent, raw }: MethodDescription): ForwardedMethod | undefined {
+  if (kind === 'call') return call<unknown, unknown>({ idempotent, raw });
+  if (kind === 'stream') return stream<unknown>({ idempotent, raw });
+  return kind === 'one-way' ? oneWay<unknown>({ idempotent, raw }) : undefined;
+}
+
+function toEdgeCall(edge: string, input: unknown, context: CallContext): EdgeCall {
+  const { service, method, headers } = context;
+  const crossed = headers[viaHeader]?.split(' ') ?? [];
+  if (crossed.includes(edge)) throw new ClusterError('no-responders', `nobody serves ${service} on this side`);
+  return {
+    service,
+    method,
+    input,
+    headers: { ...headers, [viaHeader]: [...crossed, edge].join(' ') },
+    timeoutMs: context.remainingMs(),
+    cancel: cancelOf(context),
+  };
+}

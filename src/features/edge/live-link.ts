@@ -1,0 +1,187 @@
+import type { CancelToken } from '../../core/cancel.js';
+import { ClusterError } from '../../core/errors.js';
+import { matchesSegments, normalizeTopic, parsePattern, type TopicPattern, topicToSegments } from '../../core/topic.js';
+import type { Logger } from '../../core/logger.js';
+import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js';
+import type { Counter, Metrics } from '../../io/metrics/api.js';
+import { errorToRefusal, type Refusal, refusalToError } from './refusal.js';
+
+/** What one side of a live link sends to the other. */
+export type LiveMessage =
+  | ({ readonly kind: 'event' } & LiveEvent)
+  | { readonly kind: 'request'; readonly id: number; readonly timeoutMs: number; readonly event: LiveEvent }
+  | { readonly kind: 'answer'; readonly id: number; readonly value: unknown; readonly headers: LiveHeaders }
+  | Refusal;
+
+type LiveHeaders = Readonly<Record<string, string>>;
+
+/** An event that crosses. */
+export interface LiveEvent {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly headers: LiveHeaders;
+  /** Groups that have a member on the sending side. Their members on the other side do not get it. */
+  readonly groups: readonly string[];
+}
+
+/** The groups of this cluster that get the events, and the requests, of a topic. */
+export interface TopicGroups {
+  readonly subscribing: readonly string[];
+  readonly responding: readonly string[];
+}
+
+/** What crosses a live link, seen from one side. */
+export interface LivePatterns {
+  /** Events of this side that the other one gets. */
+  readonly sent: readonly string[];
+  /** Requests of this side that the other one answers. */
+  readonly asked: readonly string[];
+  /** Events that the other side may send. */
+  readonly accepted: readonly string[];
+  /** Requests that the other side may send. */
+  readonly answered: readonly string[];
+}
+
+/** What a live link needs. */
+export interface LiveLinkParts {
+  readonly bus: BusApi;
+  readonly logger: Logger;
+  /** The edge's account: the name of this link on both sides. */
+  readonly edge: string;
+  readonly patterns: LivePatterns;
+  /** At a hub: stands before the topics of the edge's events, and of the requests that it answers. */
+  readonly prefix?: string | undefined;
+  readonly groupsOf: (topic: string) => TopicGroups;
+  readonly metrics: Metrics;
+  readonly send: (message: LiveMessage) => void;
+  /** False while the other side is slow: events are dropped then, and counted. */
+  readonly hasRoom: () => boolean;
+}
+
+/** Names the links that an event crossed, so that none is crossed twice. */
+export const viaHeader = 'via';
+
+/** The longest time that the other side waits for an answer. The deadline of the requester usually comes first. */
+const requestMs = 60_000;
+
+/** One side of the link between an edge and its hub that carries events and requests while it is up. Nothing is stored: that is what streams are for. */
+export class LiveLink {
+  readonly #dropped: Counter;
+  readonly #parts: LiveLinkParts;
+  readonly #accepted: readonly TopicPattern[];
+  readonly #answered: readonly TopicPattern[];
+  readonly #subscriptions: readonly BusSubscription[];
+  readonly #asked = new Map<
+    number,
+    { readonly resolve: (value: unknown) => void; readonly reject: (error: ClusterError) => void }
+  >();
+  #lastId = 0;
+  #hasWarned = false;
+
+  constructor(parts: LiveLinkParts) {
+    this.#parts = parts;
+    const { bus, edge, patterns, metrics, prefix = '' } = parts;
+    this.#accepted = patterns.accepted.flatMap(parsePattern);
+    this.#answered = patterns.answered.flatMap(parsePattern);
+    this.#dropped = metrics.counter('scalebus_edge_dropped_total', 'live events that did not cross an edge link');
+    const subscriptions: BusSubscription[] = [];
+    if (patterns.sent.length > 0) {
+      subscriptions.push(bus.subscribe(patterns.sent, (event) => this.#forward(event), { id: `edge ${edge}` }));
+    }
+    if (patterns.asked.length > 0) {
+      const asked = patterns.asked.map((pattern) => `${prefix}${pattern.startsWith('/') ? '' : '/'}${pattern}`);
+      subscriptions.push(
+        bus.respond(asked, (event, { cancel }) => this.#ask(event, cancel), { id: `edge ${edge} answers` }),
+      );
+    }
+    this.#subscriptions = subscriptions;
+  }
+
+  /** Handles a message of the other side. */
+  receive(message: LiveMessage): void {
+    if (message.kind === 'event') this.#publish(message);
+    else if (message.kind === 'request') void this.#answer(message);
+    else {
+      const asked = this.#asked.get(message.id);
+      this.#asked.delete(message.id);
+      if (message.kind === 'answer') asked?.resolve(message.value);
+      else asked?.reject(refusalToError(message));
+    }
+  }
+
+  stop(): void {
+    for (const subscription of this.#subscriptions) subscription.stop();
+    const error = new ClusterError('link-lost', `edge ${this.#parts.edge} lost its hub during the request`);
+    for (const { reject } of this.#asked.values()) reject(error);
+    this.#asked.clear();
+  }
+
+  #forward({ topic, value, headers }: BusEvent): void {
+    if (this.#hasCrossed(headers)) return;
+    const { hasRoom, send, groupsOf } = this.#parts;
+    if (hasRoom()) send({ kind: 'event', topic, value, headers, groups: groupsOf(topic).subscribing });
+    else this.#dropped.add(1);
+  }
+
+  async #ask({ topic, value, headers }: BusEvent, cancel: CancelToken): Promise<unknown> {
+    const { edge, prefix = '', hasRoom, send, groupsOf } = this.#parts;
+    if (this.#hasCrossed(headers)) throw new ClusterError('no-responders', `nobody answers ${topic}`);
+    if (!hasRoom()) throw new ClusterError('overloaded', `the link of edge ${edge} is too slow for its traffic`);
+    const id = (this.#lastId += 1);
+    const answer = new Promise((resolve, reject) => this.#asked.set(id, { resolve, reject }));
+    const unlisten = cancel.listen((reason) => this.#asked.get(id)?.reject(ClusterError.from(reason, 'cancelled')));
+    const event = { topic: topic.slice(prefix.length), value, headers, groups: groupsOf(topic).responding };
+    send({ kind: 'request', id, timeoutMs: requestMs, event });
+    try {
+      return await answer;
+    } finally {
+      unlisten();
+      this.#asked.delete(id);
+    }
+  }
+
+  #publish({ topic, value, headers, groups }: LiveEvent): void {
+    const { bus, logger, prefix = '' } = this.#parts;
+    try {
+      checkAllowed(this.#accepted, topic);
+      bus.publish(prefix + normalizeTopic(topic), value, { headers: this.#withVia(headers), exceptGroups: groups });
+    } catch (error) {
+      this.#dropped.add(1);
+      if (!this.#hasWarned) {
+        logger.warn('an event that came over an edge link could not be published', { topic, error });
+      }
+      this.#hasWarned = true;
+    }
+  }
+
+  async #answer({ id, timeoutMs, event }: Extract<LiveMessage, { kind: 'request' }>): Promise<void> {
+    const { bus, send } = this.#parts;
+    try {
+      checkAllowed(this.#answered, event.topic);
+      const options = {
+        timeoutMs: Math.min(timeoutMs, requestMs),
+        headers: this.#withVia(event.headers),
+        exceptGroups: event.groups,
+      };
+      const answer = await bus.request(event.topic, event.value, options);
+      send({ kind: 'answer', id, value: answer.value, headers: answer.headers });
+    } catch (error) {
+      send(errorToRefusal(id, error));
+    }
+  }
+
+  #hasCrossed(headers: LiveHeaders): boolean {
+    return (headers[viaHeader] ?? '').split(' ').includes(this.#parts.edge);
+  }
+
+  #withVia(headers: LiveHeaders): LiveHeaders {
+    const before = headers[viaHeader];
+    return { ...headers, [viaHeader]: before === undefined ? this.#parts.edge : `${before} ${this.#parts.edge}` };
+  }
+}
+
+function checkAllowed(patterns: readonly TopicPattern[], topic: string): void {
+  const segments = topicToSegments(normalizeTopic(topic));
+  if (patterns.some((pattern) => matchesSegments(pattern.segments, segments))) return;
+  throw new ClusterError('unauthorized', `the account of the edge does not allow ${topic}`);
+}

@@ -1,0 +1,37 @@
+import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import type { PartLine } from './hub-connection.js';
+import type { Pace } from './pace.js';
+import type { EdgeMethods, LineMessage } from './edge-contract.js';
+import { PushQueue } from '../../core/push-queue.js';
+
+/** What is sent, and how fast. */
+interface Way {
+  readonly log: string;
+  readonly pace: Pace | undefined;
+}
+
+/** Passes messages on no faster than the limit allows. */
+async function* pacedMessages(
+  messages: AsyncIterable<LineMessage>,
+  pace: Pace,
+): AsyncGenerator<LineMessage, undefined> {
+  for await (const message of messages) {
+    if (message.kind === 'part') await pace.take(message.chunk.length);
+    yield message;
+  }
+}
+
+/** Begins to send a log to a hub, with many parts on their way at once. The channel keeps their order. */
+export function openLine(client: ServiceClient<EdgeMethods>, stream: string, { log, pace }: Way): PartLine {
+  const messages = new PushQueue<LineMessage>();
+  messages.push({ kind: 'open', stream, log });
+  const close = new AbortController();
+  return {
+    send: (part) => messages.push({ kind: 'part', ...part }),
+    positions: client.send(pace === undefined ? messages : pacedMessages(messages, pace), { signal: close.signal }),
+    close: () => {
+      messages.end();
+      close.abort();
+    },
+  };
+}

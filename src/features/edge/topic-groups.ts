@@ -1,0 +1,22 @@
+import type { EventBus } from '../../cluster/bus/event-bus.js';
+import type { Clock } from '../../core/clock.js';
+import { findTopicFault } from '../../core/topic.js';
+import type { TopicGroups } from './live-link.js';
+
+/** Returns what finds the groups of a topic. It asks the bus once in a turn, however many edges get the event. */
+export function createGroupFinder(bus: Pick<EventBus, 'explain'>, clock: Clock): (topic: string) => TopicGroups {
+  const known = new Map<string, TopicGroups>();
+  const find = (topic: string): TopicGroups => {
+    // A broadcast has a pattern in place of its topic.
+    if (findTopicFault(topic) !== undefined) return { subscribing: [], responding: [] };
+    const { groups, responders } = bus.explain(topic);
+    const served = groups.filter(({ members }) => members.some(({ usable }) => usable));
+    return { subscribing: served.map(({ name }) => name), responding: responders.flatMap((one) => one.groups) };
+  };
+  return (topic) => {
+    if (known.size === 0) clock.afterTurn(() => known.clear());
+    const groups = known.get(topic) ?? find(topic);
+    known.set(topic, groups);
+    return groups;
+  };
+}

@@ -1,0 +1,25 @@
+import type { Clock } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import type { JobHandler } from './api.js';
+import type { Metrics } from '../../io/metrics/api.js';
+import type { Registry } from '../../state/registry/api.js';
+import type { JobPaths } from './job-records.js';
+import type { JobSettings } from './job-settings.js';
+
+/** What jobs take from their node. */
+export interface JobsDeps {
+  readonly nodeName: string;
+  readonly registry: Registry;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly drainMs: number;
+}
+
+/** What the parts of one defined job share. */
+export interface JobContext extends JobsDeps {
+  readonly name: string;
+  readonly paths: JobPaths;
+  readonly settings: JobSettings;
+  readonly handler: JobHandler;
+}

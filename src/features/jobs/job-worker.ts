@@ -1,0 +1,190 @@
+import type { Subscription } from 'rxjs';
+import { after, type CancelTimer } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { RegistrySession } from '../../state/registry/api.js';
+import { pause } from '../../state/registry/client/waiting.js';
+import { deleteOldRuns } from './delete-old-runs.js';
+import { abortMs, JobAttempt } from './job-attempt.js';
+import { JobBoard } from './job-board.js';
+import { dueAtMs, findCommit } from './job-commits.js';
+import type { JobContext } from './job-context.js';
+import { findSchedule, putRecord, shards } from './job-records.js';
+
+/** The longest sleep. It repeats failed calls, and notices a wall clock that has jumped. */
+const tickMs = 1000;
+const cleanMs = 30_000;
+/** A node waits 15 s for a module. */
+const drainMsMax = 10_000;
+/** Clocks of nodes that differ by more than this are reported. */
+const skewMsMax = 60_000;
+
+/** Runs one job on this node. A handler starts only when the watch shows its claim, so the answer to a commit may be lost. */
+export class JobWorker {
+  readonly #job: JobContext;
+  readonly #board: JobBoard;
+  readonly #onGone: () => void;
+  /** An attempt stays until the watch shows that its claim is gone. */
+  readonly #attempts = new Map<string, JobAttempt>();
+  #watch: Subscription | undefined;
+  #session: RegistrySession | undefined;
+  #cancelTimer: CancelTimer | undefined;
+  /** The revision of the board; -1 before the first snapshot. */
+  #seen = -1;
+  /** The revision that the board must have before the next commit. */
+  #awaited = 0;
+  #checkedSchedule = 0;
+  #cleanRound = 0;
+  #step: Promise<void> | undefined;
+  #hasWarned = false;
+  #stopping: Promise<void> | undefined;
+
+  /** `onGone` is called when a stopped worker has no more keys in the registry. */
+  constructor(job: JobContext, onGone: () => void) {
+    this.#onGone = onGone;
+    this.#job = job;
+    this.#board = new JobBoard(job.paths.live, (path) => this.#reportUnreadable(path));
+    this.#wake();
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  #wake(): void {
+    if (this.#step !== undefined || this.#stopping !== undefined) return;
+    this.#cancelTimer?.();
+    this.#step = this.#work().then(
+      (sleepMs) => this.#sleep(sleepMs),
+      (error: unknown) => {
+        this.#warn(error);
+        this.#sleep(tickMs);
+      },
+    );
+  }
+
+  #sleep(durationMs: number): void {
+    const { clock } = this.#job;
+    this.#step = undefined;
+    this.#cancelTimer = clock.setTimer(after(clock.now(), durationMs), () => this.#wake());
+  }
+
+  /** Makes all commits that are due. Resolves with the time to sleep. */
+  async #work(): Promise<number> {
+    const { registry, clock } = this.#job;
+    const session = await registry.session();
+    this.#session = session;
+    if (this.#watch?.closed !== false && this.#stopping === undefined) this.#follow();
+    while (this.#seen >= this.#awaited && session.isValid && this.#stopping === undefined) {
+      this.#clean();
+      const seen = this.#seen;
+      const commit = findCommit(this.#job, this.#board, session.id);
+      if (commit === undefined) return Math.max(1, Math.min(tickMs, dueAtMs(this.#job, this.#board) - clock.wallMs()));
+      const result = await registry.commit(commit);
+      this.#hasWarned = false;
+      if (result.committed) this.#awaited = result.revision;
+      else if (seen === this.#seen) break;
+    }
+    return tickMs;
+  }
+
+  #follow(): void {
+    const { registry, paths, clock } = this.#job;
+    this.#watch = registry.watch(paths.live).subscribe({
+      next: (event) => {
+        this.#board.apply(event);
+        this.#seen = event.revision;
+        // A registry that was restored from a copy has lower revisions.
+        if (event.type === 'snapshot') this.#awaited = 0;
+        this.#followClaims();
+        this.#checkSchedule();
+        clock.afterTurn(() => this.#wake());
+      },
+      error: (error: unknown) => this.#warn(error),
+    });
+  }
+
+  #followClaims(): void {
+    const { claims, runs } = this.#board;
+    for (const [key, attempt] of this.#attempts) {
+      if (claims.get(key)?.revision === attempt.token) continue;
+      attempt.abort(new ClusterError('cancelled', 'this node no longer holds the run'));
+      this.#attempts.delete(key);
+    }
+    const session = this.#session;
+    if (session?.isValid !== true) return;
+    for (const [key, claim] of claims) {
+      const run = claim.session === session.id && !this.#attempts.has(key) ? runs.get(key) : undefined;
+      if (run !== undefined) this.#attempts.set(key, new JobAttempt(this.#job, run, claim.revision, session));
+    }
+  }
+
+  #checkSchedule(): void {
+    const { schedule } = this.#board;
+    if (schedule === undefined || schedule.revision === this.#checkedSchedule) return;
+    this.#checkedSchedule = schedule.revision;
+    const { path, value } = schedule;
+    const record = findSchedule(value);
+    if (record === undefined) this.#reportUnreadable(path);
+    else if (record.untilMs > this.#job.clock.wallMs() + skewMsMax) {
+      this.#job.logger.warn('a schedule is ahead of this clock: correct all clocks, then delete this key', { path });
+    }
+  }
+
+  #clean(): void {
+    const round = Math.floor(this.#job.clock.wallMs() / cleanMs);
+    if (round === this.#cleanRound || !this.#board.isCleaner(this.#job.nodeName)) return;
+    this.#cleanRound = round;
+    deleteOldRuns(this.#job, round % shards).catch((error: unknown) => this.#warn(error));
+  }
+
+  async #stop(): Promise<void> {
+    const { clock, drainMs, name } = this.#job;
+    const drained = this.#drain();
+    await Promise.race([drained, pause(clock, Math.min(drainMs, drainMsMax))]);
+    const reason = new ClusterError('stopped', `this node no longer runs the job ${name}`);
+    for (const attempt of this.#attempts.values()) attempt.abort(reason);
+    await Promise.race([drained, pause(clock, abortMs + tickMs)]);
+  }
+
+  /** During an outage it goes on after `stop` has resolved, until the session ends. */
+  async #drain(): Promise<void> {
+    const { registry, paths, nodeName, clock } = this.#job;
+    this.#watch?.unsubscribe();
+    await this.#step;
+    this.#cancelTimer?.();
+    while (this.#session?.isValid === true) {
+      try {
+        await registry.delete(paths.node(nodeName));
+        await this.#returnUnseenClaims(this.#session);
+        break;
+      } catch (error) {
+        this.#warn(error);
+        await pause(clock, tickMs);
+      }
+    }
+    await Promise.all(Array.from(this.#attempts.values(), ({ ended }) => ended));
+    this.#onGone();
+  }
+
+  /** Gives back what this node claimed so shortly before its stop that no handler has started. */
+  async #returnUnseenClaims(session: RegistrySession): Promise<void> {
+    const { registry, paths } = this.#job;
+    this.#board.apply({ type: 'snapshot', ...(await registry.list(paths.live)) });
+    for (const [key, { path, revision, session: holder }] of this.#board.claims) {
+      const record = this.#board.runs.get(key)?.record;
+      if (holder !== session.id || record === undefined || this.#attempts.get(key)?.token === revision) continue;
+      const putBack = putRecord(paths.run(key), { ...record, attempt: record.attempt - 1 });
+      await registry.commit({ conditions: [{ path, revision }], writes: [{ type: 'delete', path }, putBack] });
+    }
+  }
+
+  #warn(error: unknown): void {
+    if (!this.#hasWarned) this.#job.logger.warn('a job waits for the registry', { job: this.#job.name, error });
+    this.#hasWarned = true;
+  }
+
+  #reportUnreadable(path: string): void {
+    this.#job.logger.error('a key of a job has an unknown format: upgrade this node, or delete the key', { path });
+  }
+}

@@ -1,0 +1,139 @@
+import { ClusterError } from '../../../core/errors.js';
+import { silentLogger } from '../../../core/logger.js';
+import type { Random } from '../../../core/random.js';
+import { RegistryClient } from '../../../state/registry/client/registry-client.js';
+import { pause, repeat } from '../../../state/registry/client/waiting.js';
+import { NodeJobs } from '../node-jobs.js';
+import type { JobRun } from '../api.js';
+import { noMetrics } from '../../../io/metrics/no-metrics.js';
+import type { RegistryBackend } from '../../../state/registry/api/registry-backend.js';
+import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
+import { SimHost } from '../../../testing/simulator-host.js';
+import { Simulator } from '../../../testing/simulator.js';
+import { MemoryRegistry } from '../../../state/registry/sim/memory-registry.js';
+import { testClientOptions } from '../../../state/registry/sim/test-client.js';
+
+/** Three workers on a registry that delays commits and loses their answers. */
+export const jobScenario: SimScenario = {
+  name: 'jobs',
+  summary: 'jobs under kills, pauses, outages and lost answers: one holder, growing tokens, each run ends once',
+  run: (seed) => new JobStory(seed).run(),
+};
+
+const sessionMs = 2000;
+const patienceMs = 60_000;
+
+interface Process {
+  readonly host: SimHost;
+  readonly jobs: NodeJobs;
+}
+
+class JobStory {
+  readonly #simulator: Simulator;
+  readonly #random: Random;
+  readonly #registry: MemoryRegistry;
+  readonly #faults: string[] = [];
+  readonly #counts = { attempts: 0, takeovers: 0, scheduled: 0 };
+  /** The newest attempt of each id. */
+  readonly #attempts = new Map<string, JobRun>();
+
+  constructor(seed: number) {
+    this.#simulator = new Simulator({ seed });
+    this.#random = this.#simulator.random.fork('scenario');
+    this.#registry = new MemoryRegistry(this.#simulator);
+  }
+
+  async run(): Promise<SimOutcome> {
+    const simulator = this.#simulator;
+    await simulator.settle(this.#play(), 3 * patienceMs).catch((error: unknown) => this.#faults.push(String(error)));
+    return {
+      ok: this.#faults.length === 0,
+      faults: this.#faults,
+      fingerprint: simulator.fingerprint,
+      counts: this.#counts,
+    };
+  }
+
+  async #play(): Promise<void> {
+    const { jobs } = this.#startProcess('client');
+    const workers = ['a', 'b', 'c'].map((name) => this.#workWithFaults(name));
+    const ids = Array.from({ length: 16 }, () => `run-${this.#random.below(12)}`);
+    for (const [index, id] of ids.entries()) {
+      const isNew = await repeat(this.#simulator, new AbortController().signal, () => jobs.start('work', { id }));
+      if (isNew && ids.indexOf(id) < index) this.#faults.push(`${id} was started twice`);
+      await this.#pass(600);
+    }
+    await Promise.all(workers);
+    for (const id of ids) {
+      const { result } = await jobs.wait('work', id, { waitMs: patienceMs });
+      if (result === undefined || result !== this.#attempts.get(id)?.token) {
+        this.#faults.push(`${id} lacks the result of its last attempt`);
+      }
+    }
+    // The schedule must go on too.
+    const { scheduled } = this.#counts;
+    while (this.#counts.scheduled === scheduled) await this.#pass(1000);
+  }
+
+  async #workWithFaults(name: string): Promise<void> {
+    let worker = await this.#startWorker(name);
+    for (let round = 0; round < 3; round += 1) {
+      await this.#pass(2000);
+      const fault = ['pause', 'cut', 'stop', 'kill'][this.#random.below(4)];
+      const isRestart = fault === 'stop' || fault === 'kill';
+      if (fault === 'pause') worker.host.pause(1 + this.#random.below(2 * sessionMs));
+      if (fault === 'cut') this.#registry.cutOff(name);
+      if (fault === 'stop') await worker.jobs.stop();
+      if (isRestart) worker.host.kill();
+      await this.#pass(2 * sessionMs);
+      this.#registry.reconnect(name);
+      if (isRestart) worker = await this.#startWorker(name);
+    }
+  }
+
+  async #startWorker(name: string): Promise<Process> {
+    const worker = this.#startProcess(name);
+    const { clock } = worker.host;
+    await worker.jobs.define('work', { at: '*/3 * * * * *', concurrency: 2 }, async (run) => {
+      this.#check(run);
+      await pause(clock, this.#random.below(1500));
+      return run.token;
+    });
+    return worker;
+  }
+
+  #check(run: JobRun): void {
+    const last = this.#attempts.get(run.id);
+    this.#attempts.set(run.id, run);
+    this.#counts.attempts += 1;
+    if (!run.id.startsWith('run-')) this.#counts.scheduled += 1;
+    if (last === undefined) return;
+    this.#counts.takeovers += 1;
+    if (last.isHeld) this.#faults.push(`${run.id} has two holders`);
+    if (last.token >= run.token) this.#faults.push(`the token of ${run.id} did not grow`);
+    if (last.attempt >= run.attempt) this.#faults.push(`${run.id} ran again after its end`);
+  }
+
+  #startProcess(nodeName: string): Process {
+    const host = new SimHost(nodeName, this.#simulator);
+    const { clock } = host;
+    const options = testClientOptions(nodeName, clock, sessionMs);
+    const backend = this.#registry.connect(options);
+    const commit: RegistryBackend['commit'] = async (given) => {
+      const result = pause(clock, this.#random.below(50)).then(() => backend.commit(given));
+      if (this.#random.below(10) > 0) return result;
+      // The commit still happens, after its caller got the error.
+      void Promise.allSettled([result]);
+      throw new ClusterError('link-lost', 'the answer is lost');
+    };
+    const registry = new RegistryClient({ ...backend, commit }, options);
+    return {
+      host,
+      jobs: new NodeJobs({ nodeName, registry, clock, logger: silentLogger, metrics: noMetrics, drainMs: 500 }),
+    };
+  }
+
+  #pass(maxMs: number): Promise<void> {
+    return pause(this.#simulator, 1 + this.#random.below(maxMs));
+  }
+}

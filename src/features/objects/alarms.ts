@@ -1,0 +1,112 @@
+import { after, type Clock } from '../../core/clock.js';
+import { TimerWheel, type WheelEntry } from '../../core/timer-wheel.js';
+
+interface Alarm extends WheelEntry {
+  readonly slot: number;
+  readonly key: string;
+  atMs: number;
+  isRinging: boolean;
+}
+
+/** What alarms need. */
+export interface AlarmsDeps {
+  readonly clock: Clock;
+  /** The time that alarms are set in. */
+  readonly nowMs: () => number;
+  /** Calls the object. Resolves with false if that failed, and never rejects. */
+  readonly ring: (key: string) => Promise<boolean>;
+}
+
+/** For each object, the time of its next timer or its next reminder. An alarm rings again until it is set to another time. */
+export class Alarms {
+  readonly #deps: AlarmsDeps;
+  readonly #wheel: TimerWheel;
+  readonly #slots = new Map<number, Map<string, Alarm>>();
+  readonly #due = new Set<Alarm>();
+  #ringing = 0;
+  #isPlanned = false;
+
+  constructor(deps: AlarmsDeps) {
+    this.#deps = deps;
+    this.#wheel = new TimerWheel(deps.clock);
+  }
+
+  /** `undefined` clears the alarm. */
+  set(slot: number, key: string, atMs: number | undefined): void {
+    const alarms = this.#slots.get(slot) ?? new Map<string, Alarm>();
+    const alarm = alarms.get(key) ?? this.#create(slot, key);
+    this.#disarm(alarm);
+    if (atMs === undefined) {
+      alarms.delete(key);
+      return;
+    }
+    this.#slots.set(slot, alarms.set(key, alarm));
+    alarm.atMs = atMs;
+    if (!alarm.isRinging) this.#arm(alarm, 0);
+  }
+
+  clearSlot(slot: number): void {
+    for (const alarm of this.#slots.get(slot)?.values() ?? []) this.#disarm(alarm);
+    this.#slots.delete(slot);
+  }
+
+  #create(slot: number, key: string): Alarm {
+    const alarm: Alarm = {
+      slot,
+      key,
+      atMs: 0,
+      isRinging: false,
+      wheelNext: undefined,
+      wheelPrevious: undefined,
+      wheelSlot: -1,
+      wheelTick: 0,
+      onDeadline: () => this.#arm(alarm, 0),
+    };
+    return alarm;
+  }
+
+  #arm(alarm: Alarm, waitMsMin: number): void {
+    const { clock, nowMs } = this.#deps;
+    const waitMs = Math.max(waitMsMin, Math.min(alarm.atMs - nowMs(), checkMs));
+    if (waitMs > 0) {
+      this.#wheel.set(alarm, after(clock.now(), Math.ceil(waitMs)));
+      return;
+    }
+    this.#due.add(alarm);
+    this.#plan();
+  }
+
+  #disarm(alarm: Alarm): void {
+    this.#wheel.cancel(alarm);
+    this.#due.delete(alarm);
+  }
+
+  #plan(): void {
+    if (this.#isPlanned || this.#due.size === 0) return;
+    this.#isPlanned = true;
+    this.#deps.clock.afterTurn(() => {
+      this.#isPlanned = false;
+      for (const alarm of this.#due) {
+        if (this.#ringing >= ringingMax) return;
+        void this.#ring(alarm);
+      }
+    });
+  }
+
+  async #ring(alarm: Alarm): Promise<void> {
+    this.#due.delete(alarm);
+    alarm.isRinging = true;
+    this.#ringing += 1;
+    const hasRun = await this.#deps.ring(alarm.key);
+    this.#ringing -= 1;
+    alarm.isRinging = false;
+    if (this.#slots.get(alarm.slot)?.get(alarm.key) === alarm) this.#arm(alarm, hasRun ? 0 : retryMs);
+    this.#plan();
+  }
+}
+
+/** After a restart, many reminders are due together. */
+const ringingMax = 1024;
+/** The wall clock may jump, so a long wait reads it again after this time. */
+const checkMs = 600_000;
+const retryMs = 1000;

@@ -1,0 +1,116 @@
+import type { KeyPlacement } from '../../state/placement/api.js';
+
+/** Keyed objects: for each type and key, one object in the cluster. Its state is kept on two nodes and moves with it. */
+export interface KeyedObjects {
+  /** Lets this node own objects of a type. Every such node gives the same definition. Rejects with `invalid-options` or `in-use`. */
+  define<State, Methods extends ObjectMethods<State>, Reads extends ObjectReads<State> = NoMethods>(
+    name: string,
+    definition: ObjectDefinition<State, Methods, Reads>,
+  ): Promise<ObjectType<State, Methods, Reads>>;
+  define<State, Methods, Reads>(type: ObjectType<State, Methods, Reads>): Promise<ObjectType<State, Methods, Reads>>;
+  /** The methods of one object, wherever it is. It sends nothing, and this node need not define the type. A key has 1 to 4,000 bytes. */
+  get<Type extends NamedType = NamedType>(type: Type | string, key: string): ObjectClient<Type>;
+  /** Who owns an object, as this node knows it, and why. */
+  explain(type: NamedType | string, key: string): Promise<KeyPlacement>;
+}
+
+/** What every type of objects has. */
+export interface NamedType {
+  readonly name: string;
+}
+
+/** A definition with its name. `defineObject` creates it. */
+export interface ObjectType<State = unknown, Methods = unknown, Reads = unknown> extends NamedType {
+  readonly definition: ObjectDefinition<State, Methods, Reads>;
+}
+
+/** The state and the methods of a type. State, inputs and results are data, as in calls of services. */
+export interface ObjectDefinition<State, Methods, Reads> {
+  /** The state of a new object, or a function that returns it. */
+  readonly state: State | ((key: string) => State);
+  /** They may change the object. The caller gets the result when the change is confirmed. If a method throws, its changes are undone. */
+  readonly methods: Methods & ObjectMethods<State>;
+  /** Methods that change nothing. They are faster, and store no new object. */
+  readonly reads?: Reads & ObjectReads<State>;
+  /** Both halves of a partition changed an object: returns the state that stays. @defaultValue the first one, and an event with the other */
+  readonly merge?: (newer: State, older: State) => State;
+  /** After this time without a call, only the encoded state stays in memory. 10 ms to a day. @defaultValue 30000 */
+  readonly idleMs?: number;
+  /** A method that takes longer fails, and the next call runs. 10 ms to an hour. @defaultValue 30000 */
+  readonly methodMsMax?: number;
+  /** Nodes that have each object, the owner included. @defaultValue 2 */
+  readonly copies?: 1 | 2;
+  /** An object never has two owners, and stops in a half without a majority. It needs a registry and two nodes. @defaultValue false */
+  readonly strict?: boolean;
+  /** Keeps the state in the data folder, on nodes that have one. @defaultValue true */
+  readonly stored?: boolean;
+  /** Objects move in groups, the slots. A power of two up to 16,384, which can never change. @defaultValue 4096 */
+  readonly slots?: number;
+}
+
+/** Methods that get their object and at most one input. */
+export type ObjectMethods<State> = Readonly<Record<string, (object: KeyedObject<State>, input: never) => unknown>>;
+
+/** Methods that only read their object. */
+export type ObjectReads<State> = Readonly<Record<string, (object: ObjectView<State>, input: never) => unknown>>;
+
+/** The reads of a type that has none. */
+export type NoMethods = Readonly<Record<symbol, never>>;
+
+/** An object as a read sees it. It is valid until the method ends. */
+export interface ObjectView<State> {
+  readonly key: string;
+  readonly state: Readonly<State>;
+  /** The fencing token, for actions outside the cluster. Each later owner of a strict object has a higher one. */
+  readonly token: number;
+  /** True if earlier state may be missing, because the owner and the copy were gone at the same time. */
+  readonly isPartial: boolean;
+}
+
+/** An object as a method sees it. It is valid until the method ends. */
+export interface KeyedObject<State> extends ObjectView<State> {
+  state: State;
+  /** Resolves when the changes so far are confirmed. They stay even if the method throws later. Await it before an action outside. */
+  save(): Promise<void>;
+  /** Deletes the state, the reminders and the timers when the method ends. */
+  delete(): void;
+  /** Calls a method later. A reminder is stored with the state, and is repeated until the method succeeds. */
+  setReminder(method: string, schedule: ObjectSchedule): void;
+  clearReminder(name: string): void;
+  /** Calls a method or a read later. A timer keeps the object loaded, and ends when the object leaves this node. */
+  setTimer(method: string, schedule: ObjectSchedule): void;
+  clearTimer(name: string): void;
+}
+
+/** When a timer or a reminder calls its method. It needs `afterMs`, `everyMs` or both. */
+export interface ObjectSchedule {
+  /** Time until the first call. @defaultValue `everyMs` */
+  readonly afterMs?: number;
+  /** Time between calls, at least 10 ms. Missed calls become one. @defaultValue one call */
+  readonly everyMs?: number;
+  readonly input?: unknown;
+  /** It replaces an earlier timer or reminder of this name. @defaultValue the name of the method */
+  readonly name?: string;
+}
+
+/** Options of one call. */
+export interface ObjectCallOptions {
+  /** Includes the wait for a new owner. @defaultValue 10000 */
+  readonly timeoutMs?: number;
+  /** Sends the call again if the owner fails. The method may then run twice, but the state changes once. @defaultValue false */
+  readonly repeat?: boolean;
+  readonly signal?: AbortSignal;
+}
+
+/** The methods and reads of a type, as callers see them. */
+export type ObjectClient<Type> = Type extends {
+  readonly definition: ObjectDefinition<infer _State, infer Methods, infer Reads>;
+}
+  ? { readonly [Name in keyof (Methods & Reads)]: ClientMethod<(Methods & Reads)[Name]> }
+  : Readonly<Record<string, (input?: unknown, options?: ObjectCallOptions) => Promise<unknown>>>;
+
+type ClientMethod<Method> = Method extends (object: never, ...input: infer Input) => infer Output
+  ? [] extends Input
+    ? (input?: Input[0], options?: ObjectCallOptions) => Promise<Awaited<Output>>
+    : (input: Input[0], options?: ObjectCallOptions) => Promise<Awaited<Output>>
+  : never;

@@ -1,0 +1,71 @@
+import {
+  checkFlag,
+  checkFunction,
+  checkNumber,
+  checkObject,
+  checkOptionNames,
+  optionError,
+} from '../../core/option-checks.js';
+import type { NoMethods, ObjectDefinition, ObjectMethods, ObjectReads, ObjectType } from './api.js';
+
+/** Describes a type of keyed objects, for `node.objects.define` and `node.objects.get`. Throws `invalid-options`. */
+export function defineObject<State, Methods extends ObjectMethods<State>, Reads extends ObjectReads<State> = NoMethods>(
+  name: string,
+  definition: ObjectDefinition<State, Methods, Reads>,
+): ObjectType<State, Methods, Reads> {
+  checkTypeName(name);
+  checkOptionNames(definition, optionNames, `the object type ${name}`);
+  const { state, methods, reads = {}, merge, idleMs, methodMsMax, strict, stored } = definition;
+  if (state === undefined) {
+    throw optionError('state', 'give the state of a new object, or a function that returns it', state);
+  }
+  checkMethods('methods', methods, {});
+  checkMethods('reads', reads, methods);
+  if (merge !== undefined) checkFunction('merge', merge);
+  if (idleMs !== undefined) checkNumber('idleMs', idleMs, 10, 86_400_000);
+  if (methodMsMax !== undefined) checkNumber('methodMsMax', methodMsMax, 10, 3_600_000);
+  if (strict !== undefined) checkFlag('strict', strict);
+  if (stored !== undefined) checkFlag('stored', stored);
+  return { name, definition };
+}
+
+/** Throws `invalid-options`. */
+export function checkTypeName(name: unknown): void {
+  if (typeof name === 'string' && /^[\p{L}\p{N}][\p{L}\p{N}_.-]{0,99}$/u.test(name)) return;
+  throw optionError(
+    'the name of an object type',
+    'give up to 100 letters, digits, dots, hyphens and underscores',
+    name,
+  );
+}
+
+/** False for names that the language itself asks for, such as `then` when a client is awaited. */
+export function isMethodName(name: string): boolean {
+  return name !== 'then' && name !== 'toJSON' && !(name in Object.prototype) && name.length <= methodLengthMax;
+}
+
+/** Most characters in the name of a method. */
+export const methodLengthMax = 128;
+
+function checkMethods(option: string, methods: object, taken: object): void {
+  checkObject(option, 'give an object with functions', methods);
+  for (const [name, method] of Object.entries(methods)) {
+    checkFunction(`${option}.${name}`, method);
+    if (!isMethodName(name) || name in taken) {
+      throw optionError(option, 'give a short name that has no other use', name);
+    }
+  }
+}
+
+const optionNames = new Set([
+  'state',
+  'methods',
+  'reads',
+  'merge',
+  'idleMs',
+  'methodMsMax',
+  'copies',
+  'strict',
+  'stored',
+  'slots',
+]);

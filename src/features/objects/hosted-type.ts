@@ -1,0 +1,168 @@
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { LimitedLog } from '../../core/limited-log.js';
+import type { Logger } from '../../core/logger.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { TimerWheel } from '../../core/timer-wheel.js';
+import type { BusApi } from '../../cluster/bus/api.js';
+import type { ObjectType } from './api.js';
+import type { CallResult, OwnedCall, PlacedRole, Placement } from '../../state/placement/api.js';
+import { Alarms } from './alarms.js';
+import { LoadedObject } from './loaded-object.js';
+import { mergeObject } from './merge-object.js';
+import { callKinds, findReminderTime, nonePlanned, type ObjectRecord, type ObjectWire } from './object-wire.js';
+import type { ObjectCounts, ObjectMethod, TypeContext } from './type-context.js';
+
+/** What objects need of their node. */
+export interface ObjectsDeps {
+  readonly placement: Placement;
+  readonly bus: Pick<BusApi, 'publish'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly wire: ObjectWire;
+}
+
+/** The role of a type in placement. */
+export function typeToRole(name: string): string {
+  return `object:${name}`;
+}
+
+/** A type on a node that defined it. An idle object is only its record in placement. */
+export class HostedType implements TypeContext {
+  readonly name: string;
+  readonly clock: Clock;
+  readonly wire: ObjectWire;
+  readonly role: PlacedRole;
+  readonly timers: Alarms;
+  readonly reminders: Alarms;
+  readonly deadlines: TimerWheel;
+  readonly methodMsMax: number;
+  readonly counts: ObjectCounts = { called: 0, failed: 0, refused: 0, expired: 0, merged: 0, conflict: 0 };
+  loadedCount = 0;
+  readonly #placement: Placement;
+  readonly #log: LimitedLog;
+  readonly #idleMs: number;
+  readonly #methods = new Map<string, ObjectMethod>();
+  readonly #createState: (key: string) => Uint8Array;
+  /** By slot and key. */
+  readonly #loaded = new Map<number, Map<string, LoadedObject>>();
+  #cancelSweep: CancelTimer | undefined;
+
+  constructor({ name, definition }: ObjectType, { placement, bus, clock, logger, wire }: ObjectsDeps) {
+    const { state, methods, reads = {}, merge, idleMs = 30_000, methodMsMax = 30_000, ...placed } = definition;
+    this.name = name;
+    this.clock = clock;
+    this.wire = wire;
+    this.methodMsMax = methodMsMax;
+    this.#idleMs = idleMs;
+    this.#placement = placement;
+    this.#log = new LimitedLog(logger, clock);
+    this.#createState = stateFactory(state, wire);
+    this.#addMethods(methods, false);
+    this.#addMethods(reads, true);
+    this.deadlines = new TimerWheel(clock);
+    this.timers = new Alarms({ clock, nowMs: () => clock.now(), ring: (key) => this.#ring(key, 'timer') });
+    this.reminders = new Alarms({ clock, nowMs: () => clock.wallMs(), ring: (key) => this.#ring(key, 'reminder') });
+    this.role = placement.join({
+      ...withoutUndefined(placed),
+      name: typeToRole(name),
+      handle: (call) => this.#handle(call),
+      merge: (key, sides) => mergeObject({ type: this, bus, merge }, key, sides),
+      loaded: (slot) => this.#findReminders(slot),
+      released: (slot) => this.#release(slot),
+    });
+  }
+
+  method(name: string): ObjectMethod {
+    const method = this.#methods.get(name);
+    if (method !== undefined) return method;
+    const known = [...this.#methods.keys()].join(', ');
+    throw new ClusterError('not-found', `the object type ${this.name} has no method ${name}; it has ${known}`);
+  }
+
+  load(key: string): ObjectRecord {
+    const record = this.role.read(key);
+    if (record !== undefined) return this.wire.readRecord(record);
+    return { state: this.wire.readValue(this.#createState(key)), reminders: nonePlanned };
+  }
+
+  report(text: string, key: string, error: unknown): void {
+    this.#log.warn(text, { type: this.name, key, error });
+  }
+
+  #addMethods(methods: object, isRead: boolean): void {
+    for (const [name, method] of Object.entries(methods)) {
+      this.#methods.set(name, { isRead, run: method.bind(methods) });
+    }
+  }
+
+  #handle({ slot, key, body, remainingMs }: OwnedCall): CallResult | Promise<CallResult> {
+    const object = this.#loaded.get(slot)?.get(key) ?? this.#add(slot, key);
+    return object.call(this.wire.readCall(body), remainingMs);
+  }
+
+  #add(slot: number, key: string): LoadedObject {
+    const object = new LoadedObject(this, slot, key);
+    this.#loaded.set(slot, (this.#loaded.get(slot) ?? new Map<string, LoadedObject>()).set(key, object));
+    this.loadedCount += 1;
+    this.#planSweep();
+    return object;
+  }
+
+  #planSweep(): void {
+    this.#cancelSweep ??= this.clock.setTimer(after(this.clock.now(), this.#idleMs), () => this.#sweep());
+  }
+
+  /** Unloads the objects that had no call since the last sweep. */
+  #sweep(): void {
+    this.#cancelSweep = undefined;
+    for (const [slot, objects] of this.#loaded) {
+      for (const object of objects.values()) {
+        if (object.isUsed || object.isBusy) object.isUsed = false;
+        else if (objects.delete(object.key)) this.loadedCount -= 1;
+      }
+      if (objects.size === 0) this.#loaded.delete(slot);
+    }
+    if (this.loadedCount > 0) this.#planSweep();
+  }
+
+  #findReminders(slot: number): void {
+    for (const [key, record] of this.role.records(slot)) {
+      const atMs = findReminderTime(record);
+      if (atMs !== undefined) this.reminders.set(slot, key, atMs);
+    }
+  }
+
+  #release(slot: number): void {
+    for (const object of this.#loaded.get(slot)?.values() ?? []) {
+      object.release();
+      this.loadedCount -= 1;
+    }
+    this.#loaded.delete(slot);
+    this.timers.clearSlot(slot);
+    this.reminders.clearSlot(slot);
+    if (this.loadedCount > 0) return;
+    this.#cancelSweep?.();
+    this.#cancelSweep = undefined;
+  }
+
+  /** An alarm is an ordinary call, so it needs the lease and a handover waits for it. */
+  async #ring(key: string, kind: 'timer' | 'reminder'): Promise<boolean> {
+    const body = this.wire.writeCall(callKinds[kind], '', undefined);
+    try {
+      await this.#placement.call({ role: this.role.name, key, body, timeoutMs: 2 * this.methodMsMax });
+      return true;
+    } catch (error) {
+      // If the object has moved, its reminders run on the next owner.
+      if (this.role.owns(key)) this.report(`a ${kind} failed`, key, error);
+      return false;
+    }
+  }
+}
+
+/** The state of a new object is encoded, so that two objects never share a part of it. */
+function stateFactory(state: unknown, wire: ObjectWire): (key: string) => Uint8Array {
+  if (typeof state === 'function') return (key) => wire.writeValue(state(key));
+  const bytes = wire.writeValue(state);
+  return () => bytes;
+}

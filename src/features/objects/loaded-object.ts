@@ -1,0 +1,232 @@
+import { emptyBytes } from '../../core/bytes.js';
+import { after, type MonotonicMs } from '../../core/clock.js';
+import { ClusterError, withoutCode } from '../../core/errors.js';
+import { isThenable } from '../../core/thenable.js';
+import type { WheelEntry } from '../../core/timer-wheel.js';
+import type { CallResult } from '../../state/placement/api.js';
+import { MethodRun, type RunOwner } from './method-run.js';
+import { callKinds, nonePlanned, type ObjectCall, type ObjectRecord, type PlannedCall } from './object-wire.js';
+import { afterFailure, afterRun } from './planned-calls.js';
+import type { TypeContext } from './type-context.js';
+
+interface QueuedCall {
+  readonly call: ObjectCall;
+  readonly deadlineAt: MonotonicMs;
+  readonly resolve: (result: CallResult | Promise<CallResult>) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** An object with decoded state, on its owner. It runs one method at a time. */
+export class LoadedObject implements RunOwner, ObjectRecord {
+  readonly type: TypeContext;
+  readonly slot: number;
+  readonly key: string;
+  state: unknown = undefined;
+  reminders: readonly PlannedCall[] = nonePlanned;
+  timers: readonly PlannedCall[] = nonePlanned;
+  /** Set by each call, and cleared by the search for idle objects. */
+  isUsed = true;
+  /** False if state and reminders must be read from the record. */
+  #isCurrent = false;
+  /** Calls behind an asynchronous method; `undefined` while none runs. */
+  #queue: QueuedCall[] | undefined = undefined;
+  #abandon: (() => void) | undefined = undefined;
+
+  constructor(type: TypeContext, slot: number, key: string) {
+    this.type = type;
+    this.slot = slot;
+    this.key = key;
+  }
+
+  get isBusy(): boolean {
+    return this.#queue !== undefined || this.timers.length > 0;
+  }
+
+  call(call: ObjectCall, remainingMs: number): CallResult | Promise<CallResult> {
+    this.isUsed = true;
+    if (this.#queue !== undefined) return this.#thenNext(this.#enqueue(this.#queue, call, remainingMs));
+    const result = this.#run(call);
+    if (!(result instanceof Promise)) return result;
+    this.#queue = [];
+    return this.#thenNext(result);
+  }
+
+  /** This node does not own the object any more. Calls that have not begun go to the next owner. */
+  release(): void {
+    this.#abandon?.();
+    for (const { reject } of this.#queue?.splice(0) ?? []) {
+      reject(new ClusterError('unavailable', `${this.#title} has moved`, { ran: false }));
+    }
+  }
+
+  get #title(): string {
+    return `${this.type.name} ${this.key}`;
+  }
+
+  #enqueue(queue: QueuedCall[], call: ObjectCall, remainingMs: number): Promise<CallResult> {
+    if (queue.length >= queueMax) {
+      this.type.counts.refused += 1;
+      throw new ClusterError('overloaded', `${queueMax} calls wait for ${this.#title} already`, { ran: false });
+    }
+    const deadlineAt = after(this.type.clock.now(), remainingMs);
+    return new Promise((resolve, reject) => void queue.push({ call, deadlineAt, resolve, reject }));
+  }
+
+  /** The next call begins one step after the result has settled. By then placement has taken the change, so no later one can overtake it. */
+  #thenNext(result: Promise<CallResult>): Promise<CallResult> {
+    void result.then(ignore, ignore).then(() => this.#next());
+    return result;
+  }
+
+  #next(): void {
+    const next = this.#queue?.shift();
+    if (next === undefined) this.#queue = undefined;
+    else if (this.type.clock.now() >= next.deadlineAt) {
+      this.type.counts.expired += 1;
+      next.reject(new ClusterError('deadline-exceeded', `${this.#title} was busy with earlier calls`, { ran: false }));
+    } else {
+      try {
+        next.resolve(this.#run(next.call));
+      } catch (error) {
+        next.reject(error);
+      }
+    }
+  }
+
+  #run(call: ObjectCall): CallResult | Promise<CallResult> {
+    this.#load();
+    if (call.kind === callKinds.reminder) return this.#runReminder();
+    if (call.kind === callKinds.timer) return this.#runTimer();
+    return this.#invoke(new MethodRun(this, this), call.name, call.input);
+  }
+
+  #load(): void {
+    if (this.#isCurrent) return;
+    ({ state: this.state, reminders: this.reminders } = this.type.load(this.key));
+    this.#isCurrent = true;
+  }
+
+  #runReminder(): CallResult | Promise<CallResult> {
+    const [due] = this.reminders;
+    const nowMs = this.type.clock.wallMs();
+    if (due === undefined || due.atMs > nowMs) {
+      this.#setReminders(this.reminders);
+      return { answer: emptyBytes };
+    }
+    const run = new MethodRun(this, { state: this.state, reminders: afterRun(this.reminders, due, nowMs) });
+    run.reminder = due;
+    return this.#invoke(run, due.method, this.type.wire.readValue(due.input));
+  }
+
+  #runTimer(): CallResult | Promise<CallResult> {
+    const [due] = this.timers;
+    const now = this.type.clock.now();
+    if (due === undefined || due.atMs > now) return { answer: emptyBytes };
+    this.#setTimers(afterRun(this.timers, due, now));
+    return this.#invoke(new MethodRun(this, this), due.method, this.type.wire.readValue(due.input));
+  }
+
+  #invoke(run: MethodRun, name: string, input: unknown): CallResult | Promise<CallResult> {
+    this.type.counts.called += 1;
+    let output: unknown;
+    try {
+      const method = this.type.method(name);
+      run.isRead = method.isRead;
+      output = method.run(run, input);
+    } catch (error) {
+      return this.#undo(run, error);
+    }
+    return isThenable(output) ? this.#await(run, name, output) : this.#commit(run, output);
+  }
+
+  #await(run: MethodRun, name: string, output: PromiseLike<unknown>): Promise<CallResult> {
+    const { deadlines, clock, methodMsMax } = this.type;
+    return new Promise((resolve, reject) => {
+      const end = (outcome: () => CallResult): void => {
+        if (run.isOver) return;
+        run.isOver = true;
+        deadlines.cancel(deadline);
+        this.#abandon = undefined;
+        try {
+          resolve(outcome());
+        } catch (error) {
+          reject(error);
+        }
+      };
+      const fail = (error: unknown): void => end(() => this.#undo(run, error));
+      const onDeadline = (): void =>
+        fail(
+          new ClusterError(
+            'deadline-exceeded',
+            `${name} of ${this.#title} ran longer than methodMsMax, ${methodMsMax} ms`,
+          ),
+        );
+      const deadline: WheelEntry = {
+        onDeadline,
+        wheelNext: undefined,
+        wheelPrevious: undefined,
+        wheelSlot: -1,
+        wheelTick: 0,
+      };
+      deadlines.set(deadline, after(clock.now(), methodMsMax));
+      this.#abandon = () =>
+        end(() => {
+          throw new ClusterError('link-lost', `${this.#title} got another owner while ${name} ran`);
+        });
+      output.then((value) => end(() => this.#commit(run, value)), fail);
+    });
+  }
+
+  #commit(run: MethodRun, output: unknown): CallResult {
+    const { wire } = this.type;
+    run.isOver = true;
+    try {
+      const answer = run.reminder === undefined ? wire.writeValue(output) : emptyBytes;
+      if (run.isRead && run.reminder === undefined) return { answer };
+      const value = run.isDeleted ? undefined : wire.writeRecord(run);
+      this.state = run.state;
+      this.#isCurrent = !run.isDeleted;
+      if (run.isDeleted) run.reminders = run.timers = nonePlanned;
+      if (run.reminders !== this.reminders) this.#setReminders(run.reminders);
+      if (run.timers !== this.timers) this.#setTimers(run.timers);
+      return { answer, change: { value } };
+    } catch (error) {
+      return this.#undo(run, error);
+    }
+  }
+
+  /** Drops the changes of a run and throws its error. A reminder is planned again instead. */
+  #undo(run: MethodRun, error: unknown): CallResult {
+    const { type } = this;
+    run.isOver = true;
+    type.counts.failed += 1;
+    this.#isCurrent = false;
+    if (run.reminder === undefined) throw toMethodError(error);
+    type.report('a reminder failed and will run again', this.key, error);
+    this.#load();
+    this.#setReminders(afterFailure(this.reminders, run.reminder, type.clock.wallMs()));
+    return { answer: emptyBytes, change: { value: type.wire.writeRecord(this) } };
+  }
+
+  #setReminders(reminders: readonly PlannedCall[]): void {
+    this.reminders = reminders;
+    this.type.reminders.set(this.slot, this.key, reminders[0]?.atMs);
+  }
+
+  #setTimers(timers: readonly PlannedCall[]): void {
+    this.timers = timers;
+    this.type.timers.set(this.slot, this.key, timers[0]?.atMs);
+  }
+}
+
+/** A method may throw the error of a call that it made. That error must not look like a reason to send this call again. */
+function toMethodError(thrown: unknown): ClusterError {
+  const { code, message, cause, details } = ClusterError.from(thrown, 'remote');
+  return new ClusterError(code === 'link-lost' ? 'remote' : code, withoutCode(message), { cause, details, ran: true });
+}
+
+function ignore(): void {
+  // Placement gives the outcome to the caller.
+}
+
+const queueMax = 10_000;

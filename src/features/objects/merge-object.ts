@@ -1,0 +1,65 @@
+import { sameBytes } from '../../core/bytes.js';
+import { ClusterError } from '../../core/errors.js';
+import { topicSegment } from '../../core/topic.js';
+import type { BusApi } from '../../cluster/bus/api.js';
+import type { RecordSide } from '../../state/placement/api.js';
+import type { TypeContext } from './type-context.js';
+
+/** What a merge needs. */
+export interface MergeParts {
+  readonly type: TypeContext;
+  readonly bus: Pick<BusApi, 'publish'>;
+  readonly merge: ((newer: unknown, older: unknown) => unknown) | undefined;
+}
+
+/** Decides what stays of an object that several sides of a partition changed. State that is dropped goes out in an event. Never throws. */
+export function mergeObject(parts: MergeParts, key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
+  const { type } = parts;
+  const [newest, ...others] = sides;
+  if (newest === undefined) return undefined;
+  let failure: unknown;
+  try {
+    if (parts.merge !== undefined) return mergeRecords(type, parts.merge, sides);
+  } catch (error) {
+    failure = error;
+  }
+  for (const { value } of others) {
+    if (sameBytes(value, newest.value)) continue;
+    type.counts.conflict += 1;
+    type.report(
+      'both halves of a partition changed an object, and one state is dropped: see the option merge',
+      key,
+      failure,
+    );
+    // Subscribers may call objects, which is not allowed inside placement.
+    const records = [new Uint8Array(newest.value), new Uint8Array(value)];
+    type.clock.afterTurn(() => publishConflict(parts, key, records));
+  }
+  return newest.value;
+}
+
+function mergeRecords(
+  type: TypeContext,
+  merge: NonNullable<MergeParts['merge']>,
+  sides: readonly RecordSide[],
+): Uint8Array {
+  const records = sides.map(({ value }) => type.wire.readRecord(value));
+  const state = records.map((record) => record.state).reduce((newer, older) => merge(newer, older));
+  if (state === undefined) throw new ClusterError('invalid-value', 'merge must return the state that stays');
+  const byName = new Map(
+    records.toReversed().flatMap(({ reminders }) => reminders.map((one) => [one.name, one] as const)),
+  );
+  const reminders = [...byName.values()].toSorted((left, right) => left.atMs - right.atMs);
+  const merged = type.wire.writeRecord({ state, reminders }).slice();
+  type.counts.merged += 1;
+  return merged;
+}
+
+function publishConflict({ type, bus }: MergeParts, key: string, records: readonly Uint8Array[]): void {
+  try {
+    const [kept, dropped] = records.map((record) => type.wire.readRecord(record).state);
+    bus.publish(`/objects/${topicSegment(type.name)}/conflict`, { key, kept, dropped });
+  } catch (error) {
+    type.report('the dropped state of an object could not be published', key, error);
+  }
+}

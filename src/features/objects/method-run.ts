@@ -1,0 +1,93 @@
+import { ClusterError } from '../../core/errors.js';
+import type { KeyedObject, ObjectSchedule } from './api.js';
+import type { ObjectRecord, PlannedCall } from './object-wire.js';
+import { planCall, withCall, withoutCall } from './planned-calls.js';
+import type { TypeContext } from './type-context.js';
+
+/** What a run needs of its object. */
+export interface RunOwner {
+  readonly type: TypeContext;
+  readonly slot: number;
+  readonly key: string;
+  readonly timers: readonly PlannedCall[];
+}
+
+/** One run of a method. It collects the changes, which count only if the method succeeds. */
+export class MethodRun implements KeyedObject<unknown> {
+  state: unknown;
+  reminders: readonly PlannedCall[];
+  timers: readonly PlannedCall[];
+  isRead = false;
+  isDeleted = false;
+  isOver = false;
+  /** The reminder that began this run. */
+  reminder: PlannedCall | undefined = undefined;
+  readonly #owner: RunOwner;
+
+  constructor(owner: RunOwner, record: ObjectRecord) {
+    this.#owner = owner;
+    this.state = record.state;
+    this.reminders = record.reminders;
+    this.timers = owner.timers;
+  }
+
+  get key(): string {
+    return this.#owner.key;
+  }
+
+  get token(): number {
+    // A method that outlived its ownership must not get the token of a later one.
+    this.#checkRunning();
+    return this.#owner.type.role.tokenOf(this.#owner.slot);
+  }
+
+  get isPartial(): boolean {
+    return this.#owner.type.role.isPartial(this.#owner.slot);
+  }
+
+  async save(): Promise<void> {
+    const { wire, role, reminders: alarms } = this.#change();
+    // The reminder that runs now stays until its method has succeeded.
+    const reminders = this.reminder === undefined ? this.reminders : withCall(this.reminders, this.reminder);
+    const record = wire.writeRecord({ state: this.state, reminders });
+    alarms.set(this.#owner.slot, this.key, reminders[0]?.atMs);
+    await role.write(this.key, record);
+  }
+
+  delete(): void {
+    this.#change();
+    this.isDeleted = true;
+  }
+
+  setReminder(method: string, schedule: ObjectSchedule): void {
+    const type = this.#change();
+    type.method(method);
+    this.reminders = withCall(this.reminders, planCall(method, schedule, type.clock.wallMs(), type.wire));
+  }
+
+  clearReminder(name: string): void {
+    this.#change();
+    this.reminders = withoutCall(this.reminders, name);
+  }
+
+  setTimer(method: string, schedule: ObjectSchedule): void {
+    const type = this.#change();
+    type.method(method);
+    this.timers = withCall(this.timers, planCall(method, schedule, type.clock.now(), type.wire));
+  }
+
+  clearTimer(name: string): void {
+    this.#change();
+    this.timers = withoutCall(this.timers, name);
+  }
+
+  #change(): TypeContext {
+    this.#checkRunning();
+    if (this.isRead) throw new ClusterError('invalid-options', 'a read cannot change its object: move it to methods');
+    return this.#owner.type;
+  }
+
+  #checkRunning(): void {
+    if (this.isOver) throw new ClusterError('stopped', `this call of ${this.#owner.type.name} ${this.key} has ended`);
+  }
+}

@@ -1,0 +1,88 @@
+import { CancelSource } from '../../core/cancel.js';
+import { ClusterError, withoutCode } from '../../core/errors.js';
+import { checkFlag, checkNumber, checkOptionNames } from '../../core/option-checks.js';
+import type { ObjectCallOptions, ObjectType } from './api.js';
+import type { KeyCall, KeyPlacement } from '../../state/placement/api.js';
+import { checkTypeName } from './define-object.js';
+import { HostedType, type ObjectsDeps, typeToRole } from './hosted-type.js';
+import { callKinds } from './object-wire.js';
+
+/** One object in the cluster. */
+export interface ObjectAddress {
+  readonly type: string;
+  readonly key: string;
+}
+
+/** The types that a node has defined, and its calls to objects. */
+export class NodeObjects {
+  readonly types: Map<string, HostedType> = new Map();
+  readonly #deps: ObjectsDeps;
+  readonly #roles = new Map<string, string>();
+
+  constructor(deps: ObjectsDeps) {
+    this.#deps = deps;
+  }
+
+  define(type: ObjectType): void {
+    if (this.types.has(type.name)) {
+      throw new ClusterError('in-use', `this node has defined the object type ${type.name} already`);
+    }
+    this.types.set(type.name, new HostedType(type, this.#deps));
+  }
+
+  call({ type, key }: ObjectAddress, method: string, input: unknown, options?: ObjectCallOptions): Promise<unknown> {
+    const { placement, wire } = this.#deps;
+    try {
+      const request = {
+        role: this.#roleOf(type),
+        key,
+        body: wire.writeCall(callKinds.method, method, input),
+        ordered: true,
+      };
+      return (options === undefined ? placement.call(request) : this.#callWith(request, options)).then(
+        wire.readValue,
+        explainFailure,
+      );
+    } catch (error) {
+      return Promise.reject(ClusterError.from(error, 'invalid-value'));
+    }
+  }
+
+  explain({ type, key }: ObjectAddress): KeyPlacement {
+    return this.#deps.placement.explain(this.#roleOf(type), key);
+  }
+
+  #callWith({ role, key, body }: KeyCall, options: ObjectCallOptions): Promise<Uint8Array> {
+    checkOptionNames(options, optionNames, 'a call, which takes one input and then options,');
+    const { timeoutMs = 10_000, repeat = false, signal } = options;
+    checkNumber('timeoutMs', timeoutMs, 1, 0x7fff_ffff);
+    checkFlag('repeat', repeat);
+    const request = { role, key, body, ordered: true, timeoutMs, repeat };
+    if (signal === undefined) return this.#deps.placement.call(request);
+    const cancel = new CancelSource();
+    const abort = (): void => cancel.cancel(signal.reason);
+    if (signal.aborted) abort();
+    signal.addEventListener('abort', abort);
+    return this.#deps.placement.call({ ...request, cancel }).finally(() => signal.removeEventListener('abort', abort));
+  }
+
+  #roleOf(type: string): string {
+    let role = this.#roles.get(type);
+    if (role !== undefined) return role;
+    checkTypeName(type);
+    if (this.#roles.size >= rolesMax) this.#roles.clear();
+    this.#roles.set(type, (role = typeToRole(type)));
+    return role;
+  }
+}
+
+function explainFailure(error: unknown): never {
+  if (!(error instanceof ClusterError) || error.code !== 'not-found' || error.ran !== false) throw error;
+  throw new ClusterError('not-found', `${withoutCode(error.message)}: call node.objects.define on a node`, {
+    ran: false,
+  });
+}
+
+const optionNames = new Set(['timeoutMs', 'repeat', 'signal']);
+/** Names of types may come from outside. */
+const rolesMax = 1024;

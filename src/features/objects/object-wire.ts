@@ -1,0 +1,167 @@
+/**
+ * What objects send and store.
+ *
+ *     call         u8 kind, text name, value
+ *     answer       value
+ *     value        nothing: undefined; or u8 1 and a varint; or u8 0 and the bytes of the codec
+ *     record       u8 format, varint number of reminders, the reminders, value: the state
+ *     reminder     text name, text method, varints atMs, everyMs, failures, block value: the input
+ */
+import { BytePool } from '../../core/byte-pool.js';
+import { ByteReader, type ByteWriter, emptyBytes } from '../../core/bytes.js';
+import { ClusterError } from '../../core/errors.js';
+import { RepeatedText } from '../../core/repeated-text.js';
+import type { Codec } from '../../io/codec/api.js';
+import { methodLengthMax } from './define-object.js';
+
+/** `reminder` and `timer` run the earliest one if it is due. */
+export const callKinds = { method: 0, reminder: 1, timer: 2 } as const;
+
+/** A call to an object. */
+export interface ObjectCall {
+  readonly kind: number;
+  readonly name: string;
+  readonly input: unknown;
+}
+
+/** A timer or a reminder. */
+export interface PlannedCall {
+  readonly name: string;
+  readonly method: string;
+  /** Wall time for a reminder, monotonic time for a timer. */
+  readonly atMs: number;
+  /** 0: only once. */
+  readonly everyMs: number;
+  readonly failures: number;
+  readonly input: Uint8Array;
+}
+
+/** What is stored of an object. */
+export interface ObjectRecord {
+  readonly state: unknown;
+  /** The earliest first. */
+  readonly reminders: readonly PlannedCall[];
+}
+
+/** The list of an object without timers or reminders. */
+export const nonePlanned: readonly PlannedCall[] = [];
+
+/** Writes and reads calls, answers and records. Its methods throw `invalid-value`. */
+export class ObjectWire {
+  readonly #codec: Codec;
+  readonly #method = new RepeatedText();
+  readonly #pool = new BytePool();
+
+  constructor(codec: Codec) {
+    this.#codec = codec;
+  }
+
+  writeCall(kind: number, name: string, input: unknown): Uint8Array {
+    const encoded = this.#encode(input);
+    const writer = this.#pool.begin(encoded.length + spareBytes);
+    writer.u8(kind);
+    writer.text(name);
+    return this.#end(writer, input, encoded);
+  }
+
+  readCall(bytes: Uint8Array): ObjectCall {
+    const reader = new ByteReader(bytes);
+    return { kind: reader.u8(), name: this.#method.read(reader, bytes, nameBytesMax), input: this.#read(reader) };
+  }
+
+  writeValue(value: unknown): Uint8Array {
+    if (value === undefined) return emptyBytes;
+    const encoded = this.#encode(value);
+    return this.#end(this.#pool.begin(encoded.length + spareBytes), value, encoded);
+  }
+
+  readonly readValue = (bytes: Uint8Array): unknown => this.#read(new ByteReader(bytes));
+
+  /** Also throws `too-large`. */
+  writeRecord({ state, reminders }: ObjectRecord): Uint8Array {
+    const encoded = this.#encode(state);
+    const writer = this.#pool.begin(encoded.length + spareBytes);
+    writer.u8(recordFormat);
+    writer.varint(reminders.length);
+    for (const { name, method, atMs, everyMs, failures, input } of reminders) {
+      writer.text(name);
+      writer.text(method);
+      writer.varint(atMs);
+      writer.varint(everyMs);
+      writer.varint(failures);
+      writer.block(input);
+    }
+    const record = this.#end(writer, state, encoded);
+    if (record.length <= recordBytesMax) return record;
+    throw new ClusterError(
+      'too-large',
+      `an object has at most ${recordBytesMax} bytes, not ${record.length}: use more keys`,
+    );
+  }
+
+  readRecord(bytes: Uint8Array): ObjectRecord {
+    const reader = new ByteReader(bytes);
+    const format = reader.u8();
+    if (format !== recordFormat) {
+      throw new ClusterError('incompatible', `the object has format ${format}: use a newer release`);
+    }
+    const count = reader.varint();
+    const reminders: PlannedCall[] = [];
+    while (reminders.length < count && reader.ok) reminders.push(readReminder(reader));
+    return { reminders: count === 0 ? nonePlanned : reminders, state: this.#read(reader) };
+  }
+
+  /** Runs before a message begins, because a getter in the value may make calls. */
+  #encode(value: unknown): Uint8Array {
+    return value === undefined || isCount(value) ? emptyBytes : this.#codec.encode(value);
+  }
+
+  #end(writer: ByteWriter, value: unknown, encoded: Uint8Array): Uint8Array {
+    if (isCount(value)) {
+      writer.u8(countTag);
+      writer.varint(value);
+    } else if (value !== undefined) {
+      writer.u8(codecTag);
+      writer.bytes(encoded);
+    }
+    return this.#pool.end();
+  }
+
+  #read(reader: ByteReader): unknown {
+    let value: unknown;
+    if (reader.remaining > 0) value = reader.u8() === countTag ? reader.varint() : this.#codec.decode(reader.rest());
+    if (reader.ok) return value;
+    throw new ClusterError('invalid-value', 'the bytes of an object or of its call are malformed');
+  }
+}
+
+/** The wall time of the earliest reminder in a record. It does not decode the state. */
+export function findReminderTime(record: Uint8Array): number | undefined {
+  if (record[0] !== recordFormat || record[1] === 0) return undefined;
+  const reader = new ByteReader(record, 1);
+  reader.varint();
+  return readReminder(reader).atMs;
+}
+
+function readReminder(reader: ByteReader): PlannedCall {
+  return {
+    name: reader.text(nameBytesMax),
+    method: reader.text(nameBytesMax),
+    atMs: reader.varint(),
+    everyMs: reader.varint(),
+    failures: reader.varint(),
+    input: new Uint8Array(reader.block(recordBytesMax)),
+  };
+}
+
+function isCount(value: unknown): value is number {
+  return typeof value === 'number' && Number.isSafeInteger(value) && (value > 0 || Object.is(value, 0));
+}
+
+const recordFormat = 1;
+const recordBytesMax = 4 * 1024 * 1024;
+const codecTag = 0;
+const countTag = 1;
+const nameBytesMax = methodLengthMax * 3;
+/** Room for what usually comes before a value. */
+const spareBytes = 128;

@@ -1,0 +1,59 @@
+/** Lists of timers or reminders, the earliest first. A change makes a new list, so that it can be undone. */
+import { ClusterError } from '../../core/errors.js';
+import { checkNumber, checkOptionNames, optionError } from '../../core/option-checks.js';
+import type { ObjectSchedule } from './api.js';
+import { methodLengthMax } from './define-object.js';
+import type { ObjectWire, PlannedCall } from './object-wire.js';
+
+/** Throws `invalid-options` or `invalid-value`. */
+export function planCall(method: string, schedule: ObjectSchedule, nowMs: number, wire: ObjectWire): PlannedCall {
+  checkOptionNames(schedule, scheduleNames, 'a timer or reminder');
+  const { everyMs, afterMs = everyMs, name = method } = schedule;
+  if (afterMs === undefined) throw optionError('afterMs', 'give afterMs, everyMs or both', afterMs);
+  if (everyMs !== undefined) checkNumber('everyMs', everyMs, 10, centuryMs);
+  // A time in the past is due at once, so that a program may pass `deadline - Date.now()`.
+  checkNumber('afterMs', afterMs, -centuryMs, centuryMs);
+  if (typeof name !== 'string' || name.length > methodLengthMax) {
+    throw optionError('name', `give a text of at most ${methodLengthMax} characters`, name);
+  }
+  const input = wire.writeValue(schedule.input).slice();
+  return {
+    name,
+    method,
+    input,
+    atMs: Math.ceil(nowMs + Math.max(0, afterMs)),
+    everyMs: Math.ceil(everyMs ?? 0),
+    failures: 0,
+  };
+}
+
+/** Adds a call, or replaces the call of its name. Throws `too-large`. */
+export function withCall(calls: readonly PlannedCall[], call: PlannedCall): readonly PlannedCall[] {
+  const others = withoutCall(calls, call.name);
+  if (others.length >= plannedMax && others.length === calls.length) {
+    throw new ClusterError('too-large', `an object has at most ${plannedMax} timers and ${plannedMax} reminders`);
+  }
+  return others.toSpliced(others.findLastIndex(({ atMs }) => atMs <= call.atMs) + 1, 0, call);
+}
+
+/** Removes the call of this name, if there is one. */
+export function withoutCall(calls: readonly PlannedCall[], name: string): readonly PlannedCall[] {
+  return calls.filter((call) => call.name !== name);
+}
+
+/** The list after a call has run. A period does not drift. */
+export function afterRun(calls: readonly PlannedCall[], call: PlannedCall, nowMs: number): readonly PlannedCall[] {
+  const { name, atMs, everyMs } = call;
+  if (everyMs === 0) return withoutCall(calls, name);
+  return withCall(calls, { ...call, failures: 0, atMs: atMs + (Math.floor((nowMs - atMs) / everyMs) + 1) * everyMs });
+}
+
+/** The list after a reminder has failed: it runs again after a second, then after twice as long each time, up to a minute. */
+export function afterFailure(calls: readonly PlannedCall[], call: PlannedCall, nowMs: number): readonly PlannedCall[] {
+  const atMs = Math.ceil(nowMs + Math.min(1000 * 2 ** call.failures, 60_000));
+  return withCall(calls, { ...call, atMs, failures: call.failures + 1 });
+}
+
+const scheduleNames = new Set(['afterMs', 'everyMs', 'input', 'name']);
+const centuryMs = 100 * 365 * 86_400_000;
+const plannedMax = 1000;

@@ -1,0 +1,77 @@
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
+import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
+import { NodeObjects, type ObjectAddress } from './node-objects.js';
+import { ObjectWire } from './object-wire.js';
+import type { BusApi } from '../../cluster/bus/api.js';
+import type { Placement } from '../../state/placement/api.js';
+import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
+import type { NodeParts } from '../../host/node-parts.js';
+import { type ObjectInfo, objectsContract, type TypeInfo } from './objects-contract.js';
+
+/** What keyed objects take from their node. */
+export interface ObjectsNode {
+  readonly parts: NodeParts;
+  readonly bus: BusApi;
+  readonly rpc: RpcManager;
+}
+
+/** See `startObjects`. */
+export type StartObjects = (node: ObjectsNode) => Promise<NodeObjects>;
+
+/** Lets a node own and call keyed objects. Placement hands them over when the node stops. */
+export async function startObjects({ parts, bus, rpc }: ObjectsNode): Promise<NodeObjects> {
+  const { clock, logger } = parts;
+  const placement = await parts.placement();
+  const wire = new ObjectWire(createMsgpackCodec({ codeGeneration: false }));
+  const objects = new NodeObjects({ placement, bus, clock, logger, wire });
+  rpc.register(
+    objectsContract,
+    {
+      types: () => listTypes(objects, placement),
+      info: (address) => describeObject(objects, address),
+      call: (call, { signal }) => objects.call(call, call.method, call.input, { signal }),
+    },
+    { id: 'node' },
+  );
+  const metrics = new CounterMetrics(parts, () => readMetrics(objects));
+  parts.onStop('objects', async () => metrics.stop());
+  return objects;
+}
+
+function listTypes({ types }: NodeObjects, placement: Placement): readonly TypeInfo[] {
+  const roles = placement.info();
+  const infos: TypeInfo[] = [];
+  for (const [type, { role, loadedCount }] of types) {
+    const info = roles.find((one) => one.role === role.name);
+    if (info !== undefined) infos.push({ type, ...info, loaded: loadedCount });
+  }
+  return infos;
+}
+
+function describeObject(objects: NodeObjects, address: ObjectAddress): ObjectInfo {
+  const placed = objects.explain(address);
+  const type = objects.types.get(address.type);
+  const record = type?.role.owns(address.key) === true ? type.role.read(address.key) : undefined;
+  if (type === undefined || record === undefined) return placed;
+  const reminders = type.wire
+    .readRecord(record)
+    .reminders.map(({ name, atMs, failures }) => ({ name, atMs, failures }));
+  return { ...placed, stored: { bytes: record.length, reminders } };
+}
+
+function readMetrics({ types }: NodeObjects): readonly CounterReading[] {
+  return [...types].flatMap(([type, { counts, loadedCount }]) => [
+    {
+      name: 'scalebus_objects_events_total',
+      help: 'What happened to keyed objects on this node, by event',
+      labels: { type },
+      events: counts,
+    },
+    {
+      name: 'scalebus_objects_loaded',
+      help: 'Keyed objects whose state is decoded',
+      labels: { type },
+      value: loadedCount,
+    },
+  ]);
+}

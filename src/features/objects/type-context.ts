@@ -1,0 +1,34 @@
+import type { Clock } from '../../core/clock.js';
+import type { TimerWheel } from '../../core/timer-wheel.js';
+import type { KeyedObject } from './api.js';
+import type { PlacedRole } from '../../state/placement/api.js';
+import type { Alarms } from './alarms.js';
+import type { ObjectRecord, ObjectWire } from './object-wire.js';
+
+/** A method or a read of the program. */
+export interface ObjectMethod {
+  readonly isRead: boolean;
+  readonly run: (object: KeyedObject<unknown>, input: unknown) => unknown;
+}
+
+/** Events of a type on this node since its start. */
+export type ObjectCounts = Record<'called' | 'failed' | 'refused' | 'expired' | 'merged' | 'conflict', number>;
+
+/** What the objects of one type share. */
+export interface TypeContext {
+  readonly name: string;
+  readonly clock: Clock;
+  readonly wire: ObjectWire;
+  readonly role: PlacedRole;
+  readonly timers: Alarms;
+  readonly reminders: Alarms;
+  readonly deadlines: TimerWheel;
+  readonly methodMsMax: number;
+  readonly counts: ObjectCounts;
+  /** Throws `not-found`. */
+  method(name: string): ObjectMethod;
+  /** The stored record, or that of a new object. */
+  load(key: string): ObjectRecord;
+  /** Reports an error that no caller gets. */
+  report(text: string, key: string, error: unknown): void;
+}

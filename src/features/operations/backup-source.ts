@@ -1,0 +1,84 @@
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { checkInteger } from '../../core/option-checks.js';
+import type { FolderPause } from '../../io/storage/snapshot-files.js';
+import type { BackupFile, BackupRead } from './operations-contract.js';
+
+/** Writes continue after this time, whatever has become of the command. The backup then fails. */
+const pauseMaxMs = 3000;
+/** Open files keep deleted data on the disk, so a backup that nobody reads ends. */
+const idleMaxMs = 120_000;
+const backupsMax = 4;
+const pieceBytes = 0x10_0000;
+
+interface Backup extends FolderPause {
+  cancelTimer: CancelTimer | undefined;
+}
+
+/** The side of a backup that runs on a node. */
+export class BackupSource {
+  readonly #backups = new Map<string, Backup>();
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+
+  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** Pauses all writes, and lists the files. */
+  async begin(id: string, pause: () => FolderPause): Promise<readonly BackupFile[]> {
+    if (this.#backups.size >= backupsMax || this.#backups.has(id)) {
+      throw new ClusterError('overloaded', 'other backups are running; try again later');
+    }
+    this.#backups.set(id, { ...pause(), cancelTimer: undefined });
+    const files = await this.#keep(id, pauseMaxMs).files;
+    return files.map(({ path, bytes }) => ({ path, bytes }));
+  }
+
+  /** Throws if the writes have continued before. */
+  resume(id: string): void {
+    this.#keep(id, idleMaxMs).resume();
+  }
+
+  async read({ id, file: index, at }: BackupRead): Promise<Uint8Array> {
+    this.resume(id);
+    const found = (await this.#backups.get(id)?.files)?.at(index);
+    if (found === undefined) throw new ClusterError('not-found', `the backup has no file ${index}`);
+    checkInteger('at', at, 0, found.bytes);
+    const piece = new Uint8Array(Math.min(pieceBytes, found.bytes - at));
+    if ((await found.file.read(piece, at)) === piece.length) return piece;
+    throw new ClusterError('disk-failed', `${found.path} has become shorter during the backup`);
+  }
+
+  async end(id: string): Promise<void> {
+    const backup = this.#backups.get(id);
+    if (backup === undefined) return;
+    this.#backups.delete(id);
+    backup.cancelTimer?.();
+    backup.resume();
+    try {
+      await Promise.all((await backup.files).map(({ file }) => file.close()));
+    } catch (error) {
+      this.#logger.warn('the files of a backup could not be opened or closed', { error });
+    }
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(Array.from(this.#backups.keys(), (id) => this.end(id)));
+  }
+
+  #keep(id: string, durationMs: number): Backup {
+    const backup = this.#backups.get(id);
+    if (backup === undefined) {
+      throw new ClusterError(
+        'deadline-exceeded',
+        'a node has ended the backup, because a step took too long; try again',
+      );
+    }
+    backup.cancelTimer?.();
+    backup.cancelTimer = this.#clock.setTimer(after(this.#clock.now(), durationMs), () => void this.end(id));
+    return backup;
+  }
+}

@@ -1,0 +1,34 @@
+import type { ClusterNode } from '../../node/cluster-node.js';
+import { failure, type Finding, warnUnless } from './finding.js';
+import { judgeMachine, readMachineFacts } from './machine-checks.js';
+import { checkClock } from './network-checks.js';
+import { type NodeCondition, operationsContract } from './operations-contract.js';
+
+/** One wrong clock differs from all others, so a few comparisons find it. */
+const clocksMax = 3;
+
+/** The checks of `scalebus doctor` that a running node can make of itself. They open no socket and write no file. */
+export async function examineNode(
+  { name, rpc, parts }: ClusterNode,
+  { unsettled }: NodeCondition,
+): Promise<readonly Finding[]> {
+  const others = rpc.instances(operationsContract.name).flatMap(({ node }) => (node === name ? [] : node));
+  const clocks = others
+    .toSorted()
+    .slice(0, clocksMax)
+    .map((node) =>
+      checkClock(parts.clock, rpc, { node, timeoutMs: 3000 }).catch((error: unknown) =>
+        failure(`clock of ${node}`, error, 'see the log of that node'),
+      ),
+    );
+  return [
+    ...judgeMachine(await readMachineFacts()),
+    ...(await Promise.all(clocks)),
+    warnUnless(
+      unsettled.length === 0,
+      'copies',
+      unsettled.join('; ') || 'nothing is being copied',
+      'wait before you stop a node',
+    ),
+  ];
+}

@@ -1,0 +1,138 @@
+import { SeedFinder } from '../../cluster/membership/seeds.js';
+import { type Address, addressToText } from '../../core/address.js';
+import { after, type Clock } from '../../core/clock.js';
+import { readField } from '../../core/errors.js';
+import type { NodeEnvironment } from '../../node/environment.js';
+import type { GuestNode } from '../../node/guests/guest-node.js';
+import { defaultPort } from '../../cluster/membership/node-profiles.js';
+import { failure, type Finding, warnUnless } from './finding.js';
+import { operate, type OperationsCaller, operationsContract, type OperationsTarget } from './operations-contract.js';
+
+/** The machine that is checked, and how it reaches a node. */
+export interface NetworkDeps extends Pick<
+  NodeEnvironment,
+  'clock' | 'connections' | 'datagrams' | 'secrets' | 'resolver'
+> {
+  readonly connect: (address: string) => Promise<GuestNode>;
+}
+
+/** Tries to listen on an address. */
+export async function checkPort(deps: NetworkDeps, kind: 'TCP' | 'UDP', address: Address): Promise<Finding> {
+  const check = `${kind} port ${addressToText(address)}`;
+  try {
+    const opened =
+      kind === 'UDP'
+        ? await deps.datagrams.bind(address)
+        : await deps.connections.listen(address, (one) => one.destroy());
+    await opened.close();
+    return { check, result: 'ok', text: 'free' };
+  } catch (error) {
+    return readField(error, 'code') === 'address-in-use'
+      ? warnUnless(
+          false,
+          check,
+          'in use',
+          'that is right if the node runs; otherwise stop the other program or choose another port',
+        )
+      : failure(check, error, 'give an address of this machine, and a port that this user may open');
+  }
+}
+
+/** Looks up the seeds, and checks TCP, key, clock and UDP with each of them. */
+export async function checkSeeds(deps: NetworkDeps, seeds: readonly string[]): Promise<readonly Finding[]> {
+  const checks: Promise<readonly Finding[]>[] = [];
+  const failures: Finding[] = [];
+  await new SeedFinder({ source: seeds, defaultPort, resolver: deps.resolver }).find({
+    found: (addresses) => void checks.push(...addresses.map((address) => checkSeed(deps, address))),
+    failed: (fault) => void failures.push(failure('seeds', fault, 'check the name, and the DNS of this machine')),
+  });
+  if (checks.length + failures.length > 0) return [...failures, ...(await Promise.all(checks)).flat()];
+  return [
+    warnUnless(false, 'seeds', 'none, so the way to other nodes is not checked', 'give --seed with a running node'),
+  ];
+}
+
+async function checkSeed(deps: NetworkDeps, address: string): Promise<readonly Finding[]> {
+  const check = `TCP to ${address}`;
+  let guest: GuestNode | undefined;
+  try {
+    guest = await deps.connect(address);
+    const { name } = guest.host;
+    const isNew = (await guest.instances(operationsContract.name)).some(({ node }) => node === name);
+    const reached = warnUnless(
+      isNew,
+      check,
+      `node ${name} accepts this machine`,
+      'its release cannot check clock and UDP: upgrade it',
+    );
+    return isNew
+      ? [
+          reached,
+          await checkClock(deps.clock, guest, { node: guest.host.name, timeoutMs: 10_000 }),
+          await checkUdp(deps, guest, address),
+        ]
+      : [reached];
+  } catch (error) {
+    const isKey = readField(error, 'code') === 'unauthorized';
+    return [
+      failure(
+        check,
+        error,
+        isKey
+          ? 'give the key of the cluster as SCALEBUS_KEY'
+          : 'start that node, and open its TCP port in the firewall',
+      ),
+    ];
+  } finally {
+    await guest?.stop();
+  }
+}
+
+/** Compares the clock of a node with this one. */
+export async function checkClock(clock: Clock, caller: OperationsCaller, target: OperationsTarget): Promise<Finding> {
+  const { node } = target;
+  const before = clock.wallMs();
+  const { wallMs } = await operate(caller, target, 'condition', undefined);
+  // Its clock was read at some moment of the call.
+  const apartMs = Math.round(Math.max(0, before - wallMs, wallMs - clock.wallMs()));
+  const text = apartMs === 0 ? 'agrees with this one' : `differs by at least ${apartMs} ms`;
+  return warnUnless(
+    apartMs < 500,
+    `clock of ${node}`,
+    text,
+    'run NTP on both machines: after a partition, the later change wins',
+  );
+}
+
+async function checkUdp(
+  { clock, datagrams, secrets }: NetworkDeps,
+  guest: GuestNode,
+  address: string,
+): Promise<Finding> {
+  const check = `UDP to ${address}`;
+  const socket = await datagrams.bind({ host: address.startsWith('[') ? '::' : '0.0.0.0', port: 0 });
+  try {
+    for (let attempt = 0; attempt < 3; attempt += 1) {
+      const token = secrets.randomBytes(16);
+      await operate(guest, { node: guest.host.name, timeoutMs: 10_000 }, 'expectDatagram', token);
+      const isBack = await new Promise<boolean>((resolve) => {
+        const cancel = clock.setTimer(after(clock.now(), 1000), () => resolve(false));
+        socket.listen((_from, bytes) => {
+          if (bytes.join(',') !== token.join(',')) return;
+          cancel();
+          resolve(true);
+        });
+        socket.send(address, token);
+      });
+      if (isBack) return { check, result: 'ok', text: 'passes both ways' };
+    }
+    return {
+      check,
+      result: 'failed',
+      text: 'no answer',
+      advice: 'open this port for UDP too, in the firewall and the network policy',
+    };
+  } finally {
+    await socket.close();
+  }
+}

@@ -1,0 +1,74 @@
+import { ClusterError } from '../../core/errors.js';
+import { checkInteger } from '../../core/option-checks.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import { measureLoad } from './measure-load.js';
+import { type LoadRequest, type LoadResult, operate, operationsContract } from './operations-contract.js';
+
+/** Sends events or calls to another node, and checks that all arrive. */
+export function sendLoad(node: ClusterNode, request: LoadRequest, signal: AbortSignal): Promise<LoadResult> {
+  const { kind, to, durationMs, bytes, inFlight } = request;
+  checkInteger('the duration in milliseconds', durationMs, 1, 60_000);
+  checkInteger('the number of bytes', bytes, 1, 0x10_0000);
+  checkInteger('the number in flight', inFlight, 1, Math.min(4096, Math.floor(0x40_0000 / bytes)));
+  // Work within one process never waits, so the node would not answer its peers.
+  if (to === node.name) throw new ClusterError('invalid-options', 'events and calls are measured between two nodes');
+  if (kind === 'events') return sendEvents(node, request, signal);
+  const [payload, target] = [new Uint8Array(bytes), { node: to, timeoutMs: 10_000 }];
+  const step = async (): Promise<void> => {
+    signal.throwIfAborted();
+    const answer = await operate(node.rpc, target, 'echo', payload);
+    if (answer.length !== bytes) throw new ClusterError('internal', `${to} has given a wrong answer`);
+  };
+  return measureLoad(node.parts.clock, { durationMs, concurrency: inFlight, stepSize: 1, step });
+}
+
+async function sendEvents(
+  { bus, rpc, parts, name }: ClusterNode,
+  request: LoadRequest,
+  signal: AbortSignal,
+): Promise<LoadResult> {
+  const { to, durationMs, bytes, inFlight } = request;
+  const topic = `/scalebus-bench/${name}/${Math.round(parts.clock.now() * 1000)}`;
+  const counts = rpc.invokeStream(operationsContract.name, 'countEvents', topic, { node: to })[Symbol.asyncIterator]();
+  const payload = new Uint8Array(bytes);
+  let sent = 0;
+  const step = async (): Promise<void> => {
+    signal.throwIfAborted();
+    for (let count = 1; count < inFlight; count += 1) bus.publish(topic, payload);
+    sent += inFlight;
+    const { nodes, missing } = await bus.publishConfirmed(topic, payload);
+    if (nodes === 0 || missing.length > 0) throw new ClusterError('unavailable', `${to} does not confirm its events`);
+  };
+  try {
+    await counts.next();
+    const result = await measureLoad(parts.clock, { durationMs, concurrency: 1, stepSize: inFlight, step });
+    bus.publish(topic, true);
+    const arrived: unknown = (await counts.next()).value;
+    if (arrived === sent) return result;
+    throw new ClusterError('overloaded', `${String(arrived)} of ${sent} events have arrived at ${to}`);
+  } finally {
+    await counts.return?.();
+  }
+}
+
+/** The other side of `sendLoad`. */
+export async function* countEvents({ bus }: ClusterNode, topic: string, signal: AbortSignal): AsyncGenerator<number> {
+  let count = 0;
+  let end: (() => void) | undefined;
+  const ended = new Promise<void>((resolve) => {
+    end = resolve;
+    signal.addEventListener('abort', () => resolve(), { once: true });
+  });
+  const subscription = bus.subscribe(topic, ({ value }) => {
+    if (value === true) end?.();
+    else count += 1;
+  });
+  try {
+    await subscription.ready({ scope: 'cluster' });
+    yield 0;
+    await ended;
+    yield count;
+  } finally {
+    subscription.stop();
+  }
+}

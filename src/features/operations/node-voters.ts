@@ -1,0 +1,50 @@
+import { ClusterError, withoutCode } from '../../core/errors.js';
+import type { VoterStatus } from '../../state/registry/machine/answers.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import type { LazyRegistry, Voters } from '../../state/registry/lazy-registry.js';
+
+/** A voter, as `scalebus registry voters status` shows it. */
+export type VoterRow = { readonly address: string } & (
+  | Pick<VoterStatus, 'role' | 'node' | 'term' | 'index'>
+  | { readonly role: 'down'; readonly error: string }
+);
+
+/** Shows and changes the voters for consoles. It connects only to members and to voters. */
+export class NodeVoters {
+  readonly #node: ClusterNode;
+  readonly #registry: LazyRegistry;
+
+  constructor(node: ClusterNode, registry: LazyRegistry) {
+    this.#node = node;
+    this.#registry = registry;
+  }
+
+  /** Empty without an embedded registry. */
+  async list(): Promise<readonly VoterRow[]> {
+    const statuses = await (await this.#registry.load()).admin?.voters();
+    return Array.from(statuses ?? [], ([address, status]) =>
+      status instanceof Error
+        ? { address, role: 'down', error: withoutCode(status.message) }
+        : { address, role: status.role, node: status.node, term: status.term, index: status.index },
+    );
+  }
+
+  async add(name: string): Promise<readonly VoterRow[]> {
+    const member = this.#node.members().find((one) => one.name === name);
+    if (member === undefined) throw new ClusterError('not-found', 'no member has this name; see scalebus members');
+    return this.#change('add', member.address);
+  }
+
+  async remove(address: string): Promise<readonly VoterRow[]> {
+    const addresses = (await this.list()).map((one) => one.address);
+    if (addresses.includes(address)) return this.#change('remove', address);
+    throw new ClusterError('not-found', `no voter has this address; the voters are ${addresses.join(', ') || 'none'}`);
+  }
+
+  async #change(...change: Parameters<Voters['changeVoters']>): Promise<readonly VoterRow[]> {
+    const { admin } = await this.#registry.load();
+    if (admin === undefined) throw new ClusterError('invalid-options', 'only the embedded registry has voters');
+    await admin.changeVoters(...change);
+    return this.list();
+  }
+}

@@ -1,0 +1,130 @@
+import {
+  call,
+  defineService,
+  type MethodDefinition,
+  type ServiceContract,
+  stream,
+} from '../../cluster/rpc/contract.js';
+import type { FamilyLines, ProcessShare } from '../../io/metrics/metrics-page.js';
+import type { Finding } from './finding.js';
+import type { VoterRow } from './node-voters.js';
+
+/** What an operator needs to know about a node before a change. */
+export interface NodeCondition {
+  readonly wallMs: number;
+  /** `other`: the option `storage`. */
+  readonly storage: 'folder' | 'other' | 'none';
+  /** Slots of placement that this node owns. */
+  readonly slots: number;
+  /** What has no complete copy, or is moving. */
+  readonly unsettled: readonly string[];
+  /** It is being drained, and other nodes have to wait. */
+  readonly isNextToStop: boolean;
+  /** The addresses of all voters, if this node is one. Earlier builds leave it out. */
+  readonly voters?: readonly string[];
+}
+
+/** How a node is drained. */
+export interface DrainRequest {
+  /** The longest wait for complete copies. With 0 the node does not look at them. */
+  readonly waitMs: number;
+}
+
+/** A file of a backup. */
+export interface BackupFile {
+  readonly path: string;
+  readonly bytes: number;
+}
+
+/** A part of the file with this place in the list. */
+export interface BackupRead {
+  readonly id: string;
+  readonly file: number;
+  readonly at: number;
+}
+
+/** Work that one node sends to another one. */
+export interface LoadRequest {
+  readonly kind: 'events' | 'calls';
+  readonly to: string;
+  readonly durationMs: number;
+  readonly bytes: number;
+  readonly inFlight: number;
+}
+
+/** The times are those until the answer or the confirmation. */
+export interface LoadResult {
+  readonly perSecond: number;
+  readonly medianMs: number;
+  readonly p99Ms: number;
+}
+
+/** The methods behind `scalebus drain`, `backup`, `doctor` and `bench`. */
+export type OperationsMethods = {
+  readonly condition: MethodDefinition<'call', void, NodeCondition>;
+  readonly metricLines: MethodDefinition<'call', ProcessShare, readonly FamilyLines[]>;
+  readonly examine: MethodDefinition<'call', void, readonly Finding[]>;
+  readonly voters: MethodDefinition<'call', void, readonly VoterRow[]>;
+  /** Takes the name of a member. */
+  readonly addVoter: MethodDefinition<'call', string, readonly VoterRow[]>;
+  /** Takes the address of a voter. */
+  readonly removeVoter: MethodDefinition<'call', string, readonly VoterRow[]>;
+  /** Answers when the node begins to stop. */
+  readonly drain: MethodDefinition<'call', DrainRequest, void>;
+  readonly beginBackup: MethodDefinition<'call', string, readonly BackupFile[]>;
+  readonly resumeWrites: MethodDefinition<'call', string, void>;
+  readonly readBackup: MethodDefinition<'call', BackupRead, Uint8Array>;
+  readonly endBackup: MethodDefinition<'call', string, void>;
+  /** The gossip port will send these bytes back when they arrive. */
+  readonly expectDatagram: MethodDefinition<'call', Uint8Array, void>;
+  readonly sendLoad: MethodDefinition<'call', LoadRequest, LoadResult>;
+  readonly echo: MethodDefinition<'call', Uint8Array, Uint8Array>;
+  /** Yields 0 when it listens on the topic, and the number of events after an event with the value `true`. */
+  readonly countEvents: MethodDefinition<'stream', string, number>;
+};
+
+/** Every node has this service. */
+export const operationsContract: ServiceContract<OperationsMethods> = defineService('scalebus.operations', {
+  version: '1.0.0',
+  methods: {
+    condition: call<void, NodeCondition>({ idempotent: true }),
+    metricLines: call<ProcessShare, readonly FamilyLines[]>({ idempotent: true }),
+    examine: call<void, readonly Finding[]>({ idempotent: true }),
+    voters: call<void, readonly VoterRow[]>({ idempotent: true }),
+    addVoter: call<string, readonly VoterRow[]>(),
+    removeVoter: call<string, readonly VoterRow[]>(),
+    drain: call<DrainRequest>(),
+    beginBackup: call<string, readonly BackupFile[]>(),
+    resumeWrites: call<string>(),
+    readBackup: call<BackupRead, Uint8Array>({ idempotent: true }),
+    endBackup: call<string>({ idempotent: true }),
+    expectDatagram: call<Uint8Array>(),
+    sendLoad: call<LoadRequest, LoadResult>(),
+    echo: call<Uint8Array, Uint8Array>(),
+    countEvents: stream<string, number>(),
+  },
+});
+
+/** A guest, or the `rpc` of a node. */
+export interface OperationsCaller {
+  invoke(service: string, method: string, input: unknown, options: OperationsTarget): Promise<unknown>;
+}
+
+/** The node that is called. */
+export interface OperationsTarget {
+  readonly node: string;
+  readonly timeoutMs: number;
+}
+
+type TypesOf<Name extends keyof OperationsMethods> =
+  OperationsMethods[Name] extends MethodDefinition<'call', infer Input, infer Output> ? [Input, Output] : never;
+
+/** Calls a method of one node. */
+export function operate<Name extends keyof OperationsMethods>(
+  caller: OperationsCaller,
+  target: OperationsTarget,
+  method: Name,
+  input: TypesOf<Name>[0],
+): Promise<TypesOf<Name>[1]> {
+  return caller.invoke(operationsContract.name, method, input, target);
+}

@@ -1,0 +1,78 @@
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import { ClusterError } from '../../core/errors.js';
+import type { RoleInfo } from '../../state/placement/api.js';
+import type { RunningParts } from '../../node/assemble.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import type { OpenStorage } from '../../node/environment.js';
+import { BackupSource } from './backup-source.js';
+import { drain, isNextToStop } from './drain.js';
+import { type NodeCondition, operationsContract, type OperationsMethods } from './operations-contract.js';
+import type { LazyRegistry } from '../../state/registry/lazy-registry.js';
+import { NodeVoters } from './node-voters.js';
+
+/** What the service takes from its node. */
+export interface OperationsDeps {
+  readonly node: ClusterNode;
+  readonly parts: RunningParts;
+  readonly storage: OpenStorage | undefined;
+  readonly registry: LazyRegistry;
+  readonly roles: () => readonly RoleInfo[] | undefined;
+}
+
+/** Registers the service behind `scalebus drain`, `backup`, `doctor` and `bench`. */
+export function serveOperations(deps: OperationsDeps): void {
+  const { node, parts, storage } = deps;
+  const backups = new BackupSource(node.parts);
+  if (storage !== undefined) node.parts.onStop('backups', () => backups.stop());
+  const voters = new NodeVoters(node, deps.registry);
+  const handlers: ServiceHandlers<OperationsMethods> = {
+    condition: () => readCondition(deps),
+    metricLines: async (share) => (await import('../../io/metrics/metrics-page.js')).readMetricLines(node.parts, share),
+    examine: async () => (await import('./examine-node.js')).examineNode(node, await readCondition(deps)),
+    voters: () => voters.list(),
+    addVoter: (name) => voters.add(name),
+    removeVoter: (address) => voters.remove(address),
+    drain: (request, { signal }) => drain(node, request, signal),
+    beginBackup: (id) => {
+      if (storage?.pause === undefined) throw new ClusterError('not-found', `${node.name} has no data folder`);
+      return backups.begin(id, storage.pause);
+    },
+    resumeWrites: (id) => backups.resume(id),
+    readBackup: (read) => backups.read(read),
+    endBackup: (id) => backups.end(id),
+    expectDatagram: (bytes) => parts.ports.datagrams.expect(bytes),
+    sendLoad: async (request, { signal }) => (await import('./node-load.js')).sendLoad(node, request, signal),
+    echo: (bytes) => bytes,
+    async *countEvents(topic, { signal }) {
+      yield* (await import('./node-load.js')).countEvents(node, topic, signal);
+    },
+  };
+  parts.rpc.register(operationsContract, handlers, { id: 'node' });
+}
+
+async function readCondition({ node, storage, roles, registry }: OperationsDeps): Promise<NodeCondition> {
+  const placed = roles() ?? [];
+  const isRunning = node.state === 'running';
+  const streams = storage === undefined || !isRunning ? [] : await node.streams.list();
+  const single = streams.filter(
+    ({ home, copy, definition }) => home === node.name && definition.copies === 2 && copy === undefined,
+  );
+  const unsettled = [
+    ...(isRunning ? [] : [`the node is ${node.state}`]),
+    ...node.startup.parts().flatMap(({ name, state }) => (state === 'starting' ? [`${name} is starting`] : [])),
+    ...placed.flatMap(({ role, incomplete, moving }) =>
+      incomplete + moving > 0 ? [`slots of ${role} are being copied`] : [],
+    ),
+    ...single.map(({ name }) => `stream ${name} has no complete copy`),
+  ];
+  const kind = storage?.pause === undefined ? 'other' : 'folder';
+  const slots = placed.reduce((sum, { owned }) => sum + owned, 0);
+  return {
+    wallMs: node.parts.clock.wallMs(),
+    storage: storage === undefined ? 'none' : kind,
+    slots,
+    unsettled,
+    isNextToStop: isNextToStop(node),
+    voters: registry.voters,
+  };
+}

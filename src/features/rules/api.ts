@@ -1,0 +1,185 @@
+import type { CancelToken } from '../../core/cancel.js';
+import type { Clock } from '../../core/clock.js';
+import type { BusApi } from '../../cluster/bus/api.js';
+import type { RuleServices } from './api/rule-services.js';
+
+/** A message on its way through a rule: a value with the topic that it came on. Steps share it, so it is read-only. */
+export interface RuleMessage {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly headers: Readonly<Record<string, string>>;
+  /** The node that published the event. */
+  readonly source: string;
+  /** The names that the rule's pattern captured, unescaped. */
+  readonly captures: Readonly<Record<string, string>>;
+  /** Further names that expressions know, such as `key`, `previous` and the aggregates of a window. */
+  readonly variables?: Readonly<Record<string, unknown>> | undefined;
+  /** Rules with state give each output an id. If an action is repeated after a failure, it gets the same one. */
+  readonly id?: string;
+  /** What a rule with state publishes. `RuleContext.select` returns it. */
+  readonly output?: unknown;
+}
+
+/**
+ * A running step of a rule. It takes a message and calls `output` for each message that goes on to the next steps. It MUST NOT call `output`
+ * after it has returned or, if it returned a promise, after that promise has settled. An error ends this message only, and the rule counts
+ * it. Each running rule has its own steps, and they get no message after the rule has stopped.
+ */
+export interface RuleNode {
+  /** A name for the step, of lower-case letters and `-`. */
+  readonly kind: string;
+  handle(message: RuleMessage, output: (message: RuleMessage) => void): void | Promise<void>;
+}
+
+/**
+ * One kind of step. Its name in the table of steps is its field in rule files. `defineRuleStep` gives `settings` its type.
+ *
+ * @example
+ * const steps = {
+ *   // A rule file says: append: readings.txt
+ *   append: defineRuleStep({
+ *     read: (field) => field.text('the name of a file'),
+ *     compile: (fileOf) => (message) => appendFile(fileOf(message), `${JSON.stringify(message.value)}\n`),
+ *   }),
+ * };
+ * await startRules(node, ['log.yaml'], { steps });
+ */
+export interface RuleStep<Settings = unknown> {
+  /**
+   * A `filter` decides which messages go on. An `action` gets each message that passed all filters; all actions of a rule get the same message.
+   * @defaultValue 'action'
+   */
+  readonly role?: 'filter' | 'action';
+  /** Settings for rules without this field. A step without a default is left out of such rules. */
+  readonly default?: Settings;
+  /** Reads the field, once for each rule file. Whatever is wrong with the field is reported with its line, and then no rule starts. */
+  read(field: RuleField): Settings;
+  /** Makes the running step, each time the rule starts. A function is enough for a step that hands nothing on. */
+  compile(settings: Settings, context: RuleContext): RuleNode | ((message: RuleMessage) => void | Promise<void>);
+}
+
+/** Steps by the name of their field. */
+export type RuleSteps = Readonly<Record<string, RuleStep>>;
+
+/**
+ * Functions for the expressions of rules, by name. They get and return plain data: texts, numbers, booleans, null, lists and maps. They
+ * MUST return at once, without a promise, and MUST declare all parameters without defaults, because the number of parameters is checked.
+ */
+export type RuleFunctions = Readonly<Record<string, (...values: never[]) => unknown>>;
+
+/** Computes a value from a message. Throws `handler-failed` if the message lacks something that the expression needs. */
+export type RuleValue<T = unknown> = (message: RuleMessage) => T;
+
+/**
+ * One field of a rule file, as a step reads it. `what` tells a person what the field needs, such as `'the name of a file'`. A method that
+ * finds something else reports it and returns a stand-in, so a step needs no checks of its own.
+ */
+export interface RuleField {
+  /** An expression that gives true or false. Another result fails the message. */
+  condition(what: string): RuleValue<boolean>;
+  /** An expression. */
+  expression(what: string): RuleValue;
+  /** A text that may contain `{expressions}`. `escape` gets the result of each. */
+  text(what: string, escape?: (text: string) => string): RuleValue<string>;
+  /** A topic that may contain `{expressions}`. Each of them becomes one segment. A rule may not publish to itself. */
+  topic(what: string, options?: { readonly isPublished: boolean }): RuleValue<string>;
+  /** A value made of maps, lists, numbers, true, false and null; each text in it is an expression. */
+  value(): RuleValue;
+  /** A whole number of at least 1. */
+  count(what: string): number;
+  /** A time such as `500ms`, `30s`, `5m`, `1h` or `1d`, in milliseconds. */
+  duration(what: string): number;
+  /** A text without expressions. Its stand-in is the empty text. */
+  literal(what: string): string;
+  /** One of these words, in any letter case. */
+  choice<Word extends string>(words: readonly [Word, ...Word[]]): Word;
+  /** True for a map, so that a field can have a short and a long form. */
+  readonly isMap: boolean;
+  /** The fields of a map whose names are free. */
+  entries(what: string): readonly (readonly [name: string, field: RuleField])[];
+  /** The items of a list. Anything else counts as a list with one item. */
+  items(what: string): readonly RuleField[];
+  /** The same field, whose expressions know these names too. Their values are in `variables` of the message. */
+  withVariables(names: readonly string[]): RuleField;
+  /** True if expressions allow this name and do not have it yet. */
+  isFreeName(name: string): boolean;
+  /** A map with these fields and no others. */
+  fields(what: string, names: readonly string[]): RuleFieldMap;
+  /** Reports a mistake in this field: what it needs, and what it has instead. */
+  refuse(expected: string, found: string): void;
+}
+
+/** The fields of a map in a rule file. */
+export interface RuleFieldMap {
+  /** A field that must exist. If it is missing, reading it reports that. */
+  required(name: string): RuleField;
+  /** A field that may be missing. */
+  optional(name: string): RuleField | undefined;
+}
+
+/** What a running step can use. */
+export interface RuleContext {
+  /** The name of the rule. */
+  readonly rule: string;
+  readonly bus: BusApi;
+  readonly clock: Clock;
+  /** Cancelled when the rule has stopped and waits no longer for its steps. */
+  readonly cancel: CancelToken;
+  /** The rule's field `key`. */
+  readonly key: RuleValue<string> | undefined;
+  /** The rule's field `select`. */
+  readonly select: RuleValue | undefined;
+  readonly counters: RuleCounters;
+  /** The place of an action in its rule, such as `to` or `steps.2`. */
+  readonly step?: string;
+  /** What the built-in actions take from the node. */
+  readonly services?: RuleServices | undefined;
+}
+
+/** Counters of one rule at this node. `in` = `filtered` + `throttled` + `held` + `late` + `failed` + `out`. */
+export interface RuleCounters {
+  /** Events that this node got. Other nodes with the same rule count their own. */
+  in: number;
+  /** Events for which `where` is true. */
+  matched: number;
+  /** Events that `everyMs` held back. */
+  throttled: number;
+  /** Events that the rule published. */
+  published: number;
+  /** Published events that had no subscribers. */
+  unheard: number;
+  /** Commands that were sent to devices. */
+  commands: number;
+  /** Commands that a device carried out. */
+  answered: number;
+  /** Actions that were tried again. */
+  retried: number;
+  /** Messages of `notify` that its repeat limit held back. */
+  suppressed: number;
+  /** Events for which an expression failed. In a rule without state also those for which an action failed. */
+  failed: number;
+  /** Events that this node's queue dropped, or that were lost on their way to this node. */
+  lost: number;
+  /** Events that `where` or a filter of the program did not pass. */
+  filtered: number;
+  /** Events that went into a window or an alarm without an output. */
+  held: number;
+  /** Events whose `time` was too old. */
+  late: number;
+  /** Events that led to an output at once. */
+  out: number;
+  /** Outputs of timers, and of people who acknowledge or clear alarms. */
+  fired: number;
+  /** Actions that failed, and expressions that failed outside of an event. */
+  actionsFailed: number;
+  /** Events whose `time` was more than a minute ahead. They counted as now. */
+  future: number;
+  /** Events that did not fit into the list of `collect` or `distinct`. */
+  truncated: number;
+  /** Idle keys that made room for new ones. */
+  forgotten: number;
+  /** Keys whose state started again, because the rule changed its meaning. */
+  reset: number;
+  /** Events that were dropped while the rule was paused. */
+  paused: number;
+}

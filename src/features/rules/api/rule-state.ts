@@ -1,0 +1,101 @@
+import type { RuleMessage } from '../api.js';
+
+/** What became of an event. Each event that reaches a rule has exactly one outcome. */
+export type RuleOutcome = 'filtered' | 'throttled' | 'held' | 'late' | 'failed' | 'out';
+
+/** One thing that a rule did. `fired`: a timer or a person caused an output. */
+export interface RuleTrace {
+  readonly outcome: RuleOutcome | 'fired';
+  /** With the variables that the expressions saw. */
+  readonly message: RuleMessage;
+  /** Why it failed. */
+  readonly error?: string;
+}
+
+/** What a rule remembers of one key. */
+export interface RuleKeyInfo {
+  readonly rule: string;
+  readonly key: string;
+  /** What happens if no event comes, and in how many milliseconds. */
+  readonly timers: readonly {
+    readonly kind: 'window' | 'for' | 'within' | 'silent' | 'repeat' | 'at';
+    readonly remainingMs: number;
+  }[];
+  /** The open windows, with their aggregates so far. */
+  readonly windows: readonly Readonly<Record<string, unknown>>[];
+  readonly alarm: Alarm | undefined;
+  readonly previous: unknown;
+  readonly published: unknown;
+  /** Outputs whose actions have not ended. */
+  readonly pending: number;
+}
+
+/** The severities of alarms, the highest first. */
+export const alarmSeverities = ['critical', 'major', 'minor', 'warning', 'info'] as const;
+
+/** How urgent an alarm is. */
+export type AlarmSeverity = (typeof alarmSeverities)[number];
+
+/** An alarm after its last change. A rule has at most one for each key. */
+export interface Alarm {
+  /** Rule, key and the time of the raise. A repeated message has the same `id`, `change` and `atMs`. */
+  readonly id: string;
+  readonly rule: string;
+  readonly key: string;
+  readonly change: 'raised' | 'repeated' | 'severity' | 'seen' | 'cleared';
+  readonly active: boolean;
+  /** True after somebody acknowledged it. */
+  readonly seen: boolean;
+  readonly severity: AlarmSeverity;
+  readonly raisedMs: number;
+  /** The time of the change. */
+  readonly atMs: number;
+  /** What `select` gave, or else the value of the event. */
+  readonly value: unknown;
+  /** Who acknowledged it, or cleared it by hand. */
+  readonly by?: string;
+  readonly note?: string;
+}
+
+/** Which active alarms to list. */
+export interface AlarmQuery {
+  readonly rule?: string | undefined;
+  /** `next` of the page before. */
+  readonly after?: string | undefined;
+  /** From 1 to 1000. @defaultValue 100 */
+  readonly limit?: number | undefined;
+}
+
+/** Active alarms in the order of rule and key. */
+export interface AlarmPage {
+  readonly alarms: readonly Alarm[];
+  /** The active alarms of all pages. */
+  readonly total: number;
+  /** Present if more alarms follow. */
+  readonly next?: string;
+  /** True if alarms may be missing, because a node cannot be reached or state was lost. */
+  readonly partial: boolean;
+  /** Present while some keys have no owner that answers. A later list has their alarms. */
+  readonly moving?: true;
+}
+
+/** What a person does with an alarm. */
+export interface AlarmRequest {
+  readonly rule: string;
+  readonly key: string;
+  /** With it the request fails if the key has another alarm by now. */
+  readonly id?: string | undefined;
+  /** At most 256 characters. */
+  readonly by?: string | undefined;
+  /** At most 1024 characters. */
+  readonly note?: string | undefined;
+}
+
+/** The alarms of all rules in the cluster. */
+export interface Alarms {
+  list(query?: AlarmQuery): Promise<AlarmPage>;
+  /** Marks an alarm as seen, which ends its repetitions. Rejects with `not-found`. */
+  acknowledge(request: AlarmRequest): Promise<Alarm>;
+  /** Ends an alarm by hand. Rejects with `not-found`. */
+  clear(request: AlarmRequest): Promise<Alarm>;
+}

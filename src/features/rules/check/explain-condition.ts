@@ -1,0 +1,52 @@
+import { type ASTNode, parse, serialize } from '@marcbachmann/cel-js';
+import { isScalar, type ParsedNode } from 'yaml';
+import { toJson } from '../../../core/plain-json.js';
+import type { RuleMessage, RuleValue } from '../api.js';
+import { repairSpaces } from '../../../expression/expression-mistakes.js';
+import type { ExpressionCompiler } from '../../../expression/rule-expression.js';
+
+/** The part of a condition that is false for a message, with its values: `29 > 30`. `undefined` if the condition is not false. */
+export type ExplainCondition = (message: RuleMessage) => string | undefined;
+
+/** The parts of the condition are compiled when somebody first asks. */
+export function explainCondition(field: ParsedNode | undefined, expressions: ExpressionCompiler): ExplainCondition {
+  const text = isScalar(field) ? repairSpaces(String(field.value)) : 'true';
+  let explain: ExplainCondition | undefined;
+  return (message) => (explain ??= explainNode(parse(text).ast, expressions))(message);
+}
+
+function explainNode(node: ASTNode, expressions: ExpressionCompiler): ExplainCondition {
+  const whole = compilePart(node, expressions);
+  const show = showFalse(node, expressions);
+  return (message) => (whole(message) === false ? show(message) : undefined);
+}
+
+function showFalse(node: ASTNode, expressions: ExpressionCompiler): ExplainCondition {
+  const { op, args } = node;
+  if (op === '&&' || op === '||') {
+    const [left, right] = [explainNode(args[0], expressions), explainNode(args[1], expressions)];
+    return (message) =>
+      op === '&&' ? (left(message) ?? right(message)) : [left(message), right(message)].join(' || ');
+  }
+  if (op === '<' || op === '<=' || op === '>' || op === '>=' || op === '==' || op === '!=' || op === 'in') {
+    const sides = args.map((side) => compilePart(side, expressions));
+    return (message) => {
+      const values = sides.map((side) => side(message));
+      // `null != null` would not say what is missing.
+      return values[0] === null ? serialize(node) : values.map((value) => toJson(value).slice(0, 80)).join(` ${op} `);
+    };
+  }
+  return () => serialize(node);
+}
+
+function compilePart(node: ASTNode, expressions: ExpressionCompiler): RuleValue {
+  const run = expressions.compile({ text: serialize(node), place: () => ({ line: 1, column: 1 }) });
+  return (message) => {
+    try {
+      return run?.(message);
+    } catch {
+      // One side of && may fail while the other is false. That other side is the explanation.
+      return undefined;
+    }
+  };
+}

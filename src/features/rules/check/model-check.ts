@@ -1,0 +1,89 @@
+import type { ParsedNode } from 'yaml';
+import { segmentToText } from '../../../core/topic.js';
+import type { ThingModel, ValueModel } from '../../devices/api/product.js';
+import type { ReportFault, RulePlace } from '../../../expression/rule-fault.js';
+import type { YamlReader } from '../yaml-reader.js';
+import { suggestName } from './similar-names.js';
+import { findChild, itemsOf, pairsOf, scalarsOf, textOf } from './yaml-tree.js';
+
+/** Finds the model of a product. */
+export type FindModel = (product: string) => ThingModel | undefined;
+
+type Fields = Readonly<Record<string, ValueModel>>;
+
+/** Compares the names of properties, events and commands in a rule with the models of the products that it names. */
+export class ModelCheck {
+  readonly #findModel: FindModel;
+  readonly #yaml: YamlReader;
+  readonly #report: ReportFault;
+
+  constructor(findModel: FindModel, yaml: YamlReader, report: ReportFault) {
+    this.#findModel = findModel;
+    this.#yaml = yaml;
+    this.#report = report;
+  }
+
+  check(rule: ParsedNode): void {
+    const sources = itemsOf(findChild(rule, 'from')).map((node) => this.#readSource(node));
+    // An event from a source without a model may have any property.
+    if (sources.length > 0 && sources.every((source) => source !== undefined)) {
+      for (const node of scalarsOf(rule)) this.#checkProperties(node, sources);
+    }
+    this.#checkCommands(rule);
+  }
+
+  #readSource(node: ParsedNode): Fields | undefined {
+    const [, product = '', rest = ''] = /^\/?device\/([^/*{]+)\/[^/]+(.*)$/.exec(textOf(node)) ?? [];
+    const model = this.#findModel(segmentToText(product));
+    const event = /^\/message\/event\/([^/*{,]+)$/.exec(rest)?.[1];
+    if (event !== undefined) {
+      this.#expect(this.#yaml.place(node), `an event of ${product}`, segmentToText(event), model?.events);
+    }
+    return model?.properties;
+  }
+
+  #checkProperties(node: ParsedNode, sources: readonly Fields[]): void {
+    for (const match of textOf(node).matchAll(/(?<![\w."'])((?:value|previous)\.properties\.)(\w+(?:\.\w+)*)(\()?/g)) {
+      const [, head = '', path = '', call] = match;
+      let offset = match.index + head.length;
+      let maps = sources;
+      for (const name of path.split('.').slice(0, call === undefined ? undefined : -1)) {
+        const place = this.#yaml.text(node, 'an expression')?.place(offset) ?? this.#yaml.place(node);
+        this.#expect(place, 'a property of the product', name, Object.assign({}, ...maps));
+        const inner = maps.filter((map) => Object.hasOwn(map, name)).map((map) => map[name]?.fields);
+        if (inner.length === 0 || !inner.every((fields) => fields !== undefined)) break;
+        maps = inner;
+        offset += name.length + 1;
+      }
+    }
+  }
+
+  #checkCommands(step: ParsedNode): void {
+    for (const list of ['steps', 'parallel', 'else', 'onFailure']) {
+      for (const item of itemsOf(findChild(step, list))) this.#checkCommands(item);
+    }
+    const [product, field, input] = ['product', 'name', 'input'].map((name) =>
+      findChild(findChild(step, 'command'), name),
+    );
+    const model = this.#findModel(textOf(product));
+    const name = textOf(field);
+    if (model?.commands === undefined || name === '' || name.includes('{')) return;
+    const commands = { read: {}, write: {}, ...model.commands };
+    this.#expect(this.#yaml.place(field), `a command of ${textOf(product)}`, name, commands);
+    const fields =
+      name === 'write' && !(name in model.commands) ? model.properties : model.commands[name]?.input?.fields;
+    for (const [given, value] of pairsOf(input)) {
+      this.#expect(this.#yaml.place(value), `an input of ${name}`, given, fields);
+    }
+  }
+
+  #expect(place: RulePlace, what: string, name: string, known: object | undefined): void {
+    if (known === undefined || Object.hasOwn(known, name)) return;
+    const names = Object.keys(known);
+    this.#report(
+      place,
+      `${what} (${names.slice(0, 20).join(', ')}${names.length > 20 ? ', …' : ''})`,
+      suggestName(name, names),
+    );
+  }
+}

@@ -1,0 +1,124 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import type { CancelToken } from '../../../core/cancel.js';
+import { after } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { Listeners, type Unlisten } from '../../../core/listeners.js';
+import { decodeTextFile } from '../../../config/text-file.js';
+import type { InvokeOptions } from '../../../cluster/rpc/api.js';
+import type { HttpAnswer, HttpRequest, Mail, RuleOutput, RuleServices, StepReport } from '../api/rule-services.js';
+import type { SharedMap } from '../../shared/api.js';
+import type { EventStream } from '../../../state/streams/api.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { sendHttp } from './send-http.js';
+import { sendMail } from './send-mail.js';
+
+const ofNodes = new WeakMap<ClusterNode, ActionServices>();
+
+/** What the actions of all rules of a node share. */
+export function actionServicesOf(node: ClusterNode): ActionServices {
+  const services = ofNodes.get(node) ?? new ActionServices(node);
+  ofNodes.set(node, services);
+  return services;
+}
+
+function findSecretsFolder(): string {
+  const given = process.env['SCALEBUS_RULE_SECRETS'] ?? '';
+  return given === '' ? '/run/secrets/rules' : given;
+}
+
+class ActionServices implements RuleServices {
+  onStep: RuleServices['onStep'];
+  readonly #node: ClusterNode;
+  readonly #watchers = new Listeners<StepReport>();
+  readonly #streams = new Map<string, Promise<EventStream>>();
+  #ids = 0;
+
+  constructor(node: ClusterNode) {
+    this.#node = node;
+  }
+
+  watchSteps(watcher: (report: StepReport) => void): Unlisten {
+    const unlisten = this.#watchers.add(watcher);
+    this.onStep = (report) => this.#watchers.tell(report);
+    return () => {
+      unlisten();
+      if (this.#watchers.size === 0) this.onStep = undefined;
+    };
+  }
+
+  invoke(service: string, method: string, input: unknown, options?: InvokeOptions): Promise<unknown> {
+    return outsideCalls(() => this.#node.rpc.invoke(service, method, input, options));
+  }
+
+  command(
+    ...[device, name, input, { cancel, ...options }]: Parameters<RuleServices['command']>
+  ): ReturnType<RuleServices['command']> {
+    const abort = new AbortController();
+    const unlisten = cancel.listen(() => abort.abort());
+    return outsideCalls(() =>
+      this.#node.devices.command(device, name, input, { ...options, signal: abort.signal }),
+    ).finally(unlisten);
+  }
+
+  async append(name: string, { value, ...options }: RuleOutput): Promise<number> {
+    // One handle for each stream keeps the events in order.
+    const opening = this.#streams.get(name) ?? this.#node.streams.open(name);
+    this.#streams.set(name, opening);
+    try {
+      return (await (await opening).append(value, options)).sequence;
+    } catch (error) {
+      this.#streams.delete(name);
+      throw error;
+    }
+  }
+
+  forward(name: string, { topic, value, ...options }: RuleOutput): Promise<void> {
+    return outsideCalls(() => this.#node.bridges.send(name, topic, value, options));
+  }
+
+  map(name: string): SharedMap {
+    const { shared, parts } = this.#node;
+    // A node that only stands by for a rule must keep the copy of the map.
+    shared.join().catch((error: unknown) => parts.logger.debug('shared data is not ready for a rule', { error }));
+    return shared.map(name);
+  }
+
+  fetch(request: HttpRequest, cancel: CancelToken): Promise<HttpAnswer> {
+    return this.#within(request.timeoutMs, cancel, (signal) => sendHttp(request, signal));
+  }
+
+  sendMail(mail: Mail, cancel: CancelToken): Promise<void> {
+    return this.#within(mail.timeoutMs, cancel, (signal) => sendMail(mail, signal));
+  }
+
+  async readSecret(source: 'env' | 'file', name: string): Promise<string> {
+    const read = source === 'file' ? decodeTextFile(await readFile(join(findSecretsFolder(), name))) : undefined;
+    const fromFile = read?.kind === 'text' ? read.text : undefined;
+    const text = (source === 'env' ? process.env[name] : fromFile)?.trim() ?? '';
+    if (text !== '') return text;
+    throw new ClusterError('invalid-options', `{ ${source}: ${name} } has no text on node ${this.#node.name}`);
+  }
+
+  createId(): string {
+    this.#ids += 1;
+    return `${this.#node.name}/${this.#node.epoch}/${this.#ids}`;
+  }
+
+  #within<T>(timeoutMs: number, cancel: CancelToken, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { clock } = this.#node.parts;
+    const abort = new AbortController();
+    return new Promise((resolve, reject) => {
+      const end = (error: ClusterError): void => {
+        reject(error);
+        abort.abort(error);
+      };
+      const cancelTimer = clock.setTimer(after(clock.now(), timeoutMs), () => {
+        end(new ClusterError('deadline-exceeded', `the server did not answer within ${timeoutMs} ms`));
+      });
+      const unlisten = cancel.listen(() => end(new ClusterError('cancelled', 'the rule has stopped')));
+      run(abort.signal).finally(cancelTimer).finally(unlisten).then(resolve, reject);
+    });
+  }
+}

@@ -1,0 +1,28 @@
+import { dirname, resolve } from 'node:path';
+import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
+import type { RuleHost } from '../state/rule-host.js';
+import type { Codec } from '../../../io/codec/api.js';
+import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
+import type { NodeParts } from '../../../host/node-parts.js';
+import { readTable } from './rule-tables.js';
+
+let codec: Codec | undefined;
+
+/** A host without a cluster. Tables lie beside their rule file and are read again when they change. Maps are empty. */
+export function createLocalHost(parts: Pick<NodeParts, 'clock' | 'logger'>): RuleHost {
+  return {
+    codec: (codec ??= createMsgpackCodec({ codeGeneration: false })),
+    openMap: async () => ({ get: () => undefined, close: () => undefined }),
+    openTable: async (name, ruleFile, onChange, keyName) => {
+      const files = new WatchedFiles(parts);
+      let rows: ReadonlyMap<string, unknown> = new Map();
+      let isOpen = false;
+      await files.watch([resolve(dirname(ruleFile), name)], (text) => {
+        rows = readTable(text, keyName);
+        if (isOpen) onChange();
+      });
+      isOpen = true;
+      return { rows: () => rows, close: () => files.stop() };
+    },
+  };
+}

@@ -1,0 +1,105 @@
+import type { RuleExtensions } from '../rule-compiler.js';
+import type { CompiledRule } from '../rule-reader.js';
+import { RuleRunner } from '../rule-runner.js';
+import type { RuleRunnerOptions, RuleStats } from '../runner-options.js';
+import type { RuleCluster, RuleHost } from '../state/rule-host.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
+import { actionServicesOf } from './action-services.js';
+import { createLocalHost } from './local-host.js';
+import { joinRuleCluster } from './rule-cluster.js';
+import { serveRules } from './rule-service.js';
+
+/** Rules that run on a node, with their metrics. */
+export interface StartedRunner {
+  readonly runner: RuleRunner;
+  /** See `RuleRunner.stop`. */
+  stop(reason?: string): Promise<void>;
+}
+
+/** What the rules of a node share, from files and resources alike. */
+interface NodeRunners {
+  readonly runners: Set<RuleRunner>;
+  readonly host: Required<RuleHost>;
+}
+
+const nodes = new WeakMap<ClusterNode, NodeRunners>();
+
+/** Created with the first rule of a node. */
+export function nodeRunners(node: ClusterNode): NodeRunners {
+  const known = nodes.get(node);
+  if (known !== undefined) return known;
+  const runners = new Set<RuleRunner>();
+  let joining: Promise<RuleCluster> | undefined;
+  const host: NodeRunners['host'] = {
+    ...createLocalHost(node.parts),
+    cluster: () => (joining ??= joinRuleCluster(node, runners)),
+    openMap: (name) => node.shared.map(name).local(),
+  };
+  nodes.set(node, { runners, host });
+  return { runners, host };
+}
+
+/** Starts rules on a running node. `ownHost` replaces parts of the node's host. */
+export async function startRunner(
+  node: ClusterNode,
+  rules: readonly CompiledRule[],
+  options: RuleRunnerOptions & RuleExtensions = {},
+  ownHost: Partial<RuleHost> = {},
+): Promise<StartedRunner> {
+  const { bus, parts } = node;
+  const { runners, host } = nodeRunners(node);
+  const deps = { bus, clock: parts.clock, logger: parts.logger, services: actionServicesOf(node) };
+  const runner = new RuleRunner({ ...deps, host: { ...host, ...ownHost } }, rules, options);
+  const served = serveRules(node);
+  served.extend(options);
+  const hide = served.add(runner, { ...host, ...ownHost });
+  await runner.start().catch((error: unknown) => {
+    hide();
+    throw error;
+  });
+  runners.add(runner);
+  const metrics = new CounterMetrics(parts, readIfChanged(runner));
+  const stop = async (reason?: string): Promise<void> => {
+    hide();
+    await runner.stop(reason);
+    if (runners.delete(runner)) metrics.stop();
+  };
+  return { runner, stop };
+}
+
+/** Copying the counters of 10,000 idle rules would take half a core. */
+function readIfChanged(runner: RuleRunner): () => readonly CounterReading[] {
+  const totals = new Map<string, number>();
+  return () =>
+    runner.stats().flatMap((stats) => {
+      const { name, counters } = stats;
+      const total = Object.values(counters).reduce((sum, count) => sum + count, 0);
+      if (totals.get(name) === total) return stateToReadings(stats);
+      totals.set(name, total);
+      // `out` falls when an action fails, and a counter of Prometheus must not.
+      const { out: _out, ...events } = counters;
+      const help = 'What a rule did at this node, by event';
+      return stateToReadings(stats).concat({
+        name: 'scalebus_rule_events_total',
+        help,
+        labels: { rule: name },
+        events,
+      });
+    });
+}
+
+function stateToReadings({ name, state }: RuleStats): CounterReading[] {
+  if (state === undefined) return [];
+  const labels = { rule: name };
+  return [
+    { name: 'scalebus_rule_keys', help: 'Keys that a rule remembers at this node', labels, value: state.keys },
+    { name: 'scalebus_rule_alarms', help: 'Active alarms of a rule at this node', labels, value: state.alarms },
+    {
+      name: 'scalebus_rule_pending',
+      help: 'Outputs of a rule whose actions have not ended',
+      labels,
+      value: state.pending,
+    },
+  ];
+}

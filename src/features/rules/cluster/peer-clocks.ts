@@ -1,0 +1,81 @@
+import type { Subscription } from 'rxjs';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import { after, type CancelTimer } from '../../../core/clock.js';
+import { hashText } from '../../../core/hash.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { peersContract } from './peers-contract.js';
+
+const askEveryMs = 30_000;
+/** A slower answer says too little about a clock. */
+const answerMsMax = 500;
+/** Clocks that are closer than this count as equal. */
+const equalMs = 20;
+const clocksMax = 4096;
+
+/** The id of a node's clock in the records of rules. */
+export function nameToClockId(name: string): number {
+  return hashText(name) >>> 0;
+}
+
+/** Knows what the clocks of the other nodes with rules show, also after their death. So an adopted timer keeps its remaining time. */
+export class PeerClocks {
+  readonly #node: ClusterNode;
+  /** `baseMs` is the other wall clock minus this node's monotonic clock. */
+  readonly #clocks = new Map<number, { readonly baseMs: number; readonly errorMs: number }>();
+  readonly #timers = new Map<string, CancelTimer>();
+  readonly #subscription: Subscription;
+
+  constructor(node: ClusterNode) {
+    this.#node = node;
+    this.#subscription = node.rpc.instances$(peersContract).subscribe(({ kind, instance: { node: name } }) => {
+      this.#timers.get(name)?.();
+      this.#timers.delete(name);
+      if (kind === 'added' && name !== node.name) this.#plan(name, 0);
+    });
+  }
+
+  /** See `RuleCluster.aheadOf`. */
+  aheadOf(clockId: number): number {
+    const { clock } = this.#node.parts;
+    const other = this.#clocks.get(clockId);
+    if (other === undefined) return 0;
+    const aheadMs = Math.round(clock.wallMs() - clock.now() - other.baseMs);
+    return Math.abs(aheadMs) > other.errorMs + equalMs ? aheadMs : 0;
+  }
+
+  stop(): void {
+    this.#subscription.unsubscribe();
+    for (const cancel of this.#timers.values()) cancel();
+    this.#timers.clear();
+  }
+
+  #plan(name: string, waitMs: number): void {
+    const { clock } = this.#node.parts;
+    const ask = async (): Promise<void> => {
+      const isKnown = await this.#ask(name);
+      if (this.#timers.get(name) === cancel) this.#plan(name, isKnown ? askEveryMs : answerMsMax);
+    };
+    const cancel = clock.setTimer(after(clock.now(), waitMs), () => void outsideCalls(ask));
+    this.#timers.set(name, cancel);
+  }
+
+  async #ask(name: string): Promise<boolean> {
+    const { clock, logger } = this.#node.parts;
+    const start = clock.now();
+    try {
+      const wallMs = await this.#node.rpc
+        .client(peersContract)
+        .clock(undefined, { node: name, timeoutMs: answerMsMax });
+      const errorMs = (clock.now() - start) / 2;
+      if (errorMs > answerMsMax) return false;
+      const id = nameToClockId(name);
+      const [oldest = id] = this.#clocks.keys();
+      if (!this.#clocks.delete(id) && this.#clocks.size >= clocksMax) this.#clocks.delete(oldest);
+      this.#clocks.set(id, { baseMs: wallMs - start - errorMs, errorMs });
+      return true;
+    } catch (error) {
+      logger.debug('a node with rules did not tell its time, and is asked again', { peer: name, error });
+      return false;
+    }
+  }
+}

@@ -1,0 +1,60 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { RuleRunner } from '../rule-runner.js';
+import type { KeyedRule, OwnAlarms } from '../state/keyed-rule.js';
+import type { RuleCluster } from '../state/rule-host.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { alarmsContract } from './alarms-contract.js';
+import { clusterAlarms, readQuery, readWish } from './cluster-alarms.js';
+import { nameToClockId, PeerClocks } from './peer-clocks.js';
+import { peersContract } from './peers-contract.js';
+
+/** Each rule is a role, and a node can have hundreds. So a rule has few slots. */
+const slots = 64;
+
+/** Lets a node keep the state of rules, and answer for their alarms. */
+export async function joinRuleCluster(node: ClusterNode, runners: ReadonlySet<RuleRunner>): Promise<RuleCluster> {
+  const { parts, rpc } = node;
+  const placement = await parts.placement();
+  const alarmRules = (): Map<string, KeyedRule> => new Map([...runners].flatMap((runner) => runner.alarmRules()));
+  rpc.register(
+    peersContract,
+    {
+      clock: () => parts.clock.wallMs(),
+      alarms: (query) => listOwn(alarmRules(), readQuery(query)),
+      change: (given) => {
+        const { wish, ...request } = readWish(given.wish, given);
+        const keyed = alarmRules().get(request.rule);
+        if (keyed === undefined) {
+          throw new ClusterError('not-found', `${node.name} does not run the rule ${request.rule}`);
+        }
+        return keyed.request(wish, request);
+      },
+    },
+    { id: 'node' },
+  );
+  rpc.register(alarmsContract, { ...clusterAlarms(node) }, { id: 'node' });
+  const clocks = new PeerClocks(node);
+  // Placement may be newer than the resources, and would then stop before their rules.
+  parts.onStop('rule state', async () => {
+    const withState = [...runners].filter((runner) => runner.compiled().some(({ role }) => role !== undefined));
+    await Promise.all(withState.map((runner) => runner.stop()));
+    clocks.stop();
+  });
+  return { placement, slots, clockId: nameToClockId(node.name), aheadOf: (clockId) => clocks.aheadOf(clockId) };
+}
+
+/** One alarm more than a page, which shows that another page follows. */
+function listOwn(
+  rules: ReadonlyMap<string, KeyedRule>,
+  { rule, after = '', limit }: ReturnType<typeof readQuery>,
+): OwnAlarms[] {
+  const [afterRule = ''] = after.split(' ', 1);
+  let left = limit + 1;
+  return (rule === undefined ? [...rules.keys()].toSorted() : [rule]).flatMap((name) => {
+    const own = rules
+      .get(name)
+      ?.ownAlarms(name === afterRule ? after.slice(name.length + 1) : '', name < afterRule ? 0 : left);
+    left -= own?.alarms.length ?? 0;
+    return own ?? [];
+  });
+}

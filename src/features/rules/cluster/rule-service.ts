@@ -1,0 +1,213 @@
+import { Observable } from 'rxjs/internal/Observable';
+import { withOverflow } from '../../../cluster/rpc/sources.js';
+import { CancelSource, type CancelToken } from '../../../core/cancel.js';
+import { after as later } from '../../../core/clock.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { checkFlag, checkInteger, optionError } from '../../../core/option-checks.js';
+import { findHint } from '../check/rule-hints.js';
+import { compileRules, resourceFields, type RuleSource } from '../rule-compiler.js';
+import type { RuleActivity } from '../rule-view.js';
+import { cancelOf } from '../../../cluster/rpc/cancel-of.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { createLocalHost } from './local-host.js';
+import {
+  type RuleCheck,
+  ruleContract,
+  type RuleInfo,
+  type RulePage,
+  type RuleRow,
+  type TrialRequest,
+  type TrialResult,
+} from './rule-contract.js';
+import { ServedRules, shortenActivity, unknownRule } from './served-rules.js';
+import { runTrial } from '../trial/rule-trial.js';
+import { readTrialEvent } from '../trial/trial-event.js';
+
+const ofNodes = new WeakMap<ClusterNode, ServedRules>();
+
+/** Registers the service `scalebus.rules` with the first call for a node. */
+export function serveRules(node: ClusterNode): ServedRules {
+  const known = ofNodes.get(node);
+  if (known !== undefined) return known;
+  const rules = new ServedRules(node);
+  ofNodes.set(node, rules);
+  node.rpc.register(
+    ruleContract,
+    {
+      list: ({ after = '', limit = 100, here = false }) => {
+        checkInteger('limit', limit, 1, 500);
+        return here ? { rules: rules.rows(after, limit + 1), missing: [] } : listAll(node, after, limit);
+      },
+      info: (asked) => (asked.here === true ? rules.info(asked.name, asked.key) : gatherInfo(node, asked)),
+      pause: ({ name, paused, here = false }) => {
+        checkFlag('paused', paused);
+        if (!here) return pauseAll(node, name, paused);
+        rules.pause(name, paused);
+        return { nodes: [node.name], missing: [] };
+      },
+      tap: ({ name, here = false }) => withOverflow(here ? rules.tap(name) : tapAll(node, name), 'drop-oldest', 4096),
+      check: ({ text }) => check(node, rules, text),
+      try: (request, context) => tryRules(node, rules, request, cancelOf(context)),
+    },
+    { id: 'node' },
+  );
+  return rules;
+}
+
+const answerMsMax = 3000;
+const trialMsMax = 8000;
+const trialEventsMax = 1000;
+const activityMax = 5000;
+const textLengthMax = 65_536;
+
+function nodesOf({ rpc }: ClusterNode): string[] {
+  return rpc
+    .instances(ruleContract.name)
+    .map(({ node }) => node)
+    .toSorted();
+}
+
+/** A node without the rule gives no answer, and is not missing. */
+async function askAll<T>(
+  self: ClusterNode,
+  ask: (options: { node: string; timeoutMs: number }) => Promise<T>,
+): Promise<{ answers: T[]; missing: string[] }> {
+  const nodes = nodesOf(self);
+  const results = await Promise.allSettled(nodes.map((node) => ask({ node, timeoutMs: answerMsMax })));
+  const isMissing = results.map(
+    (result) => result.status === 'rejected' && readField(result.reason, 'code') !== 'not-found',
+  );
+  return {
+    answers: results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : [])),
+    missing: nodes.filter((_, index) => isMissing[index] === true),
+  };
+}
+
+function notAnswered(name: string, missing: readonly string[]): ClusterError {
+  return missing.length === 0
+    ? unknownRule(name)
+    : new ClusterError('unavailable', `${missing.join(', ')} did not answer, and no other node has the rule ${name}`);
+}
+
+async function listAll(node: ClusterNode, after: string, limit: number): Promise<RulePage> {
+  const { answers, missing } = await askAll(node, (options) =>
+    node.rpc.client(ruleContract).list({ after, limit, here: true }, options),
+  );
+  const sums = new Map<string, RuleRow>();
+  for (const row of answers.flatMap(({ rules }) => rules)) {
+    const sum = sums.get(row.name);
+    sums.set(row.name, sum === undefined ? row : addRows(sum, row));
+  }
+  const rules = [...sums.values()]
+    .toSorted((left, right) => (left.name < right.name ? -1 : 1))
+    .slice(0, limit)
+    .map((row) => withHint(row));
+  return { rules, missing, ...(sums.size > limit ? { next: rules.at(-1)?.name ?? '' } : {}) };
+}
+
+async function gatherInfo(
+  node: ClusterNode,
+  asked: { readonly name: string; readonly key?: string },
+): Promise<RuleInfo> {
+  const { answers, missing } = await askAll(node, (options) =>
+    node.rpc.client(ruleContract).info({ ...asked, here: true }, options),
+  );
+  if (answers.length === 0) throw notAnswered(asked.name, missing);
+  const info = { ...withHint(answers.reduce((sum, one) => addRows(sum, one))), missing };
+  const others = answers.filter(({ text }) => text !== info.text).flatMap(({ nodes }) => nodes);
+  return others.length === 0 ? info : { ...info, hint: `the rule has another text on ${others.join(', ')}` };
+}
+
+async function pauseAll(
+  node: ClusterNode,
+  name: string,
+  paused: boolean,
+): Promise<Pick<RuleInfo, 'nodes' | 'missing'>> {
+  const { answers, missing } = await askAll(node, (options) =>
+    node.rpc.client(ruleContract).pause({ name, paused, here: true }, options),
+  );
+  if (answers.length === 0) throw notAnswered(name, missing);
+  return { nodes: answers.flatMap(({ nodes }) => nodes), missing };
+}
+
+function addRows<Row extends RuleRow>(sum: Row, { nodes, pausedOn, counters: more, lastError }: Row): Row {
+  const counters = { ...sum.counters };
+  for (const [name, count] of Object.entries(more)) counters[name] = (counters[name] ?? 0) + count;
+  const isNewer = lastError !== undefined && lastError.timeMs >= (sum.lastError?.timeMs ?? 0);
+  return {
+    ...sum,
+    nodes: [...sum.nodes, ...nodes],
+    pausedOn: [...sum.pausedOn, ...pausedOn],
+    counters,
+    ...(isNewer ? { lastError } : {}),
+  };
+}
+
+function withHint<Row extends RuleRow>(row: Row): Row {
+  const hint = row.pausedOn.length === 0 ? findHint(row.from, row.counters) : undefined;
+  return hint === undefined ? row : { ...row, hint };
+}
+
+/** Goes on while one of the nodes that ran the rule at the beginning still runs it. */
+function tapAll(self: ClusterNode, name: string): Observable<RuleActivity> {
+  return new Observable((subscriber) => {
+    const abort = new AbortController();
+    const read = async ({ node }: { readonly node: string }): Promise<void> => {
+      for await (const entry of self.rpc
+        .client(ruleContract)
+        .tap({ name, here: true }, { node, signal: abort.signal })) {
+        subscriber.next(entry);
+      }
+    };
+    void askAll(self, read).then(({ answers, missing }) =>
+      answers.length > 0 ? subscriber.complete() : subscriber.error(notAnswered(name, missing)),
+    );
+    return () => abort.abort();
+  });
+}
+
+function toSources(text: unknown): readonly RuleSource[] {
+  if (typeof text === 'string' && text.length <= textLengthMax) {
+    return [{ file: 'rule', text, otherFields: resourceFields }];
+  }
+  throw new ClusterError('invalid-options', `text: give the YAML of a rule, at most ${textLengthMax} characters`);
+}
+
+function check(node: ClusterNode, served: ServedRules, given: string): RuleCheck {
+  const result = compileRules(toSources(given), node.parts.clock, served.language);
+  if (result.kind === 'faulty') return { faults: result.faults.slice(0, 200), rules: [] };
+  return { faults: [], rules: result.rules.map(({ name, text }) => ({ name, flow: served.flowOf(text) })) };
+}
+
+async function tryRules(
+  node: ClusterNode,
+  served: ServedRules,
+  request: TrialRequest,
+  caller: CancelToken,
+): Promise<TrialResult> {
+  const { text, events, waitMs = 0, answers = {} } = request;
+  if (!Array.isArray(events) || events.length > trialEventsMax) {
+    throw optionError('events', `give a list of at most ${trialEventsMax}`, events);
+  }
+  checkInteger('waitMs', waitMs, 0, 366 * 86_400_000);
+  const given = { sources: toSources(text), events: events.map((event) => readTrialEvent(event)), waitMs, answers };
+  const { clock } = node.parts;
+  const cancel = new CancelSource();
+  const activity: RuleActivity[] = [];
+  const cancelTimer = clock.setTimer(later(clock.now(), trialMsMax), () => cancel.cancel());
+  caller.listen(() => cancel.cancel());
+  const names = (): string[] => check(node, served, text).rules.map(({ name }) => name);
+  const { faults, rules } = await runTrial({
+    ...given,
+    cancel,
+    language: served.language,
+    host: {
+      codec: createLocalHost(node.parts).codec,
+      openTable: (table, _file, _onChange, keyName) => served.openTable(table, names(), keyName),
+    },
+    nowMs: clock.wallMs(),
+    onActivity: (entry) =>
+      activity.length < activityMax ? void activity.push(shortenActivity(entry)) : cancel.cancel(),
+  }).finally(cancelTimer);
+  return { faults, rules, activity, isCut: cancel.cancelled };
+}

@@ -1,0 +1,77 @@
+import { parse } from 'csv-parse/sync';
+import { ClusterError, errorText } from '../../../core/errors.js';
+
+const rowsMax = 100_000;
+const lengthMax = 16 * 1024 * 1024;
+
+/** The rows of a CSV file by the column `keyName`, or else by the first one. The first line names the columns. Throws `invalid-options`. */
+export function readTable(given: string, keyName?: string): ReadonlyMap<string, unknown> {
+  if (given.length > lengthMax) throw refusal(`a table has at most ${lengthMax} characters`);
+  // Excel may name the separator in a line of its own.
+  const text = given.replace(/^\uFEFF?(?:sep=.(?=\r|\n))?/i, '');
+  const delimiter = /[,;\t]/.exec(/\S.*/.exec(text)?.[0].replaceAll(/"[^"]*"/g, '') ?? '')?.[0] ?? ',';
+  const [names, ...lines] = parseLines(text, delimiter);
+  if (names === undefined) throw refusal('a table begins with the names of its columns, such as product,max');
+  const twice = names.find((name, index) => name !== '' && names.indexOf(name) < index);
+  if (twice !== undefined) throw refusal(`two columns are called ${JSON.stringify(twice)}`);
+  if (lines.length > rowsMax) throw refusal(`a table has at most ${rowsMax} rows, not ${lines.length}`);
+  return linesToRows(
+    names,
+    lines,
+    delimiter,
+    names.find((name) => name.toLowerCase() === keyName?.toLowerCase()),
+  );
+}
+
+function linesToRows(
+  names: readonly string[],
+  lines: readonly string[][],
+  delimiter: string,
+  keyName: string | undefined,
+): Map<string, unknown> {
+  const keyAt = names.findIndex((name) => name !== '' && name === (keyName ?? name));
+  const rows = new Map<string, unknown>();
+  for (const cells of lines) {
+    const key = cells[keyAt] ?? '';
+    if (cells.some((cell, index) => cell !== '' && names[index] === '')) {
+      throw refusal('a column has no name; the first line must name all columns');
+    }
+    if (key === '') throw refusal(`a row has nothing in the key column ${names[keyAt]}`);
+    if (rows.has(key)) throw refusal(`two rows have ${JSON.stringify(key)} in the key column ${names[keyAt]}`);
+    const values = cells.map((cell, index) => (index === keyAt ? key : cellToValue(cell, delimiter)));
+    rows.set(key, Object.fromEntries(names.flatMap((name, index) => (name === '' ? [] : [[name, values[index]]]))));
+  }
+  return rows;
+}
+
+function parseLines(text: string, delimiter: string): string[][] {
+  try {
+    return parse(text, {
+      delimiter,
+      record_delimiter: ['\r\n', '\n', '\r'],
+      trim: true,
+      relax_quotes: true,
+      skip_empty_lines: true,
+      skip_records_with_empty_values: true,
+    });
+  } catch (error) {
+    throw refusal(errorText(error));
+  }
+}
+
+/** `007` and long ids stay texts. Where `;` separates the cells, a number may have a decimal comma. */
+function cellToValue(cell: string, delimiter: string): unknown {
+  if (delimiter === ';' && /^-?[1-9]\d{0,2}\.\d{3}$/.test(cell)) {
+    throw refusal(
+      `${cell} has two meanings in a table with ";": write ${cell.replace('.', '')} or ${cell.replace('.', ',')}`,
+    );
+  }
+  const number = (delimiter === ';' ? cell.replace(',', '.') : cell).replace('\u2212', '-');
+  if (/^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?(?:e[+-]\d{1,2})?$/i.test(number)) return Number(number);
+  if (/^(?:true|false)$/i.test(cell)) return cell.toLowerCase() === 'true';
+  return cell === '' ? null : cell;
+}
+
+function refusal(why: string): ClusterError {
+  return new ClusterError('invalid-options', why);
+}

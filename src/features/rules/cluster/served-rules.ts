@@ -1,0 +1,217 @@
+import { Observable } from 'rxjs/internal/Observable';
+import { must } from '../../../core/assert.js';
+import { ClusterError } from '../../../core/errors.js';
+import { Listeners, type Unlisten } from '../../../core/listeners.js';
+import { toJson } from '../../../core/plain-json.js';
+import { describeFlow } from '../check/describe-flow.js';
+import type { RuleExtensions, RuleLanguage } from '../rule-compiler.js';
+import type { CompiledRule } from '../rule-reader.js';
+import type { RuleRunner } from '../rule-runner.js';
+import type { RuleActivity, RuleFlow } from '../rule-view.js';
+import type { RuleHost, RuleTable } from '../state/rule-host.js';
+import { builtInSteps } from '../steps/built-in-steps.js';
+import type { BusSubscription } from '../../../cluster/bus/api.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { toLoggable } from '../../../io/nodejs/json-logger.js';
+import { productsOf } from '../../devices/products/node-products.js';
+import { SecondBudget } from '../../../host/follow-feed.js';
+import { actionServicesOf } from './action-services.js';
+import type { RuleInfo, RuleRow } from './rule-contract.js';
+import { valueToText } from './value-text.js';
+import { watchRule } from './watch-rule.js';
+
+interface Served {
+  readonly runner: RuleRunner;
+  readonly host: RuleHost;
+  readonly ended: Listeners<undefined>;
+}
+
+const tapPerSecondMax = 200;
+
+/** The rules of one node, as its service shows them. */
+export class ServedRules {
+  language: RuleLanguage;
+  readonly #node: ClusterNode;
+  /** A file and a resource may have a rule of the same name. */
+  readonly #rules = new Map<string, readonly Served[]>();
+  /** All nodes see a responder. So a node that starts a rule knows at once that it is paused. */
+  readonly #pauseMarks = new Map<string, BusSubscription>();
+
+  constructor(node: ClusterNode) {
+    this.#node = node;
+    this.language = { findModel: (product) => productsOf(node).find(product)?.model };
+  }
+
+  /** Checks and trials know all steps and functions that rules of this node have. */
+  extend({ steps, functions }: RuleExtensions): void {
+    const { language } = this;
+    this.language = {
+      ...language,
+      steps: { ...language.steps, ...steps },
+      functions: { ...language.functions, ...functions },
+    };
+  }
+
+  /** Call it before the runner starts. */
+  add(runner: RuleRunner, host: RuleHost): Unlisten {
+    const served: Served = { runner, host, ended: new Listeners() };
+    const names = runner.compiled().map(({ name }) => name);
+    for (const name of names) {
+      this.#rules.set(name, [served, ...(this.#rules.get(name) ?? [])]);
+      if (this.#node.bus.explain(pauseTopic(name)).responders.some(({ groups }) => groups.includes(pauseGroup))) {
+        this.pause(name, true);
+      }
+    }
+    return () => {
+      for (const name of names) this.#remove(name, served);
+      served.ended.tell(undefined);
+    };
+  }
+
+  rows(after: string, limit: number): RuleRow[] {
+    return [...this.#rules.keys()]
+      .filter((name) => name > after)
+      .toSorted()
+      .slice(0, limit)
+      .map((name) => this.#row(name));
+  }
+
+  async info(name: string, key: string | undefined): Promise<RuleInfo> {
+    const { text } = this.#compiled(name);
+    const state = key === undefined ? undefined : await this.#find(name).runner.describeKey(name, key);
+    return {
+      ...this.#row(name),
+      text,
+      flow: this.flowOf(text),
+      missing: [],
+      ...(state === undefined ? {} : { state }),
+    };
+  }
+
+  flowOf(text: string): RuleFlow {
+    return describeFlow(text, { ...builtInSteps, ...this.language.steps });
+  }
+
+  pause(name: string, isPaused: boolean): void {
+    for (const { runner } of this.#rules.get(name) ?? [this.#find(name)]) runner.pause(name, isPaused);
+    this.#unmark(name);
+    const group = { name: pauseGroup, strategy: 'local-first' } as const;
+    if (isPaused) {
+      this.#pauseMarks.set(
+        name,
+        this.#node.bus.respond(pauseTopic(name), () => true, { group }),
+      );
+    }
+  }
+
+  /** Completes when the rule stops here. */
+  tap(name: string): Observable<RuleActivity> {
+    const { runner, ended } = this.#find(name);
+    const {
+      name: node,
+      parts: { clock },
+    } = this.#node;
+    return new Observable((subscriber) => {
+      const budget = new SecondBudget(clock, tapPerSecondMax);
+      let count = 0;
+      subscriber.add(ended.add(() => subscriber.complete()));
+      return watchRule({ runner, clock, services: actionServicesOf(this.#node) }, name, (create) => {
+        if (!budget.take()) return void (count += 1);
+        if (count > 0) subscriber.next({ kind: 'omitted', atMs: clock.wallMs(), node, count });
+        count = 0;
+        return subscriber.next({ ...shortenActivity(create()), node });
+      });
+    });
+  }
+
+  /** A trial must not read other files of the node than the tables that its rules use. */
+  async openTable(table: string, preferred: readonly string[], keyName?: string): Promise<RuleTable> {
+    const name = [...preferred, ...this.#rules.keys()].find(
+      (one) =>
+        this.#rules.has(one) &&
+        this.#compiled(one).joins.some(({ kind, source }) => kind === 'table' && source === table),
+    );
+    if (name !== undefined) {
+      return this.#find(name).host.openTable(table, this.#compiled(name).file, () => undefined, keyName);
+    }
+    throw new ClusterError('invalid-options', `no rule of this node has the table ${table}; use scalebus rule try`);
+  }
+
+  #row(name: string): RuleRow {
+    const { file, from } = this.#compiled(name);
+    const { counters, paused, lastError, state } = must(
+      this.#find(name)
+        .runner.stats()
+        .find((one) => one.name === name),
+      'a served rule',
+    );
+    const node = this.#node.name;
+    const row = {
+      name,
+      file,
+      from,
+      nodes: [node],
+      pausedOn: paused ? [node] : [],
+      counters: { ...counters, ...state },
+    };
+    if (lastError === undefined) return row;
+    const { timeMs, message, event } = lastError;
+    const shown = event === undefined ? {} : { event: `${event.topic} ${valueToText(shorten(event.value))}` };
+    return { ...row, lastError: { timeMs, node, message: cut(message), ...shown } };
+  }
+
+  #compiled(name: string): CompiledRule {
+    return must(
+      this.#find(name)
+        .runner.compiled()
+        .find((one) => one.name === name),
+      'a served rule',
+    );
+  }
+
+  #find(name: string): Served {
+    const served = this.#rules.get(name)?.[0];
+    if (served === undefined) throw unknownRule(name);
+    return served;
+  }
+
+  #remove(name: string, served: Served): void {
+    const rest = this.#rules.get(name)?.filter((other) => other !== served) ?? [];
+    if (rest.length > 0) this.#rules.set(name, rest);
+    else if (this.#rules.delete(name)) this.#unmark(name);
+  }
+
+  #unmark(name: string): void {
+    this.#pauseMarks.get(name)?.stop();
+    this.#pauseMarks.delete(name);
+  }
+}
+
+/** The error for a name that no rule has. */
+export function unknownRule(name: string): ClusterError {
+  return new ClusterError('not-found', `there is no rule ${name}; see scalebus rule ls`);
+}
+
+/** Makes the values of an entry plain and short enough to send. */
+export function shortenActivity(activity: RuleActivity): RuleActivity {
+  if ('value' in activity) return { ...activity, value: shorten(activity.value) };
+  return 'result' in activity ? { ...activity, result: shorten(activity.result) } : activity;
+}
+
+const pauseGroup = 'paused-rules';
+const shownMax = 1000;
+
+function pauseTopic(name: string): string {
+  return `/rule/${name}/paused`;
+}
+
+function shorten(value: unknown): unknown {
+  if (value instanceof Uint8Array && value.length <= shownMax) return value;
+  const plain = toLoggable(value ?? null);
+  const text = toJson(plain);
+  return text.length <= shownMax ? plain : cut(text);
+}
+
+function cut(text: string): string {
+  return text.length <= shownMax ? text : `${text.slice(0, shownMax).replace(/\p{Surrogate}$/u, '')}…`;
+}

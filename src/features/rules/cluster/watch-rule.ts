@@ -1,0 +1,55 @@
+import type { Clock } from '../../../core/clock.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { RuleRunner } from '../rule-runner.js';
+import type { RuleActivity } from '../rule-view.js';
+import type { StepReport } from '../api/rule-services.js';
+import type { RuleTrace } from '../api/rule-state.js';
+
+/** Where the activity of a rule comes from. */
+export interface RuleSources {
+  readonly runner: RuleRunner;
+  readonly clock: Clock;
+  readonly services: { watchSteps(watcher: (report: StepReport) => void): Unlisten };
+}
+
+/** Reports the events and steps of one rule. `offer` gets a function, so that what it omits costs little. */
+export function watchRule(
+  { runner, clock, services }: RuleSources,
+  rule: string,
+  offer: (create: () => RuleActivity) => void,
+): Unlisten {
+  let hasStepFailed = false;
+  const explain = ({ outcome, message, error }: RuleTrace): { why?: string } => {
+    if (outcome !== 'filtered') return error === undefined ? {} : { why: error };
+    const part = runner
+      .compiled()
+      .find(({ name }) => name === rule)
+      ?.explainWhere(message);
+    return part === undefined ? {} : { why: `where is false: ${part}` };
+  };
+  const endEvents = runner.watch(rule, (trace) => {
+    const { outcome, message } = trace;
+    // The runner reports the failure of a step again.
+    if (hasStepFailed) hasStepFailed = false;
+    else {
+      offer(() => ({
+        kind: 'event',
+        atMs: clock.wallMs(),
+        rule,
+        outcome,
+        topic: message.topic,
+        value: message.value,
+        ...explain(trace),
+      }));
+    }
+  });
+  const endSteps = services.watchSteps((report) => {
+    if (report.rule !== rule) return;
+    hasStepFailed = report.outcome === 'failed';
+    offer(() => ({ kind: 'step', atMs: clock.wallMs(), ...report }));
+  });
+  return () => {
+    endEvents();
+    endSteps();
+  };
+}

@@ -1,0 +1,214 @@
+import { hashText } from '../../../core/hash.js';
+import type { RulePlan } from '../machine/rule-plan.js';
+import { dayMs } from '../machine/window-calendar.js';
+import type { RuleField, RuleValue } from '../api.js';
+import { builtInNames, type ExpressionCompiler } from '../../../expression/rule-expression.js';
+import { readAlarm } from './read-alarm.js';
+import { type JoinPlan, readJoins, readKey } from './read-joins.js';
+import { readEventTime, readSchedule, readTimeZone } from './read-times.js';
+import { readAggregates, readWindow } from './read-window.js';
+
+/** The fields that give a rule a memory. */
+export const stateFields: readonly string[] = [
+  'each',
+  'with',
+  'window',
+  'aggregate',
+  'having',
+  'alarm',
+  'time',
+  'late',
+  'at',
+  'timeZone',
+  'strict',
+];
+
+/** What expressions know in a rule with one of these fields. */
+const stateNames: readonly string[] = ['key', 'previous', 'elapsedMs', 'published'];
+
+/** What a rule does before its actions. */
+export interface RuleMemory {
+  readonly plan: RulePlan;
+  readonly each: RuleValue<string> | undefined;
+  readonly joins: readonly JoinPlan[];
+  /** True if `where` can decide before the captures of an event are read. */
+  readonly isWhereFirst: boolean;
+  /** Its role in placement; `undefined` if it remembers nothing. */
+  readonly role: { readonly name: string; readonly strict: boolean } | undefined;
+}
+
+/** Finds a field, whose expressions then use this compiler. */
+export type FindField = (name: string, expressions: ExpressionCompiler) => RuleField | undefined;
+
+/** Reads the fields of a rule in the order of their work. Each can use the names that those before it add. */
+export class PlanReader {
+  /** For `where`. */
+  readonly eventExpressions: ExpressionCompiler;
+  /** For the actions. */
+  readonly outputExpressions: ExpressionCompiler;
+  readonly #find: (name: string) => RuleField | undefined;
+  #expressions: ExpressionCompiler;
+  readonly #plan: Omit<RulePlan, 'name' | 'shape' | 'keeps' | 'everyMs'>;
+  readonly #each: RuleValue<string> | undefined;
+  readonly #joins: readonly JoinPlan[];
+  readonly #meaning: unknown[] = [];
+  readonly #hasNames: boolean;
+  /** The names that the expressions up to `aggregate` use. */
+  #usedEarly: readonly string[] = [];
+  readonly #isWhereFirst: boolean;
+
+  constructor(findField: FindField, expressions: ExpressionCompiler) {
+    this.#expressions = expressions;
+    const find = (name: string): RuleField | undefined => findField(name, this.#expressions);
+    this.#find = find;
+    this.#hasNames = stateFields.some((name) => find(name) !== undefined);
+    this.#checkCombination();
+    const eachWhat = 'an expression that gives the key, such as device';
+    const eachText = this.#textOf('each', eachWhat);
+    this.#each = eachText === '' ? undefined : ifGiven(find('each'), (field) => readKey(field, eachWhat));
+    const timeText = this.#textOf('time', 'an expression, such as value.timeMs');
+    const time = timeText === '' ? undefined : ifGiven(find('time'), readEventTime);
+    if (this.#hasNames) this.#addStateNames(eachText);
+    this.#joins = readJoins(find('with'), find('alarm') === undefined ? [] : [eachText, 'key']);
+    this.eventExpressions = this.#addNames(this.#joins.map(({ name }) => name));
+    const where = find('where')?.condition('a condition, such as value.properties.temperature > 30');
+    this.#isWhereFirst = !this.#hasNames && [...expressions.used].every((name) => builtInNames.includes(name));
+    this.#plan = {
+      keyCapture: expressions.names.includes(eachText) && !builtInNames.includes(eachText) ? eachText : undefined,
+      time,
+      lateMs: time === undefined ? 0 : readLate(find('late')),
+      nextAt: this.#readAt(),
+      where,
+      window: ifGiven(find('window'), (field) => this.#readWindow(field)),
+      alarm: ifGiven(find('alarm'), readAlarm),
+      select: find('select')?.value(),
+    };
+    if (this.#plan.alarm?.silentMs !== undefined) {
+      find('window')?.refuse('a rule of its own for silent', 'a window beside it');
+    }
+    this.outputExpressions = this.#addNames(this.#plan.alarm === undefined ? [] : ['alarm']);
+  }
+
+  /** To be called after the actions were read, because a key remembers only what some expression names. */
+  finish(name: string): RuleMemory {
+    const { alarm, window, time, nextAt } = this.#plan;
+    const keeps = this.#findKeeps();
+    const joins = this.#joins.map((join) => ({ ...join, isWatched: join.isWatched && alarm?.silentMs !== undefined }));
+    const throttle = this.#each === undefined ? undefined : this.#find('everyMs');
+    const hasState =
+      (alarm ?? window ?? time ?? nextAt ?? throttle) !== undefined ||
+      Object.values(keeps).includes(true) ||
+      joins.some(({ kind }) => kind === 'latest');
+    const everyMs = throttle?.count('a whole number of milliseconds, 1 or more');
+    const plan = { ...this.#plan, name, keeps, everyMs, shape: hashText(JSON.stringify(this.#meaning)) >>> 0 };
+    return { plan, each: this.#each, joins, isWhereFirst: this.#isWhereFirst, role: this.#readRole(name, hasState) };
+  }
+
+  #readRole(name: string, hasState: boolean): RuleMemory['role'] {
+    const strict = this.#find('strict')?.choice(['false', 'true']) === 'true';
+    if (strict && !hasState) {
+      this.#find('strict')?.refuse('strict in a rule with at, alarm or window', 'a rule without state');
+    }
+    // Placement never changes the slots or the strictness of a role.
+    const role = `rule${this.#plan.nextAt === undefined ? '' : '-at'}${strict ? '-strict' : ''}/${name}`;
+    return hasState ? { name: role, strict } : undefined;
+  }
+
+  #findKeeps(): RulePlan['keeps'] {
+    const { used } = this.#expressions;
+    const isUsed = (name: string): boolean => this.#hasNames && (used.has(name) || this.#usedEarly.includes(name));
+    const { keyCapture, window } = this.#plan;
+    const known = new Set(['key', 'nowMs', 'published', keyCapture]);
+    const event =
+      window !== undefined && this.eventExpressions.names.some((name) => used.has(name) && !known.has(name));
+    return { previous: isUsed('previous'), elapsed: isUsed('elapsedMs'), published: isUsed('published'), event };
+  }
+
+  #checkCombination(): void {
+    const find = this.#find;
+    for (const [name, needed, example] of needs) {
+      if (needed.every((one) => find(one) === undefined)) {
+        find(name)?.refuse(`${name} together with ${example}`, 'it alone');
+      }
+    }
+    for (const name of find('at') === undefined ? [] : ['from', 'each', 'time', 'window', 'alarm']) {
+      find(name)?.refuse(`either at or ${name}`, 'both');
+    }
+    if ((find('alarm') ?? find('window')) !== undefined && find('each') === undefined) {
+      find('key')?.refuse('"each", which gives each key its own alarm or window', 'key without each');
+    }
+    if (find('alarm') !== undefined) {
+      find('everyMs')?.refuse(
+        '"for" or "clear" in the alarm to calm it',
+        'everyMs, which could hold back the end of an alarm',
+      );
+    }
+  }
+
+  #addStateNames(eachText: string): void {
+    const first = stateFields.map((name) => this.#find(name)).find((field) => field !== undefined);
+    for (const name of stateNames) {
+      const isTaken = this.#expressions.names.includes(name) && !(name === 'key' && eachText === name);
+      if (isTaken) first?.refuse(`a pattern whose captures are not called ${stateNames.join(', ')}`, `{${name}}`);
+    }
+    this.#addNames(stateNames);
+  }
+
+  #readWindow(field: RuleField): RulePlan['window'] {
+    const { meaning, ...ends } = readWindow(field, this.#find('timeZone'));
+    const aggregates = readAggregates(this.#find('aggregate'));
+    // A new name for an aggregate does not change what it holds.
+    this.#meaning.push(
+      meaning,
+      aggregates.map(({ kind, text }) => [kind, withoutSpaces(text)]),
+    );
+    const { used } = this.#addNames([...aggregates.map(({ name }) => name), 'windowStartMs', 'windowEndMs']);
+    this.#usedEarly = [...used];
+    used.clear();
+    return { ...ends, aggregates, having: this.#find('having')?.condition('a condition, such as samples >= 3') };
+  }
+
+  #readAt(): RulePlan['nextAt'] {
+    const field = this.#find('at');
+    if (field === undefined) return undefined;
+    const timeZone = readTimeZone(this.#find('timeZone'));
+    const text = field.literal("a cron expression, such as '0 7 * * 1-5'");
+    this.#meaning.push(text.trim().split(/\s+/), timeZone);
+    return text === '' ? undefined : readSchedule(field, timeZone);
+  }
+
+  #textOf(name: string, what: string): string {
+    const text = this.#find(name)?.literal(what).trim() ?? '';
+    this.#meaning.push(withoutSpaces(text));
+    return text;
+  }
+
+  #addNames(names: readonly string[]): ExpressionCompiler {
+    if (names.length > 0) this.#expressions = this.#expressions.withVariables(names);
+    return this.#expressions;
+  }
+}
+
+const needs = [
+  ['aggregate', ['window'], 'window: 5m'],
+  ['having', ['window'], 'window: 5m'],
+  ['late', ['time'], 'time: value.timeMs'],
+  ['timeZone', ['window', 'at'], "window: 1d or at: '0 7 * * *'"],
+] as const;
+
+function ifGiven<T>(field: RuleField | undefined, read: (field: RuleField) => T): T | undefined {
+  return field === undefined ? undefined : read(field);
+}
+
+function readLate(field: RuleField | undefined): number {
+  const what = 'how long to wait for late events, such as 10s';
+  if (field === undefined) return 5000;
+  const lateMs = /^(?:0(?:ms|s)?)?$/.test(field.literal(what)) ? 0 : field.duration(what);
+  if (lateMs > dayMs) field.refuse('1d or less', field.literal(what));
+  return lateMs;
+}
+
+/** Spaces inside quotes stay. */
+function withoutSpaces(text: string): string {
+  return text.replaceAll(/("[^"]*"|'[^']*')|\s+/g, '$1');
+}

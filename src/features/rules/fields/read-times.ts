@@ -1,0 +1,71 @@
+import { Cron } from 'croner';
+import { isDate } from '../../../core/data.js';
+import { ClusterError, errorText } from '../../../core/errors.js';
+import type { RuleField, RuleValue } from '../api.js';
+
+/** Reads `timeZone`. */
+export function readTimeZone(field: RuleField | undefined): string {
+  const what = 'a time zone, such as Europe/Berlin';
+  const timeZone = field?.literal(what) ?? '';
+  if (timeZone === '') return 'UTC';
+  try {
+    return new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone;
+  } catch {
+    field?.refuse(what, JSON.stringify(timeZone));
+    return 'UTC';
+  }
+}
+
+/** A function that says by how many milliseconds the time in a zone is ahead of UTC. */
+export function zoneToOffsets(timeZone: string): (timeMs: number) => number {
+  if (timeZone === 'UTC') return () => 0;
+  const format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
+  return (timeMs) => {
+    const [, sign, hours = 0, minutes = 0] = /GMT(\D)(\d+):(\d+)/.exec(format.format(timeMs)) ?? [];
+    return (sign === '+' ? 1 : -1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+  };
+}
+
+/** Reads `at`, and returns a function that gives its first time after a time. */
+export function readSchedule(field: RuleField, timezone: string): (afterMs: number) => number {
+  const what = "a cron expression, such as '0 7 * * 1-5'";
+  const text = field.literal(what).trim();
+  let cron: Cron | undefined;
+  const nextAt = (afterMs: number): number => {
+    // In the hour that comes twice, the library gives times of its first round.
+    for (let fromMs = afterMs; ; fromMs += 60_000) {
+      const nextMs = cron?.nextRun(toDate(fromMs))?.getTime() ?? Infinity;
+      if (nextMs > afterMs) return nextMs;
+    }
+  };
+  if (text === '') return nextAt;
+  try {
+    cron = new Cron(text, { sloppyRanges: true, ...(timezone === 'UTC' ? { utcOffset: 0 } : { timezone }) });
+    if (nextAt(0) === Infinity) field.refuse(what, 'a day that never comes');
+  } catch (error) {
+    field.refuse(what, errorText(error));
+  }
+  return nextAt;
+}
+
+/** Reads `time`. */
+export function readEventTime(field: RuleField): RuleValue<number> {
+  const timeOf = field.expression('an expression that gives milliseconds since 1970, such as value.timeMs');
+  return (message) => {
+    const given = timeOf(message);
+    // Without a zone the result would depend on the node.
+    const time =
+      typeof given === 'string' && /^\d{4}-.{12,24}(?:Z|[+-]\d\d:?\d\d)$/.test(given) ? toDate(given) : given;
+    const timeMs = typeof time === 'object' && time !== null && isDate(time) ? time.getTime() : time;
+    if (typeof timeMs === 'number' && timeMs >= 0) return Math.floor(timeMs);
+    throw new ClusterError(
+      'handler-failed',
+      'time needs milliseconds since 1970, or a text such as 2026-01-05T10:00:00Z',
+    );
+  };
+}
+
+function toDate(time: number | string): Date {
+  // oxlint-disable-next-line no-restricted-globals -- a date is a value here and not the time
+  return new Date(time);
+}

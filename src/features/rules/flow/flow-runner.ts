@@ -1,0 +1,284 @@
+import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.js';
+import { isThenable } from '../../../core/thenable.js';
+import type { StepReport } from '../api/rule-services.js';
+import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
+import { createRuleCounters } from '../rule-counters.js';
+import { ignoreOutput, wait } from '../steps/step-parts.js';
+import type { FlowPlan, RetryPlan, StepPlan } from './flow-plan.js';
+import { withSpans } from './step-spans.js';
+
+/** Runs all actions of a rule. It never throws or rejects, and returns a promise only if a step waits. */
+export type RunActions = (message: RuleMessage) => Promise<void> | undefined;
+
+/** Gets each step that has failed for good, also if a failure path follows. */
+export type OnFailure = (error: ClusterError, message: RuleMessage) => void;
+
+/** Makes the running actions of a rule. */
+export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure): RunActions {
+  const builder = new FlowBuilder(context, fail);
+  const onFailure = builder.list(plan.onFailure);
+  const run = sideBySide(plan.actions.map((step) => withFailurePath(builder.step(step), onFailure)));
+  const results = plan.names.length === 0 ? undefined : Object.fromEntries(plan.names.map((name) => [name, null]));
+  return (message) => {
+    const end = run(results === undefined ? message : withVariables(message, results));
+    return end instanceof Promise ? end.then(ignoreOutput) : undefined;
+  };
+}
+
+/** How a step ended. `stop`: a filter ends the list that it stands in. */
+type End = 'next' | 'stop' | Failure;
+
+/** The variable `error` of a failure path. */
+interface Failure {
+  readonly step: string;
+  readonly code: ErrorCode;
+  readonly message: string;
+}
+
+/** Never throws or rejects. */
+type Run = (message: RuleMessage) => End | Promise<End>;
+
+const itemsMax = 10_000;
+const retryWaitMsMax = 60_000;
+
+/** The same message would fail in the same way again. */
+const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'handler-failed',
+  'invalid-options',
+  'invalid-topic',
+  'invalid-value',
+  'too-large',
+  'rejected',
+  'unauthorized',
+  'call-depth',
+  'cancelled',
+]);
+
+class FlowBuilder {
+  readonly #context: RuleContext;
+  readonly #fail: OnFailure;
+
+  constructor(context: RuleContext, fail: OnFailure) {
+    this.#context = context;
+    this.#fail = fail;
+  }
+
+  list(steps: readonly StepPlan[] | undefined): Run | undefined {
+    return steps === undefined ? undefined : inOrder(steps.map((step) => this.step(step)));
+  }
+
+  step(plan: StepPlan): Run {
+    const onFailure = this.list(plan.onFailure);
+    const guard = (run: Run): Run => {
+      const guarded = withFailurePath(run, onFailure);
+      return plan.isOptional === true ? (message) => andThen(guarded(message), forgive) : guarded;
+    };
+    return this.#withItems(plan, guard(this.#withCondition(plan, this.#work(plan))), guard);
+  }
+
+  #work(plan: StepPlan): Run {
+    const { work, path, retry, select = this.#context.select } = plan;
+    const context = { ...this.#context, select, step: path };
+    if ('steps' in work) {
+      const inner = new FlowBuilder(context, this.#fail);
+      return (work.kind === 'steps' ? inOrder : sideBySide)(work.steps.map((step) => inner.step(step)));
+    }
+    // The event has been counted already, so a filter between steps must not count it again.
+    if (work.kind === 'filter') return this.#node(plan, work.create({ ...context, counters: createRuleCounters() }));
+    const node = withSpans(work.create(context), context, plan.name ?? path);
+    return this.#node(plan, retry === undefined ? node : this.#withRetries(plan, node, retry));
+  }
+
+  #node(plan: StepPlan, node: RuleNode): Run {
+    const { services } = this.#context;
+    const needsResult = plan.name !== undefined || plan.work.kind === 'filter';
+    return (message) => {
+      try {
+        if (needsResult || services?.onStep !== undefined) return this.#runForResult(plan, node, message);
+        const running = node.handle(message, ignoreOutput);
+        return isThenable(running) ? this.#await(plan, message, running, goOn) : 'next';
+      } catch (error) {
+        return this.#failed(plan, message, error);
+      }
+    };
+  }
+
+  #runForResult(plan: StepPlan, node: RuleNode, message: RuleMessage): End | Promise<End> {
+    let output: RuleMessage | undefined;
+    const finish = (): End => {
+      const result = this.#context.services?.answers?.get(plan.name ?? '') ?? output?.value ?? null;
+      setResult(plan, message, result);
+      const isStopped = output === undefined && plan.work.kind === 'filter';
+      this.#report(
+        plan,
+        isStopped ? { outcome: 'skipped', why: 'the filter ends this list' } : { outcome: 'done', result },
+      );
+      return isStopped ? 'stop' : 'next';
+    };
+    const running = node.handle(message, (next) => void (output = next));
+    return isThenable(running) ? this.#await(plan, message, running, finish) : finish();
+  }
+
+  #await(plan: StepPlan, message: RuleMessage, running: PromiseLike<unknown>, finish: () => End): Promise<End> {
+    return Promise.resolve(running).then(finish, (error: unknown) => this.#failed(plan, message, error));
+  }
+
+  #withRetries(plan: StepPlan, node: RuleNode, { times, waitMs }: RetryPlan): RuleNode {
+    const context = this.#context;
+    const handle: RuleNode['handle'] = async (given, output) => {
+      const id = given.id ?? context.services?.createId();
+      const message = id === undefined ? given : { ...given, id };
+      for (let retries = 0; retries < times; retries += 1) {
+        try {
+          return await node.handle(message, output);
+        } catch (thrown) {
+          const error = ClusterError.from(thrown, 'unavailable');
+          if (finalCodes.has(error.code)) throw error;
+          context.counters.retried += 1;
+          this.#report(plan, { outcome: 'retried', why: error.message });
+        }
+        await wait(context, Math.min(waitMs * 2 ** retries, retryWaitMsMax));
+      }
+      return node.handle(message, output);
+    };
+    // Publishing fails only for good, and must stay synchronous.
+    return node.kind === 'publish' || node.kind === 'select' ? node : { kind: node.kind, handle };
+  }
+
+  #withCondition(plan: StepPlan, run: Run): Run {
+    const { condition } = plan;
+    if (condition === undefined) return run;
+    const otherwise = this.list(plan.otherwise) ?? goOn;
+    return (message) => {
+      try {
+        if (condition(message)) return run(message);
+      } catch (error) {
+        return this.#failed(plan, message, error);
+      }
+      this.#report(plan, conditionIsFalse);
+      return otherwise(message);
+    };
+  }
+
+  /** The result of a step with `forEach` is the list of its results. */
+  #withItems(plan: StepPlan, run: Run, guard: (run: Run) => Run): Run {
+    const { items, name = '' } = plan;
+    if (items === undefined) return run;
+    return (message) => {
+      try {
+        const messages = splitMessage(message, items(message));
+        return andThen(inOrder(messages.map((one) => () => run(one)))(message), (end) => {
+          setResult(
+            plan,
+            message,
+            messages.map(({ variables }) => variables?.[name]),
+          );
+          return end;
+        });
+      } catch (error) {
+        return guard(() => this.#failed(plan, message, error))(withVariables(message, { item: null }));
+      }
+    };
+  }
+
+  #failed(plan: StepPlan, message: RuleMessage, thrown: unknown): Failure {
+    const cause = ClusterError.from(thrown, 'handler-failed');
+    const failure = { step: plan.name ?? plan.path, code: cause.code, message: withoutCode(cause.message) };
+    const isNested = plan.path.includes('.');
+    this.#report(plan, { outcome: 'failed', why: cause.message });
+    this.#fail(
+      isNested ? new ClusterError(cause.code, `${failure.step}: ${failure.message}`, { cause }) : cause,
+      message,
+    );
+    return failure;
+  }
+
+  #report({ path }: StepPlan, what: Omit<StepReport, 'rule' | 'step'>): void {
+    this.#context.services?.onStep?.({ rule: this.#context.rule, step: path, ...what });
+  }
+}
+
+const conditionIsFalse = { outcome: 'skipped', why: 'if is false' } as const;
+
+function inOrder(steps: readonly Run[]): Run {
+  const resume = async (message: RuleMessage, running: Promise<End>, next: number): Promise<End> => {
+    let end = await running;
+    for (let index = next; end === 'next' && index < steps.length; index += 1) {
+      end = await (steps[index] ?? goOn)(message);
+    }
+    return end === 'stop' ? 'next' : end;
+  };
+  return (message) => {
+    let next = 0;
+    for (const step of steps) {
+      const end = step(message);
+      next += 1;
+      if (end instanceof Promise) return resume(message, end, next);
+      if (end !== 'next') return end === 'stop' ? 'next' : end;
+    }
+    return 'next';
+  };
+}
+
+/** Waits for all steps, and ends with the first failure. */
+function sideBySide(steps: readonly Run[]): Run {
+  if (steps.length === 1) return inOrder(steps);
+  return (message) => {
+    let result: End | Promise<End> = 'next';
+    for (const step of steps) {
+      const end = step(message);
+      if (typeof end === 'object') result = joinEnds(result, end);
+    }
+    return result;
+  };
+}
+
+function joinEnds(first: End | Promise<End>, second: End | Promise<End>): End | Promise<End> {
+  return andThen(first, (left) =>
+    andThen(second, (right) => [left, right].find((end) => typeof end === 'object') ?? 'next'),
+  );
+}
+
+function withFailurePath(run: Run, path: Run | undefined): Run {
+  if (path === undefined) return run;
+  const follow = (message: RuleMessage, running: End | Promise<End>): End | Promise<End> =>
+    andThen(running, (end) =>
+      typeof end === 'object' ? andThen(path(withVariables(message, { error: end })), () => end) : end,
+    );
+  return (message) => {
+    const end = run(message);
+    return typeof end === 'object' ? follow(message, end) : end;
+  };
+}
+
+function splitMessage(message: RuleMessage, items: unknown): RuleMessage[] {
+  if (!Array.isArray(items)) throw new ClusterError('handler-failed', 'forEach needs a list');
+  if (items.length > itemsMax) {
+    throw new ClusterError('too-large', `forEach takes ${itemsMax} items, not ${items.length}`);
+  }
+  const { id } = message;
+  return items.map((item: unknown, index) =>
+    withVariables(id === undefined ? message : { ...message, id: `${id}/${index}` }, { item }),
+  );
+}
+
+function withVariables(message: RuleMessage, more: Readonly<Record<string, unknown>>): RuleMessage {
+  return { ...message, variables: { ...message.variables, ...more } };
+}
+
+/** In a rule with named steps, `buildFlow` has given each message its own variables. */
+function setResult({ name }: StepPlan, { variables }: RuleMessage, result: unknown): void {
+  if (name !== undefined && variables !== undefined) Reflect.set(variables, name, result);
+}
+
+function andThen(end: End | Promise<End>, decide: (end: End) => End | Promise<End>): End | Promise<End> {
+  return end instanceof Promise ? end.then(decide) : decide(end);
+}
+
+function goOn(): End {
+  return 'next';
+}
+
+function forgive(end: End): End {
+  return end === 'stop' ? end : 'next';
+}

@@ -1,0 +1,109 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { RuleMessage, RuleValue } from '../api.js';
+import { type KeyState, type OpenWindow, valueBytesMax, weigh } from './key-state.js';
+
+/** What a window can keep. */
+export const aggregateKinds = [
+  'avg',
+  'sum',
+  'min',
+  'max',
+  'count',
+  'first',
+  'last',
+  'delta',
+  'distinct',
+  'collect',
+] as const;
+
+/** One result of a window. It skips the events for which `of` gives `null`. */
+export interface Aggregate {
+  readonly name: string;
+  readonly kind: (typeof aggregateKinds)[number];
+  readonly of: RuleValue;
+}
+
+/** What an event adds to each aggregate. If it throws, the state is unchanged. */
+export function readInputs(aggregates: readonly Aggregate[], state: KeyState, message: RuleMessage): unknown[] {
+  const inputs: unknown[] = [];
+  for (const aggregate of aggregates) inputs.push(checkInput(aggregate, aggregate.of(message) ?? null));
+  for (let index = 0; index < inputs.length; index += 1) {
+    const reading = inputs[index];
+    if (aggregates[index]?.kind !== 'delta' || typeof reading !== 'number') continue;
+    state.readings ??= Array.from({ length: inputs.length });
+    const before = state.readings[index] ?? reading;
+    state.readings[index] = reading;
+    // A meter that falls has started again at 0.
+    inputs[index] = reading < before ? reading : reading - before;
+  }
+  return inputs;
+}
+
+function checkInput({ name, kind }: Aggregate, input: unknown): unknown {
+  if (input === null || Number.isFinite(input)) return input;
+  if (kind === 'count') return input === false ? null : input;
+  if (kind === 'first' || kind === 'last' || kind === 'collect' || (kind === 'distinct' && typeof input !== 'object')) {
+    if (weigh(input) <= valueBytesMax) return input;
+    throw new ClusterError('too-large', `aggregate ${name}: a value has at most ${valueBytesMax} bytes`);
+  }
+  const needed = kind === 'distinct' ? 'a text or a number' : 'a number (double(...) reads one from a text)';
+  const given = typeof input === 'number' ? input : typeof input;
+  throw new ClusterError('handler-failed', `aggregate ${name}: ${kind} needs ${needed}, and got ${given}`);
+}
+
+/** Adds an event. The two numbers of an aggregate are its count, and its result or the bytes of its list. Returns false if a list is full. */
+export function addInputs(aggregates: readonly Aggregate[], window: OpenWindow, inputs: readonly unknown[]): boolean {
+  const { numbers } = window;
+  let fits = true;
+  window.count += 1;
+  for (let index = 0; index < inputs.length; index += 1) {
+    const input = inputs[index];
+    const kind = aggregates[index]?.kind;
+    if (input === null) continue;
+    const count = numbers[2 * index] ?? 0;
+    const at = 2 * index + 1;
+    const before = numbers[at] ?? 0;
+    numbers[at - 1] = count + 1;
+    if (kind === 'avg' || kind === 'sum' || kind === 'delta') numbers[at] = before + Number(input);
+    else if (kind === 'min' || kind === 'max') {
+      numbers[at] = count === 0 ? Number(input) : Math[kind](before, Number(input));
+    } else if (kind !== 'count') fits = addValue(window, index, kind, input) && fits;
+  }
+  return fits;
+}
+
+function addValue(window: OpenWindow, index: number, kind: string | undefined, input: unknown): boolean {
+  const { numbers } = window;
+  const values = (window.values ??= Array.from({ length: numbers.length / 2 }));
+  if (kind === 'first' || kind === 'last') {
+    values[index] = kind === 'last' ? input : (values[index] ?? input);
+    return true;
+  }
+  const known = values[index];
+  const list: unknown[] = Array.isArray(known) ? known : [];
+  if (kind === 'distinct' && list.includes(input)) return true;
+  const bytes = (numbers[2 * index + 1] ?? 0) + weigh(input);
+  numbers[2 * index + 1] = bytes;
+  if (bytes > valueBytesMax) return false;
+  list.push(input);
+  values[index] = list;
+  return true;
+}
+
+/** The aggregates of a window by their names. */
+export function windowToResults(aggregates: readonly Aggregate[], window: OpenWindow): Record<string, unknown> {
+  const results: Record<string, unknown> = {};
+  for (const [index, { name, kind }] of aggregates.entries()) results[name] = resultOf(kind, window, index);
+  return results;
+}
+
+function resultOf(kind: Aggregate['kind'], { numbers, values = [] }: OpenWindow, index: number): unknown {
+  const count = numbers[2 * index] ?? 0;
+  const number = numbers[2 * index + 1] ?? 0;
+  if (kind === 'count') return count;
+  if (kind === 'sum' || kind === 'delta') return number;
+  if (kind === 'collect' || kind === 'distinct') return values[index] ?? [];
+  if (count === 0) return null;
+  if (kind === 'first' || kind === 'last') return values[index];
+  return kind === 'avg' ? number / count : number;
+}

@@ -1,0 +1,170 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
+import type { RuleMessage, RuleValue } from '../api.js';
+import { type KeyState, toKept, valueBytesMax, weigh } from './key-state.js';
+import { keyToMessage, type RuleEffects, type KeyOutput } from './rule-effects.js';
+import type { AlarmPlan, RulePlan } from './rule-plan.js';
+
+type Timer = RuleKeyInfo['timers'][number]['kind'];
+
+/** The timers of an alarm. Of two with the same deadline the earlier one in this list goes first. */
+export const alarmTimers: readonly Timer[] = ['for', 'silent', 'within', 'repeat'];
+
+/** Raises, repeats and clears the alarm of a key. Each method returns the change to publish, if there is one. */
+export class AlarmMachine {
+  readonly #rule: RulePlan;
+  readonly #plan: AlarmPlan;
+  readonly #effects: RuleEffects;
+
+  constructor(rule: RulePlan, plan: AlarmPlan, effects: RuleEffects) {
+    this.#rule = rule;
+    this.#plan = plan;
+    this.#effects = effects;
+  }
+
+  /** Takes an event, or the result of a window. `timeMs` is its key time. */
+  judge(state: KeyState, message: RuleMessage, timeMs: number, nowMs: number): KeyOutput | undefined {
+    const { raise, clear, times, silentMs } = this.#plan;
+    const { alarm } = state;
+    if (silentMs !== undefined) state.heardMs = nowMs;
+    const isHit = raise?.(message) === true;
+    if (isHit && times !== undefined) {
+      const recent = (state.hits ?? []).filter((hitMs) => hitMs > timeMs - times.withinMs);
+      state.hits = [...recent, timeMs].slice(-times.count);
+    }
+    if (isHit || silentMs !== undefined) state.cause = toKept(message);
+    if (alarm?.active !== true) {
+      return this.#isRaised(state, isHit, timeMs) ? this.#raise(state, message, nowMs) : undefined;
+    }
+    if (clear?.(message) ?? (!isHit && times === undefined)) {
+      return this.#clear(state, { ...alarm, value: this.#valueOf(message) }, message, nowMs);
+    }
+    return this.#judgeSeverity(state, alarm, message, nowMs);
+  }
+
+  /** When a timer ends, by the clock; `Infinity` if it does not run. */
+  dueMs(state: KeyState, timer: Timer): number {
+    const { forMs, silentMs, repeatMs, times, clear } = this.#plan;
+    const lagMs = this.#rule.lateMs - (state.skewMs ?? 0);
+    if (state.alarm?.active !== true) {
+      if (timer === 'for') return endOf(state.holdsMs, forMs) + lagMs;
+      return timer === 'silent' ? endOf(state.heardMs, silentMs) : Infinity;
+    }
+    if (timer === 'within' && clear === undefined) return endOf(state.hits?.at(-1), times?.withinMs) + lagMs;
+    return timer === 'repeat' && !state.alarm.seen ? endOf(state.toldMs, repeatMs) : Infinity;
+  }
+
+  /** Ends the timer that was due at `dueMs`. */
+  fire(state: KeyState, dueMs: number, nowMs: number): KeyOutput {
+    const { alarm } = state;
+    const { repeatMs = 1 } = this.#plan;
+    const message = this.#causeOf(state);
+    if (alarm?.active !== true) return this.#raise(state, message, dueMs);
+    if (this.dueMs(state, 'within') === dueMs) return this.#clear(state, alarm, message, dueMs);
+    // After a long outage one repetition stands for all that were missed.
+    const untilMs = Math.min(nowMs, this.dueMs(state, 'within'));
+    state.toldMs = untilMs - ((untilMs - dueMs) % repeatMs);
+    return change(state, { ...alarm, change: 'repeated' }, message, state.toldMs);
+  }
+
+  /** Throws `not-found`. A second request changes nothing. */
+  request(state: KeyState, wish: 'acknowledge' | 'clear', request: AlarmRequest, nowMs: number): KeyOutput | undefined {
+    const { alarm } = state;
+    const { id, by, note } = request;
+    if (alarm === undefined || (id !== undefined && id !== alarm.id)) {
+      throw new ClusterError('not-found', `rule ${request.rule} has no alarm ${id ?? `for the key ${state.key}`}`);
+    }
+    if (wish === 'clear' ? !alarm.active : alarm.seen) return undefined;
+    const signed = { ...alarm, ...(by === undefined ? {} : { by }), ...(note === undefined ? {} : { note }) };
+    const message = this.#causeOf(state);
+    if (wish === 'acknowledge') return change(state, { ...signed, change: 'seen', seen: true }, message, nowMs);
+    // A device that was taken away is not watched until it speaks again.
+    state.heardMs = undefined;
+    return this.#clear(state, signed, message, nowMs);
+  }
+
+  /** Announces the end of `state.ended`. The alarm that stays comes last, for receivers that remember one alarm for each key. */
+  announceEnded(state: KeyState, nowMs: number): KeyOutput[] {
+    const { alarm, ended = [] } = state;
+    const message = this.#causeOf(state);
+    state.ended = undefined;
+    const outputs = ended.map((one) => toOutput({ ...one, change: 'cleared', active: false, atMs: nowMs }, message));
+    if (alarm?.active === true) outputs.push(change(state, { ...alarm, change: 'repeated' }, message, nowMs));
+    return outputs;
+  }
+
+  #isRaised(state: KeyState, isHit: boolean, timeMs: number): boolean {
+    const { forMs, times } = this.#plan;
+    if (forMs === undefined) return isHit && (state.hits?.length ?? 1) >= (times?.count ?? 1);
+    state.holdsMs = isHit ? (state.holdsMs ?? timeMs) : undefined;
+    if (!isHit && state.alarm === undefined) state.cause = undefined;
+    return timeMs >= endOf(state.holdsMs, forMs);
+  }
+
+  #judgeSeverity(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput | undefined {
+    const severity = this.#plan.severity(message);
+    if (severity === alarm.severity) return undefined;
+    return change(state, { ...alarm, change: 'severity', severity, value: this.#valueOf(message) }, message, nowMs);
+  }
+
+  #raise(state: KeyState, message: RuleMessage, nowMs: number): KeyOutput {
+    const { key } = state;
+    const rule = this.#rule.name;
+    const atMs = nextMs(state, nowMs);
+    const severity = this.#attempt(this.#plan.severity, message) ?? 'warning';
+    const value = this.#valueOf(message);
+    const id = `${rule}/${key}/${atMs}`;
+    state.holdsMs = undefined;
+    state.toldMs = nowMs;
+    state.alarm = { id, rule, key, change: 'raised', active: true, seen: false, severity, raisedMs: atMs, atMs, value };
+    return toOutput(state.alarm, message);
+  }
+
+  #clear(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
+    state.hits = undefined;
+    return change(state, { ...alarm, change: 'cleared', active: false }, message, nowMs);
+  }
+
+  #causeOf(state: KeyState): RuleMessage {
+    if (state.cause !== undefined) return state.cause;
+    const message = keyToMessage(this.#rule, state.key);
+    this.#attempt(() => this.#effects.join(message, message.variables ?? {}), message);
+    return message;
+  }
+
+  #valueOf(message: RuleMessage): unknown {
+    const { select, window } = this.#rule;
+    const plain = window === undefined ? message.value : message.output;
+    const value = select === undefined ? plain : this.#attempt(select, message);
+    return weigh(value) > valueBytesMax ? null : (value ?? null);
+  }
+
+  /** An alarm must not be lost because an expression that only describes it fails. */
+  #attempt<T>(compute: RuleValue<T>, message: RuleMessage): T | undefined {
+    try {
+      return compute(message);
+    } catch (error) {
+      this.#effects.failed(error, message);
+      return undefined;
+    }
+  }
+}
+
+function endOf(sinceMs = Infinity, durationMs = Infinity): number {
+  return sinceMs + durationMs;
+}
+
+/** No two changes of a key have the same time, so that their ids differ. */
+function nextMs({ alarm }: KeyState, nowMs: number): number {
+  return alarm === undefined ? nowMs : Math.max(nowMs, alarm.atMs + 1);
+}
+
+function change(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
+  state.alarm = { ...alarm, atMs: nextMs(state, nowMs) };
+  return toOutput(state.alarm, message);
+}
+
+function toOutput(alarm: Alarm, message: RuleMessage): KeyOutput {
+  const id = `${alarm.id}/${alarm.change}/${alarm.atMs}`;
+  return { ...message, variables: { ...message.variables, alarm }, id, output: alarm };
+}

@@ -1,0 +1,131 @@
+import { ByteReader, type ByteWriter } from '../../../core/bytes.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Codec } from '../../../io/codec/api.js';
+import { KeyState, type OpenWindow } from './key-state.js';
+
+/** The first byte of every record of a rule. */
+export const recordVersion = 1;
+
+/** Who wrote a record. */
+export interface RecordHead {
+  /** See `RulePlan.shape`. */
+  readonly shape: number;
+  /** The hash of the name of the node on whose clock the times are. */
+  readonly clock: number;
+}
+
+const headBytes = 9;
+
+/** Appends the state of a key. Throws `invalid-value` if it holds something that is no data. */
+export function writeKeyRecord(writer: ByteWriter, head: RecordHead, state: KeyState, codec: Codec): void {
+  const { usedMs, windows } = state;
+  writer.u8(recordVersion);
+  writer.u32(head.shape);
+  writer.u32(head.clock);
+  writeNumber(writer, usedMs, 0);
+  writeNumber(writer, state.wakeMs, usedMs);
+  writeNumber(writer, state.closedMs, usedMs);
+  writeNumber(writer, state.eventMs, usedMs);
+  writeNumber(writer, state.holdsMs, usedMs);
+  writeNumber(writer, state.heardMs, usedMs);
+  writeNumber(writer, state.toldMs, usedMs);
+  writeNumber(writer, state.skewMs, 0);
+  writeNumber(writer, state.serial, 0);
+  writer.u8(windows.length);
+  let { hasValues } = state;
+  for (const { startMs, endMs, count, numbers, values } of windows) {
+    writeNumber(writer, startMs, usedMs);
+    writeNumber(writer, endMs, usedMs);
+    writeNumber(writer, count, 0);
+    writer.u8(numbers.length);
+    for (const number of numbers) writeNumber(writer, number, 0);
+    hasValues ||= values !== undefined;
+  }
+  if (hasValues) writer.bytes(codec.encode(stateToValues(state)));
+}
+
+/** See `RecordHead`. */
+export function readRecordHead(bytes: Uint8Array): RecordHead {
+  const reader = new ByteReader(bytes, 1);
+  return { shape: reader.u32(), clock: reader.u32() };
+}
+
+/** Throws `invalid-value`. */
+export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): KeyState {
+  const reader = new ByteReader(bytes);
+  reader.skip(headBytes);
+  const state = new KeyState(key);
+  const usedMs = readNumber(reader, 0) ?? 0;
+  state.isStored = true;
+  state.usedMs = usedMs;
+  state.wakeMs = readNumber(reader, usedMs);
+  state.closedMs = readNumber(reader, usedMs);
+  state.eventMs = readNumber(reader, usedMs);
+  state.holdsMs = readNumber(reader, usedMs);
+  state.heardMs = readNumber(reader, usedMs);
+  state.toldMs = readNumber(reader, usedMs);
+  state.skewMs = readNumber(reader, 0);
+  state.serial = readNumber(reader, 0);
+  for (let left = reader.u8(); left > 0; left -= 1) state.windows.push(readWindow(reader, usedMs));
+  if (!reader.ok || bytes[0] !== recordVersion) throw damaged(key);
+  if (reader.remaining === 0) return state;
+  const values = codec.decode(reader.rest());
+  if (!isValues(values)) throw damaged(key);
+  [, state.readings, state.hits, state.previous, state.published, state.event, state.cause, state.alarm, state.ended] =
+    values;
+  for (const [index, window] of state.windows.entries()) window.values = values[0][index];
+  return state;
+}
+
+function stateToValues({ windows, readings, hits, previous, published, event, cause, alarm, ended }: KeyState) {
+  return [
+    windows.map(({ values }) => values),
+    readings,
+    hits,
+    previous,
+    published,
+    event,
+    cause,
+    alarm,
+    ended,
+  ] as const;
+}
+
+function isValues(value: unknown): value is ReturnType<typeof stateToValues> {
+  return Array.isArray(value) && value.length === 9 && Array.isArray(value[0]);
+}
+
+function damaged(key: string): ClusterError {
+  return new ClusterError('invalid-value', `the state of the key ${key} is damaged, or a later release wrote it`);
+}
+
+function readWindow(reader: ByteReader, usedMs: number): OpenWindow {
+  const startMs = readNumber(reader, usedMs) ?? 0;
+  const endMs = readNumber(reader, usedMs) ?? 0;
+  const count = readNumber(reader, 0) ?? 0;
+  const numbers: number[] = [];
+  for (let left = reader.u8(); left > 0; left -= 1) numbers.push(readNumber(reader, 0) ?? 0);
+  return { startMs, endMs, count, numbers, values: undefined };
+}
+
+const double = new DataView(new ArrayBuffer(8));
+
+/** A varint: 0 for no number, 1 before a double, and from 2 on a small whole distance from `base` in zigzag form. */
+function writeNumber(writer: ByteWriter, value: number | undefined, base: number): void {
+  if (value === undefined) return writer.u8(0);
+  const distance = value - base;
+  if ((distance << 3) >> 3 === distance) return writer.varint(((distance << 1) ^ (distance >> 31)) + 2);
+  double.setFloat64(0, value);
+  writer.u8(1);
+  writer.u32(double.getUint32(0));
+  return writer.u32(double.getUint32(4));
+}
+
+function readNumber(reader: ByteReader, base: number): number | undefined {
+  const code = reader.varint();
+  if (code === 0) return undefined;
+  if (code > 1) return base + (((code - 2) >>> 1) ^ -(code & 1));
+  double.setUint32(0, reader.u32());
+  double.setUint32(4, reader.u32());
+  return double.getFloat64(0);
+}

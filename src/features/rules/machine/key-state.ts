@@ -1,0 +1,104 @@
+import { dataDepthMax, isData, toOwnData, isMap, isSet } from '../../../core/data.js';
+import type { Alarm } from '../api/rule-state.js';
+import type { RuleMessage } from '../api.js';
+
+/** A window that still takes events. */
+export interface OpenWindow {
+  startMs: number;
+  endMs: number;
+  count: number;
+  /** Two for each aggregate. */
+  readonly numbers: number[];
+  /** One for each aggregate, if one of them keeps values. */
+  values: unknown[] | undefined;
+}
+
+/** What a rule remembers of one key. Times are by the clock of the owner, or else marked as *key time*: see `skewMs`. */
+export class KeyState {
+  readonly key: string;
+  /** False if no record has this key yet. */
+  isStored: boolean = false;
+  /** When the last event came. */
+  usedMs: number = 0;
+  /** When the timer looks at the key again. Never after its next deadline. */
+  wakeMs: number | undefined = undefined;
+  /** The key time is the clock plus this. Only rules with `time` have it. */
+  skewMs: number | undefined = undefined;
+  /** Key time: the end of the last window that ended, or the last time of `at`. */
+  closedMs: number | undefined = undefined;
+  /** Key time of the last event. */
+  eventMs: number | undefined = undefined;
+  /** Key time since which `raise` holds. */
+  holdsMs: number | undefined = undefined;
+  /** The beginning of the silence. */
+  heardMs: number | undefined = undefined;
+  /** When the alarm was last announced, or when `everyMs` last let an output pass. */
+  toldMs: number | undefined = undefined;
+  /** Counts the outputs whose time does not make their id unique. */
+  serial: number | undefined = undefined;
+  /** In the order of their ends. */
+  windows: OpenWindow[] = [];
+  /** The last reading of each `delta` aggregate. */
+  readings: (number | undefined)[] | undefined = undefined;
+  /** Key times of the last events for which `raise` was true. */
+  hits: number[] | undefined = undefined;
+  previous: unknown = undefined;
+  published: unknown = undefined;
+  /** The last event of a window. */
+  event: RuleMessage | undefined = undefined;
+  /** What the alarm judged last. A timer hands it to the actions. */
+  cause: RuleMessage | undefined = undefined;
+  alarm: Alarm | undefined = undefined;
+  /** Active alarms that a merge or a change of the rule has ended. Their end is not announced yet. */
+  ended: Alarm[] | undefined = undefined;
+
+  constructor(key: string) {
+    this.key = key;
+  }
+
+  /** True if it holds more than numbers. */
+  get hasValues(): boolean {
+    if (this.previous !== undefined || this.published !== undefined) return true;
+    return (this.readings ?? this.hits ?? this.event ?? this.cause ?? this.alarm ?? this.ended) !== undefined;
+  }
+
+  /** True if it says no more than a key that was never seen. */
+  get isBlank(): boolean {
+    const number = this.wakeMs ?? this.closedMs ?? this.eventMs ?? this.toldMs ?? this.serial;
+    return number === undefined && !this.hasValues;
+  }
+
+  /** True if the key may be forgotten. */
+  get isIdle(): boolean {
+    return this.wakeMs === undefined && this.alarm?.active !== true;
+  }
+}
+
+/** Most bytes of one value that a key remembers. */
+export const valueBytesMax = 16_384;
+
+/** About the bytes of a value; it stops counting above the limit. `Infinity` for what a record cannot hold. */
+export function weigh(value: unknown): number {
+  const depth = dataDepthMax / 2;
+  return isData(value, depth) || isData(toOwnData(value), depth) ? weighData(value, valueBytesMax) : Infinity;
+}
+
+function weighData(value: unknown, leftBytes: number): number {
+  if (typeof value === 'string') return value.length + 2;
+  if (typeof value !== 'object' || value === null) return 8;
+  if (ArrayBuffer.isView(value)) return value.byteLength;
+  let bytes = 2;
+  // `isMap` and `isSet` are slow when they say no.
+  const isList = Array.isArray(value) || (Symbol.iterator in value && (isMap(value) || isSet(value)));
+  if (!isList) for (const name of Object.keys(value)) bytes += name.length;
+  for (const item of isList ? value : Object.values(value)) {
+    bytes += weighData(item, leftBytes - bytes);
+    if (bytes > leftBytes) break;
+  }
+  return bytes;
+}
+
+/** A message as a key remembers it. A large value is left out, because the event must count all the same. */
+export function toKept(message: RuleMessage): RuleMessage {
+  return weigh(message.value) > valueBytesMax ? { ...message, value: null } : message;
+}

@@ -1,0 +1,86 @@
+import type { Alarm } from '../api/rule-state.js';
+import { KeyState } from './key-state.js';
+import type { RulePlan } from './rule-plan.js';
+
+/** Converts a state to a clock that is `shiftMs` ahead. Each timer keeps its remaining time, and round times stay round. */
+export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): void {
+  state.usedMs += shiftMs;
+  if (state.heardMs !== undefined) state.heardMs += shiftMs;
+  if (state.toldMs !== undefined) state.toldMs += shiftMs;
+  if (state.skewMs !== undefined) {
+    state.skewMs -= shiftMs;
+    return;
+  }
+  if (state.eventMs !== undefined) state.eventMs += shiftMs;
+  if (state.holdsMs !== undefined) state.holdsMs += shiftMs;
+  state.hits &&= state.hits.map((hitMs) => hitMs + shiftMs);
+  const isRound = plan.nextAt !== undefined || plan.window?.calendar !== undefined;
+  // A clock that was far ahead must not stop the key until the right one gets there.
+  if (isRound && shiftMs > -behindMsMax) return;
+  if (state.closedMs !== undefined) state.closedMs += shiftMs;
+  for (const window of state.windows) {
+    window.startMs += shiftMs;
+    window.endMs += shiftMs;
+  }
+}
+
+const behindMsMax = 60_000;
+
+/** The state of a key under another version of its rule. `shape` is that of the version that wrote it. */
+export function adaptState(plan: RulePlan, state: KeyState, shape: number): KeyState {
+  const { alarm, keeps } = plan;
+  if (shape !== plan.shape) {
+    const fresh = new KeyState(state.key);
+    fresh.isStored = state.isStored;
+    if (state.alarm?.active === true && alarm !== undefined) fresh.ended = [state.alarm];
+    return fresh;
+  }
+  if (!keeps.previous) state.previous = undefined;
+  if (!keeps.published) state.published = undefined;
+  adaptAlarm(plan, state);
+  return state;
+}
+
+function adaptAlarm({ alarm }: RulePlan, state: KeyState): void {
+  if (alarm === undefined) {
+    state.alarm = undefined;
+    state.ended = undefined;
+    state.cause = undefined;
+  }
+  if (alarm?.forMs === undefined) state.holdsMs = undefined;
+  if (alarm?.silentMs === undefined) state.heardMs = undefined;
+  if (alarm?.times === undefined) state.hits = undefined;
+  else if (state.alarm?.active === true) state.hits ??= [state.eventMs ?? state.usedMs];
+}
+
+/** Both halves of a partition changed a key. `newest` had the last event and stays. It takes over what `other` knows of the alarm. */
+export function mergeAlarms(newest: KeyState, other: KeyState): void {
+  const { alarm: ours } = newest;
+  const { alarm: theirs } = other;
+  if (theirs === undefined) return;
+  if (ours?.id === theirs.id) {
+    newest.alarm = mergeSame(ours, theirs);
+    // One half has not heard of the end.
+    if (ours.active !== theirs.active) newest.ended = [...(newest.ended ?? []), newest.alarm];
+    return;
+  }
+  if (!theirs.active) return;
+  const wasHeard = newest.heardMs !== undefined && newest.usedMs > other.usedMs;
+  if (wasHeard || (ours !== undefined && (ours.active || ours.atMs > theirs.raisedMs))) {
+    newest.ended = [...(newest.ended ?? []), theirs];
+    return;
+  }
+  Object.assign(newest, {
+    alarm: theirs,
+    cause: other.cause,
+    toldMs: other.toldMs,
+    hits: other.hits,
+    holdsMs: undefined,
+  });
+}
+
+function mergeSame(ours: Alarm, theirs: Alarm): Alarm {
+  const active = ours.active && theirs.active;
+  const atMs = Math.max(ours.atMs, theirs.atMs);
+  return { ...theirs, ...ours, seen: ours.seen || theirs.seen, active, change: active ? ours.change : 'cleared', atMs };
+}

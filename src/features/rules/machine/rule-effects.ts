@@ -1,0 +1,30 @@
+import type { RuleMessage } from '../api.js';
+import type { RulePlan } from './rule-plan.js';
+
+/** A message for the actions of a rule with state. */
+export interface KeyOutput extends RuleMessage {
+  readonly id: string;
+}
+
+/** A message whose variables the rule still has to set. */
+export interface RuleEvent extends RuleMessage {
+  variables: Record<string, unknown> | undefined;
+}
+
+/** What the state machine of a rule asks of its driver. */
+export interface RuleEffects {
+  /** Adds the values of `with` to the variables of a message. */
+  join(message: RuleMessage, variables: Record<string, unknown>): void;
+  /** The actions MUST run when the state of the key is confirmed, and not before. `isFired`: it is not the outcome of an event. */
+  output(key: string, output: KeyOutput, isFired: boolean): void;
+  /** An expression failed, and no event can be blamed. */
+  failed(error: unknown, message: RuleMessage): void;
+  count(event: 'matched' | 'future' | 'truncated'): void;
+}
+
+/** The message of a key for which no event is remembered. */
+export function keyToMessage({ keyCapture }: RulePlan, key: string): RuleEvent {
+  const captures = keyCapture === undefined ? {} : { [keyCapture]: key };
+  const variables = { key, previous: null, elapsedMs: 0, published: null };
+  return { topic: '', value: null, headers: {}, source: '', captures, variables };
+}

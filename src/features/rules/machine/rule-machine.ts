@@ -1,0 +1,210 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.js';
+import type { RuleMessage } from '../api.js';
+import { readInputs, windowToResults } from './aggregates.js';
+import { AlarmMachine, alarmTimers } from './alarm-machine.js';
+import { type KeyState, type OpenWindow, toKept, valueBytesMax, weigh } from './key-state.js';
+import { addToWindows } from './open-windows.js';
+import { keyToMessage, type RuleEffects, type RuleEvent, type KeyOutput } from './rule-effects.js';
+import { type RulePlan, type WindowPlan, windowsMax } from './rule-plan.js';
+import { dayMs } from './window-calendar.js';
+
+/** An event that is further ahead of the clock counts as now. */
+const futureMsMax = 60_000;
+/** Times of `at` that were missed by more than this fire only once together. */
+const catchUpMs = 60_000;
+
+/** Decides what events and the passing time do to one key of a rule. Times are whole milliseconds since 1970. */
+export class RuleMachine {
+  readonly plan: RulePlan;
+  readonly #effects: RuleEffects;
+  readonly #alarm: AlarmMachine | undefined;
+
+  constructor(plan: RulePlan, effects: RuleEffects) {
+    this.plan = plan;
+    this.#effects = effects;
+    this.#alarm = plan.alarm === undefined ? undefined : new AlarmMachine(plan, plan.alarm, effects);
+  }
+
+  /** Takes an event, after the timers that are due. Throws if an expression fails. */
+  take(state: KeyState, event: RuleEvent, nowMs: number): RuleOutcome {
+    const { window, keeps } = this.plan;
+    this.advance(state, nowMs);
+    state.usedMs = nowMs;
+    const timeMs = this.#timeOf(state, event, nowMs);
+    if (timeMs === undefined) return 'late';
+    if (!this.#passes(state, event, timeMs)) return 'filtered';
+    if (window !== undefined) {
+      const inputs = readInputs(window.aggregates, state, event);
+      if (!addToWindows(window, state.windows, timeMs, inputs)) this.#effects.count('truncated');
+      if (keeps.event) state.event = toKept(event);
+      if (state.windows.length > windowsMax) this.#fireWindow(state, window, nowMs);
+      return window.count === Infinity ? 'held' : this.#closeFull(state, window, event, timeMs);
+    }
+    if (this.#alarm !== undefined) return this.#emit(state, this.#alarm.judge(state, event, timeMs, nowMs), 'held');
+    return this.#emit(state, this.#select(state, event, nowMs), 'throttled');
+  }
+
+  /** Ends all timers that are due, in their order. */
+  advance(state: KeyState, nowMs: number): void {
+    const { window, nextAt } = this.plan;
+    for (let dueMs = this.dueMs(state); dueMs <= nowMs; dueMs = this.dueMs(state)) {
+      if (state.ended !== undefined && this.#alarm !== undefined) {
+        for (const output of this.#alarm.announceEnded(state, nowMs)) this.#fire(state, output);
+      } else if (nextAt !== undefined) this.#fireAt(state, dueMs, nowMs);
+      else if (window !== undefined && this.#windowDueMs(state) === dueMs) this.#fireWindow(state, window, dueMs);
+      else this.#fire(state, this.#alarm?.fire(state, dueMs, nowMs));
+    }
+  }
+
+  /** When the next timer of a key ends; `Infinity` without one. */
+  dueMs(state: KeyState): number {
+    const { nextAt } = this.plan;
+    if (nextAt !== undefined) return state.closedMs === undefined ? Infinity : nextAt(state.closedMs);
+    let dueMs = this.#windowDueMs(state);
+    if (this.#alarm === undefined) return dueMs;
+    for (const timer of alarmTimers) dueMs = Math.min(dueMs, this.#alarm.dueMs(state, timer));
+    return state.ended === undefined ? dueMs : 0;
+  }
+
+  /** Starts the timer of a key that needs no event: the key of `at`, or a row of a table that may stay silent. */
+  watch(state: KeyState, nowMs: number): void {
+    if (this.plan.nextAt !== undefined) state.closedMs ??= nowMs;
+    else if (state.alarm === undefined) state.heardMs ??= nowMs;
+  }
+
+  /** What a person does with the alarm of a key. Throws `not-found`. */
+  request(state: KeyState, wish: 'acknowledge' | 'clear', request: AlarmRequest, nowMs: number): void {
+    if (this.#alarm === undefined) throw new ClusterError('not-found', `rule ${this.plan.name} has no alarm`);
+    this.#fire(state, this.#alarm.request(state, wish, request, nowMs));
+  }
+
+  /** The state of a key for a person. */
+  describe(state: KeyState, nowMs: number): Omit<RuleKeyInfo, 'pending'> {
+    const { name, window, nextAt } = this.plan;
+    const { key, alarm, previous, published } = state;
+    const timers: RuleKeyInfo['timers'] = [
+      { kind: 'window', remainingMs: this.#windowDueMs(state) - nowMs },
+      { kind: 'at', remainingMs: nextAt === undefined ? Infinity : this.dueMs(state) - nowMs },
+      ...alarmTimers.map((kind) => ({ kind, remainingMs: (this.#alarm?.dueMs(state, kind) ?? Infinity) - nowMs })),
+    ];
+    const windows = state.windows.map((one) => withBounds(windowToResults(window?.aggregates ?? [], one), one));
+    const running = timers.filter(({ remainingMs }) => remainingMs < Infinity);
+    return { rule: name, key, timers: running, windows, alarm, previous, published };
+  }
+
+  /** Moves the key time, and returns the time of the event; `undefined` if it is late. */
+  #timeOf(state: KeyState, event: RuleEvent, nowMs: number): number | undefined {
+    const { time, window } = this.plan;
+    if (time === undefined) return Math.max(nowMs, state.closedMs ?? nowMs);
+    let timeMs = time(event);
+    if (Math.abs(timeMs * 1000 - nowMs) < dayMs) {
+      throw new ClusterError('handler-failed', 'time gives seconds, and needs milliseconds: multiply it by 1000');
+    }
+    if (timeMs > nowMs + futureMsMax) {
+      this.#effects.count('future');
+      timeMs = Math.max(nowMs, state.eventMs ?? nowMs);
+    }
+    // Without a window an old reading would undo a newer one.
+    if (timeMs < ((window === undefined ? state.eventMs : state.closedMs) ?? timeMs)) return undefined;
+    // While nothing waits for the key time, it starts again at the event. So a backlog finds its windows open.
+    const isWaiting = state.windows.length > 0 || state.holdsMs !== undefined;
+    state.skewMs = Math.max(timeMs - nowMs, isWaiting ? (state.skewMs ?? 0) : -Infinity);
+    this.advance(state, nowMs);
+    return timeMs;
+  }
+
+  /** Sets the variables and asks `where`. An event is the previous one for the next also if it does not pass. */
+  #passes(state: KeyState, event: RuleEvent, timeMs: number): boolean {
+    const { keeps, where, time } = this.plan;
+    const { key, previous = null, eventMs = timeMs } = state;
+    const published = keeps.published ? (state.alarm ?? state.published ?? null) : null;
+    const variables = { key, previous, elapsedMs: timeMs - eventMs, published };
+    event.variables = variables;
+    if (keeps.previous) state.previous = checkSize('previous', event.value);
+    if (keeps.elapsed || time !== undefined) state.eventMs = timeMs;
+    this.#effects.join(event, variables);
+    if (where !== undefined && !where(event)) return false;
+    this.#effects.count('matched');
+    return true;
+  }
+
+  #windowDueMs({ windows, skewMs = 0 }: KeyState): number {
+    return windows.length === 0 ? Infinity : (windows[0]?.endMs ?? 0) + this.plan.lateMs - skewMs;
+  }
+
+  #closeFull(state: KeyState, plan: WindowPlan, event: RuleMessage, timeMs: number): RuleOutcome {
+    const full = state.windows.find(({ count }) => count >= plan.count);
+    if (full === undefined) return 'held';
+    while (state.windows[0] !== full) this.#fireWindow(state, plan, state.usedMs);
+    full.endMs = timeMs;
+    return this.#emit(state, this.#close(state, plan, event, state.usedMs), 'held');
+  }
+
+  #fireWindow(state: KeyState, plan: WindowPlan, nowMs: number): void {
+    const last = state.event ?? keyToMessage(this.plan, state.key);
+    try {
+      this.#fire(state, this.#close(state, plan, last, nowMs));
+    } catch (error) {
+      this.#effects.failed(error, last);
+    }
+  }
+
+  /** Ends the oldest window. */
+  #close(state: KeyState, plan: WindowPlan, last: RuleMessage, nowMs: number): KeyOutput | undefined {
+    const window = state.windows.shift();
+    if (window === undefined) return undefined;
+    if (state.windows.length === 0) state.event = undefined;
+    state.closedMs = window.endMs;
+    const output = windowToResults(plan.aggregates, window);
+    const variables = withBounds({ ...last.variables, published: state.published ?? null, ...output }, window);
+    const message = { ...last, variables, output };
+    if (plan.having?.(message) === false) return undefined;
+    if (this.#alarm !== undefined) return this.#alarm.judge(state, message, window.endMs, nowMs);
+    return this.#select(state, message, nowMs, plan.calendar === undefined ? undefined : window.endMs);
+  }
+
+  #fireAt(state: KeyState, dueMs: number, nowMs: number): void {
+    state.closedMs = nowMs - dueMs > catchUpMs ? nowMs : dueMs;
+    state.usedMs = nowMs;
+    const event = { ...keyToMessage(this.plan, state.key), value: { timeMs: dueMs } };
+    try {
+      if (this.#passes(state, event, dueMs)) this.#fire(state, this.#select(state, event, dueMs, dueMs));
+    } catch (error) {
+      this.#effects.failed(error, event);
+    }
+  }
+
+  /** `roundMs` is a time that every owner of the key would give this output, and no other one. */
+  #select(state: KeyState, message: RuleMessage, nowMs: number, roundMs?: number): KeyOutput | undefined {
+    const { name, everyMs, select, keeps } = this.plan;
+    if (everyMs !== undefined && nowMs - (state.toldMs ?? -Infinity) < everyMs) return undefined;
+    const output = select === undefined ? (message.output ?? message.value) : select(message);
+    if (keeps.published) state.published = checkSize('published', output);
+    if (everyMs !== undefined) state.toldMs = nowMs;
+    if (roundMs === undefined) state.serial = (state.serial ?? 0) + 1;
+    return { ...message, id: `${name}/${state.key}/${roundMs ?? `${nowMs}-${state.serial}`}`, output };
+  }
+
+  #emit(state: KeyState, output: KeyOutput | undefined, otherwise: RuleOutcome): RuleOutcome {
+    if (output === undefined) return otherwise;
+    this.#effects.output(state.key, output, false);
+    return 'out';
+  }
+
+  #fire(state: KeyState, output: KeyOutput | undefined): void {
+    if (output !== undefined) this.#effects.output(state.key, output, true);
+  }
+}
+
+function withBounds(fields: Record<string, unknown>, { startMs, endMs }: OpenWindow): Record<string, unknown> {
+  return Object.assign(fields, { windowStartMs: startMs, windowEndMs: endMs });
+}
+
+function checkSize(name: string, value: unknown): unknown {
+  if (weigh(value) <= valueBytesMax) return value;
+  throw new ClusterError(
+    'too-large',
+    `${name} holds plain data of at most ${valueBytesMax} bytes; select a part in a rule before this one`,
+  );
+}

@@ -1,0 +1,53 @@
+import type { AlarmSeverity } from '../api/rule-state.js';
+import type { RuleValue } from '../api.js';
+import type { Aggregate } from './aggregates.js';
+import type { WindowCalendar } from './window-calendar.js';
+
+/** What a rule does with an event before its actions. */
+export interface RulePlan {
+  readonly name: string;
+  /** A hash of the fields that give the state its meaning. State with another shape is dropped. */
+  readonly shape: number;
+  /** The capture that is the key, if `each` is just its name. */
+  readonly keyCapture: string | undefined;
+  readonly time: RuleValue<number> | undefined;
+  /** 0 without `time`. */
+  readonly lateMs: number;
+  readonly where: RuleValue<boolean> | undefined;
+  readonly window: WindowPlan | undefined;
+  readonly alarm: AlarmPlan | undefined;
+  readonly everyMs: number | undefined;
+  readonly select: RuleValue | undefined;
+  /** The first time of `at` after a time; `Infinity` if there is none. */
+  readonly nextAt: ((afterMs: number) => number) | undefined;
+  /** What expressions name, and a key therefore remembers. `event` is the last event of a window. */
+  readonly keeps: Readonly<Record<'previous' | 'elapsed' | 'published' | 'event', boolean>>;
+}
+
+/** When windows end, and what is kept of them. Limits that a window does not have are `Infinity`. */
+export interface WindowPlan {
+  /** Without it a window begins with its first event. */
+  readonly calendar: WindowCalendar | undefined;
+  readonly count: number;
+  readonly idleMs: number;
+  readonly maxMs: number;
+  readonly aggregates: readonly Aggregate[];
+  readonly having: RuleValue<boolean> | undefined;
+}
+
+/** When an alarm is raised and cleared. It has either `raise` or `silentMs`. */
+export interface AlarmPlan {
+  readonly raise: RuleValue<boolean> | undefined;
+  readonly clear: RuleValue<boolean> | undefined;
+  readonly forMs: number | undefined;
+  readonly times: { readonly count: number; readonly withinMs: number } | undefined;
+  readonly silentMs: number | undefined;
+  readonly repeatMs: number | undefined;
+  readonly severity: RuleValue<AlarmSeverity>;
+}
+
+/** The key of a rule without `each`. */
+export const singleKey = 'all';
+
+/** Windows of one key that are open at the same time. */
+export const windowsMax = 100;

@@ -1,0 +1,96 @@
+import { readFile } from 'node:fs/promises';
+import { ClusterError } from '../../core/errors.js';
+import { decodeTextFile } from '../../config/text-file.js';
+import type { RuleExtensions, RuleSource } from './rule-compiler.js';
+import type { RuleFault } from '../../expression/rule-fault.js';
+import type { CompiledRule } from './rule-reader.js';
+import type { RuleRunnerOptions, RuleStats } from './runner-options.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import { checkRuleOptions, checkTexts } from '../../config/option-kinds.js';
+import { productsOf } from '../devices/products/node-products.js';
+import { checkRunning } from '../../host/running-node.js';
+
+/** How rules run, and what a program adds to their language. */
+export interface RuleOptions extends RuleRunnerOptions, RuleExtensions {}
+
+/** Rules that run at one node, together with the other nodes that loaded the same files. */
+export interface NodeRules {
+  readonly names: readonly string[];
+  /** Counters and the last error of each rule at this node. */
+  stats(): readonly RuleStats[];
+  /** Unsubscribes, lets running actions finish, and hands the state over. Idempotent. When the node stops, it stops its rules first. */
+  stop(): Promise<void>;
+}
+
+/**
+ * Reads rule files and starts their rules on a running node. Rejects with `invalid-options` and the file, line and column of every mistake;
+ * then no rule runs.
+ */
+export async function startRules(
+  node: ClusterNode,
+  files: readonly string[],
+  options: RuleOptions = {},
+): Promise<NodeRules> {
+  checkRunning(node);
+  checkRuleOptions(options);
+  const { parts } = node;
+  const [rules, { startRunner }] = await Promise.all([
+    compileFiles(files, node, options),
+    import('./cluster/node-runners.js'),
+  ]);
+  // The node may have stopped while the files were read, or while the rules started.
+  checkRunning(node);
+  const started = await startRunner(node, rules, options);
+  if (node.state !== 'running') await started.stop();
+  checkRunning(node);
+  const stop = (): Promise<void> => {
+    forget();
+    return started.stop();
+  };
+  const forget = parts.onStop('rules', stop);
+  return { names: rules.map((rule) => rule.name), stats: () => started.runner.stats(), stop };
+}
+
+/** Reads and checks rule files like `startRules`, but starts nothing. It also works before the node has started. */
+export async function checkRules(
+  node: Pick<ClusterNode, 'parts'>,
+  files: readonly string[],
+  extensions: RuleExtensions = {},
+): Promise<void> {
+  if (files.length > 0) await compileFiles(files, node, extensions);
+}
+
+async function compileFiles(
+  files: readonly string[],
+  node: Pick<ClusterNode, 'parts'>,
+  extensions: RuleExtensions,
+): Promise<readonly CompiledRule[]> {
+  checkTexts('files', 'cool.yaml', files);
+  // The libraries for YAML and CEL are loaded only by nodes that have rules.
+  const [{ compileRules }, { faultsToError }] = await Promise.all([
+    import('./rule-compiler.js'),
+    import('../../expression/rule-fault.js'),
+  ]);
+  const sources: RuleSource[] = [];
+  const faults: RuleFault[] = [];
+  for (const file of files) {
+    const read = decodeTextFile(await readBytes(file));
+    if (read.kind === 'text') sources.push({ file, text: read.text });
+    else faults.push({ file, line: read.line, column: read.column, expected: read.expected, found: read.found });
+  }
+  const compiled = compileRules(sources, node.parts.clock, {
+    ...extensions,
+    findModel: (product) => productsOf(node).find(product)?.model,
+  });
+  if (compiled.kind === 'faulty') faults.push(...compiled.faults);
+  if (compiled.kind === 'faulty' || faults.length > 0) throw faultsToError(faults);
+  return compiled.rules;
+}
+
+async function readBytes(file: string): Promise<Uint8Array> {
+  try {
+    return await readFile(file);
+  } catch (cause) {
+    throw new ClusterError('invalid-options', `rule file ${file} cannot be read: ${String(cause)}`, { cause });
+  }
+}

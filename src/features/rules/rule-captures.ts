@@ -1,0 +1,38 @@
+import { segmentToText, type TopicPattern } from '../../core/topic.js';
+import type { BusEvent } from '../../cluster/bus/api.js';
+
+/** Gives the captures of an event unescaped, in a new object. */
+export type CaptureReader = (event: BusEvent) => Record<string, string>;
+
+/** With one pattern the bus has compared the topic already, so the reader only walks up to the last capture. */
+export function createCaptureReader([pattern, ...others]: readonly TopicPattern[]): CaptureReader {
+  if (pattern === undefined || others.length > 0) return unescapeCaptures;
+  const segments = pattern.segments.slice(0, (pattern.captures.at(-1)?.index ?? -1) + 1);
+  if (segments.includes('**')) return unescapeCaptures;
+  const wildcards: { readonly skip: number; readonly name: string | undefined }[] = [];
+  let skip = 1;
+  for (const [index, segment] of segments.entries()) {
+    if (segment === '*') wildcards.push({ skip, name: pattern.captures.find((one) => one.index === index)?.name });
+    skip = segment === '*' ? 1 : skip + segment.length + 1;
+  }
+  return (event) => {
+    const { topic } = event;
+    if (unusual.test(topic)) return unescapeCaptures(event);
+    const captures: Record<string, string> = {};
+    let end = 0;
+    for (const wildcard of wildcards) {
+      const start = end + wildcard.skip;
+      end = topic.indexOf('/', start);
+      if (wildcard.name !== undefined) captures[wildcard.name] = topic.slice(start, end < 0 ? topic.length : end);
+    }
+    return captures;
+  };
+}
+
+/** An escape, or the pattern of a broadcast. */
+const unusual = /[%*{,]/;
+
+function unescapeCaptures({ topic, captures }: BusEvent): Record<string, string> {
+  if (!topic.includes('%')) return { ...captures };
+  return Object.fromEntries(Object.entries(captures).map(([name, segment]) => [name, segmentToText(segment)]));
+}

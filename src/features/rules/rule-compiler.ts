@@ -1,0 +1,62 @@
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { RuleFunctions, RuleSteps } from './api.js';
+import type { FindModel } from './check/model-check.js';
+import type { RuleFault } from '../../expression/rule-fault.js';
+import { RuleFile, type RuleSource } from './rule-file.js';
+import { type CompiledRule, RuleReader } from './rule-reader.js';
+import { builtInSteps, fixedSteps } from './steps/built-in-steps.js';
+
+export type { RuleSource } from './rule-file.js';
+
+/** The fields that a rule has as a resource. */
+export const resourceFields: readonly string[] = ['kind', 'nodes', 'needs'];
+
+/** What a program adds to the language of rules. */
+export interface RuleExtensions {
+  /** Steps by the name of their field. */
+  readonly steps?: RuleSteps;
+  /** Functions for expressions. */
+  readonly functions?: RuleFunctions;
+}
+
+/** All names that rules can use. */
+export interface RuleLanguage extends RuleExtensions {
+  readonly findModel?: FindModel;
+}
+
+/** All rules of some files, or everything that is wrong with the files. */
+export type CompileResult =
+  | { readonly kind: 'rules'; readonly rules: readonly CompiledRule[] }
+  | { readonly kind: 'faulty'; readonly faults: readonly RuleFault[] };
+
+/**
+ * Reads and checks rule files: YAML, one rule in each document. Files are compiled together, because the names of rules must differ. `clock`
+ * gives expressions their `nowMs`. Throws `invalid-options` for an extension with an impossible name.
+ */
+export function compileRules(sources: readonly RuleSource[], clock: Clock, language: RuleLanguage = {}): CompileResult {
+  const { functions = {}, findModel } = language;
+  const scope = {
+    clock,
+    steps: addSteps(language.steps ?? {}),
+    functions,
+    findModel,
+    names: new Map<string, string>(),
+  };
+  const files = sources.map((source) => new RuleFile(source, scope));
+  const rules = files.flatMap((file) => file.read());
+  const faults = files.flatMap((file) =>
+    file.faults.toSorted((left, right) => left.line - right.line || left.column - right.column),
+  );
+  return faults.length > 0 ? { kind: 'faulty', faults } : { kind: 'rules', rules };
+}
+
+function addSteps(own: RuleSteps): RuleSteps {
+  for (const name of Object.keys(own)) {
+    const isFree = !Object.hasOwn(fixedSteps, name) && !RuleReader.commonFields.includes(name);
+    if (isFree && /^[A-Za-z][\w-]*$/.test(name)) continue;
+    const why = isFree ? 'a name has letters, digits, - and _' : 'rules have a field of that name already';
+    throw new ClusterError('invalid-options', `option steps: ${JSON.stringify(name)} cannot be a step: ${why}`);
+  }
+  return { ...builtInSteps, ...own };
+}

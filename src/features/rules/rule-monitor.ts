@@ -1,0 +1,81 @@
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { Listeners } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import type { RuleOutcome, RuleTrace } from './api/rule-state.js';
+import type { RuleCounters, RuleMessage } from './api.js';
+import { createRuleCounters } from './rule-counters.js';
+
+/** A failure with its wall-clock time. */
+export interface RuleFailure {
+  readonly timeMs: number;
+  readonly message: string;
+  readonly event?: { readonly topic: string; readonly value: unknown };
+}
+
+/** Counts what a rule does at this node, and tells those who watch it. */
+export class RuleMonitor {
+  readonly counters: RuleCounters = createRuleCounters();
+  readonly watchers: Listeners<RuleTrace> = new Listeners();
+  lastError: RuleFailure | undefined = undefined;
+  note: string | undefined = undefined;
+  readonly #rule: string;
+  readonly #deps: { readonly clock: Clock; readonly logger: Logger };
+
+  constructor(rule: string, deps: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#rule = rule;
+    this.#deps = deps;
+  }
+
+  /** An event has its outcome. */
+  ended(outcome: RuleOutcome, message: RuleMessage): void {
+    const { counters } = this;
+    counters.in += 1;
+    if (outcome === 'out') counters.out += 1;
+    else if (outcome === 'held') counters.held += 1;
+    else counters[outcome] += 1;
+    if (this.watchers.size > 0) this.#tell({ outcome, message });
+  }
+
+  /** An event failed before the actions. */
+  failed(error: unknown, message: RuleMessage): void {
+    this.counters.in += 1;
+    this.counters.failed += 1;
+    this.report(error, message);
+  }
+
+  fired(message: RuleMessage): void {
+    this.counters.fired += 1;
+    if (this.watchers.size > 0) this.#tell({ outcome: 'fired', message });
+  }
+
+  /** Something failed after the event had its outcome, or without an event. */
+  outputFailed(error: unknown, message?: RuleMessage): void {
+    this.counters.actionsFailed += 1;
+    this.report(error, message);
+  }
+
+  /** State was dropped, because the rule has another meaning now. */
+  reset(keyCount: number): void {
+    this.counters.reset += keyCount;
+    if (this.note !== undefined) return;
+    this.note = 'its state starts again, because each, time, window, aggregate, at or strict changed';
+    this.#deps.logger.warn(`a rule was replaced, and ${this.note}`, { rule: this.#rule });
+  }
+
+  /** Makes an error the last failure. */
+  report(thrown: unknown, message?: RuleMessage): void {
+    const error = ClusterError.from(thrown, 'handler-failed').message;
+    // Only the first failure is logged: a wrong rule fails for every message, and the counter says how often.
+    if (this.lastError === undefined) this.#deps.logger.error('a rule failed', { rule: this.#rule, error });
+    const event = message === undefined ? {} : { event: { topic: message.topic, value: message.value } };
+    this.lastError = { timeMs: this.#deps.clock.wallMs(), message: error, ...event };
+    if (message !== undefined) this.#tell({ outcome: 'failed', message, error });
+  }
+
+  #tell(trace: RuleTrace): void {
+    this.watchers.tellEach(trace, (error) =>
+      this.#deps.logger.warn('a watcher of a rule failed', { rule: this.#rule, error }),
+    );
+  }
+}

@@ -1,0 +1,86 @@
+import type { ClusterError } from '../../core/errors.js';
+import type { RuleContext, RuleMessage, RuleValue } from './api.js';
+import type { RunActions } from './flow/flow-runner.js';
+import { createRuleCounters } from './rule-counters.js';
+import { type RuleBranch, runBranch } from './rule-graph.js';
+import type { RuleMonitor } from './rule-monitor.js';
+import type { CompiledRule } from './rule-reader.js';
+
+/** What the steps of every rule on a node share. */
+export type ProgramParts = Pick<RuleContext, 'bus' | 'clock' | 'cancel' | 'services'>;
+
+const outputOf: RuleValue = (message) => message.output;
+
+/** Makes what runs for each confirmed output of a rule with state: the filters of the program, and the actions. */
+export function buildForOutputs(rule: CompiledRule, parts: ProgramParts, monitor: RuleMonitor): RunActions {
+  const context = { ...parts, rule: rule.name, key: rule.key, select: outputOf, counters: monitor.counters };
+  const actions = rule.buildActions(context, (error, message) => monitor.outputFailed(error, message));
+  if (rule.filters.length === 0) return actions;
+  const graph = chain(rule, { ...context, counters: createRuleCounters() }, actions);
+  return (message) => runBranch(graph, message, (error) => monitor.outputFailed(error, message));
+}
+
+/** Makes what runs for each event that passed `where` in a rule without state. It counts the outcome. */
+export function buildForEvents(rule: CompiledRule, parts: ProgramParts, monitor: RuleMonitor): RunActions {
+  const { counters } = monitor;
+  const context = { ...parts, rule: rule.name, key: rule.key, select: rule.plan.select, counters };
+  // Steps copy messages, but each event has captures of its own.
+  const failed = new WeakSet<object>();
+  const actions = rule.buildActions(context, (error, message) => {
+    monitor.outputFailed(error, message);
+    if (failed.has(message.captures)) return;
+    failed.add(message.captures);
+    counters.out -= 1;
+    counters.failed += 1;
+  });
+  if (rule.filters.length > 0) return withFilters(rule, context, monitor, actions);
+  return (message) => {
+    monitor.ended('out', message);
+    return actions(message);
+  };
+}
+
+function withFilters(rule: CompiledRule, context: RuleContext, monitor: RuleMonitor, actions: RunActions): RunActions {
+  const { counters } = monitor;
+  const filters = rule.filters.map((create) => create(context));
+  return (message) => {
+    let isCounted = false;
+    const pass: RunActions = (passed) => {
+      if (!isCounted) monitor.ended('out', message);
+      isCounted = true;
+      return actions(passed);
+    };
+    const fail = (error: ClusterError): void => {
+      if (isCounted) monitor.outputFailed(error, message);
+      else monitor.failed(error, message);
+      isCounted = true;
+    };
+    const { throttled } = counters;
+    const running = runBranch(link(filters, pass), message, fail);
+    const end = (): void => {
+      if (isCounted) return;
+      // `everyMs` is the first filter and never waits. It has counted the event itself.
+      const isThrottled = running === undefined && counters.throttled > throttled;
+      if (isThrottled) counters.throttled -= 1;
+      monitor.ended(isThrottled ? 'throttled' : 'filtered', message);
+    };
+    if (running === undefined) end();
+    return running?.then(end);
+  };
+}
+
+function chain(rule: CompiledRule, context: RuleContext, actions: RunActions): RuleBranch {
+  return link(
+    rule.filters.map((create) => create(context)),
+    actions,
+  );
+}
+
+/** Each filter gives its messages to the next one, and the last one to the actions. */
+function link(
+  filters: readonly RuleBranch['node'][],
+  actions: (message: RuleMessage) => Promise<void> | undefined,
+): RuleBranch {
+  const last: RuleBranch = { node: { kind: 'actions', handle: actions }, next: [] };
+  return filters.reduceRight((next, node) => ({ node, next: [next] }), last);
+}

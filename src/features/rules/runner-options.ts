@@ -1,0 +1,43 @@
+import type { Clock } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import type { BusApi } from '../../cluster/bus/api.js';
+import type { RuleServices } from './api/rule-services.js';
+import type { RuleCounters } from './api.js';
+import type { RuleFailure } from './rule-monitor.js';
+import type { RuleHost } from './state/rule-host.js';
+
+/** What running rules needs. */
+export interface RuleRunnerDeps {
+  readonly bus: BusApi;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly services?: RuleServices;
+  /** Only rules with state or with `with` need it. */
+  readonly host?: RuleHost;
+}
+
+/** How rules run. */
+export interface RuleRunnerOptions {
+  /** Events of one rule that are handled at the same time. Only steps that wait, such as commands, reach this number. @defaultValue 256 */
+  readonly concurrencyMax?: number;
+  /** Events of one rule that can wait. Beyond it the oldest ones are dropped and counted as lost. @defaultValue 4096 */
+  readonly queueMax?: number;
+  /** Longest time that `stop` waits for running commands, in milliseconds. @defaultValue 2000 */
+  readonly drainMs?: number;
+  /** Keys that one rule remembers at this node. Beyond it the key that was unused for longest is forgotten, unless it has a timer or an alarm. @defaultValue 100000 */
+  readonly keysMax?: number;
+}
+
+/** The state of one rule at this node. */
+export interface RuleStats {
+  readonly name: string;
+  readonly file: string;
+  readonly counters: Readonly<RuleCounters>;
+  /** The last failure, with its wall-clock time. */
+  readonly lastError: RuleFailure | undefined;
+  readonly paused: boolean;
+  /** What a rule with state holds at this node: keys, active alarms, and outputs whose actions have not ended. */
+  readonly state: { readonly keys: number; readonly alarms: number; readonly pending: number } | undefined;
+  /** Says so if the last change of the rule did not keep its state. */
+  readonly note: string | undefined;
+}

@@ -1,0 +1,257 @@
+import { must } from '../../core/assert.js';
+import { CancelSource } from '../../core/cancel.js';
+import { after } from '../../core/clock.js';
+import { segmentToText } from '../../core/topic.js';
+import type { RuleEvent } from './machine/rule-effects.js';
+import { singleKey } from './machine/rule-plan.js';
+import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
+import type { RunActions } from './flow/flow-runner.js';
+import { RuleMonitor } from './rule-monitor.js';
+import { buildForEvents, buildForOutputs } from './rule-program.js';
+import type { CompiledRule } from './rule-reader.js';
+import type { RuleRunnerDeps, RuleRunnerOptions, RuleStats } from './runner-options.js';
+import { readAlarmRequest } from './state/alarm-requests.js';
+import { alarmTopic } from './state/alarm-topic.js';
+import { KeyedRule } from './state/keyed-rule.js';
+import { LatestValues } from './state/latest-values.js';
+import type { RuleCluster, RuleHost } from './state/rule-host.js';
+import { RuleJoins } from './state/rule-joins.js';
+
+/** One rule at this node, through all its versions. */
+export class RunningRule {
+  readonly monitor: RuleMonitor;
+  rule: CompiledRule;
+  /** Only a rule with state has it. */
+  keyed: KeyedRule | undefined = undefined;
+  readonly #deps: RuleRunnerDeps;
+  readonly #options: Required<RuleRunnerOptions>;
+  readonly #cancel = new CancelSource();
+  readonly #running = new Set<Promise<void>>();
+  /** By a text that changes when the subscription must change. */
+  readonly #subscriptions = new Map<string, BusSubscription>();
+  #run: RunActions = () => undefined;
+  #joins: RuleJoins | undefined;
+  #isPaused = false;
+
+  constructor(deps: RuleRunnerDeps, rule: CompiledRule, options: RuleRunnerOptions) {
+    const { concurrencyMax = 256, queueMax = 4096, drainMs = 2000, keysMax = 100_000 } = options;
+    this.#deps = deps;
+    this.#options = { concurrencyMax, queueMax, drainMs, keysMax };
+    this.rule = rule;
+    this.monitor = new RuleMonitor(rule.name, deps);
+  }
+
+  /** Runs a version of the rule. Each event meets one of the versions. If it rejects, the version before goes on. */
+  async run(next: CompiledRule): Promise<void> {
+    const { bus, clock, services } = this.#deps;
+    const build = next.role === undefined ? buildForEvents : buildForOutputs;
+    const run = build(next, { bus, clock, services, cancel: this.#cancel }, this.monitor);
+    const cluster = next.role === undefined ? undefined : await this.#host().cluster?.();
+    const joins = next.role === undefined && next.joins.length === 0 ? undefined : await this.#openJoins(next);
+    await this.#switchTo(next, run, joins, cluster);
+  }
+
+  async #switchTo(
+    next: CompiledRule,
+    run: RunActions,
+    joins: RuleJoins | undefined,
+    cluster: RuleCluster | undefined,
+  ): Promise<void> {
+    const { keyed: before, rule: old } = this;
+    const stays = before !== undefined && old.role?.name === next.role?.name;
+    try {
+      if (!stays) this.keyed = this.#createKeyed(next, cluster);
+    } catch (error) {
+      joins?.close();
+      throw error;
+    }
+    if (!stays || next.plan.alarm === undefined) this.#clearAlarms(before);
+    this.#joins?.close();
+    [this.rule, this.#run, this.#joins] = [next, run, joins];
+    this.monitor.lastError = undefined;
+    this.monitor.note = undefined;
+    if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);
+    this.#subscribe();
+    if (stays) before.state.reload(next.plan);
+    else await before?.erase();
+  }
+
+  pause(isPaused: boolean): void {
+    if (isPaused !== this.#isPaused) this.keyed?.state.pause(isPaused);
+    this.#isPaused = isPaused;
+  }
+
+  unsubscribe(): void {
+    for (const subscription of this.#subscriptions.values()) subscription.stop();
+  }
+
+  /** See `RuleRunner.stop`. */
+  async stop(reason: string | undefined): Promise<void> {
+    const isDeleted = reason === 'deleted';
+    const { clock } = this.#deps;
+    const { drainMs } = this.#options;
+    this.unsubscribe();
+    if (isDeleted) this.#clearAlarms(this.keyed);
+    await (isDeleted ? this.keyed?.erase() : this.keyed?.leave(drainMs, reason === 'removed'));
+    const giveUp = clock.setTimer(after(clock.now(), drainMs), () => this.#cancel.cancel());
+    // This ends, because the bus rejects whatever still waits after the cancellation.
+    await Promise.all(this.#running);
+    giveUp();
+    this.#cancel.cancel();
+    this.#joins?.close();
+  }
+
+  stats(): RuleStats {
+    const {
+      keyed,
+      monitor: { counters, lastError },
+    } = this;
+    const { name, file } = this.rule;
+    const state = keyed && { keys: keyed.state.store.size, alarms: keyed.alarmCount, pending: keyed.state.outbox.size };
+    return { name, file, counters: { ...counters }, lastError, paused: this.#isPaused, state, note: this.monitor.note };
+  }
+
+  #host(): RuleHost {
+    return must(this.#deps.host, 'a host for a rule with state');
+  }
+
+  async #openJoins({ joins: plans, file }: CompiledRule): Promise<RuleJoins> {
+    const host = this.#host();
+    const hasLatest = plans.some(({ kind }) => kind === 'latest');
+    const joins = new RuleJoins(hasLatest ? (this.#joins?.latest ?? new LatestValues(host.codec)) : undefined);
+    try {
+      for (const plan of plans) await joins.open(plan, host, file, () => this.keyed?.state.reload(this.rule.plan));
+      return joins;
+    } catch (error) {
+      joins.close();
+      throw error;
+    }
+  }
+
+  #createKeyed({ plan, role, joins: plans }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule | undefined {
+    if (role === undefined) return undefined;
+    const joins = (): RuleJoins => must(this.#joins, 'the joins of a rule with state');
+    const parts = { ...this.#options, clock: this.#deps.clock, codec: this.#host().codec, monitor: this.monitor };
+    const keyed = new KeyedRule({ ...parts, cluster, joins, run: (output) => this.#run(output) }, plan, role);
+    if (this.#isPaused) keyed.state.pause(true);
+    if (cluster !== undefined && plans.some(({ kind }) => kind === 'latest')) keyed.fetchLatest();
+    return keyed;
+  }
+
+  /** Those who show alarms must hear that these are over. No action runs, because the cause may still be there. */
+  #clearAlarms(keyed: KeyedRule | undefined): void {
+    const { bus, clock } = this.#deps;
+    const end = {
+      change: 'cleared',
+      active: false,
+      atMs: Math.floor(clock.wallMs()),
+      note: 'the rule was changed or deleted',
+    };
+    for (const alarm of keyed?.ownAlarms('', Infinity).alarms ?? []) {
+      try {
+        bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...end });
+      } catch (error) {
+        this.monitor.outputFailed(error);
+      }
+    }
+  }
+
+  #subscribe(): void {
+    const { bus } = this.#deps;
+    const { name, from, placement, joins, plan } = this.rule;
+    const { counters } = this.monitor;
+    const options: SubscribeOptions = {
+      id: `rule ${name}`,
+      concurrencyMax: this.#options.concurrencyMax,
+      queueMax: this.#options.queueMax,
+      overflow: 'drop-oldest',
+      onDropped: (count) => void (counters.lost += count),
+      // A gap without an end counts as one event, because its size is unknown.
+      onGap: (gap) => void (counters.lost += gap.to === undefined ? 1 : gap.to - gap.from + 1),
+    };
+    const group = { name: `rule/${name}`, strategy: placement === 'one' ? 'oldest' : 'by-key' } as const;
+    const latest = joins.filter(({ kind }) => kind === 'latest').map(({ source }) => source);
+    const wanted = new Map<string, () => BusSubscription>();
+    if (latest.length > 0) {
+      wanted.set(['latest', ...latest].join('\n'), () =>
+        bus.subscribe(latest, (event) => this.#onLatest(event), { id: `rule ${name} latest` }),
+      );
+    }
+    if (from.length > 0) {
+      wanted.set([placement, ...from].join('\n'), () =>
+        bus.subscribe(from, (event) => this.#onEvent(event), { ...options, group }),
+      );
+    }
+    if (plan.alarm !== undefined) wanted.set('alarm', () => this.#respond());
+    for (const [id, subscription] of this.#subscriptions) {
+      if (wanted.delete(id)) continue;
+      subscription.stop();
+      this.#subscriptions.delete(id);
+    }
+    for (const [id, subscribe] of wanted) this.#subscriptions.set(id, subscribe());
+  }
+
+  #respond(): BusSubscription {
+    const { name } = this.rule;
+    const answer = ({ topic, captures, value }: BusEvent): unknown => {
+      const request = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
+      return this.keyed?.request(topic.endsWith('/clear') ? 'clear' : 'acknowledge', request);
+    };
+    const patterns = [`/alarm/${name}/{key}/acknowledge`, `/alarm/${name}/{key}/clear`];
+    return this.#deps.bus.respond(patterns, answer, {
+      id: `rule ${name} alarms`,
+      group: { name: `alarm/${name}`, strategy: 'local-first' },
+    });
+  }
+
+  #onLatest({ topic, value }: BusEvent): void {
+    try {
+      this.keyed?.takeLatest(topic, value);
+    } catch (error) {
+      this.monitor.report(error);
+    }
+  }
+
+  #onEvent(given: BusEvent): void | Promise<void> {
+    const { monitor, keyed } = this;
+    if (this.#isPaused) return void (monitor.counters.paused += 1);
+    let event: RuleEvent | undefined;
+    try {
+      // Most events fail `where`, and then cost no message of their own.
+      const isFirst = this.rule.isWhereFirst && monitor.watchers.size === 0;
+      if (isFirst && this.rule.plan.where?.(given) === false) return monitor.ended('filtered', given);
+      event = this.#toEvent(given);
+      if (keyed !== undefined) return keyed.take(this.#keyOf(event), event);
+      if (!isFirst && !this.#passes(event)) return monitor.ended('filtered', event);
+    } catch (error) {
+      return monitor.failed(error, event ?? given);
+    }
+    monitor.counters.matched += 1;
+    const wait = this.#run(event);
+    return wait === undefined ? undefined : this.#track(wait);
+  }
+
+  #toEvent(given: BusEvent): RuleEvent {
+    const { topic, value, headers, source } = given;
+    return { topic, value, headers, source, captures: this.rule.capturesOf(given), variables: undefined };
+  }
+
+  #keyOf(event: RuleEvent): string {
+    return this.rule.each?.(event) ?? singleKey;
+  }
+
+  #passes(event: RuleEvent): boolean {
+    const { each, plan } = this.rule;
+    if (each !== undefined || this.#joins !== undefined) {
+      event.variables = { key: this.#keyOf(event) };
+      this.#joins?.join(event, event.variables);
+    }
+    return plan.where === undefined || plan.where(event);
+  }
+
+  /** The bus waits for it too, which limits their number. */
+  #track(wait: Promise<void>): Promise<void> {
+    this.#running.add(wait);
+    return wait.finally(() => this.#running.delete(wait));
+  }
+}

@@ -1,0 +1,136 @@
+import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { after, type Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { RuleEvent } from '../machine/rule-effects.js';
+import type { Codec } from '../../../io/codec/api.js';
+import type { RuleMonitor } from '../rule-monitor.js';
+import { readList, type RuleRole, writeList } from './rule-role.js';
+
+/** What the forwarder needs. */
+export interface ForwarderDeps {
+  readonly clock: Clock;
+  readonly role: RuleRole;
+  readonly codec: Codec;
+  readonly monitor: RuleMonitor;
+  readonly clockId: number;
+}
+
+/** Longest wait of an event for the owner of its key. */
+export const forwardMsMax = 30_000;
+const waitingBytesMax = 64 * 1024 * 1024;
+const batchBytes = 256 * 1024;
+
+/** A slow confirmation must not hold back the next events, because the timers of their keys run on. */
+const waitMsMax = 40;
+
+interface Batch {
+  readonly writer: ByteWriter;
+  count: number;
+}
+
+/** The events for one slot. All its calls go to one key, which keeps them in order. */
+interface Line {
+  readonly slot: number;
+  readonly key: string;
+  readonly batches: Batch[];
+  openCount: number;
+}
+
+/** Sends events to the owners of their keys. Events collect while a call is on its way. Each of them counts once, also if the owner dies. */
+export class EventForwarder {
+  readonly #deps: ForwarderDeps;
+  readonly #lines = new Map<number, Line>();
+  #isTimerSet = false;
+  #bytes = 0;
+  /** Events wait here until it resolves. */
+  gate: Promise<void> | undefined = undefined;
+
+  constructor(deps: ForwarderDeps) {
+    this.#deps = deps;
+  }
+
+  get isIdle(): boolean {
+    return this.#lines.size === 0;
+  }
+
+  /** True if the next event of a slot must wait behind others. */
+  isBusy(slot: number): boolean {
+    return this.gate !== undefined || (this.#lines.size > 0 && this.#lines.has(slot));
+  }
+
+  /** Throws `invalid-value`. */
+  add(slot: number, key: string, { topic, value, headers, source, captures }: RuleEvent, takenMs: number): void {
+    const bytes = writeList(this.#deps.codec, [key, takenMs, topic, value, headers, source, captures]);
+    if (this.#bytes + bytes.length > waitingBytesMax) {
+      this.#lose(1, new ClusterError('overloaded', 'too many events wait for the owners of their keys'));
+      return;
+    }
+    const known = this.#lines.get(slot);
+    const line = known ?? { slot, key, batches: [], openCount: 0 };
+    let batch = line.batches.at(-1);
+    if (batch === undefined || batch.writer.length + bytes.length > batchBytes) {
+      batch = { writer: new ByteWriter(), count: 0 };
+      line.batches.push(batch);
+    }
+    this.#bytes -= batch.writer.length;
+    batch.writer.block(bytes);
+    batch.count += 1;
+    this.#bytes += batch.writer.length;
+    if (known === undefined) void this.#open(line);
+    else if (line.openCount > 0 && !this.#isTimerSet) this.#sendSoon();
+  }
+
+  async #open(line: Line): Promise<void> {
+    this.#lines.set(line.slot, line);
+    await this.gate;
+    this.#send(line);
+  }
+
+  #sendSoon(): void {
+    const { clock } = this.#deps;
+    this.#isTimerSet = true;
+    clock.setTimer(after(clock.now(), waitMsMax), () => {
+      this.#isTimerSet = false;
+      for (const line of this.#lines.values()) if (line.openCount > 0) this.#send(line);
+    });
+  }
+
+  #send(line: Line): void {
+    for (const batch of line.batches.splice(0)) void this.#call(line, batch);
+    if (line.openCount === 0) this.#lines.delete(line.slot);
+  }
+
+  async #call(line: Line, { writer, count }: Batch): Promise<void> {
+    const { role, codec, clockId } = this.#deps;
+    line.openCount += 1;
+    try {
+      const body = writeList(codec, ['events', clockId, writer.view()]);
+      await role.call({ key: line.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
+    } catch (error) {
+      this.#lose(count, error);
+    }
+    this.#bytes -= writer.length;
+    line.openCount -= 1;
+    if (line.openCount === 0) this.#send(line);
+  }
+
+  #lose(count: number, error: unknown): void {
+    this.#deps.monitor.counters.lost += count;
+    this.#deps.monitor.report(error);
+  }
+}
+
+type Texts = Readonly<Record<string, string>>;
+
+/** Reads the events of one call. */
+export function readEvents(codec: Codec, bytes: Uint8Array): { key: string; takenMs: number; event: RuleEvent }[] {
+  const reader = new ByteReader(bytes);
+  const events = [];
+  while (reader.remaining > 0) {
+    const [key, takenMs, topic, value, headers, source, captures] = readList<
+      [string, number, string, unknown, Texts, string, Texts]
+    >(codec, reader.block(bytes.length));
+    events.push({ key, takenMs, event: { topic, value, headers, source, captures, variables: undefined } });
+  }
+  return events;
+}

@@ -1,0 +1,180 @@
+import { ByteWriter } from '../../../core/bytes.js';
+import { ClusterError } from '../../../core/errors.js';
+import { readKeyRecord, readRecordHead, writeKeyRecord } from '../machine/key-record.js';
+import { KeyState } from '../machine/key-state.js';
+import { adaptState, mergeAlarms, shiftState } from '../machine/move-state.js';
+import type { RuleMachine } from '../machine/rule-machine.js';
+import { WakeList } from '../machine/wake-list.js';
+import type { Codec } from '../../../io/codec/api.js';
+import type { RuleMonitor } from '../rule-monitor.js';
+import type { OwnedSlot } from './owned-slot.js';
+import type { RuleCluster } from './rule-host.js';
+import { isStateKey, type RuleRole, type SlotChange } from './rule-role.js';
+
+/** What the store needs. */
+export interface KeyStoreDeps {
+  readonly placed: RuleRole['placed'];
+  readonly slots: ReadonlyMap<number, OwnedSlot>;
+  readonly cluster: RuleCluster | undefined;
+  readonly codec: Codec;
+  readonly monitor: RuleMonitor;
+  readonly keysMax: number;
+}
+
+/** A search for idle keys reads all records. After one that found few, the next waits for this time. */
+const searchEveryMs = 5000;
+const blockBytes = 32_768;
+
+/** The keys of a rule on this node. A key is decoded when something happens to it, and is only a record again after the next write. */
+export class KeyStore {
+  machine: RuleMachine;
+  wakes: WakeList = new WakeList();
+  /** Keys in all slots. */
+  size: number = 0;
+  /** Keys that are decoded. */
+  changedCount: number = 0;
+  readonly #deps: KeyStoreDeps;
+  /** The key that was unused for longest is the last. */
+  readonly #idle: { readonly slot: OwnedSlot; readonly key: string; readonly usedMs: number }[] = [];
+  #searchedMs = -Infinity;
+  /** Records share a block, whose bytes never change. */
+  #writer = new ByteWriter();
+
+  constructor(deps: KeyStoreDeps, machine: RuleMachine) {
+    this.#deps = deps;
+    this.machine = machine;
+  }
+
+  /** After a change the state MUST be given to `save`. */
+  find(slot: OwnedSlot, key: string): KeyState | undefined {
+    const changed = slot.changed.get(key);
+    if (changed !== undefined) return changed.isStored ? changed : undefined;
+    const record = this.#deps.placed.read(key);
+    return record === undefined ? undefined : readKeyRecord(key, record, this.#deps.codec);
+  }
+
+  /** Finds a key, or makes room for it. Throws `overloaded`. */
+  open(slot: OwnedSlot, key: string, nowMs: number): KeyState {
+    const known = this.find(slot, key);
+    if (known !== undefined) return known;
+    const { keysMax } = this.#deps;
+    if (this.size < keysMax || this.#forgetOne(nowMs)) return new KeyState(key);
+    throw new ClusterError(
+      'overloaded',
+      `the rule has ${keysMax} keys with a timer or an alarm on this node: add a node, or raise keysMax`,
+    );
+  }
+
+  /** Sets the timer of a key, and adds it to the next write. */
+  save(slot: OwnedSlot, state: KeyState): void {
+    const { key } = state;
+    const dueMs = this.machine.dueMs(state);
+    if (dueMs === Infinity) state.wakeMs = undefined;
+    else if (state.wakeMs === undefined || WakeList.round(dueMs) < state.wakeMs) {
+      state.wakeMs = this.wakes.add(key, dueMs);
+    }
+    if (state.alarm?.active === true) slot.alarms.add(key);
+    else if (slot.alarms.size > 0) slot.alarms.delete(key);
+    const isKept = !state.isBlank;
+    if (isKept !== state.isStored) this.#count(slot, isKept ? 1 : -1);
+    else if (!isKept) return;
+    state.isStored = isKept;
+    const { size } = slot.changed;
+    this.changedCount += slot.changed.set(key, state).size - size;
+  }
+
+  /** Takes over a record, which another node or another version of the rule may have written. `shiftMs` moves its timers. */
+  adopt(slot: OwnedSlot, key: string, record: Uint8Array, shiftMs: number): void {
+    const state = this.#convert(key, record, shiftMs);
+    if (readRecordHead(record).shape !== this.machine.plan.shape) this.#deps.monitor.reset(1);
+    state.wakeMs = undefined;
+    this.#count(slot, 1);
+    this.save(slot, state);
+  }
+
+  /** One record from those of the sides of a partition. */
+  merge(key: string, records: readonly Uint8Array[]): Uint8Array | undefined {
+    const states = records.map((record) => this.#convert(key, record, 0));
+    const [newest, ...others] = states.toSorted((left, right) => right.usedMs - left.usedMs);
+    if (newest === undefined) return undefined;
+    for (const other of others) mergeAlarms(newest, other);
+    return this.#encode(newest);
+  }
+
+  /** All changes of a slot. They MUST be written before its next key is read. */
+  takeChanges(slot: OwnedSlot): SlotChange[] {
+    const { changed, changes } = slot;
+    slot.changes = [];
+    if (changed.size === 0) return changes;
+    for (const state of changed.values()) {
+      changes.push({ key: state.key, value: state.isStored ? this.#encode(state) : undefined });
+    }
+    this.changedCount -= changed.size;
+    slot.changed = new Map();
+    return changes;
+  }
+
+  /** Forgets what it has in memory of a slot. */
+  unload(slot: OwnedSlot): void {
+    this.#count(slot, -slot.keyCount);
+    this.changedCount -= slot.changed.size;
+    slot.changed.clear();
+    slot.alarms.clear();
+    if (this.size === 0) this.wakes = new WakeList();
+  }
+
+  #convert(key: string, record: Uint8Array, shiftMs: number): KeyState {
+    const { codec, cluster } = this.#deps;
+    const { plan } = this.machine;
+    const { shape, clock } = readRecordHead(record);
+    const state = readKeyRecord(key, record, codec);
+    shiftState(plan, state, shiftMs + (cluster?.aheadOf(clock) ?? 0));
+    return adaptState(plan, state, shape);
+  }
+
+  #encode(state: KeyState): Uint8Array | undefined {
+    const { codec, cluster } = this.#deps;
+    if (this.#writer.length > blockBytes) this.#writer = new ByteWriter(blockBytes + 1024);
+    const writer = this.#writer;
+    const start = writer.length;
+    try {
+      writeKeyRecord(writer, { shape: this.machine.plan.shape, clock: cluster?.clockId ?? 0 }, state, codec);
+      return writer.buffer.subarray(start, writer.length);
+    } catch (error) {
+      // A joined value can be nested too deeply. That must not cost the other keys of the write.
+      this.#deps.monitor.outputFailed(error);
+      return undefined;
+    }
+  }
+
+  #count(slot: OwnedSlot, change: number): void {
+    slot.keyCount += change;
+    this.size += change;
+  }
+
+  #forgetOne(nowMs: number): boolean {
+    if (this.#idle.length === 0 && Math.abs(nowMs - this.#searchedMs) >= searchEveryMs) this.#searchIdle(nowMs);
+    for (let next = this.#idle.pop(); next !== undefined; next = this.#idle.pop()) {
+      const state = next.slot.phase === 'loaded' ? this.find(next.slot, next.key) : undefined;
+      if (state?.isIdle !== true || state.usedMs !== next.usedMs) continue;
+      this.save(next.slot, Object.assign(new KeyState(next.key), { isStored: true }));
+      this.#deps.monitor.counters.forgotten += 1;
+      return true;
+    }
+    // The list was out of date.
+    return this.#searchedMs === -Infinity && this.#forgetOne(nowMs);
+  }
+
+  #searchIdle(nowMs: number): void {
+    for (const slot of this.#deps.slots.values()) {
+      if (slot.phase !== 'loaded') continue;
+      const stored = Array.from(this.#deps.placed.records(slot.index), ([key]) => key);
+      for (const key of new Set([...stored, ...slot.changed.keys()])) {
+        const state = isStateKey(key) ? this.find(slot, key) : undefined;
+        if (state?.isIdle === true) this.#idle.push({ slot, key, usedMs: state.usedMs });
+      }
+    }
+    this.#idle.sort((left, right) => right.usedMs - left.usedMs);
+    this.#searchedMs = this.#idle.length > this.size / 100 ? -Infinity : nowMs;
+  }
+}

@@ -1,0 +1,249 @@
+import { must } from '../../../core/assert.js';
+import { after } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { KeyState } from '../machine/key-state.js';
+import type { RuleEvent } from '../machine/rule-effects.js';
+import type { RulePlan } from '../machine/rule-plan.js';
+import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
+import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
+import { EventForwarder, forwardMsMax, readEvents } from './event-forwarder.js';
+import { OwnedSlot } from './owned-slot.js';
+import { createLocalRole, isStateKey, latestMark, readList, type RuleRole, writeList } from './rule-role.js';
+import { RuleState, type RuleStateDeps } from './rule-state.js';
+
+/** What a rule with state needs. */
+export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots'>;
+
+/** The active alarms of one rule on one node. */
+export interface OwnAlarms {
+  readonly rule: string;
+  readonly alarms: readonly Alarm[];
+  readonly slots: number;
+  /** The slots that this node serves, each with the number of its active alarms. */
+  readonly served: readonly (readonly [slot: number, count: number])[];
+  readonly partial: boolean;
+}
+
+type OwnerRequest =
+  | readonly ['events', clockId: number, events: Uint8Array]
+  | readonly ['acknowledge' | 'clear', AlarmRequest]
+  | readonly ['describe']
+  | readonly ['latest'];
+
+/** A rule with state as a role of placement: brings events and requests to the owner of their key. */
+export class KeyedRule {
+  readonly state: RuleState;
+  readonly #deps: KeyedRuleDeps;
+  readonly #slots = new Map<number, OwnedSlot>();
+  readonly #role: RuleRole;
+  readonly #forwarder: EventForwarder;
+  /** Slots that ended without a handover. */
+  #lostCount = 0;
+
+  constructor(
+    deps: KeyedRuleDeps,
+    plan: RulePlan,
+    { name, strict }: { readonly name: string; readonly strict: boolean },
+  ) {
+    const { cluster } = deps;
+    this.#deps = deps;
+    const role = { ...this.#callbacks(), name, strict, slots: plan.nextAt === undefined ? (cluster?.slots ?? 1) : 1 };
+    this.#role =
+      cluster === undefined
+        ? createLocalRole(role)
+        : {
+            placed: cluster.placement.join(role),
+            call: (request) => cluster.placement.call({ ...request, role: name }),
+          };
+    this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots }, plan);
+    this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
+  }
+
+  /** Active alarms on this node. */
+  get alarmCount(): number {
+    let count = 0;
+    for (const { alarms } of this.#slots.values()) count += alarms.size;
+    return count;
+  }
+
+  /** Throws `invalid-value`. */
+  take(key: string, event: RuleEvent): void {
+    const { state } = this;
+    const { placed } = this.#role;
+    const index = placed.slotOf(checkKey(key));
+    const slot = state.slot(index);
+    if (slot === undefined || this.#forwarder.isBusy(index) || !placed.isServing(index)) {
+      this.#forwarder.add(index, key, event, state.time.now());
+      return;
+    }
+    state.take(slot, key, event, state.time.now());
+    state.writeIfMany();
+  }
+
+  /** Remembers the last value of a topic. Throws `too-large`. */
+  takeLatest(topic: string, value: unknown): void {
+    const { latest } = this.#deps.joins();
+    if (latest === undefined) return;
+    const removed = latest.set(topic, value);
+    for (const one of removed === undefined ? [topic] : [topic, removed]) {
+      this.state.slot(this.#role.placed.slotOf(latestMark + one))?.changes.push(latest.toChange(one));
+    }
+    this.state.planWrite();
+  }
+
+  /** Fetches the last values from before this node's start. The events that this node gets wait for them. */
+  fetchLatest(): void {
+    const { placed } = this.#role;
+    const keys = new Map<number, string>();
+    for (let key = 0; keys.size < placed.slots; key += 1) keys.set(placed.slotOf(String(key)), String(key));
+    const fetches = Array.from(keys.values(), async (key) => {
+      const [records] = await this.#ask<[[string, Uint8Array][]]>(key, ['latest']);
+      for (const [name, record] of records) this.#deps.joins().latest?.adopt(undefined, name, record);
+    });
+    this.#forwarder.gate = Promise.all(fetches)
+      .catch((error: unknown) => this.#deps.monitor.report(error))
+      .then(() => void (this.#forwarder.gate = undefined));
+  }
+
+  async describe(key: string): Promise<RuleKeyInfo | undefined> {
+    return (await this.#ask<[RuleKeyInfo | undefined]>(key, ['describe']))[0];
+  }
+
+  async request(wish: 'acknowledge' | 'clear', request: AlarmRequest): Promise<Alarm> {
+    return (await this.#ask<[Alarm]>(request.key, [wish, request]))[0];
+  }
+
+  /** The first active alarms behind a key. */
+  ownAlarms(afterKey: string, limit: number): OwnAlarms {
+    const { store } = this.state;
+    const { placed } = this.#role;
+    const slots = [...this.#slots.keys()].flatMap((index) => this.state.slot(index) ?? []);
+    const keys = limit === 0 ? [] : firstKeys(slots, afterKey, limit);
+    const slotOf = (key: string): OwnedSlot => must(this.#slots.get(placed.slotOf(key)), 'the slot of an alarm');
+    return {
+      rule: store.machine.plan.name,
+      alarms: keys.flatMap((key) => store.find(slotOf(key), key)?.alarm ?? []),
+      slots: placed.slots,
+      served: slots.map(({ index, alarms }) => [index, alarms.size]),
+      partial: slots.some(({ index }) => placed.isPartial(index)),
+    };
+  }
+
+  /** Waits up to `drainMs` for events and actions, and hands the keys over. `isForGood`: the data folder need not keep what others have now. */
+  async leave(drainMs: number, isForGood: boolean): Promise<void> {
+    const { clock } = this.#deps;
+    const { state } = this;
+    const untilMs = after(clock.now(), drainMs);
+    while ((!this.#forwarder.isIdle || state.outbox.size > 0) && clock.now() < untilMs) {
+      await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), 10), resolve));
+    }
+    state.outbox.stop();
+    state.time.stop();
+    for (const index of this.#slots.keys()) this.#flush(index);
+    const lostCount = this.#lostCount;
+    await this.#role.placed.leave();
+    if (isForGood && this.#lostCount === lostCount) await this.erase();
+  }
+
+  /** Deletes all that this node has of the rule. */
+  erase(): Promise<void> {
+    this.state.outbox.stop();
+    this.state.time.stop();
+    return this.#role.placed.erase();
+  }
+
+  #callbacks(): Omit<PlacementRole, 'name'> {
+    return {
+      handle: (call) => this.#handle(call),
+      merge: (key, sides) => {
+        const records = sides.map(({ value }) => value);
+        return isStateKey(key) ? this.state.store.merge(key, records) : records[0];
+      },
+      loaded: (index) => {
+        this.#slots.set(index, new OwnedSlot(index));
+        this.#deps.clock.afterTurn(() => this.state.planLoad());
+      },
+      flush: (index) => this.#flush(index),
+      released: (index, reason) => {
+        if (reason === 'lost') this.#lostCount += 1;
+        const slot = this.#slots.get(index);
+        this.#slots.delete(index);
+        if (slot !== undefined) this.state.release(slot);
+      },
+    };
+  }
+
+  #flush(index: number): void {
+    const slot = this.state.slot(index);
+    if (this.state.outbox.sweep()) this.state.outbox.sweep();
+    if (slot !== undefined) this.state.write(slot);
+  }
+
+  async #ask<Answer extends readonly unknown[]>(key: string, request: OwnerRequest): Promise<Answer> {
+    const { codec } = this.#deps;
+    return readList<Answer>(
+      codec,
+      await this.#role.call({ key: checkKey(key), body: writeList(codec, request), repeat: true }),
+    );
+  }
+
+  #handle({ key, slot: index, body }: OwnedCall): CallResult {
+    const { codec } = this.#deps;
+    const { state } = this;
+    const slot = must(state.slot(index), 'the slot of a call');
+    const request = readList<OwnerRequest>(codec, body);
+    const answer = writeList(codec, [this.#answer(slot, key, request)]);
+    if (request[0] === 'describe' || request[0] === 'latest') return { answer };
+    // The changes go with the answer, so that a call which is sent again counts once. The write at the end of the turn releases their outputs.
+    return { answer, others: state.store.takeChanges(slot) };
+  }
+
+  #answer(slot: OwnedSlot, key: string, request: OwnerRequest): unknown {
+    const { store, time } = this.state;
+    if (request[0] === 'events') return this.#takeForwarded(slot, request[1], request[2]);
+    if (request[0] === 'latest') {
+      this.state.write(slot);
+      return [...this.#role.placed.records(slot.index)].filter(([name]) => name.startsWith(latestMark));
+    }
+    const known = store.find(slot, key);
+    if (request[0] === 'describe') {
+      const pending = [...slot.pending].filter((one) => one.key === key).length;
+      return known === undefined ? undefined : { ...store.machine.describe(known, time.now()), pending };
+    }
+    const state = known ?? new KeyState(key);
+    store.machine.request(state, request[0], request[1], time.now());
+    store.save(slot, state);
+    return state.alarm;
+  }
+
+  /** An event keeps the time at which the first node took it, also if it has waited for a new owner. */
+  #takeForwarded(slot: OwnedSlot, clockId: number, events: Uint8Array): void {
+    const { codec, cluster } = this.#deps;
+    const nowMs = this.state.time.now();
+    const aheadMs = cluster?.aheadOf(clockId) ?? 0;
+    for (const { key, takenMs, event } of readEvents(codec, events)) {
+      const ageMs = nowMs - takenMs - aheadMs;
+      this.state.take(slot, key, event, ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs);
+    }
+  }
+}
+
+function checkKey(key: string): string {
+  if (isStateKey(key)) return key;
+  throw new ClusterError(
+    'invalid-value',
+    'the key of a rule has 1 to 256 characters, and does not begin with a control character',
+  );
+}
+
+/** Sorts only a few pages, however many alarms there are. */
+function firstKeys(slots: readonly OwnedSlot[], afterKey: string, limit: number): string[] {
+  let keys: string[] = [];
+  let last: string | undefined;
+  for (const { alarms } of slots) {
+    for (const key of alarms) if (key > afterKey && (last === undefined || key < last)) keys.push(key);
+    keys = keys.toSorted().slice(0, limit);
+    if (keys.length === limit) last = keys.at(-1);
+  }
+  return keys;
+}

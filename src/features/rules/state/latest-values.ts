@@ -1,0 +1,57 @@
+import { ClusterError } from '../../../core/errors.js';
+import { valueBytesMax, weigh } from '../machine/key-state.js';
+import type { Codec } from '../../../io/codec/api.js';
+import type { OwnedSlot } from './owned-slot.js';
+import { latestMark, readList, type SlotChange, writeList } from './rule-role.js';
+
+const topicsMax = 100_000;
+
+/**
+ * The last value of each topic of `with: latest`. Every node of the rule subscribes and has all of them. They are records too, for a node that
+ * starts later.
+ */
+export class LatestValues {
+  readonly #codec: Codec;
+  /** The oldest first. */
+  readonly #values = new Map<string, unknown>();
+  /** One iterator for all removals: a new one would walk over the removed entries each time. */
+  #oldest: Iterator<string, undefined> | undefined;
+
+  constructor(codec: Codec) {
+    this.#codec = codec;
+  }
+
+  get(topic: string): unknown {
+    return this.#values.get(topic);
+  }
+
+  /** Returns the topic that had to make room. Throws `too-large`. */
+  set(topic: string, value: unknown): string | undefined {
+    this.#values.delete(topic);
+    if (weigh(value) > valueBytesMax) {
+      throw new ClusterError(
+        'too-large',
+        `latest holds plain data of at most ${valueBytesMax} bytes, and ${topic} has something else`,
+      );
+    }
+    if (this.#values.set(topic, value ?? null).size <= topicsMax) {
+      this.#oldest = undefined;
+      return undefined;
+    }
+    const { value: oldest = '' } = (this.#oldest ??= this.#values.keys()).next();
+    this.#values.delete(oldest);
+    return oldest;
+  }
+
+  toChange(topic: string): SlotChange {
+    const value = this.#values.get(topic);
+    return { key: latestMark + topic, value: value === undefined ? undefined : writeList(this.#codec, [value]) };
+  }
+
+  /** Takes a record, unless this node has heard the topic itself. Then the record of an owned slot is brought up to date. */
+  adopt(slot: OwnedSlot | undefined, key: string, record: Uint8Array): void {
+    const topic = key.slice(latestMark.length);
+    if (this.#values.has(topic) || this.#values.size >= topicsMax) slot?.changes.push(this.toChange(topic));
+    else this.#values.set(topic, readList(this.#codec, record)[0]);
+  }
+}

@@ -1,0 +1,133 @@
+import { BoundedQueue } from '../../../core/bounded-queue.js';
+import type { KeyOutput } from '../machine/rule-effects.js';
+import type { Codec } from '../../../io/codec/api.js';
+import type { OwnedSlot, PendingOutput } from './owned-slot.js';
+import { outputMark, readList, writeList } from './rule-role.js';
+
+/** What the outbox needs. */
+export interface OutboxDeps {
+  readonly codec: Codec;
+  readonly concurrencyMax: number;
+  /** Runs the actions. It never throws or rejects. */
+  run(output: KeyOutput): Promise<void> | undefined;
+  /** `sweep` has work. */
+  finished(): void;
+}
+
+const pendingMax = 100_000;
+const pendingBytesMax = 128 * 1024 * 1024;
+
+/** Keeps each output as a record until its actions have ended, so that the next owner can run them again. */
+export class Outbox {
+  readonly #deps: OutboxDeps;
+  readonly #queue = new BoundedQueue<PendingOutput>(2 ** 30);
+  #size = 0;
+  #bytes = 0;
+  #runningCount = 0;
+  #finished: PendingOutput[] = [];
+  #older: PendingOutput[] = [];
+  #isStopped = false;
+
+  constructor(deps: OutboxDeps) {
+    this.#deps = deps;
+  }
+
+  /** Outputs whose actions have not ended. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** The part of its limits that it uses. */
+  get fill(): number {
+    return Math.max(this.#size / pendingMax, this.#bytes / pendingBytesMax);
+  }
+
+  /** Adds an output to the next write of its slot. Throws `invalid-value`. */
+  add(slot: OwnedSlot, key: string, output: KeyOutput): void {
+    const number = slot.outputCount;
+    const value = writeList(this.#deps.codec, [key, number, output]);
+    slot.changes.push({ key: outputMark + output.id, value });
+    this.#hold({ slot, key, number, output, bytes: value.length, hasEnded: false, isFirst: false, next: undefined });
+  }
+
+  /** Takes the record of an earlier owner. */
+  adopt(slot: OwnedSlot, record: Uint8Array): void {
+    const [key, number, output] = readList<[string, number, KeyOutput]>(this.#deps.codec, record);
+    this.#hold({ slot, key, number, output, bytes: record.length, hasEnded: false, isFirst: false, next: undefined });
+  }
+
+  confirmed(outputs: readonly PendingOutput[]): void {
+    for (const output of outputs.toSorted((left, right) => left.number - right.number)) {
+      const last = output.slot.lastOutputs.get(output.key);
+      if (last === undefined) output.isFirst = true;
+      else last.next = output;
+      output.slot.lastOutputs.set(output.key, output);
+      this.#queue.push(output);
+    }
+    this.#runNext();
+  }
+
+  /** Deletes the records of outputs that ended before the last sweep: what they published has left this node by now. True if more will follow. */
+  sweep(): boolean {
+    for (const { slot, output } of this.#older) slot.changes.push({ key: outputMark + output.id, value: undefined });
+    this.#older = this.#finished;
+    this.#finished = [];
+    return this.#older.length > 0;
+  }
+
+  released(slot: OwnedSlot): void {
+    this.#size -= slot.pending.size;
+    for (const { bytes } of slot.pending) this.#bytes -= bytes;
+    slot.pending.clear();
+  }
+
+  /** Actions that have not ended by now are left to the next owner. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #hold(pending: PendingOutput): void {
+    const { slot, number } = pending;
+    slot.outputCount = Math.max(slot.outputCount, number + 1);
+    slot.unconfirmed.push(pending);
+    slot.pending.add(pending);
+    this.#size += 1;
+    this.#bytes += pending.bytes;
+  }
+
+  #runNext(): void {
+    while (this.#runningCount < this.#deps.concurrencyMax && !this.#isStopped) {
+      const pending = this.#queue.shift();
+      if (pending === undefined) return;
+      if (pending.slot.phase === 'released') continue;
+      const running = this.#deps.run(pending.output);
+      if (running === undefined) this.#finish(pending);
+      else void this.#await(pending, running);
+    }
+  }
+
+  async #await(pending: PendingOutput, running: Promise<void>): Promise<void> {
+    this.#runningCount += 1;
+    await running;
+    this.#runningCount -= 1;
+    this.#finish(pending);
+    this.#runNext();
+  }
+
+  /** A record stays as long as an earlier one of its key. Otherwise a new owner could repeat `raised` without the `cleared` behind it. */
+  #finish(ended: PendingOutput): void {
+    const { slot, key } = ended;
+    ended.hasEnded = true;
+    if (this.#isStopped || slot.phase === 'released' || !ended.isFirst) return;
+    let pending: PendingOutput | undefined = ended;
+    for (; pending?.hasEnded === true; pending = pending.next) {
+      slot.pending.delete(pending);
+      this.#size -= 1;
+      this.#bytes -= pending.bytes;
+      this.#finished.push(pending);
+    }
+    if (pending === undefined) slot.lastOutputs.delete(key);
+    else pending.isFirst = true;
+    this.#deps.finished();
+  }
+}

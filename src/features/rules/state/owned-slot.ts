@@ -1,0 +1,46 @@
+import type { KeyState } from '../machine/key-state.js';
+import type { KeyOutput } from '../machine/rule-effects.js';
+import type { SlotChange } from './rule-role.js';
+
+/** An output whose actions have not ended. */
+export interface PendingOutput {
+  readonly slot: OwnedSlot;
+  readonly key: string;
+  /** Later outputs of a slot have higher numbers. */
+  readonly number: number;
+  readonly output: KeyOutput;
+  readonly bytes: number;
+  hasEnded: boolean;
+  /** True if its key has no earlier output with a record. */
+  isFirst: boolean;
+  /** The next output of its key. */
+  next: PendingOutput | undefined;
+}
+
+/** What a rule has in memory of a slot, for as long as this node owns it without a break. */
+export class OwnedSlot {
+  readonly index: number;
+  /** `new`: its records are not read yet. `stale`: its keys must be read again. */
+  phase: 'new' | 'stale' | 'loaded' | 'released' = 'new';
+  /** The next reading moves its timers by this time. */
+  shiftMs: number = 0;
+  /** Timers wait until then, so that the events which waited for the slot go first. */
+  quietUntilMs: number = 0;
+  keyCount: number = 0;
+  outputCount: number = 0;
+  /** The keys that changed since the last write. All others exist only as records. */
+  changed: Map<string, KeyState> = new Map();
+  /** Other changes for the next write. */
+  changes: SlotChange[] = [];
+  /** The outputs that the confirmation of the next write releases. */
+  unconfirmed: PendingOutput[] = [];
+  readonly pending: Set<PendingOutput> = new Set();
+  /** The last confirmed one of them for each key. */
+  readonly lastOutputs: Map<string, PendingOutput> = new Map();
+  /** The keys with an active alarm. */
+  readonly alarms: Set<string> = new Set();
+
+  constructor(index: number) {
+    this.index = index;
+  }
+}

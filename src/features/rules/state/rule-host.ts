@@ -1,0 +1,30 @@
+import type { Codec } from '../../../io/codec/api.js';
+import type { Placement } from '../../../state/placement/api.js';
+import type { LocalMap } from '../../shared/api.js';
+
+/** What rules with state or with `with` take from their node. */
+export interface RuleHost {
+  readonly codec: Codec;
+  /** Without it the state stays in this process. */
+  cluster?(): Promise<RuleCluster>;
+  /** Opens a CSV file that `ruleFile` names. `keyName` may name its key column. Rejects with `invalid-options`. */
+  openTable(name: string, ruleFile: string, onChange: () => void, keyName?: string): Promise<RuleTable>;
+  openMap(name: string): Promise<Pick<LocalMap, 'get' | 'close'>>;
+}
+
+/** The other nodes that run rules. */
+export interface RuleCluster {
+  readonly placement: Pick<Placement, 'join' | 'call'>;
+  /** Slots of each rule. */
+  readonly slots: number;
+  /** The id of this node's clock. */
+  readonly clockId: number;
+  /** By how many milliseconds this node's clock is ahead of another one; 0 if that is unknown. */
+  aheadOf(clockId: number): number;
+}
+
+/** Rows by their key. */
+export interface RuleTable {
+  rows(): ReadonlyMap<string, unknown>;
+  close(): void;
+}

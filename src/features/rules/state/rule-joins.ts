@@ -1,0 +1,50 @@
+import type { RuleMessage } from '../api.js';
+import type { JoinPlan } from '../fields/read-joins.js';
+import type { LatestValues } from './latest-values.js';
+import type { RuleHost, RuleTable } from './rule-host.js';
+
+/** The tables, maps and last values that `with` names. */
+export class RuleJoins {
+  readonly latest: LatestValues | undefined;
+  readonly #sources: { readonly plan: JoinPlan; readonly get: (key: string) => unknown }[] = [];
+  readonly #opened: { close(): void }[] = [];
+  #watched: RuleTable | undefined;
+
+  constructor(latest: LatestValues | undefined) {
+    this.latest = latest;
+  }
+
+  /** `onRows` is called when `watchedKeys` may have changed. */
+  async open(plan: JoinPlan, host: RuleHost, ruleFile: string, onRows: () => void): Promise<void> {
+    if (plan.kind === 'latest') this.#sources.push({ plan, get: (topic) => this.latest?.get(topic) });
+    else if (plan.kind === 'map') {
+      const map = await host.openMap(plan.source);
+      this.#opened.push(map);
+      this.#sources.push({ plan, get: (key) => map.get(key) });
+    } else {
+      const table = await host.openTable(
+        plan.source,
+        ruleFile,
+        plan.isWatched ? onRows : () => undefined,
+        plan.keyText,
+      );
+      if (plan.isWatched) this.#watched ??= table;
+      this.#opened.push(table);
+      this.#sources.push({ plan, get: (key) => table.rows().get(key) });
+    }
+  }
+
+  /** Adds the joined values to the variables of a message. */
+  join(message: RuleMessage, variables: Record<string, unknown>): void {
+    for (const { plan, get } of this.#sources) variables[plan.name] = get(plan.keyOf(message)) ?? null;
+  }
+
+  /** The keys that count as silent also if they never spoke. */
+  watchedKeys(): Iterable<string> {
+    return this.#watched?.rows().keys() ?? [];
+  }
+
+  close(): void {
+    for (const one of this.#opened.splice(0)) one.close();
+  }
+}

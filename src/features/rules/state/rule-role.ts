@@ -1,0 +1,80 @@
+import { ClusterError } from '../../../core/errors.js';
+import { isWellFormed } from '../../../core/text.js';
+import { recordVersion } from '../machine/key-record.js';
+import type { Codec } from '../../../io/codec/api.js';
+import type { KeyCall, PlacedRole, PlacementRole } from '../../../state/placement/api.js';
+
+/** What a rule needs of placement. */
+export interface RuleRole {
+  readonly placed: Pick<
+    PlacedRole,
+    'slots' | 'slotOf' | 'isServing' | 'isPartial' | 'read' | 'records' | 'writeSlot' | 'leave' | 'erase'
+  >;
+  call(request: Omit<KeyCall, 'role'>): Promise<Uint8Array>;
+}
+
+/** The new value of a record; `undefined` deletes it. */
+export interface SlotChange {
+  readonly key: string;
+  readonly value: Uint8Array | undefined;
+}
+
+/** Begins the key of an output that waits for its actions. */
+export const outputMark = '\u0001';
+/** Begins the key of the last value of a topic. */
+export const latestMark = '\u0002';
+
+/** True for the keys that `each` may give. */
+export function isStateKey(key: string): boolean {
+  return key.length <= 256 && key.charCodeAt(0) > 2 && isWellFormed(key);
+}
+
+/** A list of values behind the version. Throws `invalid-value`. */
+export function writeList(codec: Codec, list: readonly unknown[]): Uint8Array {
+  return codec.encode([recordVersion, ...list]);
+}
+
+/** Reads what `writeList` wrote on a member of the cluster. Throws `invalid-value`. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the version stands for the form, which the caller knows
+export function readList<List extends readonly unknown[]>(codec: Codec, bytes: Uint8Array): List {
+  const list = codec.decode(bytes);
+  if (!Array.isArray(list) || list.shift() !== recordVersion) {
+    throw new ClusterError('invalid-value', 'a record of a rule is damaged, or a later release wrote it');
+  }
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- see above
+  return list as unknown as List;
+}
+
+/** One slot in this process, for a trial without a cluster. */
+export function createLocalRole(role: PlacementRole): RuleRole {
+  const records = new Map<string, Uint8Array>();
+  const writeSlot: PlacedRole['writeSlot'] = async (_slot, changes) => {
+    for (const { key, value } of changes) {
+      if (value === undefined) records.delete(key);
+      else records.set(key, value);
+    }
+    return { copies: 1 };
+  };
+  const end = async (): Promise<void> => role.released?.(0, 'handed-over');
+  role.loaded?.(0);
+  return {
+    placed: {
+      slots: 1,
+      slotOf: () => 0,
+      isServing: () => true,
+      isPartial: () => false,
+      read: (key) => records.get(key),
+      records: () => records,
+      writeSlot,
+      leave: end,
+      erase: end,
+    },
+    call: async ({ key, body }) => {
+      const given = role.handle({ key, slot: 0, body, from: '', remainingMs: Infinity });
+      const { answer, others = [], confirmed } = given instanceof Promise ? await given : given;
+      await writeSlot(0, others);
+      confirmed?.();
+      return answer;
+    },
+  };
+}

@@ -1,0 +1,275 @@
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import type { KeyState } from '../machine/key-state.js';
+import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
+import { RuleMachine } from '../machine/rule-machine.js';
+import { type RulePlan, singleKey } from '../machine/rule-plan.js';
+import { KeyStore, type KeyStoreDeps } from './key-store.js';
+import { Outbox, type OutboxDeps } from './outbox.js';
+import type { OwnedSlot } from './owned-slot.js';
+import type { RuleJoins } from './rule-joins.js';
+import { isStateKey, outputMark, type SlotChange } from './rule-role.js';
+import { RuleTime } from './rule-time.js';
+
+/** What the state of a rule needs. */
+export interface RuleStateDeps extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'concurrencyMax'> {
+  readonly clock: Clock;
+  joins(): RuleJoins;
+}
+
+/** Changes without an output are written after this time. */
+const writeAfterMs = 150;
+/** With more decoded keys the write comes earlier: young objects are cheap for the garbage collector. */
+const changedMax = 1024;
+/** Keys whose timers end in one turn of the event loop. */
+const wakesMax = 1000;
+const quietMs = 100;
+const writeBytesMax = 8 * 1024 * 1024;
+
+/** Runs the state machine of a rule for the slots that this node owns, with one timer. */
+export class RuleState {
+  readonly store: KeyStore;
+  readonly outbox: Outbox;
+  readonly time: RuleTime;
+  readonly #deps: RuleStateDeps;
+  readonly #effects: RuleEffects;
+  #writeMs = Infinity;
+  #isCommitPlanned = false;
+  #pausedMs: number | undefined;
+  /** The output of the event that is being taken, for those who watch. */
+  #lastOutput: KeyOutput | undefined;
+
+  constructor(deps: RuleStateDeps, plan: RulePlan) {
+    const { monitor } = deps;
+    this.#deps = deps;
+    this.#effects = {
+      join: (message, variables) => deps.joins().join(message, variables),
+      output: (key, output, isFired) => this.#output(key, output, isFired),
+      failed: (error, message) => monitor.outputFailed(error, message),
+      count: (event) => void (monitor.counters[event] += 1),
+    };
+    this.time = new RuleTime(deps.clock, () => this.#wake());
+    this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
+    this.outbox = new Outbox({ ...deps, finished: () => this.planWrite() });
+  }
+
+  /** A slot that this node owns, with its records read. */
+  slot(index: number): OwnedSlot | undefined {
+    if (this.#writeMs === Infinity) this.#followClock();
+    const slot = this.#deps.slots.get(index);
+    if (slot !== undefined && slot.phase !== 'loaded') this.#load(slot);
+    return slot;
+  }
+
+  /** Takes an event that reached the rule at `takenMs`. */
+  take(slot: OwnedSlot, key: string, event: RuleEvent, takenMs: number): void {
+    const { store } = this;
+    const { monitor } = this.#deps;
+    let state: KeyState | undefined;
+    try {
+      if (this.outbox.fill >= 1) {
+        throw new ClusterError('overloaded', `${this.outbox.size} outputs wait for the actions of the rule`);
+      }
+      state = store.open(slot, key, takenMs);
+      const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
+      monitor.ended(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
+    } catch (error) {
+      monitor.failed(error, event);
+    }
+    if (state !== undefined) store.save(slot, state);
+    this.planWrite();
+  }
+
+  /** Something has changed that nobody waits for. */
+  planWrite(): void {
+    if (this.#writeMs === Infinity) this.#writeMs = this.time.now() + writeAfterMs;
+    this.#arm();
+  }
+
+  /** Limits the memory of a burst. */
+  writeIfMany(): void {
+    if (this.store.changedCount >= changedMax) this.writeAll();
+  }
+
+  writeAll(): void {
+    for (const slot of this.#deps.slots.values()) this.write(slot);
+  }
+
+  /** Gives the changes of a slot to placement, and runs the actions when the copy has them. */
+  write(slot: OwnedSlot): void {
+    if (slot.changed.size + slot.changes.length + slot.unconfirmed.length === 0) return;
+    const outputs = slot.unconfirmed.splice(0);
+    const writes = splitChanges(this.store.takeChanges(slot)).map((part) =>
+      this.#deps.placed.writeSlot(slot.index, part),
+    );
+    Promise.all(writes).then(
+      () => this.outbox.confirmed(outputs),
+      (error: unknown) => {
+        // The next owner runs the outputs that it finds.
+        if (slot.phase === 'released') return;
+        if (readField(error, 'code') !== 'link-lost') this.#deps.monitor.report(error);
+        slot.unconfirmed = [...outputs, ...slot.unconfirmed];
+        this.planWrite();
+      },
+    );
+  }
+
+  release(slot: OwnedSlot): void {
+    slot.phase = 'released';
+    this.store.unload(slot);
+    this.outbox.released(slot);
+  }
+
+  /** Reads all keys again: for another version of the rule, or with timers that end later by `shiftMs`. */
+  reload(plan: RulePlan, shiftMs = 0): void {
+    this.writeAll();
+    for (const slot of this.#deps.slots.values()) {
+      if (slot.phase === 'new') continue;
+      this.store.unload(slot);
+      slot.phase = 'stale';
+      slot.shiftMs += shiftMs;
+    }
+    this.store.machine = new RuleMachine(plan, this.#effects);
+    this.planLoad();
+  }
+
+  /** Slots are read a few in each turn of the event loop, or when an event needs them. */
+  planLoad(): void {
+    this.time.wakeAt(this.time.now());
+  }
+
+  /** Timers stand still during a pause. Otherwise every device would be silent after it. */
+  pause(isPaused: boolean): void {
+    const nowMs = this.time.now();
+    const sinceMs = this.#pausedMs ?? nowMs;
+    this.#pausedMs = isPaused ? sinceMs : undefined;
+    if (!isPaused) this.reload(this.store.machine.plan, nowMs - sinceMs);
+  }
+
+  #loadSome(): void {
+    const sizeMax = this.store.size + wakesMax;
+    for (const slot of this.#deps.slots.values()) {
+      if (slot.phase !== 'loaded' && this.store.size < sizeMax) this.#load(slot);
+    }
+    if (this.store.size >= sizeMax) this.planLoad();
+  }
+
+  #load(slot: OwnedSlot): void {
+    const { placed, monitor, cluster } = this.#deps;
+    const { latest } = this.#deps.joins();
+    const isNew = slot.phase === 'new';
+    const nowMs = this.time.now();
+    slot.phase = 'loaded';
+    if (isNew && cluster !== undefined) slot.quietUntilMs = nowMs + quietMs;
+    for (const [key, record] of placed.records(slot.index)) {
+      try {
+        if (isStateKey(key)) this.store.adopt(slot, key, record, slot.shiftMs);
+        else if (key.startsWith(outputMark)) {
+          if (isNew) this.outbox.adopt(slot, record);
+        } else if (latest === undefined) slot.changes.push({ key, value: undefined });
+        else latest.adopt(slot, key, record);
+      } catch (error) {
+        monitor.report(error);
+        slot.changes.push({ key, value: undefined });
+      }
+    }
+    slot.shiftMs = 0;
+    this.write(slot);
+    this.#watch(slot, nowMs);
+    this.planWrite();
+  }
+
+  #watch(slot: OwnedSlot, nowMs: number): void {
+    const { store } = this;
+    const { placed, monitor } = this.#deps;
+    const keys = store.machine.plan.nextAt === undefined ? this.#deps.joins().watchedKeys() : [singleKey];
+    try {
+      for (const key of keys) {
+        if (placed.slotOf(key) !== slot.index || !isStateKey(key)) continue;
+        const state = store.open(slot, key, nowMs);
+        store.machine.watch(state, nowMs);
+        store.save(slot, state);
+      }
+    } catch (error) {
+      monitor.report(error);
+    }
+  }
+
+  #output(key: string, output: KeyOutput, isFired: boolean): void {
+    const { slots, placed, monitor, clock } = this.#deps;
+    const slot = slots.get(placed.slotOf(key));
+    if (isFired) monitor.fired(output);
+    else this.#lastOutput = output;
+    try {
+      if (slot !== undefined) this.outbox.add(slot, key, output);
+    } catch (error) {
+      monitor.outputFailed(error, output);
+    }
+    if (this.#isCommitPlanned) return;
+    this.#isCommitPlanned = true;
+    clock.afterTurn(() => {
+      this.#isCommitPlanned = false;
+      for (const one of slots.values()) if (one.unconfirmed.length > 0) this.write(one);
+    });
+  }
+
+  #followClock(): void {
+    const stepMs = this.time.adjust();
+    if (stepMs === 0) return;
+    this.#writeMs += stepMs;
+    if (this.#pausedMs !== undefined) this.#pausedMs += stepMs;
+    for (const slot of this.#deps.slots.values()) slot.quietUntilMs += stepMs;
+    this.reload(this.store.machine.plan, stepMs);
+  }
+
+  #wake(): void {
+    this.#followClock();
+    this.#loadSome();
+    const nowMs = this.time.now();
+    for (let left = wakesMax; left > 0 && this.#nextWakeMs() <= nowMs;) {
+      const keys = this.store.wakes.take(left);
+      for (const key of keys) this.#wakeKey(key, nowMs);
+      left -= keys.length;
+    }
+    if (this.#writeMs <= nowMs) {
+      this.#writeMs = this.outbox.sweep() ? nowMs + writeAfterMs : Infinity;
+      this.writeAll();
+    } else this.writeIfMany();
+    this.#arm();
+  }
+
+  #wakeKey(key: string, nowMs: number): void {
+    const { store } = this;
+    const { placed, slots } = this.#deps;
+    const slot = slots.get(placed.slotOf(key));
+    if (slot?.phase !== 'loaded') return;
+    if (!placed.isServing(slot.index)) {
+      // The slot may serve again just before the next look. Events that waited for it must still come first.
+      slot.quietUntilMs = nowMs + 1.5 * quietMs;
+      return void store.wakes.add(key, nowMs + quietMs / 2);
+    }
+    if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
+    const state = store.find(slot, key);
+    if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;
+    state.wakeMs = undefined;
+    store.machine.advance(state, nowMs);
+    store.save(slot, state);
+    this.#writeMs = Math.min(this.#writeMs, nowMs + writeAfterMs);
+  }
+
+  /** Timers use half of the outbox at most, so that events still fit. */
+  #nextWakeMs(): number {
+    return this.#pausedMs !== undefined || this.outbox.fill >= 0.5 ? Infinity : this.store.wakes.nextMs;
+  }
+
+  #arm(): void {
+    this.time.wakeAt(Math.min(this.#writeMs, this.#nextWakeMs()));
+  }
+}
+
+/** Outputs stand before the keys, so a failure between two parts repeats an output and loses none. */
+function splitChanges(changes: SlotChange[]): SlotChange[][] {
+  let bytes = 0;
+  const end = changes.findIndex(({ value }, index) => (bytes += value?.length ?? 0) > writeBytesMax && index > 0);
+  return end < 0 ? [changes] : [changes.slice(0, end), ...splitChanges(changes.slice(end))];
+}

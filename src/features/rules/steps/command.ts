@@ -1,0 +1,115 @@
+import { commandTopic } from '../../devices/api/device-topic.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { CommandDelivery, CommandOutcome } from '../api/rule-services.js';
+import type { RuleContext, RuleFieldMap, RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';
+import { countHop, idHeader } from '../rule-hops.js';
+import { readTimeout, servicesOf, withStepId } from './step-parts.js';
+
+/** `command`: sends a command to a device and hands on its answer. */
+export const command: RuleStep<CommandSettings> = {
+  read: (field): CommandSettings => {
+    const fields = field.fields('a command: a map with product, device and name', fieldNames);
+    return {
+      product: fields.required('product').text("the device's product, which may hold {expressions}"),
+      device: fields.required('device').text("the device's id, such as '{device}'"),
+      name: fields.required('name').text('the name of the command'),
+      input: fields.optional('input')?.value(),
+      timeoutMs: readTimeout(fields),
+      delivery: readDelivery(fields),
+      answerTo: fields.optional('answerTo')?.topic('a topic, such as /answer/{device}'),
+    };
+  },
+  compile: (settings, context) => new CommandNode(context, settings),
+};
+
+/** Which device gets which command. */
+export interface CommandSettings {
+  readonly product: RuleValue<string>;
+  readonly device: RuleValue<string>;
+  readonly name: RuleValue<string>;
+  readonly input: RuleValue | undefined;
+  readonly timeoutMs: number;
+  /** With it the command goes through the directory of devices. */
+  readonly delivery?: CommandDelivery | undefined;
+  /** The topic for the device's answer, or for the reason why there is none. */
+  readonly answerTo: RuleValue<string> | undefined;
+}
+
+const fieldNames = ['product', 'device', 'name', 'input', 'timeoutMs', 'answerTo', 'wait', 'ifOffline', 'keepMs'];
+
+function readDelivery(fields: RuleFieldMap): CommandDelivery | undefined {
+  const wait = fields.optional('wait')?.choice(['replied', 'sent']) ?? 'replied';
+  const ifOffline = fields.optional('ifOffline')?.choice(['fail', 'keep']) ?? 'fail';
+  const keep = fields.optional('keepMs');
+  if (ifOffline === 'fail') keep?.refuse('keepMs together with "ifOffline: keep"', 'it alone');
+  if (wait === 'replied' && ifOffline === 'fail') return undefined;
+  return {
+    wait,
+    ifOffline,
+    ...(keep === undefined ? {} : { keepMs: keep.count('a whole number of milliseconds, 1 or more') }),
+  };
+}
+
+class CommandNode implements RuleNode {
+  readonly kind = 'command';
+  readonly #context: RuleContext;
+  readonly #settings: CommandSettings;
+
+  constructor(context: RuleContext, settings: CommandSettings) {
+    this.#context = context;
+    this.#settings = settings;
+  }
+
+  async handle(message: RuleMessage, output: (message: RuleMessage) => void): Promise<void> {
+    const { clock, counters } = this.#context;
+    const device = { product: this.#settings.product(message), id: this.#settings.device(message) };
+    const name = this.#settings.name(message);
+    const input = this.#settings.input?.(message);
+    const begin = clock.now();
+    const about = (): object => ({
+      product: device.product,
+      device: device.id,
+      command: name,
+      tookMs: clock.now() - begin,
+    });
+    counters.commands += 1;
+    let result: CommandOutcome;
+    try {
+      result = await this.#send(withStepId(this.#context, message), device, name, input);
+    } catch (error) {
+      const { code, message: why } = ClusterError.from(error, 'internal');
+      this.#publishAnswer(message, { ...about(), ok: false, code, error: why });
+      throw error;
+    }
+    const isReplied = result.status === 'replied';
+    const value = isReplied ? result.output : result;
+    if (isReplied) counters.answered += 1;
+    this.#publishAnswer(message, { ...about(), ok: true, ...(isReplied ? { output: value } : result) });
+    output({ ...message, value });
+  }
+
+  async #send(
+    message: RuleMessage,
+    device: { product: string; id: string },
+    name: string,
+    input: unknown,
+  ): Promise<CommandOutcome> {
+    const { bus, cancel } = this.#context;
+    const { timeoutMs, delivery } = this.#settings;
+    if (delivery !== undefined) {
+      return servicesOf(this.#context).command(device, name, input, { ...delivery, timeoutMs, cancel });
+    }
+    // The gateway reads `wait`, and the id is that of another output. Neither must come from the event.
+    const { wait: _wait, [idHeader]: _id, ...passed } = message.headers;
+    const headers = { ...passed, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
+    const answer = await bus.request(commandTopic(device, name), input, { timeoutMs, cancel, headers });
+    return { status: 'replied', output: answer.value };
+  }
+
+  #publishAnswer(message: RuleMessage, value: object): void {
+    const { answerTo } = this.#settings;
+    if (answerTo === undefined) return;
+    const topic = answerTo(message);
+    this.#context.bus.publish(topic, value, { headers: countHop(withStepId(this.#context, message), topic) });
+  }
+}

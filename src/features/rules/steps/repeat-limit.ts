@@ -1,0 +1,63 @@
+import { hashText } from '../../../core/hash.js';
+import type { RuleServices } from '../api/rule-services.js';
+import type { RuleContext } from '../api.js';
+import { servicesOf } from './step-parts.js';
+
+/** The shared map that has, for each rule, step and key, the time of the last message. */
+export const repeatLimitMap = 'scalebus.rule-notices.1';
+
+/** Beyond it the oldest key is forgotten here, and the shared map is asked again. */
+const keysMax = 100_000;
+
+/**
+ * Lets one message of each key pass in a period, also after the rule has moved to another node. A message counts only when it was sent. If the
+ * shared map cannot be reached, this node decides alone: one message too many is better than none.
+ */
+export class RepeatLimit {
+  readonly #context: RuleContext;
+  readonly #periodMs: number;
+  readonly #shared: ReturnType<RuleServices['map']>;
+  /** By the monotonic clock; infinite while a message is on its way. */
+  readonly #closedUntil = new Map<string, number>();
+
+  constructor(context: RuleContext, periodMs: number) {
+    this.#context = context;
+    this.#periodMs = periodMs;
+    this.#shared = servicesOf(context).map(repeatLimitMap);
+  }
+
+  async run(given: string, send: () => Promise<void>): Promise<void> {
+    const { clock, rule, step = '' } = this.#context;
+    const whole = `${rule}/${step}/${given}`;
+    const key = whole.length > 300 ? `${rule}/${whole.length}/${hashText(whole)}` : whole;
+    if (clock.now() < (this.#closedUntil.get(key) ?? -Infinity)) return this.#countHeld();
+    this.#close(key, Infinity);
+    const leftMs = await this.#readTimeLeft(key);
+    if (leftMs > 0) {
+      this.#close(key, leftMs);
+      return this.#countHeld();
+    }
+    await send().finally(() => this.#closedUntil.delete(key));
+    this.#close(key, this.#periodMs);
+    await Promise.allSettled([this.#shared.set(key, clock.wallMs(), { ttlMs: this.#periodMs })]);
+    return undefined;
+  }
+
+  async #readTimeLeft(key: string): Promise<number> {
+    const [last] = await Promise.allSettled([this.#shared.get(key)]);
+    if (last.status === 'rejected' || typeof last.value !== 'number') return 0;
+    return this.#periodMs - Math.max(0, this.#context.clock.wallMs() - last.value);
+  }
+
+  #countHeld(): void {
+    this.#context.counters.suppressed += 1;
+  }
+
+  #close(key: string, forMs: number): void {
+    this.#closedUntil.delete(key);
+    this.#closedUntil.set(key, this.#context.clock.now() + forMs);
+    if (this.#closedUntil.size <= keysMax) return;
+    const [oldest = ''] = this.#closedUntil.keys();
+    this.#closedUntil.delete(oldest);
+  }
+}

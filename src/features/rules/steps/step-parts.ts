@@ -1,0 +1,91 @@
+import { after } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { RuleOutput, RuleServices } from '../api/rule-services.js';
+import type { RuleContext, RuleField, RuleFieldMap, RuleMessage, RuleNode, RuleValue } from '../api.js';
+import { countHop } from '../rule-hops.js';
+
+/** The `output` of a step whose result nobody uses. A step that gets it need not build a result. */
+export function ignoreOutput(): void {
+  // Nobody reads the result.
+}
+
+/** A step that waits for something, and hands on the result as its value. */
+export function createAction(kind: string, run: (message: RuleMessage) => Promise<unknown>): RuleNode {
+  return { kind, handle: async (message, output) => output({ ...message, value: await run(message) }) };
+}
+
+/** Throws `invalid-options` for a rule that runs without a node. */
+export function servicesOf({ services, rule }: RuleContext): RuleServices {
+  if (services !== undefined) return services;
+  throw new ClusterError('invalid-options', `the steps of rule ${rule} need a node; start it with startRules`);
+}
+
+/** What an action sends: the result of `select`, or else the value of the event. */
+export function selectedValue({ select }: RuleContext, message: RuleMessage): unknown {
+  return select === undefined ? message.value : select(message);
+}
+
+/** The same for each repetition of one step, and different for two steps. */
+export function findActionId({ step = '' }: RuleContext, { id }: RuleMessage): string | undefined {
+  return id === undefined ? undefined : `${id}/${step}`;
+}
+
+/** The message with the id for the header `rule-id`. Two steps of a list must not look like repetitions of each other. */
+export function withStepId({ step = '' }: RuleContext, message: RuleMessage): RuleMessage {
+  return message.id !== undefined && step.includes('.') ? { ...message, id: `${message.id}/${step}` } : message;
+}
+
+/** The event that a stream or a bridge gets. */
+export function toOutput(context: RuleContext, message: RuleMessage, topic: string): RuleOutput {
+  const id = findActionId(context, message);
+  return {
+    topic,
+    value: selectedValue(context, message),
+    headers: countHop(withStepId(context, message), topic),
+    ...(id === undefined ? {} : { id }),
+    ...(context.key === undefined ? {} : { key: context.key(message) }),
+  };
+}
+
+/** The field `timeoutMs` of an action. */
+export function readTimeout(fields: RuleFieldMap): number {
+  const field = fields.optional('timeoutMs');
+  const timeoutMs = field?.count('a whole number of milliseconds, 1 or more') ?? 10_000;
+  if (timeoutMs >= 2 ** 31) field?.refuse('a timeout of at most 24 days', String(timeoutMs));
+  return timeoutMs;
+}
+
+/** A text that may come from outside the rule file. */
+export type SecretText = (message: RuleMessage, services: Pick<RuleServices, 'readSecret'>) => string | Promise<string>;
+
+/** A rule chooses its server. Without these limits, its author could send any secret of a node there. */
+const secretNames = {
+  env: { form: /^RULE_\w+$/, what: 'a variable that begins with RULE_' },
+  file: { form: /^\w[\w.-]*$/, what: 'the name of a file in the folder SCALEBUS_RULE_SECRETS, without a path' },
+};
+
+/** Reads `{ env: NAME }`, `{ file: NAME }`, or else what `readPlain` takes. */
+export function readSecretText(field: RuleField, readPlain: (field: RuleField) => RuleValue<string>): SecretText {
+  if (!field.isMap) return readPlain(field);
+  const fields = field.fields('{ env: NAME } or { file: NAME }', ['env', 'file']);
+  const source = fields.optional('file') === undefined ? 'env' : 'file';
+  if (source === 'file') fields.optional('env')?.refuse('env or file', 'both');
+  const name = fields.required(source).literal('the name of an environment variable or a file');
+  const { form, what } = secretNames[source];
+  if (name !== '' && !form.test(name)) fields.required(source).refuse(what, JSON.stringify(name));
+  return (_, services) => services.readSecret(source, name);
+}
+
+/** Waits. Rejects with `cancelled` when the rule stops. */
+export function wait({ clock, cancel }: RuleContext, waitMs: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const cancelTimer = clock.setTimer(after(clock.now(), waitMs), () => {
+      unlisten();
+      resolve();
+    });
+    const unlisten = cancel.listen(() => {
+      cancelTimer();
+      reject(new ClusterError('cancelled', 'the rule stopped while a step waited'));
+    });
+  });
+}

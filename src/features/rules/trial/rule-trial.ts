@@ -1,0 +1,137 @@
+import type { CancelToken } from '../../../core/cancel.js';
+import { errorText } from '../../../core/errors.js';
+import { silentLogger } from '../../../core/logger.js';
+import { findHint } from '../check/rule-hints.js';
+import { compileRules, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
+import { RuleRunner } from '../rule-runner.js';
+import type { RuleActivity, TrialEvent } from '../rule-view.js';
+import type { RuleHost } from '../state/rule-host.js';
+import { createLocalBus } from '../../../cluster/bus/create-local-bus.js';
+import type { TrialRequest, TrialResult } from '../cluster/rule-contract.js';
+import { watchRule } from '../cluster/watch-rule.js';
+import { TrialClock } from './trial-clock.js';
+import { createTrialServices, type RecordOutput, withoutEffects } from './trial-services.js';
+
+/** What a trial runs. */
+export interface TrialSetup extends Pick<TrialRequest, 'waitMs' | 'answers'> {
+  readonly sources: readonly RuleSource[];
+  readonly language: RuleLanguage;
+  readonly host: Pick<RuleHost, 'codec' | 'openTable'>;
+  readonly events: readonly TrialEvent[];
+  /** The time at which it begins, unless an event has a time. */
+  readonly nowMs: number;
+  readonly cancel: Pick<CancelToken, 'cancelled'>;
+  readonly onActivity: (activity: RuleActivity) => void;
+}
+
+/** `hasPlans`: more may happen if more time passes. */
+export type TrialEnd = Pick<TrialResult, 'faults' | 'rules'> & { readonly hasPlans: boolean };
+
+/** Runs rules on their own bus and clock. Nothing leaves the trial. */
+export function runTrial(setup: TrialSetup): Promise<TrialEnd> {
+  return new RuleTrial(setup).run();
+}
+
+class RuleTrial {
+  readonly #setup: TrialSetup;
+  readonly #clock: TrialClock;
+  readonly #bus: ReturnType<typeof createLocalBus>;
+  /** Some topics of the events, for hints. */
+  readonly #topics = new Set<string>();
+  #isFeeding = false;
+  #isEnded = false;
+  readonly #record: RecordOutput = (action, target, value) =>
+    this.#report({ kind: 'output', atMs: this.#clock.wallMs(), action, target, value });
+
+  constructor(setup: TrialSetup) {
+    this.#setup = setup;
+    this.#clock = new TrialClock(setup.events.find(({ atMs }) => atMs !== undefined)?.atMs ?? Math.floor(setup.nowMs));
+    this.#bus = createLocalBus({
+      name: 'trial',
+      clock: this.#clock,
+      hooks: {
+        onPublish: (draft) => {
+          if (!this.#isFeeding) this.#record('publish', draft.topic, draft.value);
+          this.#isFeeding = false;
+          return draft;
+        },
+      },
+    });
+    this.#bus.respond('/device/*/*/command/*', ({ topic, value }) => this.#record('command', topic, value));
+  }
+
+  async run(): Promise<TrialEnd> {
+    const {
+      sources,
+      language,
+      answers,
+      host: { codec },
+    } = this.#setup;
+    const [clock, bus] = [this.#clock, this.#bus];
+    const compiled = compileRules(sources, clock, {
+      ...language,
+      steps: withoutEffects(language.steps ?? {}, this.#record),
+    });
+    if (compiled.kind === 'faulty') return { faults: compiled.faults, rules: [], hasPlans: false };
+    const services = createTrialServices(clock, this.#record, answers);
+    const host: RuleHost = {
+      codec,
+      openTable: (...table) => this.#setup.host.openTable(...table),
+      openMap: async (name) => ({ get: (key) => services.readMap(name, key), close: () => undefined }),
+    };
+    const runner = new RuleRunner({ bus, clock, logger: silentLogger, services, host }, compiled.rules, { drainMs: 0 });
+    for (const { name } of compiled.rules) {
+      watchRule({ runner, clock, services }, name, (create) => this.#report(create()));
+    }
+    await runner.start();
+    try {
+      await this.#play();
+      return { faults: [], rules: this.#summarize(runner), hasPlans: clock.hasPlans };
+    } finally {
+      this.#isEnded = true;
+      await Promise.all([runner.stop(), clock.runTo(clock.wallMs() + 10_000, () => false)]);
+      bus.stop();
+    }
+  }
+
+  async #play(): Promise<void> {
+    const { events, waitMs = 0, cancel } = this.#setup;
+    const isOver = (): boolean => cancel.cancelled;
+    for (const event of events) {
+      await this.#clock.runTo(event.atMs ?? 0, isOver);
+      if (isOver()) return;
+      this.#feed(event);
+    }
+    await this.#clock.runTo(this.#clock.wallMs() + waitMs, isOver);
+  }
+
+  #feed({ topic, value, headers = {}, request = false }: TrialEvent): void {
+    if (topic === undefined) return;
+    const event = { kind: 'event', atMs: this.#clock.wallMs(), rule: '', topic, value } as const;
+    if (request) {
+      this.#bus
+        .request(topic, value, { headers })
+        .catch((error: unknown) => this.#report({ ...event, outcome: 'failed', why: errorText(error) }));
+      return;
+    }
+    if (this.#topics.size < 1000) this.#topics.add(topic);
+    this.#isFeeding = true;
+    const { local, groups } = this.#bus.publish(topic, value, { headers });
+    if (local + groups === 0) this.#report({ ...event, outcome: 'unmatched', why: 'the topic is not in from' });
+  }
+
+  #summarize(runner: RuleRunner): TrialResult['rules'] {
+    const rules = runner.compiled();
+    return runner.stats().map((stats, index) => {
+      // Nobody subscribes in a trial.
+      const counters = { ...stats.counters, unheard: 0 };
+      const hint =
+        this.#topics.size === 0 ? undefined : findHint(rules[index]?.from ?? [], counters, [...this.#topics]);
+      return hint === undefined ? { name: stats.name, counters } : { name: stats.name, counters, hint };
+    });
+  }
+
+  #report(activity: RuleActivity): void {
+    if (!this.#isEnded) this.#setup.onActivity(activity);
+  }
+}

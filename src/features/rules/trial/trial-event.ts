@@ -1,0 +1,39 @@
+import { base64ToBytes } from '../../../core/base64.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { normalizeTopic } from '../../../core/topic.js';
+import type { TrialEvent } from '../rule-view.js';
+
+/** The year 9999. */
+const timeMsMax = 253_402_300_799_000;
+
+/** Checks an event from a file or a request. The value `{ base64 }` stands for bytes. Throws `invalid-options` or `invalid-topic`. */
+export function readTrialEvent(given: unknown): TrialEvent {
+  const [atMs, topic, value, headers, request] = ['atMs', 'topic', 'value', 'headers', 'request'].map((name) =>
+    readField(given, name),
+  );
+  if (atMs !== undefined && !isTime(atMs)) {
+    throw new ClusterError('invalid-options', 'atMs must be a number: the milliseconds since 1970');
+  }
+  const time = atMs === undefined ? {} : { atMs };
+  if (topic === undefined && value === undefined && atMs !== undefined) return time;
+  if (typeof topic !== 'string') {
+    throw new ClusterError('invalid-options', 'an event needs a topic, as in {"topic": "/a", "value": 1}');
+  }
+  const texts = Object.entries(headers ?? {}).map(([name, text]) => [name, String(text)] as const);
+  return {
+    ...time,
+    topic: normalizeTopic(topic),
+    value: reviveBytes(value),
+    headers: Object.fromEntries(texts),
+    request: request === true,
+  };
+}
+
+function isTime(value: unknown): value is number {
+  return typeof value === 'number' && value >= 0 && value <= timeMsMax;
+}
+
+function reviveBytes(value: unknown): unknown {
+  const base64 = readField(value, 'base64');
+  return typeof base64 === 'string' && Object.keys(value ?? {}).length === 1 ? base64ToBytes(base64) : value;
+}

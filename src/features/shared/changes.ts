@@ -1,0 +1,53 @@
+import { ClusterError } from '../../core/errors.js';
+import type { Collection, RecordWrite } from './collection.js';
+import { deletesMax, type SharedRequest, sumOf } from './shared-wire.js';
+
+/** The answer is JSON, or empty for no value. */
+export interface Outcome {
+  readonly answer: string;
+  readonly writes?: readonly RecordWrite[];
+}
+
+type Name = Exclude<SharedRequest['operation'], 'follow' | 'await-item' | 'is-partial'>;
+type Operation = (collection: Collection, request: Required<SharedRequest>, nowMs: number) => Outcome;
+
+/** The calls that need only their collection. */
+export const operations: Readonly<Record<Name, Operation>> = {
+  get: (collection, { key }, nowMs) => ({ answer: collection.read(key, nowMs) }),
+  size: ({ entries }) => ({ answer: String(entries.size) }),
+  set: (collection, { key, value, durationMs }, nowMs) => {
+    const isNew = collection.read(key, nowMs) === '';
+    return { answer: String(isNew), writes: [collection.set(key, value, durationMs, nowMs)] };
+  },
+  'set-if-absent': (collection, request, nowMs) =>
+    collection.read(request.key, nowMs) === '' ? operations.set(collection, request, nowMs) : { answer: 'false' },
+  delete: (collection, { key }, nowMs) =>
+    collection.read(key, nowMs) === '' ? { answer: 'false' } : { answer: 'true', writes: [collection.delete(key)] },
+  clear: (collection) => {
+    const writes = deleteSome(collection, collection.entries.keys());
+    return { answer: String(collection.entries.size), writes };
+  },
+  take: (collection) => {
+    const entry = collection.nextOldest();
+    return entry === undefined ? { answer: '' } : { answer: entry.value, writes: [collection.delete(entry.key)] };
+  },
+  // Each owner adds to an entry of its own, so the sides of a partition never change the same one.
+  add: (collection, { value }, nowMs) => {
+    const { loadId, entries } = collection;
+    const amount = Number(value);
+    const total = sumOf(entries) + amount;
+    if (amount === 0) return { answer: String(total) };
+    const share = Number(collection.read(loadId, nowMs)) + amount;
+    if (!Number.isSafeInteger(total) || !Number.isSafeInteger(share)) {
+      throw new ClusterError('too-large', `the shared ${collection.id} would pass 2^53`);
+    }
+    return { answer: String(total), writes: [collection.set(loadId, String(share), 0, nowMs)] };
+  },
+};
+
+/** Deletes as many of the keys as fit into one write. */
+export function deleteSome(collection: Collection, keys: Iterable<string>): readonly RecordWrite[] {
+  const writes: RecordWrite[] = [];
+  for (const key of keys) if (writes.push(collection.delete(key)) === deletesMax) break;
+  return writes;
+}

@@ -1,0 +1,86 @@
+import type { Observable as Stream } from 'rxjs';
+import { Observable } from 'rxjs/internal/Observable';
+import { CancelSource } from '../../core/cancel.js';
+import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
+import { checkJson, checkName } from '../../core/stored-values.js';
+import { topicSegment } from '../../core/topic.js';
+import type { SharedWriteOptions } from './api.js';
+import type { Replica, ReplicaChange } from './replica.js';
+import type { SharedClient } from './shared-client.js';
+import { type EntryChange, isExpired, keyBytesMax, type SharedRequest, valueBytesMax } from './shared-wire.js';
+
+const writeNames = new Set(['ttlMs']);
+/** About 300 years. */
+const ttlMsMax = 1e13;
+
+/** Checks the calls of a program to one collection. The client is loaded by the first call. */
+export class CollectionHandle {
+  readonly id: string;
+  readonly client: () => Promise<SharedClient>;
+
+  readonly size = async (): Promise<number> => Number(await this.call({ operation: 'size' }));
+  readonly isPartial = async (): Promise<boolean> => (await this.call({ operation: 'is-partial' })) === 'true';
+  readonly clear = async (): Promise<void> => (await this.client()).clear(this.id);
+  readonly delete = async (key: string): Promise<boolean> =>
+    (await this.callKey({ operation: 'delete', key })) === 'true';
+
+  constructor(kind: string, name: string, client: () => Promise<SharedClient>) {
+    checkName(`the name of a shared ${kind}`, name, 256);
+    this.id = `${kind} ${topicSegment(name)}`;
+    this.client = client;
+  }
+
+  async call(request: SharedRequest): Promise<string> {
+    return (await this.client()).call(this.id, request);
+  }
+
+  callKey(request: SharedRequest): Promise<string> {
+    checkName('a key or member', request.key, keyBytesMax);
+    return this.call(request);
+  }
+
+  /** Resolves with `true` if the key had no value. */
+  async write(
+    operation: 'set' | 'set-if-absent',
+    key: string,
+    value: unknown,
+    options: SharedWriteOptions = {},
+  ): Promise<boolean> {
+    checkOptionNames(options, writeNames, 'a shared entry');
+    const { ttlMs } = options;
+    if (ttlMs !== undefined) checkInteger('ttlMs', ttlMs, 1, ttlMsMax);
+    return (await this.callKey({ operation, key, value: valueToText(value), durationMs: ttlMs ?? 0 })) === 'true';
+  }
+
+  async entries(): Promise<readonly EntryChange[]> {
+    const client = await this.client();
+    const { entries } = await client.load(this.id);
+    const nowMs = client.clock.wallMs();
+    return [...entries.values()].filter((entry) => !isExpired(entry, nowMs));
+  }
+
+  observe<T>(
+    toEvents: (changes: readonly ReplicaChange[], replica: Replica, isFirst: boolean) => readonly T[],
+  ): Stream<T> {
+    return new Observable((subscriber) => {
+      const cancel = new CancelSource();
+      let isFirst = true;
+      const tell = (changes: readonly ReplicaChange[], replica: Replica): void => {
+        for (const event of toEvents(changes, replica, isFirst)) subscriber.next(event);
+        isFirst = false;
+      };
+      this.client()
+        .then((client) => client.follow(this.id, cancel, tell))
+        .then(
+          () => subscriber.complete(),
+          (error: unknown) => subscriber.error(error),
+        );
+      return () => cancel.cancel();
+    });
+  }
+}
+
+/** Throws `invalid-value` and `too-large`. */
+export function valueToText(value: unknown): string {
+  return checkJson('a shared value', value, valueBytesMax);
+}

@@ -1,0 +1,122 @@
+import { CancelSource } from '../../core/cancel.js';
+import { checkInteger } from '../../core/option-checks.js';
+import type { LocalMap, SharedCounter, SharedData, SharedMap, SharedQueue, SharedSet } from './api.js';
+import { CollectionHandle, valueToText } from './collection-handle.js';
+import type { SharedClient } from './shared-client.js';
+import { type EntryChange, isExpired, sumOf } from './shared-wire.js';
+
+/** The names of changes in sets and queues. */
+const itemTypes = { set: 'add', delete: 'delete' } as const;
+
+/** `start` is called by the first call of a collection, so other programs do not load the client and placement. */
+export function createSharedData(start: () => Promise<SharedClient>): SharedData {
+  let starting: Promise<SharedClient> | undefined;
+  const client = (): Promise<SharedClient> => (starting ??= start());
+  return {
+    map: (name) => createMap(new CollectionHandle('map', name, client)),
+    counter: (name) => createCounter(new CollectionHandle('counter', name, client)),
+    set: (name) => createSet(new CollectionHandle('set', name, client)),
+    queue: (name) => createQueue(new CollectionHandle('queue', name, client)),
+    join: async () => {
+      await client();
+    },
+  };
+}
+
+function createMap<Value>(handle: CollectionHandle): SharedMap<Value> {
+  const parse: (text: string) => Value = JSON.parse;
+  return {
+    size: handle.size,
+    clear: handle.clear,
+    delete: handle.delete,
+    isPartial: handle.isPartial,
+    get: async (key) => {
+      const text = await handle.callKey({ operation: 'get', key });
+      return text === '' ? undefined : parse(text);
+    },
+    set: async (key, value, options) => {
+      await handle.write('set', key, value, options);
+    },
+    setIfAbsent: (key, value, options) => handle.write('set-if-absent', key, value, options),
+    entries: async () => new Map((await handle.entries()).map(({ key, value }) => [key, parse(value)])),
+    local: async () => loadLocalMap(await handle.client(), handle.id, parse),
+    changes$: handle.observe((changes) => changes.map(({ type, key, value }) => ({ type, key, value: parse(value) }))),
+  };
+}
+
+async function loadLocalMap<Value>(
+  client: SharedClient,
+  id: string,
+  parse: (text: string) => Value,
+): Promise<LocalMap<Value>> {
+  const { clock } = client;
+  const replica = await client.load(id);
+  const parsed = new WeakMap<EntryChange, Value>();
+  const cancel = new CancelSource();
+  let answeredAt = clock.now();
+  const answered = (): void => {
+    answeredAt = clock.now();
+  };
+  void client.follow(id, cancel, answered, replica);
+  return {
+    get: (key) => {
+      const entry = replica.entries.get(key);
+      if (entry === undefined || isExpired(entry, clock.wallMs())) return undefined;
+      if (!parsed.has(entry)) parsed.set(entry, parse(entry.value));
+      return parsed.get(entry);
+    },
+    get ageMs() {
+      return clock.now() - answeredAt;
+    },
+    close: () => cancel.cancel(),
+  };
+}
+
+function createCounter(handle: CollectionHandle): SharedCounter {
+  const add = async (amount = 1): Promise<number> => {
+    checkInteger('the amount', amount, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
+    return Number(await handle.call({ operation: 'add', value: String(amount) }));
+  };
+  return {
+    clear: handle.clear,
+    isPartial: handle.isPartial,
+    add,
+    get: () => add(0),
+    value$: handle.observe((changes, { entries }, isFirst) => (isFirst || changes.length > 0 ? [sumOf(entries)] : [])),
+  };
+}
+
+function createSet(handle: CollectionHandle): SharedSet {
+  return {
+    size: handle.size,
+    clear: handle.clear,
+    delete: handle.delete,
+    isPartial: handle.isPartial,
+    add: (member, options) => handle.write('set', member, 1, options),
+    has: async (key) => (await handle.callKey({ operation: 'get', key })) !== '',
+    values: async () => (await handle.entries()).map(({ key }) => key),
+    changes$: handle.observe((changes) => changes.map(({ type, key }) => ({ type: itemTypes[type], value: key }))),
+  };
+}
+
+function createQueue<Value>(handle: CollectionHandle): SharedQueue<Value> {
+  const parse: (text: string) => Value = JSON.parse;
+  return {
+    size: handle.size,
+    clear: handle.clear,
+    isPartial: handle.isPartial,
+    push: async (item) => {
+      const value = valueToText(item);
+      const client = await handle.client();
+      // The caller chooses the key, so a push that reaches both sides of a partition is one item afterwards.
+      await client.call(handle.id, { operation: 'set', key: client.createId(), value });
+    },
+    take: async (options = {}) => {
+      const text = await (await handle.client()).take(handle.id, options);
+      return text === '' ? undefined : parse(text);
+    },
+    changes$: handle.observe((changes) =>
+      changes.map(({ type, value }) => ({ type: itemTypes[type], value: parse(value) })),
+    ),
+  };
+}

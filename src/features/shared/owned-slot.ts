@@ -1,0 +1,134 @@
+import { emptyBytes } from '../../core/bytes.js';
+import type { Clock } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import { textToBytes } from '../../core/text.js';
+import type { CallResult, PlacedRole } from '../../state/placement/api.js';
+import { Collection, type RecordWrite } from './collection.js';
+import { HeldCalls } from './held-calls.js';
+import { deleteSome, operations } from './changes.js';
+import { findRecord, type SharedRecord } from './shared-record.js';
+import { type Cursor, deletesMax, pageToBytes, pollMs, type SharedRequest } from './shared-wire.js';
+
+/** A collection keeps its log this long after the last call of a follower. */
+const idleMs = 10_000;
+
+/** What an owner needs. */
+export interface OwnerDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Returns a text that is unique in the cluster, for ever. */
+  readonly createId: () => string;
+}
+
+interface Watchers {
+  readonly followers: HeldCalls;
+  readonly takers: HeldCalls;
+  calledAt: number;
+}
+
+/** The collections of one slot, while this node owns it. */
+export class OwnedSlot {
+  readonly #deps: OwnerDeps;
+  readonly #isPartial: () => boolean;
+  readonly #collections = new Map<string, Collection>();
+  readonly #watched = new Map<Collection, Watchers>();
+  readonly #expiring = new Set<Collection>();
+
+  constructor(role: PlacedRole, slot: number, deps: OwnerDeps) {
+    this.#deps = deps;
+    this.#isPartial = () => role.isPartial(slot);
+    const records: { readonly key: string; readonly record: SharedRecord }[] = [];
+    for (const [key, bytes] of role.records(slot)) {
+      const record = findRecord(bytes);
+      if (record === undefined) deps.logger.error('a shared entry has an unknown format: upgrade this node', { key });
+      else records.push({ key, record });
+    }
+    records.sort((left, right) => left.record.writtenAtUs - right.record.writtenAtUs);
+    for (const { key, record } of records) {
+      const slash = key.indexOf('/');
+      this.#open(key.slice(0, slash)).restore(key.slice(slash + 1), record);
+    }
+    for (const collection of this.#collections.values()) this.#tidy(collection);
+  }
+
+  handle(id: string, request: Required<SharedRequest>): CallResult | Promise<CallResult> {
+    const { operation } = request;
+    if (operation === 'is-partial') return { answer: textToBytes(String(this.#isPartial())) };
+    const collection = this.#open(id);
+    if (operation === 'follow') return this.#follow(collection, request.cursor);
+    if (operation === 'await-item') return this.#awaitItem(collection, request.durationMs);
+    const { answer, writes } = operations[operation](collection, request, Math.floor(this.#deps.clock.wallMs()));
+    this.#tidy(collection);
+    if (writes === undefined) return { answer: textToBytes(answer) };
+    const watchers = this.#watched.get(collection);
+    watchers?.followers.wakeAll();
+    if (operation === 'set') watchers?.takers.wakeFirst();
+    return { answer: textToBytes(answer), others: writes };
+  }
+
+  /** Forgets watchers that have gone, and deletes some expired entries. */
+  sweep(): readonly RecordWrite[] {
+    const { clock } = this.#deps;
+    for (const [collection, { calledAt }] of this.#watched) {
+      if (clock.now() - calledAt < idleMs) continue;
+      collection.dropLog();
+      this.#watched.delete(collection);
+      this.#tidy(collection);
+    }
+    const writes: RecordWrite[] = [];
+    for (const collection of this.#expiring) {
+      const deletions = deleteSome(collection, collection.expiries.due(clock.wallMs()));
+      if (deletions.length === 0) continue;
+      this.#watched.get(collection)?.followers.wakeAll();
+      this.#tidy(collection);
+      if (writes.push(...deletions) >= deletesMax) break;
+    }
+    return writes;
+  }
+
+  /** Answers all held calls: a handover waits for them. */
+  wakeAll(): void {
+    for (const { followers, takers } of this.#watched.values()) {
+      followers.wakeAll();
+      takers.wakeAll();
+    }
+  }
+
+  async #follow(collection: Collection, cursor: Cursor): Promise<CallResult> {
+    const { followers } = this.#watch(collection);
+    const page = collection.page(cursor);
+    if (page.beginsSnapshot || page.changes.length > 0 || cursor.snapshotAt > 0) return { answer: pageToBytes(page) };
+    await followers.hold(this.#deps.clock, pollMs);
+    return { answer: pageToBytes(collection.page(cursor)) };
+  }
+
+  /** It takes nothing, because the caller may be gone when an item comes. */
+  async #awaitItem(collection: Collection, waitMs: number): Promise<CallResult> {
+    const { takers } = this.#watch(collection);
+    if (collection.entries.size === 0) await takers.hold(this.#deps.clock, Math.min(waitMs, pollMs));
+    return { answer: emptyBytes };
+  }
+
+  #watch(collection: Collection): Watchers {
+    const watchers = this.#watched.get(collection) ?? {
+      followers: new HeldCalls(),
+      takers: new HeldCalls(),
+      calledAt: 0,
+    };
+    watchers.calledAt = this.#deps.clock.now();
+    this.#watched.set(collection, watchers);
+    return watchers;
+  }
+
+  #open(id: string): Collection {
+    const collection = this.#collections.get(id) ?? new Collection(id, this.#deps.createId());
+    this.#collections.set(id, collection);
+    return collection;
+  }
+
+  #tidy(collection: Collection): void {
+    if (collection.expiries.isEmpty) this.#expiring.delete(collection);
+    else this.#expiring.add(collection);
+    if (collection.entries.size === 0 && !this.#watched.has(collection)) this.#collections.delete(collection.id);
+  }
+}

@@ -1,0 +1,140 @@
+import { AbortListener } from '../../core/abort-listener.js';
+import { CancelSource, type CancelToken } from '../../core/cancel.js';
+import { after, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
+import type { Random } from '../../core/random.js';
+import { bytesToText } from '../../core/text.js';
+import type { Placement } from '../../state/placement/api.js';
+import type { SharedTakeOptions } from './api.js';
+import { Replica, type ReplicaChange } from './replica.js';
+import { SharedOwner } from './shared-owner.js';
+import { bytesToPage, deletesMax, pollMs, requestToBytes, roleName, type SharedRequest } from './shared-wire.js';
+
+const takeNames = new Set(['waitMs', 'signal']);
+const retryMs = 250;
+const snapshotMsMax = 60_000;
+
+/** What shared data takes from its node. */
+export interface SharedDeps {
+  readonly placement: Placement;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+/** The shared data of one node: it calls the owners of collections, and is an owner itself. */
+export class SharedClient {
+  readonly clock: Clock;
+  readonly #deps: SharedDeps;
+  readonly #owner: SharedOwner;
+  readonly #stopped = new CancelSource();
+  readonly #idPrefix: string;
+  #ids = 0;
+
+  constructor(deps: SharedDeps) {
+    const { placement, clock, random, logger } = deps;
+    this.clock = clock;
+    this.#deps = deps;
+    this.#idPrefix = `${Math.floor(clock.wallMs()).toString(36)}.${random.below(0x1_0000_0000).toString(36)}`;
+    this.#owner = new SharedOwner(placement, { clock, logger, createId: () => this.createId() });
+  }
+
+  createId(): string {
+    this.#ids += 1;
+    return `${this.#idPrefix}.${this.#ids.toString(36)}`;
+  }
+
+  /** Calls of this node reach a collection in their order. */
+  async call(id: string, request: SharedRequest): Promise<string> {
+    const body = requestToBytes(request);
+    return bytesToText(await this.#deps.placement.call({ role: roleName, key: id, body, repeat: true, ordered: true }));
+  }
+
+  async clear(id: string): Promise<void> {
+    // The number of steps is fixed at the beginning, so writers cannot keep it going.
+    for (let left = Infinity; left > 0;) {
+      left = Math.min(left - deletesMax, Number(await this.call(id, { operation: 'clear' })));
+    }
+  }
+
+  async take(id: string, options: SharedTakeOptions): Promise<string> {
+    checkOptionNames(options, takeNames, 'take');
+    const { waitMs = 0, signal } = options;
+    checkInteger('waitMs', waitMs, 0, Number.MAX_SAFE_INTEGER);
+    const endAt = after(this.clock.now(), waitMs);
+    const cancel = new CancelSource();
+    const abort = signal && new AbortListener(signal);
+    abort?.start(() => cancel.cancel());
+    try {
+      while (!cancel.cancelled) {
+        // This call is never cancelled: its item would be lost.
+        const item = await this.call(id, { operation: 'take' });
+        const durationMs = Math.min(pollMs, Math.ceil(endAt - this.clock.now()));
+        if (item !== '' || durationMs <= 0) return item;
+        await this.#poll(id, { operation: 'await-item', durationMs }, cancel);
+        if (this.#stopped.cancelled) throw new ClusterError('stopped', 'the node has stopped', { ran: false });
+      }
+      throw new ClusterError('cancelled', 'the wait for an item was cancelled', { ran: false });
+    } finally {
+      abort?.stop();
+    }
+  }
+
+  /** All entries, as they were at one moment. */
+  async load(id: string): Promise<Replica> {
+    // Earlier calls of this node come first.
+    await this.call(id, { operation: 'size' });
+    const replica = new Replica();
+    const endAt = after(this.clock.now(), snapshotMsMax);
+    while ((await this.#read(id, replica, new CancelSource())) === undefined) {
+      if (this.clock.now() > endAt) {
+        throw new ClusterError('deadline-exceeded', `the shared ${id} changes too fast to be read`);
+      }
+    }
+    return replica;
+  }
+
+  /** Calls the listener after each answer of the owner, until `cancel` or the stop of the node. */
+  async follow(
+    id: string,
+    cancel: CancelSource,
+    listener: FollowListener,
+    replica: Replica = new Replica(),
+  ): Promise<void> {
+    const isOpen = (): boolean => !cancel.cancelled && !this.#stopped.cancelled;
+    const unlisten = this.#stopped.listen(() => cancel.cancel());
+    for (let failures = 0; isOpen();) {
+      const [read] = await Promise.allSettled([this.#read(id, replica, cancel)]);
+      if (!isOpen()) break;
+      failures = read.status === 'fulfilled' ? 0 : failures + 1;
+      if (read.status === 'rejected') await this.#backOff(id, read.reason, failures);
+      else if (read.value !== undefined) listener(read.value, replica);
+    }
+    unlisten();
+  }
+
+  stop(): void {
+    this.#stopped.cancel();
+    this.#owner.stop();
+  }
+
+  #backOff(id: string, reason: unknown, failures: number): Promise<void> {
+    if (failures === 2) this.#deps.logger.warn('changes of shared data do not arrive', { id, reason });
+    return new Promise((resolve) => {
+      this.clock.setTimer(after(this.clock.now(), retryMs), resolve);
+    });
+  }
+
+  async #read(id: string, replica: Replica, cancel: CancelToken): Promise<readonly ReplicaChange[] | undefined> {
+    return replica.apply(bytesToPage(await this.#poll(id, { operation: 'follow', cursor: replica.cursor }, cancel)));
+  }
+
+  #poll(id: string, request: SharedRequest, cancel: CancelToken): Promise<Uint8Array> {
+    return this.#deps.placement.call({ role: roleName, key: id, body: requestToBytes(request), repeat: true, cancel });
+  }
+}
+
+/** Gets the changes of one answer, and the entries after them. */
+export type FollowListener = (changes: readonly ReplicaChange[], replica: Replica) => void;

@@ -1,0 +1,64 @@
+import { after } from '../../core/clock.js';
+import type { PlacedRole, Placement } from '../../state/placement/api.js';
+import { OwnedSlot, type OwnerDeps } from './owned-slot.js';
+import { mergeRecords } from './shared-record.js';
+import { bytesToRequest, roleName } from './shared-wire.js';
+
+const slots = 64;
+const tickMs = 100;
+
+/** Lets this node own collections. */
+export class SharedOwner {
+  readonly #deps: OwnerDeps;
+  readonly #role: PlacedRole;
+  readonly #slots = new Map<number, OwnedSlot>();
+  #isStopping = false;
+
+  constructor(placement: Placement, deps: OwnerDeps) {
+    this.#deps = deps;
+    this.#role = placement.join({
+      name: roleName,
+      slots,
+      handle: ({ slot, key, body }) => this.#open(slot).handle(key, bytesToRequest(body)),
+      merge: (_key, sides) => mergeRecords(sides),
+      loaded: (slot) => this.#drop(slot),
+      released: (slot) => this.#drop(slot),
+    });
+    this.#tick();
+  }
+
+  /** Placement hands the slots over afterwards. The timer runs until then, because it answers held calls. */
+  stop(): void {
+    this.#isStopping = true;
+  }
+
+  #open(slot: number): OwnedSlot {
+    const owned = this.#slots.get(slot) ?? new OwnedSlot(this.#role, slot, this.#deps);
+    this.#slots.set(slot, owned);
+    return owned;
+  }
+
+  #drop(slot: number): void {
+    this.#slots.get(slot)?.wakeAll();
+    this.#slots.delete(slot);
+  }
+
+  #tick(): void {
+    const { clock } = this.#deps;
+    if (this.#isStopping && this.#slots.size === 0) return;
+    clock.setTimer(after(clock.now(), tickMs), () => this.#tick());
+    for (const slot of this.#role.owned()) {
+      if (this.#role.isServing(slot)) this.#sweep(slot);
+      else this.#slots.get(slot)?.wakeAll();
+    }
+  }
+
+  #sweep(slot: number): void {
+    const writes = this.#open(slot).sweep();
+    if (writes.length === 0) return;
+    this.#role.writeSlot(slot, writes).catch((error: unknown) => {
+      this.#deps.logger.debug('expired entries were not deleted, so their slot is read again', { slot, error });
+      this.#drop(slot);
+    });
+  }
+}

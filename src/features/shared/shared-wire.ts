@@ -1,0 +1,144 @@
+import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { ClusterError } from '../../core/errors.js';
+
+/** The role in placement. */
+export const roleName = '$shared';
+/** The limit for a key or a member. */
+export const keyBytesMax = 1024;
+/** The limit for a value as JSON. */
+export const valueBytesMax = 65_536;
+/** The longest time for which an owner holds back the answer to `follow` or `await-item`. */
+export const pollMs = 1000;
+/** The most entries that one write deletes. */
+export const deletesMax = 2000;
+
+/** The place in this list is the code on the wire: add new ones at the end. */
+const operations = [
+  'get',
+  'set',
+  'set-if-absent',
+  'delete',
+  'size',
+  'clear',
+  'is-partial',
+  'add',
+  'take',
+  'await-item',
+  'follow',
+] as const;
+
+/** How far a follower has read. */
+export interface Cursor {
+  /** Sequences count from the moment when an owner loaded the collection. This is the id of that load. */
+  readonly loadId: string;
+  /** The last change that the follower knows. */
+  readonly sequence: number;
+  /** Within a snapshot: the position of the last entry that the follower has. Otherwise 0. */
+  readonly snapshotAt: number;
+}
+
+/** The cursor of a follower that has nothing. */
+export const noCursor: Cursor = { loadId: '', sequence: 0, snapshotAt: 0 };
+
+/** A call to the owner of a collection. `follow` is answered with a page, the others with a text. */
+export interface SharedRequest {
+  readonly operation: (typeof operations)[number];
+  readonly key?: string;
+  readonly value?: string;
+  /** The time to live, or the time to wait. */
+  readonly durationMs?: number;
+  readonly cursor?: Cursor;
+}
+
+/** The new state of a key. */
+export interface EntryChange {
+  readonly key: string;
+  /** JSON; empty if the key was deleted. */
+  readonly value: string;
+  /** 0: never. */
+  readonly expiresAtMs: number;
+}
+
+/** Changes, or a part of a snapshot. */
+export interface Page {
+  readonly beginsSnapshot: boolean;
+  readonly cursor: Cursor;
+  readonly changes: readonly EntryChange[];
+}
+
+/** Says whether the time to live of an entry is over. */
+export function isExpired({ expiresAtMs }: Pick<EntryChange, 'expiresAtMs'>, nowMs: number): boolean {
+  return expiresAtMs !== 0 && expiresAtMs <= nowMs;
+}
+
+/** The value of a counter. */
+export function sumOf(shares: ReadonlyMap<string, EntryChange>): number {
+  let sum = 0;
+  for (const { value } of shares.values()) sum += Number(value);
+  return sum;
+}
+
+const requestWriter = new ByteWriter();
+
+/** The body of a call. */
+export function requestToBytes(request: SharedRequest): Uint8Array {
+  requestWriter.reset();
+  requestWriter.u8(operations.indexOf(request.operation));
+  requestWriter.text(request.key ?? '');
+  requestWriter.text(request.value ?? '');
+  requestWriter.varint(request.durationMs ?? 0);
+  writeCursor(requestWriter, request.cursor ?? noCursor);
+  return requestWriter.view().slice();
+}
+
+/** Throws `incompatible`. */
+export function bytesToRequest(bytes: Uint8Array): Required<SharedRequest> {
+  const reader = new ByteReader(bytes);
+  const operation = operations[reader.u8()];
+  const key = reader.text(keyBytesMax);
+  const value = reader.text(valueBytesMax);
+  const durationMs = reader.varint();
+  const cursor = readCursor(reader);
+  if (operation === undefined || !reader.ok) throw unreadable();
+  return { operation, key, value, durationMs, cursor };
+}
+
+/** The answer to `follow`. */
+export function pageToBytes({ beginsSnapshot, cursor, changes }: Page): Uint8Array {
+  const writer = new ByteWriter();
+  writer.u8(Number(beginsSnapshot));
+  writeCursor(writer, cursor);
+  for (const { key, value, expiresAtMs } of changes) {
+    writer.text(key);
+    writer.text(value);
+    writer.varint(expiresAtMs);
+  }
+  return writer.view();
+}
+
+/** Throws `incompatible`. */
+export function bytesToPage(bytes: Uint8Array): Page {
+  const reader = new ByteReader(bytes);
+  const beginsSnapshot = reader.u8() === 1;
+  const cursor = readCursor(reader);
+  const changes: EntryChange[] = [];
+  while (reader.ok && reader.remaining > 0) {
+    changes.push({ key: reader.text(keyBytesMax), value: reader.text(valueBytesMax), expiresAtMs: reader.varint() });
+  }
+  if (!reader.ok) throw unreadable();
+  return { beginsSnapshot, cursor, changes };
+}
+
+function writeCursor(writer: ByteWriter, { loadId, sequence, snapshotAt }: Cursor): void {
+  writer.text(loadId);
+  writer.varint(sequence);
+  writer.varint(snapshotAt);
+}
+
+function readCursor(reader: ByteReader): Cursor {
+  return { loadId: reader.text(keyBytesMax), sequence: reader.varint(), snapshotAt: reader.varint() };
+}
+
+function unreadable(): ClusterError {
+  return new ClusterError('incompatible', 'a message about shared data cannot be read: upgrade the older node');
+}

@@ -1,0 +1,77 @@
+import type { Followers } from '../cluster/bus/followers.js';
+import type { Clock } from '../core/clock.js';
+import type { BusApi } from '../cluster/bus/api.js';
+import type { Metrics } from '../io/metrics/api.js';
+import { traceTopicHeader } from '../io/metrics/tracing.js';
+
+/** Allows a number of things in each second. */
+export class SecondBudget {
+  readonly #clock: Clock;
+  readonly #most: number;
+  #since = -Infinity;
+  #used = 0;
+
+  constructor(clock: Clock, most: number) {
+    this.#clock = clock;
+    this.#most = most;
+  }
+
+  hasRoom(): boolean {
+    return this.#used < this.#most || this.#clock.now() - this.#since >= 1000;
+  }
+
+  take(): boolean {
+    const now = this.#clock.now();
+    if (now - this.#since >= 1000) [this.#since, this.#used] = [now, 0];
+    this.#used += 1;
+    return this.#used <= this.#most;
+  }
+}
+
+/** What a feed takes from its node. */
+export interface FeedDeps {
+  readonly bus: Pick<BusApi, 'publish'> & { readonly followers: Followers };
+  readonly clock: Clock;
+  readonly metrics: Metrics;
+}
+
+/** Publishes spans or log lines to those who follow them. The next entry says how many were omitted before it. */
+export class FollowFeed {
+  readonly #deps: FeedDeps;
+  readonly #budget: SecondBudget;
+  #omitted = 0;
+
+  constructor(deps: FeedDeps, perSecondMax: number) {
+    this.#deps = deps;
+    this.#budget = new SecondBudget(deps.clock, perSecondMax);
+  }
+
+  get followers(): Followers {
+    return this.#deps.bus.followers;
+  }
+
+  send(topic: string, create: () => object): void {
+    if (!this.followers.wants(topic)) return;
+    if (!this.#budget.take()) return this.#omit();
+    const entry = { ...create(), ...(this.#omitted === 0 ? {} : { omitted: this.#omitted }) };
+    this.#omitted = 0;
+    // A line may come from the middle of the bus or of a link.
+    this.#deps.clock.afterTurn(() => {
+      try {
+        this.#deps.bus.publish(topic, entry, untraced);
+      } catch {
+        // The bus has stopped, or refuses the topic. A log line about that would come here again.
+        this.#omit();
+      }
+    });
+  }
+
+  #omit(): void {
+    this.#omitted += 1;
+    this.#deps.metrics
+      .counter('scalebus_telemetry_omitted_total', 'Spans and log lines that followers did not get')
+      .add();
+  }
+}
+
+const untraced = { headers: { [traceTopicHeader]: '' } };

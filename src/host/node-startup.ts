@@ -1,0 +1,82 @@
+import { after, type Clock } from '../core/clock.js';
+import { ClusterError, errorText, withoutCode } from '../core/errors.js';
+import { Listeners, type Unlisten } from '../core/listeners.js';
+import type { Logger } from '../core/logger.js';
+import { checkInteger, optionError } from '../core/option-checks.js';
+import { isThenable } from '../core/thenable.js';
+import type { Startup, StartupPart } from './startup.js';
+
+/** See `Startup`. */
+export class NodeStartup implements Startup {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #parts = new Map<string, { part: StartupPart }>();
+  readonly #changes = new Listeners<void>();
+  #isStopped = false;
+
+  constructor(deps: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#clock = deps.clock;
+    this.#logger = deps.logger;
+  }
+
+  add(name: string, ready: Promise<unknown>, timeoutMs = 60_000): void {
+    if (!isThenable(ready)) throw optionError(`the part ${name}`, 'give a promise', ready);
+    checkInteger('timeoutMs', timeoutMs, 1, 86_400_000);
+    const own: { part: StartupPart } = { part: { name, state: 'starting' } };
+    const set = (part: StartupPart): void => {
+      if (this.#isStopped || this.#parts.get(name) !== own) return;
+      own.part = part;
+      if (part.state === 'failed') {
+        this.#logger.error('a part of the node did not start', { name, reason: part.reason });
+      }
+      this.#notify();
+    };
+    const fail = (error: unknown): void => set({ name, state: 'failed', reason: withoutCode(errorText(error)) });
+    const cancel = this.#clock.setTimer(after(this.#clock.now(), timeoutMs), () =>
+      fail(`not ready after ${timeoutMs} ms`),
+    );
+    Promise.resolve(ready)
+      .finally(cancel)
+      .then(() => set({ name, state: 'ready' }), fail);
+    this.#parts.set(name, own);
+    this.#notify();
+  }
+
+  parts(): readonly StartupPart[] {
+    return Array.from(this.#parts.values(), ({ part }) => part);
+  }
+
+  whenReady(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const look = (): void => {
+        const fault = this.#findFault();
+        if (fault === undefined && this.parts().some(({ state }) => state === 'starting')) return;
+        unlisten();
+        if (fault === undefined) resolve();
+        else reject(fault);
+      };
+      const unlisten = this.#changes.add(look);
+      look();
+    });
+  }
+
+  listen(listener: () => void): Unlisten {
+    return this.#changes.add(listener);
+  }
+
+  /** Ends every wait. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#notify();
+  }
+
+  #findFault(): ClusterError | undefined {
+    if (this.#isStopped) return new ClusterError('stopped', 'the node has stopped', { ran: false });
+    const failed = this.parts().find(({ state }) => state === 'failed');
+    return failed && new ClusterError('unavailable', `${failed.name} did not start: ${failed.reason ?? ''}`);
+  }
+
+  #notify(): void {
+    this.#changes.tellEach(undefined, (error) => this.#logger.error('a listener of the startup failed', { error }));
+  }
+}

@@ -1,0 +1,123 @@
+import { createHash } from 'node:crypto';
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, type CancelTimer } from '../core/clock.js';
+import { errorText, readField, withoutCode } from '../core/errors.js';
+import type { ResourceDocument, RunningResource } from './resource-kind.js';
+import type { NodeParts } from './node-parts.js';
+import { lockFolder } from '../io/nodejs/folder-lock.js';
+
+/** A resource that some documents restrict to one of the processes of a machine. */
+export interface OneProcessOptions {
+  /** A folder that only these processes use. */
+  readonly folder: string;
+  readonly needsOne: (document: ResourceDocument) => boolean;
+  readonly start: (document: ResourceDocument) => Promise<RunningResource>;
+}
+
+type Parts = Pick<NodeParts, 'clock' | 'logger'>;
+
+/** Runs a resource in the process that gets its lock. The others wait, and take over when that process ends. It needs no registry. */
+export async function runInOneProcess(
+  parts: Parts,
+  document: ResourceDocument,
+  options: OneProcessOptions,
+): Promise<RunningResource> {
+  const resource = new LockedResource(parts, options);
+  await resource.update(document);
+  return resource;
+}
+
+const retryMs = 500;
+const retryAfterFailureMs = 5000;
+
+class LockedResource implements RunningResource {
+  readonly #parts: Parts;
+  readonly #options: OneProcessOptions;
+  #running: RunningResource | undefined;
+  #unlock: (() => Promise<void>) | undefined;
+  /** Set while another process has the lock. */
+  #waiting: ResourceDocument | undefined;
+  #cancelRetry: CancelTimer | undefined;
+  #lastCall: Promise<unknown> = Promise.resolve();
+
+  constructor(parts: Parts, options: OneProcessOptions) {
+    this.#parts = parts;
+    this.#options = options;
+  }
+
+  update(document: ResourceDocument): Promise<void> {
+    return this.#inTurn(() => this.#apply(document));
+  }
+
+  stop(reason: Parameters<RunningResource['stop']>[0]): Promise<void> {
+    return this.#inTurn(async () => {
+      this.#waiting = undefined;
+      this.#cancelRetry?.();
+      await this.#running?.stop(reason);
+      await this.#release();
+    });
+  }
+
+  async #apply(document: ResourceDocument): Promise<void> {
+    const { needsOne, start } = this.#options;
+    const hadLock = this.#unlock !== undefined;
+    if (needsOne(document) && !hadLock && !(await this.#lock(document.name))) {
+      await this.#running?.stop('replaced');
+      this.#running = undefined;
+      this.#waiting = document;
+      return this.#retryAfter(retryMs);
+    }
+    try {
+      if (this.#running === undefined) this.#running = await start(document);
+      else await this.#running.update?.(document);
+    } catch (error) {
+      if (!hadLock) await this.#release();
+      throw error;
+    }
+    this.#waiting = undefined;
+    if (!needsOne(document)) await this.#release();
+  }
+
+  async #lock(name: string): Promise<boolean> {
+    // The path of a socket must be short.
+    const folder = join(this.#options.folder, createHash('sha256').update(name).digest('hex').slice(0, 8));
+    await mkdir(folder, { recursive: true });
+    try {
+      this.#unlock = await lockFolder(folder);
+      return true;
+    } catch (error) {
+      if (readField(error, 'code') === 'in-use') return false;
+      throw error;
+    }
+  }
+
+  async #release(): Promise<void> {
+    await this.#unlock?.();
+    this.#unlock = undefined;
+  }
+
+  #retryAfter(delayMs: number): void {
+    const { clock } = this.#parts;
+    this.#cancelRetry?.();
+    this.#cancelRetry = clock.setTimer(after(clock.now(), delayMs), () => void this.#inTurn(() => this.#retry()));
+  }
+
+  async #retry(): Promise<void> {
+    const document = this.#waiting;
+    if (document === undefined) return;
+    try {
+      await this.#apply(document);
+    } catch (error) {
+      const fields = { resource: document.name, reason: withoutCode(errorText(error)) };
+      this.#parts.logger.error('this process could not take a resource over, and tries again', fields);
+      this.#retryAfter(retryAfterFailureMs);
+    }
+  }
+
+  #inTurn(call: () => Promise<void>): Promise<void> {
+    const result = this.#lastCall.then(call);
+    this.#lastCall = Promise.allSettled([result]);
+    return result;
+  }
+}

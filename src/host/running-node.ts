@@ -1,0 +1,15 @@
+import { ClusterError } from '../core/errors.js';
+import { optionError } from '../core/option-checks.js';
+import type { ClusterNode } from '../node/cluster-node.js';
+
+/** Throws unless the node runs: `invalid-options` for something that is not a node, otherwise `not-started` or `stopped`. */
+export function checkRunning(node: ClusterNode): void {
+  const given: unknown = node;
+  const isNode = typeof given === 'object' && given !== null && 'parts' in given && 'state' in given;
+  if (!isNode) throw optionError('the node', 'give what createNode returned', given);
+  const { name, state } = node;
+  if (state === 'running') return;
+  const isOver = state === 'stopping' || state === 'stopped';
+  if (isOver) throw new ClusterError('stopped', `node ${name} is ${state}; make another`);
+  throw new ClusterError('not-started', `node ${name} is ${state}; await start() first`);
+}

@@ -1,0 +1,120 @@
+import type { Codec } from './api.js';
+import { generate } from './generate.js';
+import { LeafReader } from './leaf-reader.js';
+import { plainByte } from './msgpack-forms.js';
+
+/** Returns the value if the bytes have one certain layout; else `undefined`. */
+type LayoutReader = (reader: LeafReader) => unknown;
+
+const layoutsMax = 16;
+/** A layout is compiled after this number of values that fitted none. It doubles each time, so values without a pattern cost little. */
+const firstMisses = 64;
+const missesMax = 0x1_0000;
+const valueBytesMax = 2048;
+const depthMax = 8;
+
+/**
+ * Decodes stored values. They are plain MessagePack, because each must be readable alone. Most differ only in their numbers and texts, so a
+ * reader is compiled for a layout that comes often: it compares the bytes of the keys and reads the rest. All other values go to the codec.
+ */
+export class LayoutDecoder {
+  readonly #codec: Pick<Codec, 'decode'>;
+  readonly #reader = new LeafReader();
+  /** The newest first. */
+  #layouts: readonly LayoutReader[] = [];
+  #misses = 0;
+  #missesNeeded: number;
+
+  constructor(codec: Pick<Codec, 'decode'>, isGenerating: boolean) {
+    this.#codec = codec;
+    this.#missesNeeded = isGenerating ? firstMisses : Number.POSITIVE_INFINITY;
+  }
+
+  /** Like `Codec.decode`, for the bytes from `start` to `end`. */
+  decode(bytes: Uint8Array, start: number, end: number): unknown {
+    const reader = this.#reader;
+    for (const layout of this.#layouts) {
+      reader.open(bytes, start, end);
+      const value = layout(reader);
+      if (value !== undefined) return value;
+    }
+    const own = bytes.subarray(start, end);
+    const value = this.#codec.decode(own);
+    this.#misses += 1;
+    if (this.#misses >= this.#missesNeeded) this.#learn(own);
+    return value;
+  }
+
+  #learn(bytes: Uint8Array): void {
+    this.#misses = 0;
+    this.#missesNeeded = Math.min(missesMax, this.#missesNeeded * 2);
+    if (bytes[0] !== plainByte || bytes.length > valueBytesMax) return;
+    const layout = new LayoutCompiler(bytes).compile();
+    if (layout !== undefined) this.#layouts = [layout, ...this.#layouts].slice(0, layoutsMax);
+  }
+}
+
+/** Writes the reader for the layout of one value that the codec has accepted. */
+class LayoutCompiler {
+  readonly #reader = new LeafReader();
+  readonly #lines: string[] = [];
+  /** Where the bytes begin that no line compares yet. */
+  #fixedAt = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#reader.open(bytes, 1, bytes.length);
+  }
+
+  compile(): LayoutReader | undefined {
+    const value = this.#value(0);
+    if (value === undefined) return undefined;
+    const rest = this.#compare(this.#reader.at);
+    return generate<LayoutReader>(
+      `return (reader) => { const { view, end } = reader; let at; ${this.#lines.join('\n')} if (at + ${rest} === end) return ${value}; };`,
+    );
+  }
+
+  /** Returns the expression for the next value. */
+  #value(depth: number): string | undefined {
+    const reader = this.#reader;
+    const { at, view } = reader;
+    const kind = view.getUint8(at);
+    const isLong = kind === 0xdc || kind === 0xde;
+    if (isLong || (kind >= 0x80 && kind < 0xa0)) {
+      reader.at = at + (isLong ? 3 : 1);
+      const count = isLong ? view.getUint16(at + 1) : kind & 0x0f;
+      return depth < depthMax ? this.#items(count, kind === 0xde || kind < 0x90, depth + 1) : undefined;
+    }
+    if (reader.leaf(at) === undefined) return undefined;
+    const offset = this.#compare(at);
+    this.#lines.push(`const value${at} = reader.leaf(at + ${offset}); if (value${at} === undefined) return;`);
+    this.#fixedAt = reader.at;
+    return `value${at}`;
+  }
+
+  #items(count: number, isObject: boolean, depth: number): string | undefined {
+    const items: string[] = [];
+    for (let index = 0; index < count; index += 1) {
+      const key = isObject ? this.#reader.leaf(this.#reader.at) : '';
+      if (typeof key !== 'string' || key === '__proto__') return undefined;
+      const value = this.#value(depth);
+      if (value === undefined) return undefined;
+      items.push(isObject ? `${JSON.stringify(key)}: ${value}` : value);
+    }
+    return isObject ? `{ ${items.join(', ')} }` : `[${items.join(', ')}]`;
+  }
+
+  /** Adds a line that compares the bytes since the last leaf, four at a time. Returns their number. */
+  #compare(end: number): number {
+    const { view } = this.#reader;
+    const length = end - this.#fixedAt;
+    const [method, step] = length < 4 ? (['getUint8', 1] as const) : (['getInt32', 4] as const);
+    const tests = [`at + ${length} > end`];
+    for (let done = 0; done < length; done += step) {
+      const offset = Math.min(done, length - step);
+      tests.push(`view.${method}(at + ${offset}) !== ${view[method](this.#fixedAt + offset)}`);
+    }
+    this.#lines.push(`at = reader.at; if (${tests.join(' || ')}) return;`);
+    return length;
+  }
+}

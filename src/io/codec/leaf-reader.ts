@@ -1,0 +1,92 @@
+import { emptyBytes } from '../../core/bytes.js';
+import { bytesToText } from '../../core/text.js';
+
+/** Texts up to this length are built without a call of the decoder, which costs more than they do. */
+const shortTextMax = 24;
+
+/** Reads the common values of MessagePack that contain no others: numbers, texts up to 255 bytes, flags and null. */
+export class LeafReader {
+  bytes: Uint8Array = emptyBytes;
+  view: DataView = new DataView(new ArrayBuffer(0));
+  at = 0;
+  end = 0;
+
+  open(bytes: Uint8Array, start: number, end: number): void {
+    if (bytes !== this.bytes) {
+      this.bytes = bytes;
+      this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    }
+    this.at = start;
+    this.end = end;
+  }
+
+  /** Reads the value at `at`, and sets `this.at` behind it. Returns `undefined` for every other kind of value, and for one that is cut off. */
+  leaf(at: number): unknown {
+    if (at >= this.end) return undefined;
+    const kind = this.view.getUint8(at);
+    this.at = at + 1;
+    if (kind < 0x80) return kind;
+    if (kind >= 0xe0) return kind - 0x100;
+    if (kind >= 0xa0 && kind < 0xc0) return this.#text(at + 1, kind - 0xa0);
+    this.at += payloadBytes[kind] ?? 0;
+    return this.at > this.end ? undefined : this.#sized(kind, at + 1);
+  }
+
+  #sized(kind: number, at: number): unknown {
+    const { view } = this;
+    switch (kind) {
+      case 0xcb:
+        return view.getFloat64(at);
+      case 0xcc:
+        return view.getUint8(at);
+      case 0xcd:
+        return view.getUint16(at);
+      case 0xce:
+        return view.getUint32(at);
+      case 0xd0:
+        return view.getInt8(at);
+      case 0xd1:
+        return view.getInt16(at);
+      case 0xd2:
+        return view.getInt32(at);
+      case 0xd9:
+        return this.#text(at + 1, view.getUint8(at));
+      case 0xc0:
+        return null;
+      case 0xc2:
+        return false;
+      case 0xc3:
+        return true;
+      default:
+        return undefined;
+    }
+  }
+
+  #text(start: number, length: number): string | undefined {
+    const end = start + length;
+    if (end > this.end) return undefined;
+    this.at = end;
+    const codes = codeLists[length];
+    const { bytes } = this;
+    if (codes !== undefined) {
+      let all = 0;
+      for (let index = 0; index < length; index += 1) {
+        const code = bytes[start + index] ?? 0;
+        codes[index] = code;
+        all |= code;
+      }
+      if (all < 0x80) return String.fromCharCode.apply(undefined, codes);
+    }
+    const text = bytesToText(bytes.subarray(start, end));
+    // Decoders differ in what they make of broken UTF-8, so the general one decides.
+    return text.includes('\u{fffd}') ? undefined : text;
+  }
+}
+
+/** One list for each length, used again for every text. */
+const codeLists = Array.from({ length: shortTextMax + 1 }, (_, length) => Array.from({ length }, () => 0));
+
+/** Bytes behind the first one, by that byte. */
+const payloadBytes = new Uint8Array(256);
+payloadBytes.set([8, 1, 2, 4, 0, 1, 2, 4], 0xcb);
+payloadBytes[0xd9] = 1;

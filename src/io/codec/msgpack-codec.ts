@@ -1,0 +1,88 @@
+import { Packr } from 'msgpackr';
+import { hasMap } from '../../core/data.js';
+import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
+import { malformed, toEncodable } from './data-codec.js';
+import { canGenerate } from './generate.js';
+import { type ByteRange, common, inlineByte, type MsgpackForms, pack, plainByte, unpack } from './msgpack-forms.js';
+import { SelfContainedEncoder, SharedDecoder, SharedEncoder } from './msgpack-lane.js';
+import { inlineMode, MsgpackScanner, plainMode, type ScanMode } from './msgpack-scan.js';
+
+/** How MessagePack is used. */
+export interface MsgpackOptions {
+  /**
+   * Lets the codec generate code at run time, which makes repeated values smaller and faster. Set it to false where a policy forbids
+   * generated code and reports each attempt. Both kinds of nodes understand each other. @defaultValue true where Node permits it
+   */
+  readonly codeGeneration?: boolean;
+  /** Compiles an encoder for each shape of object that comes often; false uses msgpackr's records only. @defaultValue true */
+  readonly compiledShapes?: boolean;
+}
+
+/** Creates the codec that nodes use among themselves. */
+export function createMsgpackCodec(options: MsgpackOptions = {}): LaneCodec {
+  const isGenerating = options.codeGeneration !== false && canGenerate();
+  return new MsgpackCodec(isGenerating, options.compiledShapes !== false);
+}
+
+/** The same format. Bytes in a decoded value are views of the input, so neither may change. */
+export function createViewingCodec(): Codec {
+  return new MsgpackCodec(false, false, false);
+}
+
+/** Peers with this capability read values of compiled shapes. They need no generated code for it. */
+export const shapesCapability = 'shapes-1';
+
+/**
+ * MessagePack by msgpackr. The first byte of a value says how the rest is written: objects as maps (the usual case), objects as records
+ * defined in place (when the value has a `Map` in it), records that the lane has defined, or a shape that the lane has defined. Values
+ * that are not data are refused before they are encoded, and received bytes are checked before they are decoded.
+ */
+class MsgpackCodec implements LaneCodec, MsgpackForms {
+  readonly name = 'application/msgpack';
+  readonly capabilities: readonly string[] = [shapesCapability];
+  readonly #isGenerating: boolean;
+  readonly #hasShapes: boolean;
+  readonly #plain: Packr;
+  readonly #inline = new Packr({ ...common, useRecords: true, mapsAsObjects: false });
+  readonly #scanner = new MsgpackScanner();
+
+  constructor(isGenerating: boolean, hasShapes: boolean, copyBuffers = true) {
+    this.#plain = new Packr({ ...common, useRecords: false, mapsAsObjects: true, copyBuffers });
+    this.#isGenerating = isGenerating;
+    this.#hasShapes = hasShapes;
+  }
+
+  encode(value: unknown): Uint8Array {
+    return this.pack(toEncodable(value));
+  }
+
+  pack(value: unknown): Uint8Array {
+    return hasMap(value) ? pack(this.#inline, value, inlineByte) : pack(this.#plain, value, plainByte);
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    return this.decodeRange(bytes, 0, bytes.length);
+  }
+
+  decodeRange(bytes: Uint8Array, start: number, end: number): unknown {
+    const form = start < end ? bytes[start] : undefined;
+    if (form === plainByte) return this.#unpack(this.#plain, plainMode, { bytes, start: start + 1, end });
+    if (form === inlineByte) return this.#unpack(this.#inline, inlineMode, { bytes, start: start + 1, end });
+    throw malformed(this.name, `it begins with ${String(form)}`);
+  }
+
+  createEncoder(capabilities: ReadonlySet<string>): LaneEncoder {
+    if (!this.#isGenerating) return new SelfContainedEncoder(this);
+    return new SharedEncoder(this, this.#hasShapes && capabilities.has(shapesCapability));
+  }
+
+  createDecoder(): LaneDecoder {
+    return new SharedDecoder(this, this.#isGenerating);
+  }
+
+  #unpack(packr: Packr, mode: ScanMode, range: ByteRange): unknown {
+    const fault = this.#scanner.scan(range.bytes, range.start, range.end, mode);
+    if (fault !== undefined) throw malformed(this.name, fault);
+    return unpack(packr, range);
+  }
+}

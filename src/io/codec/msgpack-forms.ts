@@ -1,0 +1,77 @@
+import { type Packr, RESERVE_START_SPACE, RESET_BUFFER_MODE, REUSE_BUFFER_MODE } from 'msgpackr';
+import type { ByteWriter } from '../../core/bytes.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Codec } from './api.js';
+import { malformed } from './data-codec.js';
+
+/** The self-contained forms. Lanes use them for values that fit no definition. */
+export interface MsgpackForms extends Codec {
+  /** `encode` for a value that was checked to be data. */
+  pack(value: unknown): Uint8Array;
+  /** Decodes a self-contained value that lies inside other bytes. */
+  decodeRange(bytes: Uint8Array, start: number, end: number): unknown;
+}
+
+/** A part of received bytes. */
+export interface ByteRange {
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** The first byte of a value: objects as maps. */
+export const plainByte = 0;
+/** Objects as records that are defined in place. */
+export const inlineByte = 1;
+/** Objects as records that the lane has defined. */
+export const sharedByte = 2;
+/** A value of a shape that the lane has defined; see `shape-encoder.ts`. */
+export const compiledByte = 3;
+
+/** Options of msgpackr for all forms: types are kept, received bytes are copied, classes have no say. */
+export const common = {
+  moreTypes: true,
+  copyBuffers: true,
+  useBigIntExtension: true,
+  structuredClone: false,
+  useToJSON: false,
+} as const;
+
+/** Encodes a value behind its form byte. Throws `invalid-value`. */
+export function pack(packr: Packr, value: unknown, form: number): Uint8Array {
+  try {
+    const bytes: Uint8Array = packr.pack(value, RESERVE_START_SPACE + 1);
+    bytes[0] = form;
+    return bytes;
+  } catch (error) {
+    throw ClusterError.from(error, 'invalid-value');
+  }
+}
+
+/** The same at the end of a writer. The value is copied from msgpackr's own buffer, which is used again. */
+export function packInto(packr: Packr, value: unknown, form: number, writer: ByteWriter): void {
+  const packed = packLent(packr, value);
+  writer.u8(form);
+  // For a value with a new record msgpackr returns exactly its bytes, without `start` and `end`.
+  writer.range(packed, packed.start ?? 0, packed.end ?? packed.length);
+}
+
+function packLent(packr: Packr, value: unknown): Lent {
+  try {
+    return packr.pack(value, REUSE_BUFFER_MODE | RESET_BUFFER_MODE);
+  } catch (error) {
+    throw ClusterError.from(error, 'invalid-value');
+  }
+}
+
+/** Bytes that stay valid until the next value is packed. `start` and `end` are set when only a part of them is the value. */
+type Lent = Uint8Array & { readonly start?: number; readonly end?: number };
+
+/** Decodes bytes that the scanner accepted. Throws `invalid-value`. */
+export function unpack(packr: Packr, range: ByteRange): unknown {
+  try {
+    return packr.unpack(range.bytes, range);
+  } catch (error) {
+    throw malformed('application/msgpack', 'it cannot be read', error);
+  }
+}

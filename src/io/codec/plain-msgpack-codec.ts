@@ -1,0 +1,90 @@
+import { Packr } from 'msgpackr';
+import { isMap, isSet } from '../../core/data.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Codec } from './api.js';
+import { malformed, toEncodable } from './data-codec.js';
+import { MsgpackScanner, plainMode } from './msgpack-scan.js';
+
+/**
+ * MessagePack as other programs read and write it: no form byte, and maps for objects and `Map`s alike, which come back as objects.
+ * Values without a type in MessagePack (`Set`, a bigint beyond 64 bits, `undefined` inside a value) use msgpackr's extensions.
+ */
+export function createPlainMsgpackCodec(): Codec {
+  return new PlainMsgpackCodec();
+}
+
+class PlainMsgpackCodec implements Codec {
+  readonly name = 'application/msgpack';
+  readonly #packr = new Packr(options);
+  readonly #scanner = new MsgpackScanner();
+
+  encode(value: unknown): Uint8Array {
+    const own = toEncodable(value);
+    try {
+      return this.#packr.pack(toIntegers(own));
+    } catch (error) {
+      throw ClusterError.from(error, 'invalid-value');
+    }
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    const fault = this.#scanner.scan(bytes, 0, bytes.length, plainMode);
+    if (fault !== undefined) throw malformed(this.name, fault);
+    try {
+      return this.#packr.unpack(bytes);
+    } catch (error) {
+      throw malformed(this.name, 'it cannot be read', error);
+    }
+  }
+}
+
+/** A number where it is exact, as for times in milliseconds, and a bigint above 2^53. The type declarations lack the word `auto`. */
+const int64: object = { int64AsType: 'auto' };
+
+const options: ConstructorParameters<typeof Packr>[0] = {
+  useRecords: false,
+  variableMapSize: true,
+  mapsAsObjects: true,
+  moreTypes: true,
+  copyBuffers: true,
+  useBigIntExtension: true,
+  structuredClone: false,
+  useToJSON: false,
+  ...int64,
+};
+
+/**
+ * msgpackr writes whole numbers beyond 32 bits as floats, which a typed reader refuses where it expects an integer, but bigints as
+ * integers. So such numbers become bigints. Returns the value itself when there are none.
+ */
+function toIntegers(value: unknown): unknown {
+  if (typeof value === 'number') return isLongInteger(value) ? BigInt(value) : value;
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
+  if (Array.isArray(value)) return toIntegerItems(value) ?? value;
+  if (isMap(value)) {
+    const entries = toIntegerItems([...value]);
+    return entries === undefined ? value : new Map(entries as [unknown, unknown][]);
+  }
+  if (isSet(value)) {
+    const items = toIntegerItems([...value]);
+    return items === undefined ? value : new Set(items);
+  }
+  const entries = toIntegerItems(Object.entries(value));
+  return entries === undefined ? value : Object.fromEntries(entries as [string, unknown][]);
+}
+
+/** `undefined` when nothing changes. */
+function toIntegerItems(items: readonly unknown[]): unknown[] | undefined {
+  let changed: unknown[] | undefined;
+  for (const [index, item] of items.entries()) {
+    const integer = toIntegers(item);
+    if (integer === item) continue;
+    changed ??= [...items];
+    changed[index] = integer;
+  }
+  return changed;
+}
+
+function isLongInteger(value: number): boolean {
+  return Number.isSafeInteger(value) && (value > 0xffff_ffff || value < -0x8000_0000);
+}

@@ -1,0 +1,102 @@
+import type { ByteWriter } from '../../core/bytes.js';
+import { plainByte } from './msgpack-forms.js';
+
+/**
+ * Says whether a value is nothing but bytes. Such values are written and read here, without msgpackr, which saves a copy on each side. The
+ * form is the self-contained MessagePack `bin`, which every decoder reads.
+ */
+export function isRaw(value: unknown): value is Uint8Array {
+  if (!(value instanceof Uint8Array)) return false;
+  // A subclass may have more than its bytes; the general path decides.
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === bytesPrototype || prototype === bufferPrototype;
+}
+
+/** Writes bytes as a value: form byte, length, the bytes. */
+export function writeRaw(value: Uint8Array, writer: ByteWriter): void {
+  const { length } = value;
+  writer.u8(plainByte);
+  if (length < 0x100) {
+    writer.u8(bin8);
+    writer.u8(length);
+  } else if (length < 0x1_0000) {
+    writer.u8(bin16);
+    writer.u16(length);
+  } else {
+    writer.u8(bin32);
+    writer.u32(length);
+  }
+  writer.bytes(value);
+}
+
+/** Says whether a received value of the plain form begins like a `bin`. */
+export function looksRaw(bytes: Uint8Array, start: number, end: number): boolean {
+  const token = end - start < 3 ? 0 : (bytes[start + 1] ?? 0);
+  return token >= bin8 && token <= bin32;
+}
+
+/**
+ * Copies received values that are bytes. Copies of up to some KiB share a block of memory, because a `Uint8Array` of its own takes ten
+ * times as long to make and to collect. A program that keeps one value therefore keeps its block in memory, and one that transfers
+ * its buffer to another thread takes the neighbours' bytes along; `BusEvent.value` says so to users.
+ */
+export class RawReader {
+  readonly #small = new Blocks(smallBlockBytes);
+  readonly #large = new Blocks(largeBlockBytes);
+
+  /** Reads a value that `looksRaw` accepted; `undefined` when the length in it is wrong. */
+  read(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
+    const lengthBytes = 1 << ((bytes[start + 1] ?? 0) - bin8);
+    const from = start + 2 + lengthBytes;
+    if (from > end) return undefined;
+    let length = 0;
+    for (let at = start + 2; at < from; at += 1) length = length * 256 + (bytes[at] ?? 0);
+    if (length !== end - from) return undefined;
+    if (length > largeBlockBytes / sharesMin) return new Uint8Array(bytes.subarray(from, end));
+    const blocks = length > smallBlockBytes / sharesMin ? this.#large : this.#small;
+    return blocks.copy(bytes, from, length);
+  }
+}
+
+/** Blocks of memory that several copies share. */
+class Blocks {
+  readonly #blockBytes: number;
+  #block = new Uint8Array(0);
+  #memory: ArrayBufferLike = this.#block.buffer;
+  #used = 0;
+  /** The source of the last copy and its memory: reading `.buffer` takes 29 ns. */
+  #source: Uint8Array = this.#block;
+  #sourceMemory: ArrayBufferLike = this.#memory;
+
+  constructor(blockBytes: number) {
+    this.#blockBytes = blockBytes;
+  }
+
+  copy(bytes: Uint8Array, from: number, length: number): Uint8Array {
+    if (this.#used + length > this.#block.length) {
+      this.#block = new Uint8Array(this.#blockBytes);
+      this.#memory = this.#block.buffer;
+      this.#used = 0;
+    }
+    if (bytes !== this.#source) {
+      this.#source = bytes;
+      this.#sourceMemory = bytes.buffer;
+    }
+    const at = this.#used;
+    this.#used = at + length;
+    this.#block.set(new Uint8Array(this.#sourceMemory, bytes.byteOffset + from, length), at);
+    return new Uint8Array(this.#memory, at, length);
+  }
+}
+
+const bin8 = 0xc4;
+const bin16 = 0xc5;
+const bin32 = 0xc6;
+
+const bytesPrototype = Uint8Array.prototype;
+const bufferPrototype = Buffer.prototype;
+
+const smallBlockBytes = 8192;
+const largeBlockBytes = 16_384;
+/** A block has room for at least this number of copies. */
+const sharesMin = 4;

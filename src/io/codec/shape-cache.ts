@@ -1,0 +1,170 @@
+import type { ByteWriter } from '../../core/bytes.js';
+import {
+  describeShape,
+  isPlainObject,
+  joinShapes,
+  type ObjectShape,
+  shapesMax,
+  shapeToBytes,
+  signatureOf,
+} from './shape.js';
+import { generateWriter, encodedBytesMax, type ShapeWriter, TailWriter } from './shape-encoder.js';
+import { FastPathGate } from './fast-path-gate.js';
+
+/** What a `ShapeCache` needs from its encoder. */
+export interface ShapeCacheHost {
+  /** Adds a definition, which every lane will carry. Returns the number of definitions. */
+  define(bytes: Uint8Array): number;
+  /** Throws `invalid-value` for a value that is not data. */
+  check(value: unknown): void;
+  /** Encodes a value that was checked to be data, in a self-contained form. */
+  pack(value: unknown): Uint8Array;
+}
+
+/**
+ * The numbered shapes of this node. Each has a compiled writer. A value is tried with the writer of the value before, then with the writers
+ * whose first key it has. If none accepts it, its shape is worked out: a shape that comes again gets a number and a writer, and a known
+ * shape whose fields turn out to have other types gets a wider writer under a new number. When all numbers are used, other values
+ * are encoded without shapes.
+ */
+export class ShapeCache {
+  readonly #host: ShapeCacheHost;
+  readonly #tail: TailWriter;
+  readonly #sightings = new Map<string, Sighting>();
+  readonly #shapes = new Map<string, KnownShape>();
+  readonly #byFirstKey = new Map<string, KnownShape[]>();
+  #last: KnownShape | undefined;
+  #count = 0;
+  readonly #gate = new FastPathGate(failuresMax);
+  #isGenerating = true;
+
+  constructor(host: ShapeCacheHost) {
+    this.#host = host;
+    this.#tail = new TailWriter((value) => host.pack(value));
+  }
+
+  /** Number of definitions that a receiver of the last written value needs. */
+  get needed(): number {
+    return this.#last?.definitions ?? 0;
+  }
+
+  /**
+   * Writes a value at the end of `writer`. Returns false, with nothing written, when no shape fits. MUST NOT be called from a getter of a
+   * value that is being written.
+   */
+  write(value: unknown, writer: ByteWriter): boolean {
+    const last = this.#last;
+    if (last !== undefined && this.#writeAs(last, value, writer)) return true;
+    // Only plain objects have shapes. A loop over the keys of a typed array would visit each byte.
+    return isPlainObject(value) && this.#search(value, writer);
+  }
+
+  #search(value: object, writer: ByteWriter): boolean {
+    const near = this.#byFirstKey.get(firstKeyOf(value)) ?? noShapes;
+    for (let index = 0; index < near.length && index < triesMax; index += 1) {
+      const shape = near[index];
+      if (shape === undefined || shape === this.#last || !this.#writeAs(shape, value, writer)) continue;
+      near.splice(index, 1);
+      near.unshift(shape);
+      this.#last = shape;
+      return true;
+    }
+    // Objects that are used as maps have a new shape each time, so the gate limits the search.
+    const found = this.#isGenerating && this.#gate.isWorthTrying() ? this.#learn(value) : undefined;
+    if (found === undefined || !this.#writeAs(found, value, writer)) return false;
+    this.#last = found;
+    this.#gate.succeed();
+    return true;
+  }
+
+  #writeAs(shape: KnownShape, value: unknown, writer: ByteWriter): boolean {
+    const tail = this.#tail;
+    const at = writer.open(shape.bytesMax);
+    const { buffer } = writer;
+    tail.begin(buffer);
+    const end = shape.write(value, buffer, at, tail);
+    if (end < 0) return false;
+    writer.close(end);
+    if (tail.length > 0) writer.bytes(tail.written());
+    return true;
+  }
+
+  #learn(value: object): KnownShape | undefined {
+    this.#host.check(value);
+    const seen = describeShape(value);
+    if (seen === undefined) return undefined;
+    const signature = signatureOf(seen);
+    const known = this.#shapes.get(signature);
+    if (known !== undefined) return this.#widen(known, seen, signature);
+    const sighting = this.#sightings.get(signature) ?? { shape: seen, count: 0 };
+    sighting.count += 1;
+    sighting.shape = joinShapes(sighting.shape, seen);
+    if (sighting.count >= sightingsNeeded) {
+      this.#sightings.delete(signature);
+      return this.#define(sighting.shape, signature);
+    }
+    if (this.#sightings.size >= sightingsMax) this.#sightings.clear();
+    this.#sightings.set(signature, sighting);
+    return undefined;
+  }
+
+  #widen(known: KnownShape, seen: ObjectShape, signature: string): KnownShape | undefined {
+    const shape = joinShapes(known.shape, seen);
+    // The same shape: its writer was not among those that were tried.
+    return shape === known.shape ? known : this.#define(shape, signature);
+  }
+
+  #define(shape: ObjectShape, signature: string): KnownShape | undefined {
+    if (this.#count >= shapesMax) return undefined;
+    const write = this.#generate(shape, this.#count);
+    if (write === undefined) return undefined;
+    const bytesMax = encodedBytesMax(shape);
+    const known = { shape, write, bytesMax, definitions: this.#host.define(shapeToBytes(shape)) };
+    this.#count += 1;
+    const firstKey = shape.keys[0] ?? '';
+    const narrower = this.#shapes.get(signature);
+    const near = (this.#byFirstKey.get(firstKey) ?? []).filter((other) => other !== narrower);
+    this.#byFirstKey.set(firstKey, [known, ...near]);
+    this.#shapes.set(signature, known);
+    return known;
+  }
+
+  #generate(shape: ObjectShape, number: number): ShapeWriter | undefined {
+    try {
+      return generateWriter(shape, number);
+    } catch {
+      // A policy that was set later forbids generated code: no more shapes are learnt.
+      this.#isGenerating = false;
+      return undefined;
+    }
+  }
+}
+
+interface KnownShape {
+  readonly shape: ObjectShape;
+  readonly write: ShapeWriter;
+  /** The most bytes that the writer stores itself. */
+  readonly bytesMax: number;
+  readonly definitions: number;
+}
+
+interface Sighting {
+  shape: ObjectShape;
+  count: number;
+}
+
+/** A shape gets a number when it comes for this time. By then most of its fields have shown their types. */
+const sightingsNeeded = 4;
+/** Shapes without a number whose appearances are counted. */
+const sightingsMax = 256;
+/** Writers that are tried before the shape of a value is worked out. */
+const triesMax = 8;
+/** Values without a shape in a row before shapes are worked out only now and then. */
+const failuresMax = 1024;
+
+const noShapes: KnownShape[] = [];
+
+function firstKeyOf(value: object): string {
+  for (const key in value) return key;
+  return '';
+}

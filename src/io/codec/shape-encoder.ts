@@ -1,0 +1,198 @@
+import { ByteWriter } from '../../core/bytes.js';
+import { isData } from '../../core/data.js';
+import { generate } from './generate.js';
+import { layoutOf, type LeafKind, type ObjectShape, runTextMax, tailText } from './shape.js';
+
+/**
+ * Writes a value of one shape at `at`. Returns the end, or -1 when the value does not fit. A value of a shape is
+ *
+ *     form u8 = 3, shape u8, columns, run, tail
+ *
+ * The columns have a fixed part for each leaf in order: 4 bytes for `int`, 8 for `float`, big-endian; one byte for `flag`, 0 or 1; one
+ * byte for `text`: its length in the run, or 255 when the text is in the tail; none for `any`. The run holds the short Latin-1 texts,
+ * one byte for each character; a reader decodes it at once and cuts it. The tail holds the other texts (varint length,
+ * UTF-8) and the `any` leaves (see `anyTag`) in order.
+ *
+ * The generated code checks the keys, their order and number, and the type of every leaf. Keys are in the code as JSON strings only,
+ * and only keys of this node's own values.
+ */
+export type ShapeWriter = (value: unknown, bytes: Uint8Array, at: number, tail: TailWriter) => number;
+
+/** Generates the writer of a shape. Throws where code cannot be generated. */
+export function generateWriter(shape: ObjectShape, number: number): ShapeWriter {
+  const { leaves, fixedBytes } = layoutOf(shape);
+  const source = new WriterSource(leaves.map(({ offset }) => offset));
+  source.add(`let p = at + ${fixedBytes}, i = 0, n = 0, c = 0, or = 0;`);
+  source.add(`b[at] = 3; b[at + 1] = ${number};`);
+  source.object('v', shape, 1);
+  const keys = source.keyLists.map((_, index) => `const K${index} = keys[${index}];`).join('\n');
+  const text = `${keys}\nreturn function write(v, b, at, tail) {\nconst d = tail.view;\n${source.text}\nreturn p;\n};`;
+  return generate<ShapeWriter>(text, {
+    keys: source.keyLists,
+    prototypeOf: Object.getPrototypeOf,
+    plain: Object.prototype,
+  });
+}
+
+/** The most bytes that the writer of a shape stores itself, without the tail. */
+export function encodedBytesMax(shape: ObjectShape): number {
+  const { leaves, fixedBytes } = layoutOf(shape);
+  return fixedBytes + leaves.filter(({ kind }) => kind === 'text').length * runTextMax;
+}
+
+/** The byte before an `any` leaf: its type. */
+export const anyTag = {
+  null: 0,
+  undefined: 1,
+  false: 2,
+  true: 3,
+  /** Eight bytes, big-endian. */
+  float: 4,
+  /** Varint length, UTF-8. */
+  text: 5,
+  /** Varint length, a self-contained value with its form byte. */
+  value: 6,
+} as const;
+
+/** Writes what does not fit into columns and run: texts and values of any length. */
+export class TailWriter {
+  readonly #bytes = new ByteWriter(256);
+  readonly #number = new DataView(new ArrayBuffer(8));
+  readonly #numberBytes = new Uint8Array(this.#number.buffer);
+  readonly #pack: (value: unknown) => Uint8Array;
+  #viewed: Uint8Array | undefined;
+  #view: DataView = this.#number;
+
+  /** `pack` encodes a value that was checked to be data, in a self-contained form. */
+  constructor(pack: (value: unknown) => Uint8Array) {
+    this.#pack = pack;
+  }
+
+  get length(): number {
+    return this.#bytes.length;
+  }
+
+  /** For writing numbers into the columns. */
+  get view(): DataView {
+    return this.#view;
+  }
+
+  /** Begins the tail of a value whose columns are in `bytes`. */
+  begin(bytes: Uint8Array): void {
+    this.#bytes.reset();
+    if (bytes === this.#viewed) return;
+    this.#viewed = bytes;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  /** The tail so far; valid until the next write. */
+  written(): Uint8Array {
+    return this.#bytes.view();
+  }
+
+  text(value: string): void {
+    this.#bytes.text(value);
+  }
+
+  /** Writes an `any` leaf with `depth` objects around it. Returns false when it is not data or is nested too deeply. */
+  any(value: unknown, depth: number): boolean {
+    if (value === null || value === undefined) this.#bytes.u8(value === null ? anyTag.null : anyTag.undefined);
+    else if (typeof value === 'boolean') this.#bytes.u8(value ? anyTag.true : anyTag.false);
+    else if (typeof value === 'number') this.#float(value);
+    else if (typeof value === 'string') this.#text(value);
+    else return this.#value(value, depth);
+    return true;
+  }
+
+  #float(value: number): void {
+    this.#bytes.u8(anyTag.float);
+    this.#number.setFloat64(0, value);
+    this.#bytes.bytes(this.#numberBytes);
+  }
+
+  #text(value: string): void {
+    this.#bytes.u8(anyTag.text);
+    this.#bytes.text(value);
+  }
+
+  #value(value: unknown, depth: number): boolean {
+    if (!isData(value, depth)) return false;
+    this.#bytes.u8(anyTag.value);
+    this.#bytes.block(this.#pack(value));
+    return true;
+  }
+}
+
+/** Collects the source text of one writer. */
+class WriterSource {
+  readonly keyLists: (readonly string[])[] = [];
+  readonly #offsets: readonly number[];
+  readonly #prototypeOf = hasProtoProperty() ? protoProperty : prototypeCall;
+  readonly #lines: string[] = [];
+  #leaves = 0;
+  #names = 0;
+
+  constructor(offsets: readonly number[]) {
+    this.#offsets = offsets;
+  }
+
+  get text(): string {
+    return this.#lines.join('\n');
+  }
+
+  add(line: string): void {
+    this.#lines.push(line);
+  }
+
+  object(name: string, shape: ObjectShape, depth: number): void {
+    const keys = `K${this.keyLists.push(shape.keys) - 1}`;
+    this.add(`if (typeof ${name} !== 'object' || ${name} === null || ${this.#prototypeOf(name)} !== plain) return -1;`);
+    this.add(`i = 0; for (const k in ${name}) { if (k !== ${keys}[i]) return -1; i++; }`);
+    this.add(`if (i !== ${shape.keys.length}) return -1;`);
+    for (const [index, key] of shape.keys.entries()) {
+      const node = shape.nodes[index] ?? 'any';
+      this.#names += 1;
+      const item = `v${this.#names}`;
+      // Each field is read once, because a getter may return something else the next time.
+      this.add(`const ${item} = ${name}[${JSON.stringify(key)}];`);
+      if (typeof node === 'object') this.object(item, node, depth + 1);
+      else this.#leaf(item, node, depth);
+    }
+  }
+
+  #leaf(item: string, kind: LeafKind, depth: number): void {
+    const at = `at + ${this.#offsets[this.#leaves]}`;
+    this.#leaves += 1;
+    this.add(leafSource[kind](item, at, depth));
+  }
+}
+
+/** V8 compiles the property to a check of the hidden class. The call leaves compiled code and takes a sixth of the time of a device event. */
+const protoProperty = (name: string): string => `${name}.__proto__`;
+const prototypeCall = (name: string): string => `prototypeOf(${name})`;
+
+/** Node can be started without this property (`--disable-proto`), and programs can delete it. */
+function hasProtoProperty(): boolean {
+  try {
+    return generate<boolean>('return ({}).__proto__ === Object.prototype;');
+  } catch {
+    // Reading it throws, so it is not there.
+    return false;
+  }
+}
+
+type LeafSource = (item: string, at: string, depth: number) => string;
+
+const leafSource: Readonly<Record<LeafKind, LeafSource>> = {
+  int: (item, at) =>
+    `if (typeof ${item} !== 'number' || (${item} | 0) !== ${item} || (${item} === 0 && 1 / ${item} < 0)) return -1;
+d.setInt32(${at}, ${item});`,
+  float: (item, at) => `if (typeof ${item} !== 'number') return -1;\nd.setFloat64(${at}, ${item});`,
+  flag: (item, at) => `if (typeof ${item} !== 'boolean') return -1;\nb[${at}] = ${item} ? 1 : 0;`,
+  // For short texts a loop takes a third of the time of a call to `encodeInto`.
+  text: (item, at) => `if (typeof ${item} !== 'string') return -1;
+n = ${item}.length; or = 256;
+if (n <= ${runTextMax}) { or = 0; for (i = 0; i < n; i++) { c = ${item}.charCodeAt(i); or |= c; b[p + i] = c; } }
+if (or < 256) { b[${at}] = n; p += n; } else { b[${at}] = ${tailText}; tail.text(${item}); }`,
+  any: (item, _at, depth) => `if (!tail.any(${item}, ${depth})) return -1;`,
+};

@@ -1,0 +1,96 @@
+import type { Clock } from '../../core/clock.js';
+import { textToBytes, utf8Length } from '../../core/text.js';
+import type { Metrics } from './api.js';
+import { type FamilyReader, headToText, seriesToText } from './metrics-text.js';
+import { ProcessMetrics } from './process-metrics.js';
+import { shareTurns, type VisitInTurns, visitInTurns } from './visit-in-turns.js';
+import { readProcessUsage } from './process-usage.js';
+
+/** The place of a process among those that share one `/metrics`. */
+export interface ProcessShare {
+  /** The value of the label `process`. A single process has none. */
+  readonly process?: number;
+  readonly processes: number;
+}
+
+/** The lines that one process has for one metric. */
+export interface FamilyLines {
+  readonly name: string;
+  readonly head: string;
+  readonly lines: Uint8Array;
+}
+
+/** Series and descriptions together stay below 1 MB. */
+const seriesBytesMax = 850_000;
+const headBytesMax = 100_000;
+const leftOut = {
+  kind: 'gauge',
+  name: 'scalebus_metrics_left_out',
+  help: 'Series that did not fit into this answer',
+} as const;
+
+/** Writes the metrics of this process within its share of the page. The largest metrics lose their newest series, and a gauge counts them. */
+export async function readMetricLines(
+  { clock, metrics }: { readonly clock: Clock; readonly metrics: Metrics },
+  { process, processes }: ProcessShare,
+): Promise<readonly FamilyLines[]> {
+  if (!(metrics instanceof ProcessMetrics)) return [];
+  const label = process === undefined ? '' : `process="${process}"`;
+  const families = metrics.readers().toSorted((left, right) => left.bytes - right.bytes);
+  const written: FamilyLines[] = [];
+  const visit = shareTurns(clock);
+  let room = seriesBytesMax / processes;
+  let missing = 0;
+  for (const [index, family] of families.entries()) {
+    const { lines, skipped } = await writeFamily(visit, family, label, room / (families.length - index));
+    missing += skipped;
+    room -= lines.length;
+    written.push({ name: family.name, head: headToText(family), lines });
+  }
+  const own = [{ ...leftOut, value: missing }, ...readProcessUsage()].map((figure) => ({
+    name: figure.name,
+    head: headToText(figure),
+    lines: textToBytes(seriesToText(figure.name, { labels: {}, value: figure.value }, label)),
+  }));
+  return [...own, ...written];
+}
+
+async function writeFamily(
+  visit: VisitInTurns,
+  { name, series }: FamilyReader,
+  label: string,
+  bytesMax: number,
+): Promise<{ readonly lines: Uint8Array; readonly skipped: number }> {
+  let [text, bytes, skipped] = ['', 0, 0];
+  await visit(series, (sample) => {
+    const next = bytes > bytesMax ? '' : seriesToText(name, sample, label);
+    bytes += utf8Length(next);
+    if (bytes > bytesMax) skipped += 1;
+    else text += next;
+  });
+  return { lines: textToBytes(text), skipped };
+}
+
+/** Joins the lines of all processes. Prometheus wants the lines of one metric together, below one description. */
+export async function mergeMetricLines(clock: Clock, all: readonly FamilyLines[]): Promise<Uint8Array> {
+  const families = new Map<string, Uint8Array[]>();
+  let [bytes, headBytes] = [0, 0];
+  await visitInTurns(clock, all, ({ name, head, lines }) => {
+    const known = families.get(name) ?? [];
+    const added = known.length === 0 ? [textToBytes(head), lines] : [lines];
+    if (known.length === 0) headBytes += utf8Length(head);
+    // Prometheus also reads series without a description.
+    if (known.length === 0 && headBytes > headBytesMax) added.shift();
+    bytes += added.reduce((sum, { length }) => sum + length, 0);
+    families.set(name, [...known, ...added]);
+  });
+  const page = new Uint8Array(bytes);
+  let at = 0;
+  await visitInTurns(clock, [...families.keys()].toSorted(), (name) => {
+    for (const part of families.get(name) ?? []) {
+      page.set(part, at);
+      at += part.length;
+    }
+  });
+  return page;
+}

@@ -1,0 +1,92 @@
+import type { MetricLabels } from './api.js';
+
+/** All series of one name. */
+export type MetricFamily =
+  | {
+      readonly kind: 'counter' | 'gauge';
+      readonly name: string;
+      readonly help: string;
+      readonly series: readonly { readonly labels: MetricLabels; readonly value: number }[];
+    }
+  | {
+      readonly kind: 'histogram';
+      readonly name: string;
+      readonly help: string;
+      readonly series: readonly HistogramSample[];
+    };
+
+/** One distribution. */
+export interface HistogramSample {
+  readonly labels: MetricLabels;
+  readonly count: number;
+  readonly sum: number;
+  /** The number of observations in each bucket. The last bucket has no upper limit. */
+  readonly buckets: readonly { readonly upTo: number; readonly count: number }[];
+}
+
+/** One series of any kind. */
+export type SeriesSample = MetricFamily['series'][number];
+
+/** A family whose series are read one by one. */
+export interface FamilyReader extends Omit<MetricFamily, 'series'> {
+  /** About the size of its text. */
+  readonly bytes: number;
+  readonly series: Iterable<SeriesSample>;
+}
+
+/** Writes metrics in the text format 0.0.4 of Prometheus. */
+export function metricsToText(families: readonly MetricFamily[]): string {
+  return families
+    .map((family) => headToText(family) + family.series.map((sample) => seriesToText(family.name, sample)).join(''))
+    .join('');
+}
+
+/** The two lines that describe a metric. */
+export function headToText({ name, help, kind }: Omit<MetricFamily, 'series'>): string {
+  return `# HELP ${name} ${escapeHelp(help)}\n# TYPE ${name} ${kind}\n`;
+}
+
+/** The lines of one series. `first` is one more label, such as `process="1"`. */
+export function seriesToText(name: string, sample: SeriesSample, first = ''): string {
+  const own = knownLabels(sample.labels);
+  const labels = first === '' ? own : `{${first}${own === '' ? '}' : `,${own.slice(1)}`}`;
+  if ('value' in sample) return `${name}${labels} ${toNumber(sample.value)}\n`;
+  const start = labels === '' ? '{' : `${labels.slice(0, -1)},`;
+  let [text, total] = ['', 0];
+  for (const { upTo, count } of sample.buckets) {
+    total += count;
+    text += `${name}_bucket${start}le="${toNumber(upTo)}"} ${total}\n`;
+  }
+  return `${text}${name}_sum${labels} ${toNumber(sample.sum)}\n${name}_count${labels} ${sample.count}\n`;
+}
+
+/** A series keeps its object of labels, so they are escaped only once. */
+const labelTexts = new WeakMap<MetricLabels, string>();
+
+/** The labels of a series as they stand behind its name. */
+export function knownLabels(labels: MetricLabels): string {
+  const known = labelTexts.get(labels);
+  if (known !== undefined) return known;
+  const text = labelsToText(labels);
+  labelTexts.set(labels, text);
+  return text;
+}
+
+function labelsToText(labels: MetricLabels): string {
+  const entries = Object.entries(labels);
+  if (entries.length === 0) return '';
+  return `{${entries.map(([name, value]) => `${name}="${escapeLabel(value)}"`).join(',')}}`;
+}
+
+function toNumber(value: number): string {
+  if (value === Number.POSITIVE_INFINITY) return '+Inf';
+  return value === Number.NEGATIVE_INFINITY ? '-Inf' : String(value);
+}
+
+function escapeHelp(text: string): string {
+  return text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');
+}
+
+function escapeLabel(text: string): string {
+  return escapeHelp(text).replaceAll('"', '\\"');
+}

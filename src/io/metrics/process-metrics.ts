@@ -1,0 +1,320 @@
+import { assert } from '../../core/assert.js';
+import { utf8Length } from '../../core/text.js';
+import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from './api.js';
+import {
+  type FamilyReader,
+  type HistogramSample,
+  knownLabels,
+  type MetricFamily,
+  metricsToText,
+  type SeriesSample,
+} from './metrics-text.js';
+
+/** Options of `ProcessMetrics`. */
+export interface ProcessMetricsOptions {
+  /** The number of series with one name. A series takes about 200 bytes, a histogram 400. @defaultValue 1000 */
+  readonly seriesMax?: number;
+}
+
+/**
+ * Keeps metrics in memory, as a snapshot or as text for Prometheus. A name has one kind and at most `seriesMax` series. Further labels share one series with
+ * the label `overflow="true"`, because labels with values from outside could otherwise fill the memory. The same happens to large families when the
+ * whole text nears 1 MB.
+ */
+export class ProcessMetrics implements Metrics {
+  readonly #kinds = new Map<string, MetricFamily['kind']>();
+  readonly #counters: SeriesTable<Sum>;
+  readonly #gauges: SeriesTable<Sum>;
+  readonly #histograms: SeriesTable<Distribution>;
+
+  constructor(options: ProcessMetricsOptions = {}) {
+    const limits = { seriesMax: options.seriesMax ?? 1000, bytes: 0 };
+    this.#counters = new SeriesTable(limits, 1, () => new Sum());
+    this.#gauges = new SeriesTable(limits, 1, () => new Sum());
+    this.#histograms = new SeriesTable(
+      limits,
+      durationBoundsMs.length + 3,
+      (name) => new Distribution(boundsFor(name)),
+    );
+  }
+
+  counter(name: string, help: string, labels: MetricLabels = {}): Counter {
+    this.#claim(name, 'counter');
+    return this.#counters.get(name, help, labels);
+  }
+
+  gauge(name: string, help: string, labels: MetricLabels = {}): Gauge {
+    this.#claim(name, 'gauge');
+    return this.#gauges.get(name, help, labels);
+  }
+
+  histogram(name: string, help: string, labels: MetricLabels = {}): Histogram {
+    this.#claim(name, 'histogram');
+    return this.#histograms.get(name, help, labels);
+  }
+
+  forget(name: string, labels: MetricLabels): void {
+    for (const table of [this.#counters, this.#gauges, this.#histograms]) table.forget(name, labels);
+  }
+
+  /** All metrics, sorted by name. The snapshot does not change later. */
+  snapshot(): readonly MetricFamily[] {
+    const families: MetricFamily[] = [];
+    for (const { name, help, series } of this.#counters.all()) {
+      families.push({
+        kind: 'counter',
+        name,
+        help,
+        series: series.map(sumToSample),
+      });
+    }
+    for (const { name, help, series } of this.#gauges.all()) {
+      families.push({
+        kind: 'gauge',
+        name,
+        help,
+        series: series.map(sumToSample),
+      });
+    }
+    for (const { name, help, series } of this.#histograms.all()) {
+      families.push({
+        kind: 'histogram',
+        name,
+        help,
+        series: series.map(distributionToSample),
+      });
+    }
+    return families.toSorted((left, right) => (left.name < right.name ? -1 : 1));
+  }
+
+  /** All metrics, for a reader that takes several turns. Each value is read when the reader comes to it. */
+  readers(): readonly FamilyReader[] {
+    return [
+      ...this.#counters.readers('counter', sumToSample),
+      ...this.#gauges.readers('gauge', sumToSample),
+      ...this.#histograms.readers('histogram', distributionToSample),
+    ];
+  }
+
+  /** All metrics in the text format 0.0.4 of Prometheus. */
+  toPrometheusText(): string {
+    return metricsToText(this.snapshot());
+  }
+
+  /** The value of a counter or gauge, or the number of observations of a histogram. `undefined` if there is no such series. */
+  find(name: string, labels: MetricLabels = {}): number | undefined {
+    const sum = this.#counters.find(name, labels) ?? this.#gauges.find(name, labels);
+    return sum?.value ?? this.#histograms.find(name, labels)?.count;
+  }
+
+  /** Counters and gauges summed over their labels, and as `name:value` for each value of the label `event`. */
+  totals(names: readonly string[]): Readonly<Record<string, number>> {
+    const totals: Record<string, number> = {};
+    for (const name of names) {
+      for (const {
+        labels: { event },
+        store,
+      } of [...this.#counters.seriesOf(name), ...this.#gauges.seriesOf(name)]) {
+        for (const key of event === undefined ? [name] : [name, `${name}:${event}`]) {
+          totals[key] = (totals[key] ?? 0) + store.value;
+        }
+      }
+    }
+    return totals;
+  }
+
+  #claim(name: string, kind: MetricFamily['kind']): void {
+    const known = this.#kinds.get(name);
+    if (known === kind) return;
+    assert(known === undefined, `${name} to stay a ${known}`);
+    assert(/^[A-Za-z_:][\w:]*$/.test(name), `a metric name of letters, digits and _, not ${name}`);
+    this.#kinds.set(name, kind);
+  }
+}
+
+function sumToSample({ labels, store }: Series<Sum>): { labels: MetricLabels; value: number } {
+  return { labels, value: store.value };
+}
+
+function distributionToSample({ labels, store }: Series<Distribution>): HistogramSample {
+  return Object.assign(store.read(), { labels });
+}
+
+const overflowLabels: MetricLabels = { overflow: 'true' };
+
+/** Beyond this size of the text, only small families get new series. */
+const textBytesMax = 700_000;
+const smallFamilyLines = 30;
+const labelLengthMax = 200;
+
+/** Shared by the tables of all kinds. `bytes` is about the size of their text. */
+interface Limits {
+  readonly seriesMax: number;
+  bytes: number;
+}
+
+interface Series<T> {
+  readonly bytes: number;
+  readonly labels: MetricLabels;
+  readonly store: T;
+}
+
+interface Family<T> {
+  readonly name: string;
+  readonly help: string;
+  readonly byLabels: Map<string, Series<T>>;
+  bytes: number;
+}
+
+/** All series of one kind. */
+class SeriesTable<T> {
+  readonly #families = new Map<string, Family<T>>();
+  readonly #limits: Limits;
+  /** Lines of text for one series. */
+  readonly #lines: number;
+  readonly #create: (name: string) => T;
+
+  constructor(limits: Limits, lines: number, create: (name: string) => T) {
+    this.#limits = limits;
+    this.#lines = lines;
+    this.#create = create;
+  }
+
+  get(name: string, help: string, labels: MetricLabels): T {
+    let family = this.#families.get(name);
+    if (family === undefined) {
+      family = { name, help, byLabels: new Map(), bytes: 0 };
+      this.#families.set(name, family);
+    }
+    const known = family.byLabels.get(labelsToKey(labels));
+    if (known !== undefined) return known.store;
+    const { size } = family.byLabels;
+    const { seriesMax, bytes } = this.#limits;
+    const isFull = size >= seriesMax || (bytes > textBytesMax && size * this.#lines >= smallFamilyLines);
+    return isFull ? this.#add(family, overflowLabels) : this.#add(family, labels);
+  }
+
+  find(name: string, labels: MetricLabels): T | undefined {
+    return this.#families.get(name)?.byLabels.get(labelsToKey(labels))?.store;
+  }
+
+  forget(name: string, labels: MetricLabels): void {
+    const [family, key] = [this.#families.get(name), labelsToKey(labels)];
+    if (family === undefined) return;
+    const bytes = family.byLabels.get(key)?.bytes ?? 0;
+    this.#limits.bytes -= bytes;
+    family.bytes -= bytes;
+    family.byLabels.delete(key);
+  }
+
+  seriesOf(name: string): Iterable<Series<T>> {
+    return this.#families.get(name)?.byLabels.values() ?? [];
+  }
+
+  all(): readonly { readonly name: string; readonly help: string; readonly series: readonly Series<T>[] }[] {
+    return [...this.#families.values()].map(({ name, help, byLabels }) => ({
+      name,
+      help,
+      series: [...byLabels.values()],
+    }));
+  }
+
+  readers(kind: MetricFamily['kind'], read: (series: Series<T>) => SeriesSample): readonly FamilyReader[] {
+    function* readEach(all: Iterable<Series<T>>): Iterable<SeriesSample> {
+      // A copy, because a series that is forgotten and made again must not appear twice.
+      for (const series of Array.from(all)) yield read(series);
+    }
+    return Array.from(this.#families.values(), ({ byLabels, ...rest }) => ({
+      ...rest,
+      kind,
+      series: readEach(byLabels.values()),
+    }));
+  }
+
+  #add(family: Family<T>, labels: MetricLabels): T {
+    const key = labelsToKey(labels);
+    const known = family.byLabels.get(key);
+    if (known !== undefined) return known.store;
+    const own = Object.fromEntries(cutLabels(labels));
+    const bytes = this.#lines * (family.name.length + utf8Length(knownLabels(own)) + 24);
+    const series = { labels: own, bytes, store: this.#create(family.name) };
+    this.#limits.bytes += bytes;
+    family.bytes += bytes;
+    family.byLabels.set(key, series);
+    return series.store;
+  }
+}
+
+class Sum implements Counter, Gauge {
+  value = 0;
+
+  add(count = 1): void {
+    this.value += count;
+  }
+
+  set(value: number): void {
+    this.value = value;
+  }
+}
+
+class Distribution implements Histogram {
+  readonly #bounds: readonly number[];
+  readonly #counts: Float64Array;
+  #count = 0;
+  #sum = 0;
+
+  constructor(bounds: readonly number[]) {
+    this.#bounds = bounds;
+    this.#counts = new Float64Array(bounds.length + 1);
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  observe(value: number): void {
+    const bounds = this.#bounds;
+    let index = 0;
+    while (index < bounds.length && value > (bounds[index] ?? 0)) index += 1;
+    this.#counts[index] = (this.#counts[index] ?? 0) + 1;
+    this.#count += 1;
+    this.#sum += value;
+  }
+
+  read(): { count: number; sum: number; buckets: { upTo: number; count: number }[] } {
+    const buckets = [...this.#counts].map((count, index) => ({
+      upTo: this.#bounds[index] ?? Number.POSITIVE_INFINITY,
+      count,
+    }));
+    return { count: this.#count, sum: this.#sum, buckets };
+  }
+}
+
+const durationBoundsMs: readonly number[] = [
+  0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 30_000,
+];
+const sizeBoundsBytes: readonly number[] = [
+  64, 256, 1024, 4096, 16_384, 65_536, 262_144, 1_048_576, 4_194_304, 16_777_216,
+];
+const countBounds: readonly number[] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096, 16_384];
+
+/** Chooses the buckets by the unit at the end of the name. */
+function boundsFor(name: string): readonly number[] {
+  if (name.endsWith('_ms')) return durationBoundsMs;
+  return name.endsWith('_bytes') ? sizeBoundsBytes : countBounds;
+}
+
+/** The same text for the same labels, in any order. */
+function labelsToKey(labels: MetricLabels): string {
+  return JSON.stringify(cutLabels(labels).toSorted(([left], [right]) => (left < right ? -1 : 1)));
+}
+
+/** Long values with the same beginning share a series. A half of a surrogate pair is replaced as UTF-8 would, so that no series appears twice. */
+function cutLabels(labels: MetricLabels): [string, string][] {
+  return Object.entries<unknown>(labels).map(([name, value]) => [
+    name,
+    String(value)
+      .slice(0, labelLengthMax)
+      .replaceAll(/\p{Cs}/gu, '\ufffd'),
+  ]);
+}

@@ -1,0 +1,29 @@
+import type { Logger } from '../../core/logger.js';
+import type { MetricLabels, Metrics } from './api.js';
+
+/** Passes counts to the metrics of a program. What they throw is logged and disturbs no event or call. */
+export function protectMetrics(given: Metrics, logger: Pick<Logger, 'error'>): Metrics {
+  const attempt = <T>(name: string, run: () => T): T | undefined => {
+    try {
+      return run();
+    } catch (error) {
+      logger.error('the metrics of this program threw, so a number is missing: correct them', { name, error });
+      return undefined;
+    }
+  };
+  return {
+    counter: (name, help, labels) => {
+      const counter = attempt(name, () => given.counter(name, help, labels));
+      return { add: (count) => attempt(name, () => counter?.add(count)) };
+    },
+    gauge: (name, help, labels) => {
+      const gauge = attempt(name, () => given.gauge(name, help, labels));
+      return { set: (value) => attempt(name, () => gauge?.set(value)) };
+    },
+    histogram: (name, help, labels) => {
+      const histogram = attempt(name, () => given.histogram(name, help, labels));
+      return { observe: (value) => attempt(name, () => histogram?.observe(value)) };
+    },
+    forget: (name: string, labels: MetricLabels) => attempt(name, () => given.forget?.(name, labels)),
+  };
+}

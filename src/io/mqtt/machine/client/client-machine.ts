@@ -1,0 +1,236 @@
+import { ByteWriter } from '../../../../core/bytes.js';
+import { type FrameAnswer, PacketFramer } from '../packet-framer.js';
+import { type MqttLevel, noProperties, type Properties, type PublishPacket, type SubscribeFilter } from '../packets.js';
+import { readPublishStart } from '../read-packet.js';
+import { codes } from '../reason-codes.js';
+import { type Connack, writeAcknowledgement } from '../write-packet.js';
+import {
+  addPublish,
+  type ClientLogin,
+  type ClientMessage,
+  readServerPacket,
+  serverCodeToText,
+  writeConnect,
+  writeSubscribe,
+} from './client-packets.js';
+
+/** Limits of a client. */
+export interface ClientLimits {
+  /** The connection fails if the server owes an answer and sends nothing for this time. */
+  readonly answerMs: number;
+  /** Unconfirmed messages, at most 65,000. The server may allow fewer. */
+  readonly inFlightMax: number;
+  readonly packetBytesMax: number;
+}
+
+/** What happens on the connection. `Token` is what the driver has given with a message. */
+export interface ClientEffects<Token> {
+  connected(connack: Connack): void;
+  /** The payload is valid only during the call. Pass each message to `acknowledge`, in order. */
+  message(packet: PublishPacket): void;
+  /** A message above `packetBytesMax` was skipped. It needs `acknowledge` too. */
+  skipped(packet: Pick<PublishPacket, 'topic' | 'qos' | 'packetId'>): void;
+  /** A code from 0x80 on is a refusal. At QoS 0, and for a message that is too large, it is called inside `publish`. */
+  published(token: Token, code: number): void;
+  subscribed(packetId: number, codes: readonly number[]): void;
+  /** The last effect. The driver closes the connection. */
+  failed(kind: 'refused' | 'silent' | 'closed' | 'protocol', reason: string): void;
+}
+
+/** A large message gets the time that it needs on a line of 64 kbit/s. */
+const slowBytesPerMs = 8;
+/** Reasons for a DISCONNECT that no single message causes: busy, shutdown, keep-alive, take-over, rates, quota, administrator, move, time limit. */
+const clientRefusals: ReadonlySet<number> = new Set([0x89, 0x8b, 0x8d, 0x8e, 0x96, 0x97, 0x98, 0x9c, 0x9d, 0x9f, 0xa0]);
+
+/**
+ * One connection of an MQTT client. The driver writes `takeOutput()` after its calls, and calls `tick` at `nextMs`. It publishes at QoS 0 and 1:
+ * QoS 2 would need packet identifiers that outlive the connection.
+ */
+export class ClientMachine<Token> {
+  readonly #limits: ClientLimits;
+  readonly #effects: ClientEffects<Token>;
+  readonly #framer: PacketFramer;
+  readonly #output = new ByteWriter();
+  readonly #inFlight = new Map<number, { readonly token: Token; readonly bytes: number }>();
+  readonly #subscribing = new Set<number>();
+  readonly #server: { readonly level: MqttLevel; terms: Properties };
+  #state: 'connecting' | 'open' | 'ended' = 'connecting';
+  #keepAliveMs: number;
+  #lastId = 0;
+  #pings = 0;
+  #pingedMs: number;
+  /** When the server last sent something, or began to owe an answer. */
+  #silentSinceMs: number;
+
+  constructor(nowMs: number, login: ClientLogin, limits: ClientLimits, effects: ClientEffects<Token>) {
+    this.#limits = limits;
+    this.#effects = effects;
+    this.#server = { level: login.level, terms: noProperties };
+    this.#keepAliveMs = login.keepAlive * 1000;
+    this.#pingedMs = nowMs;
+    this.#silentSinceMs = nowMs;
+    this.#framer = new PacketFramer(limits.packetBytesMax);
+    this.#framer.onLarge = (start) => this.#skip(start);
+    this.#output.bytes(writeConnect(login));
+  }
+
+  /** How many messages `publish` takes now. */
+  get room(): number {
+    if (this.#state !== 'open') return 0;
+    return Math.min(this.#limits.inFlightMax, this.#server.terms.receiveMax ?? 0xffff) - this.#inFlight.size;
+  }
+
+  get inFlight(): number {
+    return this.#inFlight.size;
+  }
+
+  /** True while the server owes an answer. */
+  get isWaiting(): boolean {
+    return this.#state === 'connecting' || this.#inFlight.size + this.#subscribing.size + this.#pings > 0;
+  }
+
+  /** The oldest unconfirmed message. */
+  get oldest(): Token | undefined {
+    return this.#inFlight.values().next().value?.token;
+  }
+
+  /** When `tick` is due; may be infinite. */
+  get nextMs(): number {
+    return this.#state === 'ended' ? Infinity : Math.min(this.#deadlineMs, this.#pingMs);
+  }
+
+  takeOutput(): Uint8Array | undefined {
+    if (this.#output.length === 0) return undefined;
+    const bytes = this.#output.take();
+    this.#output.reset();
+    return bytes;
+  }
+
+  receive(nowMs: number, bytes: Uint8Array): void {
+    if (this.#state === 'ended') return;
+    this.#silentSinceMs = nowMs;
+    if (this.#framer.push(bytes, this.#take) === 'malformed') this.#failProtocol();
+  }
+
+  /** `isPaused`: the driver does not read, so silence says nothing about the server. */
+  tick(nowMs: number, isPaused = false): void {
+    if (isPaused) this.#silentSinceMs = nowMs;
+    if (nowMs >= this.#deadlineMs) this.#fail('silent', `no answer within ${this.#limits.answerMs} ms`);
+    else if (nowMs >= this.#pingMs) this.ping(nowMs);
+  }
+
+  ping(nowMs: number): void {
+    this.#expectAnswer(nowMs);
+    this.#pings += 1;
+    this.#pingedMs = nowMs;
+    this.#output.u16(0xc0_00);
+  }
+
+  /** Needs `room`, and a valid topic. */
+  publish(nowMs: number, message: ClientMessage, token: Token): void {
+    const packetId = message.qos === 0 || this.#server.terms.qosMax === 0 ? 0 : this.#nextId();
+    if (!addPublish(this.#output, message, packetId, this.#server)) this.#effects.published(token, codes.tooLarge);
+    else if (packetId === 0) this.#effects.published(token, 0);
+    else {
+      this.#expectAnswer(nowMs);
+      this.#inFlight.set(packetId, { token, bytes: message.payload.length });
+    }
+  }
+
+  /** Returns the packet identifier that `subscribed` will have. */
+  subscribe(nowMs: number, filters: readonly SubscribeFilter[]): number {
+    const packetId = this.#nextId();
+    this.#expectAnswer(nowMs);
+    this.#subscribing.add(packetId);
+    this.#output.bytes(writeSubscribe(this.#server.level, packetId, filters));
+    return packetId;
+  }
+
+  acknowledge({ qos, packetId }: Pick<PublishPacket, 'qos' | 'packetId'>): void {
+    if (qos === 0 || this.#state !== 'open') return;
+    this.#output.bytes(writeAcknowledgement(qos === 1 ? 'puback' : 'pubrec', packetId));
+  }
+
+  /** Ends the connection without its will. */
+  disconnect(): void {
+    if (this.#state === 'open') this.#output.u16(0xe0_00);
+    this.#state = 'ended';
+  }
+
+  get #deadlineMs(): number {
+    if (!this.isWaiting) return Infinity;
+    const bytes = this.#inFlight.values().next().value?.bytes ?? 0;
+    return this.#silentSinceMs + this.#limits.answerMs + bytes / slowBytesPerMs;
+  }
+
+  /** A busy client pings too: messages at QoS 0 do not show that the server is there. */
+  get #pingMs(): number {
+    return this.#state === 'open' && this.#keepAliveMs > 0 ? this.#pingedMs + this.#keepAliveMs : Infinity;
+  }
+
+  #expectAnswer(nowMs: number): void {
+    if (!this.isWaiting) this.#silentSinceMs = nowMs;
+  }
+
+  #nextId(): number {
+    do this.#lastId = (this.#lastId % 0xffff) + 1;
+    while (this.#inFlight.has(this.#lastId) || this.#subscribing.has(this.#lastId));
+    return this.#lastId;
+  }
+
+  readonly #take = (bytes: Uint8Array): FrameAnswer => {
+    const packet = readServerPacket(bytes, this.#server.level);
+    if (typeof packet === 'string' || (packet.kind === 'connack') !== (this.#state === 'connecting')) {
+      this.#failProtocol();
+    } else if (packet.kind === 'puback') this.#confirm(packet.packetId, packet.code);
+    else if (packet.kind === 'publish') this.#effects.message(packet);
+    else if (packet.kind === 'connack') this.#open(packet);
+    else if (packet.kind === 'pingresp') this.#pings = Math.max(0, this.#pings - 1);
+    else if (packet.kind === 'pubrel') this.#output.bytes(writeAcknowledgement('pubcomp', packet.packetId));
+    else if (packet.kind === 'disconnect') {
+      this.#fail(
+        clientRefusals.has(packet.code) ? 'refused' : 'closed',
+        `the server disconnects: ${serverCodeToText(packet.code)}`,
+      );
+    } else if (packet.kind === 'suback' && this.#subscribing.delete(packet.packetId)) {
+      this.#effects.subscribed(packet.packetId, packet.codes);
+    } else this.#failProtocol();
+    return this.#state === 'ended' ? 'stop' : 'more';
+  };
+
+  #skip(start: Uint8Array): FrameAnswer {
+    const packet = this.#state === 'open' ? readPublishStart(start) : undefined;
+    if (packet === undefined) this.#failProtocol();
+    else this.#effects.skipped(packet);
+    return this.#state === 'ended' ? 'stop' : 'more';
+  }
+
+  #open(connack: Connack): void {
+    const { code, properties } = connack;
+    if (code !== 0) {
+      this.#fail('refused', `the server refuses the connection: ${serverCodeToText(code)}`);
+      return;
+    }
+    this.#state = 'open';
+    this.#server.terms = properties;
+    if (properties.serverKeepAlive !== undefined) this.#keepAliveMs = properties.serverKeepAlive * 1000;
+    this.#effects.connected(connack);
+  }
+
+  #confirm(packetId: number, code: number): void {
+    const sent = this.#inFlight.get(packetId);
+    if (sent === undefined) return;
+    this.#inFlight.delete(packetId);
+    this.#effects.published(sent.token, code);
+  }
+
+  #failProtocol(): void {
+    this.#fail('protocol', 'the answer is not valid MQTT: check the port, and whether it needs TLS');
+  }
+
+  #fail(...failure: Parameters<ClientEffects<Token>['failed']>): void {
+    if (this.#state === 'ended') return;
+    this.#state = 'ended';
+    this.#effects.failed(...failure);
+  }
+}

@@ -1,0 +1,163 @@
+import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
+import { utf8Length } from '../../../../core/text.js';
+import {
+  type ClientPacket,
+  type ConnectPacket,
+  type MqttLevel,
+  noProperties,
+  type Properties,
+  type SubscribeFilter,
+  type UserProperty,
+} from '../packets.js';
+import { isIntact } from '../read-fields.js';
+import { bodyStart, type PacketFault, readPacket } from '../read-packet.js';
+import { readProperties } from '../read-properties.js';
+import { type Connack, frame, variableLength, writeProperties, writeText } from '../write-packet.js';
+
+/** What a client says in CONNECT. */
+export type ClientLogin = Omit<ConnectPacket, 'kind'>;
+
+/** A message that a client publishes. */
+export interface ClientMessage {
+  readonly topic: string;
+  readonly payload: Uint8Array;
+  readonly qos: 0 | 1;
+  readonly retain: boolean;
+  /** Messages that share this object share the work of writing it. */
+  readonly properties?: Properties | undefined;
+  /** One more user property, which differs from message to message. */
+  readonly mark?: UserProperty | undefined;
+}
+
+type ServerPacket =
+  | ClientPacket
+  | (Connack & { readonly kind: 'connack' })
+  | { readonly kind: 'suback'; readonly packetId: number; readonly codes: readonly number[] }
+  | { readonly kind: 'pingresp' };
+
+/** Reads one whole packet of a server. */
+export function readServerPacket(bytes: Uint8Array, level: MqttLevel): ServerPacket | PacketFault {
+  const head = bytes[0];
+  if (head === 0xd0) return { kind: 'pingresp' };
+  if (head !== 0x20 && head !== 0x90) return readPacket(bytes, level);
+  const start = bodyStart(bytes);
+  const reader = new ByteReader(bytes, start);
+  const first = reader.u16();
+  const place = head === 0x20 ? 'connack' : 'acknowledge';
+  // An old server refuses MQTT 5 in its own format, without properties.
+  const properties = level === 5 && reader.remaining > 0 ? readProperties(reader, place) : noProperties;
+  if (typeof properties === 'string') return properties;
+  if (start === 0 || !isIntact(reader)) return 'malformed';
+  if (head === 0x90) return { kind: 'suback', packetId: first, codes: [...reader.rest()] };
+  return { kind: 'connack', sessionPresent: (first & 0x100) !== 0, code: first & 0xff, properties };
+}
+
+/** Writes CONNECT. */
+export function writeConnect(login: ClientLogin): Uint8Array {
+  const { level, will, user, password } = login;
+  return frame(0x10, (writer) => {
+    writeText(writer, level === 3 ? 'MQIsdp' : 'MQTT');
+    writer.u8(level | (login.isBridge === true ? 0x80 : 0));
+    writer.u8(connectFlags(login));
+    writer.u16(login.keepAlive);
+    if (level === 5) writeProperties(writer, login.properties);
+    writeText(writer, login.clientId);
+    if (will !== undefined) {
+      if (level === 5) writeProperties(writer, will.properties);
+      writeText(writer, will.topic);
+      writeBinary(writer, will.payload);
+    }
+    if (user !== undefined) writeText(writer, user);
+    if (password !== undefined) writeBinary(writer, password);
+  });
+}
+
+function connectFlags({ will, user, password, cleanStart }: ClientLogin): number {
+  const willFlags = will === undefined ? 0 : 4 | (will.qos << 3) | (will.retain ? 0x20 : 0);
+  return willFlags | (cleanStart ? 2 : 0) | (password === undefined ? 0 : 0x40) | (user === undefined ? 0 : 0x80);
+}
+
+function writeBinary(writer: ByteWriter, bytes: Uint8Array): void {
+  writer.u16(bytes.length);
+  writer.bytes(bytes);
+}
+
+/** Writes SUBSCRIBE. */
+export function writeSubscribe(level: MqttLevel, packetId: number, filters: readonly SubscribeFilter[]): Uint8Array {
+  return frame(0x82, (writer) => {
+    writer.u16(packetId);
+    if (level === 5) writer.u8(0);
+    for (const { filter, qos, noLocal, retainAsPublished, retainHandling } of filters) {
+      writeText(writer, filter);
+      writer.u8(level < 5 ? qos : qos | (noLocal ? 4 : 0) | (retainAsPublished ? 8 : 0) | (retainHandling << 4));
+    }
+  });
+}
+
+const fields = new ByteWriter();
+const writtenProperties = new WeakMap<Properties, Uint8Array>();
+
+/** Adds PUBLISH to the output, with QoS 0 for the packet identifier 0. Returns false, and adds nothing, if it is larger than the server allows. */
+export function addPublish(
+  output: ByteWriter,
+  message: ClientMessage,
+  packetId: number,
+  server: { readonly level: MqttLevel; readonly terms: Properties },
+): boolean {
+  fields.reset();
+  writeText(fields, message.topic);
+  if (packetId > 0) fields.u16(packetId);
+  if (server.level === 5) addProperties(message);
+  const length = fields.length + message.payload.length;
+  const { packetBytesMax = 0x0fff_ffff, retainAvailable } = server.terms;
+  if (1 + variableLength(length) + length > packetBytesMax) return false;
+  output.u8(0x30 | (packetId > 0 ? 2 : 0) | (message.retain && retainAvailable !== 0 ? 1 : 0));
+  output.varint(length);
+  output.range(fields.buffer, 0, fields.length);
+  output.bytes(message.payload);
+  return true;
+}
+
+function addProperties({ properties = noProperties, mark }: ClientMessage): void {
+  const bytes = writtenProperties.get(properties) ?? propertiesToBytes(properties);
+  fields.varint(bytes.length + (mark === undefined ? 0 : 5 + utf8Length(mark[0]) + utf8Length(mark[1])));
+  fields.bytes(bytes);
+  if (mark !== undefined) {
+    fields.u8(0x26);
+    writeText(fields, mark[0]);
+    writeText(fields, mark[1]);
+  }
+}
+
+/** Without their length. */
+function propertiesToBytes(properties: Properties): Uint8Array {
+  const packet = new ByteWriter(64);
+  writeProperties(packet, properties);
+  const bytes = new ByteReader(packet.view()).block(packet.length);
+  writtenProperties.set(properties, bytes);
+  return bytes;
+}
+
+const reasons: Readonly<Record<number, string>> = {
+  1: 'it does not speak this version of MQTT',
+  2: 'the client id is not allowed',
+  3: 'it is unavailable',
+  4: 'wrong user name or password',
+  5: 'not authorized',
+  0x84: 'it does not speak this version of MQTT',
+  0x85: 'the client id is not allowed',
+  0x86: 'wrong user name or password',
+  0x87: 'not authorized',
+  0x88: 'it is unavailable',
+  0x89: 'it is busy',
+  0x8b: 'it shuts down',
+  0x8e: 'another client has the same client id',
+  0x90: 'the topic is not allowed',
+  0x95: 'the packet is too large',
+  0x97: 'a quota is exceeded',
+};
+
+/** What a server means by a reason code, or by a return code of MQTT 3.1.1. */
+export function serverCodeToText(code: number): string {
+  return `${reasons[code] ?? 'refused'} (code 0x${code.toString(16)})`;
+}

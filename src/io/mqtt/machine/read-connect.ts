@@ -1,0 +1,80 @@
+import { ByteReader } from '../../../core/bytes.js';
+import { type ConnectPacket, type MqttLevel, noProperties, type WillFields } from './packets.js';
+import { isIntact, readBinary, readText } from './read-fields.js';
+import { bodyStart, type PacketFault } from './read-packet.js';
+import { readProperties } from './read-properties.js';
+
+/** What a first packet is: a CONNECT, a fault that an MQTT 5 client gets in a CONNACK, or an unknown version. */
+export type ConnectResult =
+  | ConnectPacket
+  | { readonly kind: 'refused'; readonly level: MqttLevel; readonly fault: PacketFault | 'version' };
+
+/** Reads the first packet of a connection (MQTT 3.1, 3.1.1 and 5, section 3.1). */
+export function readConnect(bytes: Uint8Array): ConnectResult {
+  const start = bodyStart(bytes);
+  if (bytes[0] !== 0x10 || start === 0) return refuse(4, 'malformed');
+  const reader = new ByteReader(bytes, start);
+  const name = readText(reader);
+  const given = reader.u8();
+  if (!isIntact(reader) || (name !== 'MQTT' && name !== 'MQIsdp')) return refuse(4, 'malformed');
+  const level = findLevel(name, given);
+  // A client of a later version reads the CONNACK of MQTT 5.
+  if (level === undefined) return refuse(name === 'MQTT' && given > 5 && given < 0x80 ? 5 : 4, 'version');
+  const packet = readBody(reader, level);
+  if (typeof packet === 'string') return refuse(level, packet);
+  return given === level ? packet : { ...packet, isBridge: true };
+}
+
+function refuse(level: MqttLevel, fault: PacketFault | 'version'): ConnectResult {
+  return { kind: 'refused', level, fault };
+}
+
+/** A bridge of mosquitto sets the highest bit. */
+function findLevel(name: string, given: number): MqttLevel | undefined {
+  const level = given & 0x7f;
+  if (name === 'MQIsdp') return level === 3 ? 3 : undefined;
+  if (level === 4) return 4;
+  return given === 5 ? 5 : undefined;
+}
+
+function readBody(reader: ByteReader, level: MqttLevel): ConnectPacket | PacketFault {
+  const flags = reader.u8();
+  const keepAlive = reader.u16();
+  if (!isIntact(reader) || !areFlagsValid(flags, level)) return 'malformed';
+  const properties = level === 5 ? readProperties(reader, 'connect') : noProperties;
+  if (typeof properties === 'string') return properties;
+  if (properties.authData !== undefined && properties.authMethod === undefined) return 'protocol-error';
+  const clientId = readText(reader);
+  const will = (flags & 4) === 0 ? undefined : readWill(reader, flags, level);
+  if (typeof will === 'string') return will;
+  const user = (flags & 0x80) === 0 ? undefined : readText(reader);
+  const password = (flags & 0x40) === 0 ? undefined : readBinary(reader);
+  if (!isIntact(reader) || reader.remaining > 0) return 'malformed';
+  return {
+    kind: 'connect',
+    level,
+    cleanStart: (flags & 2) !== 0,
+    keepAlive,
+    clientId,
+    will,
+    user,
+    password,
+    properties,
+  };
+}
+
+/** Reserved bit, will flags without a will, and a password without a user name (3.1.2). */
+function areFlagsValid(flags: number, level: MqttLevel): boolean {
+  if ((flags & 1) !== 0 || (flags & 0x18) === 0x18) return false;
+  if ((flags & 4) === 0 && (flags & 0x38) !== 0) return false;
+  return level === 5 || (flags & 0xc0) !== 0x40;
+}
+
+function readWill(reader: ByteReader, flags: number, level: MqttLevel): WillFields | PacketFault {
+  const properties = level === 5 ? readProperties(reader, 'will') : noProperties;
+  if (typeof properties === 'string') return properties;
+  const topic = readText(reader);
+  const payload = readBinary(reader);
+  const bits = (flags >> 3) & 3;
+  return { topic, payload, qos: bits === 0 ? 0 : bits === 1 ? 1 : 2, retain: (flags & 0x20) !== 0, properties };
+}

@@ -1,0 +1,171 @@
+import { ByteReader, emptyBytes } from '../../../core/bytes.js';
+import {
+  type AcknowledgePacket,
+  type ClientPacket,
+  type MqttLevel,
+  noProperties,
+  type Properties,
+  type PublishPacket,
+  type Qos,
+  type ReasonPacket,
+  type SubscribeFilter,
+} from './packets.js';
+import { isIntact, isText, readText, readTopic } from './read-fields.js';
+import { type PropertyPlace, readProperties } from './read-properties.js';
+
+/** Why a packet is refused: `malformed` (0x81), or it is well formed and breaks a rule (0x82). */
+export type PacketFault = 'malformed' | 'protocol-error';
+
+/**
+ * Reads one whole packet of an admitted client, with its header. Everything is checked that the standard asks a server to check in the packet
+ * itself. Texts are copied; payloads share memory with `bytes`.
+ */
+export function readPacket(bytes: Uint8Array, level: MqttLevel): ClientPacket | PacketFault {
+  const head = bytes[0] ?? 0;
+  const start = bodyStart(bytes);
+  if (start === 0) return 'malformed';
+  const type = head >> 4;
+  if (type === 3) return readPublish(bytes, start, level);
+  // All other packets have fixed flags (2.1.3). MQTT 3.1 sets DUP when it repeats one.
+  if ((head & (level === 3 ? 0x07 : 0x0f)) !== (fixedFlags[type] ?? 0)) return 'malformed';
+  const reader = new ByteReader(bytes, start);
+  const acknowledge = acknowledgeKinds[type - 4];
+  return acknowledge === undefined ? readRequest(reader, type, level) : readAcknowledgement(reader, acknowledge, level);
+}
+
+/** PUBREL, SUBSCRIBE and UNSUBSCRIBE; all others have 0. */
+const fixedFlags: Readonly<Record<number, number>> = { 6: 2, 8: 2, 10: 2 };
+
+function readRequest(reader: ByteReader, type: number, level: MqttLevel): ClientPacket | PacketFault {
+  if (type === 8) return readSubscribe(reader, level);
+  if (type === 10) return readUnsubscribe(reader, level);
+  if (type === 12) return reader.remaining === 0 ? { kind: 'pingreq' } : 'malformed';
+  if (type === 14) return readReason(reader, 'disconnect', level);
+  if (type === 15 && level === 5) return readReason(reader, 'auth', level);
+  // A second CONNECT, and packets that only servers send.
+  return type === 0 || type === 15 ? 'malformed' : 'protocol-error';
+}
+
+/** The offset behind the header; 0 if the length has more bytes than it needs (1.5.5). */
+export function bodyStart(bytes: Uint8Array): number {
+  let at = 1;
+  while ((bytes[at] ?? 0) >= 0x80) at += 1;
+  return at > 1 && bytes[at] === 0 ? 0 : at + 1;
+}
+
+const acknowledgeKinds = ['puback', 'pubrec', 'pubrel', 'pubcomp'] as const;
+
+function readPublish(bytes: Uint8Array, start: number, level: MqttLevel): PublishPacket | PacketFault {
+  const head = bytes[0] ?? 0;
+  const qos = (head >> 1) & 3;
+  const dup = (head & 8) !== 0;
+  if (qos === 3 || (qos === 0 && dup)) return 'malformed';
+  const reader = new ByteReader(bytes, start);
+  const topic = readTopic(reader);
+  const packetId = qos === 0 ? 0 : reader.u16();
+  if (!isIntact(reader)) return 'malformed';
+  if (qos > 0 && packetId === 0) return 'protocol-error';
+  let properties = noProperties;
+  if (level === 5) {
+    const found = readProperties(reader, 'publish');
+    if (typeof found === 'string') return found;
+    // Only a server sends subscription identifiers (3.3.4).
+    if (found.subscriptionIds !== undefined) return 'protocol-error';
+    properties = found;
+  }
+  const payload = reader.remaining === 0 ? emptyBytes : reader.rest();
+  return { kind: 'publish', topic, payload, qos: toQos(qos), dup, retain: (head & 1) === 1, packetId, properties };
+}
+
+/** Whether the payload is what its Payload Format Indicator says (3.3.2.3.2). */
+export function isPayloadAsSaid({ properties, payload }: Pick<PublishPacket, 'properties' | 'payload'>): boolean {
+  return properties.payloadFormat !== 1 || isText(payload);
+}
+
+function readAcknowledgement(
+  reader: ByteReader,
+  kind: AcknowledgePacket['kind'],
+  level: MqttLevel,
+): AcknowledgePacket | PacketFault {
+  const packetId = reader.u16();
+  let code = 0;
+  if (level === 5 && reader.remaining > 0) {
+    code = reader.u8();
+    const properties = readOptional(reader, 'acknowledge');
+    if (typeof properties === 'string') return properties;
+  }
+  if (!isIntact(reader) || reader.remaining > 0) return 'malformed';
+  return packetId === 0 ? 'protocol-error' : { kind, packetId, code };
+}
+
+/** Properties that a packet may leave out together with their length. */
+function readOptional(reader: ByteReader, place: PropertyPlace): Properties | PacketFault {
+  return reader.remaining === 0 ? noProperties : readProperties(reader, place);
+}
+
+function readSubscribe(reader: ByteReader, level: MqttLevel): ClientPacket | PacketFault {
+  const packetId = reader.u16();
+  const properties = level === 5 ? readProperties(reader, 'subscribe') : noProperties;
+  if (typeof properties === 'string') return properties;
+  const filters: SubscribeFilter[] = [];
+  while (isIntact(reader) && reader.remaining > 0) {
+    const filter = readText(reader);
+    const options = reader.u8();
+    const fault = findOptionsFault(options, level);
+    if (fault !== undefined) return fault;
+    filters.push({
+      filter,
+      qos: toQos(options & 3),
+      noLocal: (options & 4) !== 0,
+      retainAsPublished: (options & 8) !== 0,
+      retainHandling: toQos((options >> 4) & 3),
+    });
+  }
+  if (!isIntact(reader)) return 'malformed';
+  if (packetId === 0 || filters.length === 0) return 'protocol-error';
+  return { kind: 'subscribe', packetId, filters, properties };
+}
+
+/** The options of a subscription (3.8.3.1). MQTT 3.1.1 has only the quality of service. */
+function findOptionsFault(options: number, level: MqttLevel): PacketFault | undefined {
+  if ((options & 3) === 3 || (options & (level === 5 ? 0xc0 : 0xfc)) !== 0) return 'malformed';
+  return (options & 0x30) === 0x30 ? 'protocol-error' : undefined;
+}
+
+function readUnsubscribe(reader: ByteReader, level: MqttLevel): ClientPacket | PacketFault {
+  const packetId = reader.u16();
+  const properties = level === 5 ? readProperties(reader, 'unsubscribe') : noProperties;
+  if (typeof properties === 'string') return properties;
+  const filters: string[] = [];
+  while (isIntact(reader) && reader.remaining > 0) filters.push(readText(reader));
+  if (!isIntact(reader)) return 'malformed';
+  if (packetId === 0 || filters.length === 0) return 'protocol-error';
+  return { kind: 'unsubscribe', packetId, filters };
+}
+
+function readReason(reader: ByteReader, kind: ReasonPacket['kind'], level: MqttLevel): ReasonPacket | PacketFault {
+  if (reader.remaining === 0) return { kind, code: 0, properties: noProperties };
+  if (level < 5) return 'malformed';
+  const code = reader.u8();
+  const properties = readOptional(reader, kind);
+  if (typeof properties === 'string') return properties;
+  return isIntact(reader) && reader.remaining === 0 ? { kind, code, properties } : 'malformed';
+}
+
+function toQos(bits: number): Qos {
+  return bits === 0 ? 0 : bits === 1 ? 1 : 2;
+}
+
+/** Reads the beginning of a PUBLISH that is too large to be read completely. `undefined` for another packet, or a malformed one. */
+export function readPublishStart(
+  bytes: Uint8Array,
+): { readonly topic: string; readonly qos: Qos; readonly packetId: number } | undefined {
+  const head = bytes[0] ?? 0;
+  const start = bodyStart(bytes);
+  if (head >> 4 !== 3 || (head & 6) === 6 || start === 0) return undefined;
+  const qos = toQos((head >> 1) & 3);
+  const reader = new ByteReader(bytes, start);
+  const topic = readText(reader);
+  const packetId = qos === 0 ? 0 : reader.u16();
+  return isIntact(reader) && (qos === 0 || packetId > 0) ? { topic, qos, packetId } : undefined;
+}

@@ -1,0 +1,156 @@
+import type { ByteReader } from '../../../core/bytes.js';
+import { noProperties, type Properties, type UserProperty } from './packets.js';
+import { isIntact, readBinary, readText, readVariable } from './read-fields.js';
+
+/** Where properties can be. `will` is the part of CONNECT about the will. */
+export type PropertyPlace =
+  | 'connect'
+  | 'connack'
+  | 'will'
+  | 'publish'
+  | 'acknowledge'
+  | 'subscribe'
+  | 'unsubscribe'
+  | 'disconnect'
+  | 'auth';
+
+/** The properties of a packet, or why they are refused: `malformed` (0x81) or a `protocol-error` (0x82). */
+export type PropertiesResult = Properties | 'malformed' | 'protocol-error';
+
+/**
+ * Reads properties with their length (MQTT 5, 2.2.2). A property that this packet must not have is malformed; one that is given twice, or whose
+ * value is not allowed, is a protocol error.
+ */
+export function readProperties(reader: ByteReader, place: PropertyPlace): PropertiesResult {
+  const length = readVariable(reader);
+  if (!isIntact(reader) || length > reader.remaining) return 'malformed';
+  if (length === 0) return noProperties;
+  const end = reader.offset + length;
+  const allowed = allowedIds[place];
+  const found: Draft = {};
+  let seen = 0;
+  while (isIntact(reader) && reader.offset < end) {
+    const id = readVariable(reader);
+    if (!allowed.has(id)) return 'malformed';
+    if (id !== userPropertyId) {
+      // 42 ids fit into the 53 exact bits of a number, but not into a bit mask.
+      const bit = 2 ** id;
+      if (Math.floor(seen / bit) % 2 === 1) return 'protocol-error';
+      seen += bit;
+    }
+    if (!readProperty(reader, id, found)) return isIntact(reader) ? 'protocol-error' : 'malformed';
+  }
+  return isIntact(reader) && reader.offset === end ? found : 'malformed';
+}
+
+type Draft = { -readonly [Name in keyof Properties]: Properties[Name] } & { userProperties?: UserProperty[] };
+
+const userPropertyId = 0x26;
+
+const allowedIds: Readonly<Record<PropertyPlace, ReadonlySet<number>>> = {
+  connect: new Set([0x11, 0x15, 0x16, 0x17, 0x19, 0x21, 0x22, 0x26, 0x27]),
+  connack: new Set([
+    0x11, 0x12, 0x13, 0x15, 0x16, 0x1a, 0x1c, 0x1f, 0x21, 0x22, 0x24, 0x25, 0x26, 0x27, 0x28, 0x29, 0x2a,
+  ]),
+  will: new Set([0x01, 0x02, 0x03, 0x08, 0x09, 0x18, 0x26]),
+  publish: new Set([0x01, 0x02, 0x03, 0x08, 0x09, 0x0b, 0x23, 0x26]),
+  acknowledge: new Set([0x1f, 0x26]),
+  subscribe: new Set([0x0b, 0x26]),
+  unsubscribe: new Set([0x26]),
+  disconnect: new Set([0x11, 0x1c, 0x1f, 0x26]),
+  auth: new Set([0x15, 0x16, 0x1f, 0x26]),
+};
+
+/** Reads one value; false if it is not allowed. */
+function readProperty(reader: ByteReader, id: number, found: Draft): boolean {
+  if (id === userPropertyId) {
+    (found.userProperties ??= []).push([readText(reader), readText(reader)]);
+    return true;
+  }
+  return readFlagOrNumber(reader, id, found) ?? readServerTerm(reader, id, found) ?? readTextOrBytes(reader, id, found);
+}
+
+const serverFlags = new Map<number, 'qosMax' | `${'retain' | 'wildcards' | 'subscriptionIds' | 'shared'}Available`>([
+  [0x24, 'qosMax'],
+  [0x25, 'retainAvailable'],
+  [0x28, 'wildcardsAvailable'],
+  [0x29, 'subscriptionIdsAvailable'],
+  [0x2a, 'sharedAvailable'],
+]);
+
+/** Properties that only CONNACK has. */
+function readServerTerm(reader: ByteReader, id: number, found: Draft): boolean | undefined {
+  const flag = serverFlags.get(id);
+  if (flag !== undefined) found[flag] = reader.u8();
+  else if (id === 0x12) found.assignedClientId = readText(reader);
+  else if (id === 0x13) found.serverKeepAlive = reader.u16();
+  else if (id === 0x1a) found.responseInformation = readText(reader);
+  else return undefined;
+  return true;
+}
+
+function readFlagOrNumber(reader: ByteReader, id: number, found: Draft): boolean | undefined {
+  switch (id) {
+    case 0x01:
+      found.payloadFormat = reader.u8();
+      return found.payloadFormat <= 1;
+    case 0x02:
+      found.messageExpiry = reader.u32();
+      return true;
+    case 0x0b:
+      found.subscriptionIds = [readVariable(reader)];
+      return found.subscriptionIds[0] !== 0;
+    case 0x11:
+      found.sessionExpiry = reader.u32();
+      return true;
+    case 0x17:
+      found.requestProblemInformation = reader.u8();
+      return found.requestProblemInformation <= 1;
+    case 0x18:
+      found.willDelay = reader.u32();
+      return true;
+    case 0x19:
+      found.requestResponseInformation = reader.u8();
+      return found.requestResponseInformation <= 1;
+    case 0x21:
+      found.receiveMax = reader.u16();
+      return found.receiveMax > 0;
+    case 0x22:
+      found.topicAliasMax = reader.u16();
+      return true;
+    case 0x23:
+      found.topicAlias = reader.u16();
+      return true;
+    case 0x27:
+      found.packetBytesMax = reader.u32();
+      return found.packetBytesMax > 0;
+    default:
+      return undefined;
+  }
+}
+
+function readTextOrBytes(reader: ByteReader, id: number, found: Draft): boolean {
+  switch (id) {
+    case 0x03:
+      found.contentType = readText(reader);
+      return true;
+    case 0x08:
+      found.responseTopic = readText(reader);
+      return true;
+    case 0x09:
+      found.correlationData = readBinary(reader);
+      return true;
+    case 0x15:
+      found.authMethod = readText(reader);
+      return true;
+    case 0x16:
+      found.authData = readBinary(reader);
+      return true;
+    case 0x1c:
+      found.serverReference = readText(reader);
+      return true;
+    default:
+      found.reasonString = readText(reader);
+      return true;
+  }
+}

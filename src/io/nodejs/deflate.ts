@@ -1,0 +1,40 @@
+import { promisify } from 'node:util';
+import { constants, deflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
+import { ClusterError } from '../../core/errors.js';
+import type { Compressor } from '../codec/compressor.js';
+
+/** The fastest level: on slow links it wins almost as much as the others. */
+const options = { level: constants.Z_BEST_SPEED };
+
+const packLater = promisify<Uint8Array, typeof options, Uint8Array>(deflateRaw);
+const unpackLater = promisify<Uint8Array, { readonly maxOutputLength: number }, Uint8Array>(inflateRaw);
+
+/** Deflate (RFC 1951) of node:zlib, on its own threads. */
+export const deflate: Compressor = {
+  name: 'deflate',
+  pack: (bytes) => packLater(bytes, options),
+  unpack: async (packed, maxOutputLength) => {
+    try {
+      return await unpackLater(packed, { maxOutputLength });
+    } catch (cause) {
+      throw malformed(cause);
+    }
+  },
+};
+
+/** The same without threads, for simulations: nothing in them may take real time. */
+export const deflateAtOnce: Compressor = {
+  name: 'deflate',
+  pack: (bytes) => Promise.resolve(deflateRawSync(bytes, options)),
+  unpack: async (packed, maxOutputLength) => {
+    try {
+      return await Promise.resolve(inflateRawSync(packed, { maxOutputLength }));
+    } catch (cause) {
+      throw malformed(cause);
+    }
+  },
+};
+
+function malformed(cause: unknown): ClusterError {
+  return new ClusterError('protocol', 'packed bytes are damaged, or longer than allowed', { cause });
+}

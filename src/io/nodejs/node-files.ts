@@ -1,0 +1,167 @@
+import { constants } from 'node:fs';
+import { type FileHandle, mkdir, open, readdir, rename, rm, rmdir, stat, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import type { DiskSpace, FileEntry, Files, OpenFile } from '../storage/files.js';
+import { lockFolder } from './folder-lock.js';
+
+/** A data folder on a real disk. */
+export class NodeFiles implements Files {
+  readonly #root: string;
+
+  constructor(root: string) {
+    this.#root = root;
+  }
+
+  lock(): Promise<() => Promise<void>> {
+    return attempt(this.#root, async () => {
+      await mkdir(this.#root, { recursive: true });
+      return lockFolder(this.#root);
+    });
+  }
+
+  list(folder: string): Promise<readonly FileEntry[]> {
+    const path = this.#path(folder);
+    return attempt(path, async () => {
+      const entries = await readdir(path, { withFileTypes: true }).catch(ignoreMissing);
+      return Promise.all(
+        (entries ?? []).map(async (entry) => ({
+          name: entry.name,
+          // A file that is removed meanwhile has no bytes either.
+          bytes: entry.isFile() ? ((await stat(join(path, entry.name)).catch(ignoreMissing))?.size ?? 0) : 0,
+        })),
+      );
+    });
+  }
+
+  open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile> {
+    const place = this.#path(path);
+    return attempt(place, async () => new NodeFile(place, await open(place, flagsOf[mode])));
+  }
+
+  makeFolder(path: string): Promise<void> {
+    const place = this.#path(path);
+    return attempt(place, async () => void (await mkdir(place, { recursive: true })));
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    return attempt(from, () => rename(this.#path(from), this.#path(to)));
+  }
+
+  remove(path: string): Promise<void> {
+    const place = this.#path(path);
+    return attempt(place, async () => {
+      const entry = await stat(place).catch(ignoreMissing);
+      if (entry?.isDirectory() === true) await rmdir(place);
+      else await rm(place, { force: true });
+    });
+  }
+
+  syncFolder(path: string): Promise<void> {
+    const place = this.#path(path);
+    // Windows cannot open a folder, and keeps names without it.
+    if (process.platform === 'win32') return Promise.resolve();
+    return attempt(place, async () => {
+      const folder = await open(place, 'r');
+      try {
+        await folder.sync();
+      } finally {
+        await folder.close();
+      }
+    });
+  }
+
+  space(): Promise<DiskSpace> {
+    return attempt(this.#root, async () => {
+      const { bavail, blocks, bsize } = await statfs(this.#root);
+      return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+    });
+  }
+
+  #path(path: string): string {
+    return path === '' ? this.#root : join(this.#root, path);
+  }
+}
+
+const { O_CREAT, O_EXCL, O_RDONLY, O_RDWR } = constants;
+const flagsOf = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT | O_EXCL } as const;
+
+class NodeFile implements OpenFile {
+  readonly #path: string;
+  readonly #handle: FileHandle;
+
+  constructor(path: string, handle: FileHandle) {
+    this.#path = path;
+    this.#handle = handle;
+  }
+
+  read(into: Uint8Array, at: number): Promise<number> {
+    return attempt(this.#path, async () => {
+      let done = 0;
+      while (done < into.length) {
+        const { bytesRead } = await this.#handle.read(into, done, into.length - done, at + done);
+        if (bytesRead === 0) break;
+        done += bytesRead;
+      }
+      return done;
+    });
+  }
+
+  write(parts: readonly Uint8Array[], at: number): Promise<void> {
+    return attempt(this.#path, async () => {
+      const bytes = parts.reduce((sum, part) => sum + part.length, 0);
+      const { bytesWritten } = await this.#handle.writev([...parts], at);
+      if (bytesWritten < bytes) await this.#writeRest(parts, at, bytesWritten);
+    });
+  }
+
+  sync(): Promise<void> {
+    return attempt(this.#path, () => this.#handle.datasync());
+  }
+
+  size(): Promise<number> {
+    return attempt(this.#path, async () => (await this.#handle.stat()).size);
+  }
+
+  close(): Promise<void> {
+    return attempt(this.#path, () => this.#handle.close());
+  }
+
+  /** The system may write less than it was asked to, say just before the disk is full; the next write tells why. */
+  async #writeRest(parts: readonly Uint8Array[], at: number, written: number): Promise<void> {
+    let start = 0;
+    for (const part of parts) {
+      for (let done = Math.max(0, written - start); done < part.length;) {
+        done += (await this.#handle.write(part, done, part.length - done, at + start + done)).bytesWritten;
+      }
+      start += part.length;
+    }
+  }
+}
+
+/** Runs a file call and gives its error one of our codes. */
+async function attempt<T>(path: string, call: () => Promise<T>): Promise<T> {
+  try {
+    return await call();
+  } catch (cause) {
+    if (cause instanceof ClusterError) throw cause;
+    throw new ClusterError(codeOf(cause), `${path}: ${cause instanceof Error ? cause.message : String(cause)}`, {
+      cause,
+    });
+  }
+}
+
+function codeOf(cause: unknown): ErrorCode {
+  const code = systemCode(cause);
+  if (code === 'ENOENT') return 'not-found';
+  return code === 'ENOSPC' || code === 'EDQUOT' ? 'disk-full' : 'disk-failed';
+}
+
+function ignoreMissing(cause: unknown): undefined {
+  if (systemCode(cause) === 'ENOENT') return undefined;
+  throw cause;
+}
+
+function systemCode(cause: unknown): unknown {
+  return cause instanceof Error ? Reflect.get(cause, 'code') : undefined;
+}

@@ -1,0 +1,23 @@
+import { hostname, networkInterfaces } from 'node:os';
+import type { ProcessFacts } from '../../state/registry/api.js';
+
+/** Facts of this process. The MAC address is from the network card with the address `host`, or else from the first card. */
+export function readProcessFacts(host: string): ProcessFacts {
+  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  const cards = all.filter(({ internal }) => !internal);
+  return {
+    hostName: hostname(),
+    addresses: (cards.length > 0 ? cards : all).map(({ address }) => address),
+    mac: (cards.find(({ address }) => address === host) ?? cards[0])?.mac ?? '',
+    pid: process.pid,
+    platform: process.platform,
+    nodeVersion: process.versions.node,
+    startedAtMs: Math.round(performance.timeOrigin),
+  };
+}
+
+/** The login name of the person who has started this process, if its environment has one. */
+export function readUserName(): string | undefined {
+  const { env } = process;
+  return env['SUDO_USER'] ?? env['USER'] ?? env['USERNAME'];
+}

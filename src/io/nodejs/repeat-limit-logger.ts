@@ -1,0 +1,131 @@
+import { after, type Clock } from '../../core/clock.js';
+import { errorText, isError, readField } from '../../core/errors.js';
+import { cutForLog, escapeControls } from '../../core/log-text.js';
+import type { LogFields, Logger } from '../../core/logger.js';
+
+/** Something that a person must know. */
+export interface Notice {
+  readonly level: 'error' | 'warn';
+  readonly text: string;
+  readonly fields: LogFields;
+  /** How many more notices of the same text came since the last one that was printed. */
+  readonly repeats: number;
+}
+
+/** Notices of one text that are compared, and printed if they differ. Further ones are only counted. */
+const comparedMax = 5;
+/** How often the count of further notices of one text is printed. */
+const repeatPeriodMs = 60_000;
+/** Texts that are counted separately. Further texts share one count. */
+const textsMax = 256;
+
+/**
+ * Prints `error` and `warn` for a person, and drops the rest. A fault that repeats prints one line, or up to five if they differ, and then one
+ * line each minute that says how often it came.
+ */
+export class RepeatLimitLogger implements Logger {
+  readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
+  readonly #print: (notice: Notice) => void;
+  readonly #series = new Map<string, Series>();
+
+  constructor(clock: Pick<Clock, 'now' | 'setTimer'>, print: (notice: Notice) => void) {
+    this.#clock = clock;
+    this.#print = print;
+  }
+
+  error(text: string, fields: LogFields = {}): void {
+    this.#take({ level: 'error', text, fields, repeats: 0 });
+  }
+
+  warn(text: string, fields: LogFields = {}): void {
+    this.#take({ level: 'warn', text, fields, repeats: 0 });
+  }
+
+  info(): void {
+    // For loggers that a program gives.
+  }
+
+  debug(): void {
+    // For loggers that a program gives.
+  }
+
+  #take(notice: Notice): void {
+    const key = this.#series.has(notice.text) || this.#series.size < textsMax ? notice.text : '';
+    let series = this.#series.get(key);
+    if (series === undefined) {
+      series = { compared: 0, lines: new Set(), repeats: 0, last: notice };
+      this.#series.set(key, series);
+      this.#wait(key);
+    }
+    series.last = notice;
+    if (isNew(series, notice)) this.#print(notice);
+    else series.repeats += 1;
+  }
+
+  #wait(key: string): void {
+    this.#clock.setTimer(after(this.#clock.now(), repeatPeriodMs), () => this.#printRepeats(key));
+  }
+
+  #printRepeats(key: string): void {
+    const series = this.#series.get(key);
+    if (series === undefined || series.repeats === 0) {
+      this.#series.delete(key);
+      return;
+    }
+    this.#print({ ...series.last, repeats: series.repeats });
+    series.repeats = 0;
+    this.#wait(key);
+  }
+}
+
+/** The notices of one text. */
+interface Series {
+  compared: number;
+  readonly lines: Set<string>;
+  repeats: number;
+  last: Notice;
+}
+
+/** Says whether a notice differs from the ones before. The work is limited, because a fault may come with every event. */
+function isNew(series: Series, notice: Notice): boolean {
+  if (series.compared === comparedMax) return false;
+  series.compared += 1;
+  const line = noticeToLine(notice);
+  if (series.lines.has(line)) return false;
+  series.lines.add(line);
+  return true;
+}
+
+/** A notice as one line of text. The printer says which node it is from. */
+export function noticeToLine({ level, text, fields, repeats }: Notice): string {
+  const shown = Object.entries(fields)
+    .filter(([name, value]) => value !== undefined && name !== 'nodeName')
+    .map(([name, value]) => `${name}=${cutForLog(fieldToText(value))}`);
+  const more = repeats === 0 ? [] : [`(${repeats} more like this in the last minute)`];
+  return escapeControls([level === 'warn' ? 'warning' : level, text, ...shown, ...more].join('  '));
+}
+
+/** Never throws, whatever a program has thrown or logged. */
+export function fieldToText(value: unknown): string {
+  if (typeof value === 'string') return value;
+  if (isError(value)) return [errorText(value), ...placeOf(value)].join(' ');
+  try {
+    return toJson(value) ?? String(value);
+  } catch {
+    // A cycle, a big integer, or a method of the program that throws.
+    return `a value of type ${typeof value} that cannot be printed`;
+  }
+}
+
+/** `undefined` for a function or symbol, which the declared type of `stringify` leaves out. */
+function toJson(value: unknown): string | undefined {
+  return JSON.stringify(value);
+}
+
+/** Where a handler of the program threw, as in `at server.mts:4:12`. Other errors name their cause in their message. */
+function placeOf(error: Error): readonly string[] {
+  const stack = readField(readField(error, 'cause'), 'stack');
+  if (readField(error, 'code') !== 'handler-failed' || typeof stack !== 'string') return [];
+  const place = stack.split('\n').find((line) => /^\s+at /.test(line));
+  return place === undefined ? [] : [place.trim()];
+}

@@ -1,0 +1,120 @@
+import { readFile, stat } from 'node:fs/promises';
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { decodeTextFile } from '../../config/text-file.js';
+
+/**
+ * Files that are read again when they change. It compares their times and sizes, because events of the file system miss the exchange of a symbolic
+ * link, by which certbot and Kubernetes renew files.
+ */
+export class WatchedFiles {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #watches: Watch[] = [];
+  #cancel: CancelTimer | undefined;
+  #isStopped = false;
+
+  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** Calls `read` with the texts of files, now and after each change. The result gives its last good value. Rejects with `invalid-options`. */
+  async watch<T>(paths: readonly string[], read: (...texts: string[]) => T): Promise<() => T> {
+    const stamp = await stampOf(paths);
+    let value = await load(paths, read);
+    const reload = async (): Promise<void> => {
+      value = await load(paths, read);
+    };
+    if (this.#watches.push({ paths, reload, loaded: stamp, seen: stamp }) === 1) this.#plan();
+    return () => value;
+  }
+
+  /** Calls `use` with certificates and keys, now and after each change. Each is given as a PEM text or as a path. */
+  async watchPem(given: readonly string[], use: (...texts: string[]) => void): Promise<void> {
+    const paths = given.filter((value) => !isPem(value));
+    await this.watch(paths, (...texts) => {
+      for (const text of texts) checkPem(text);
+      use(...given.map((value) => texts[paths.indexOf(value)] ?? value));
+    });
+  }
+
+  /** Reads all files now. Rejects with `invalid-options`; what could not be read keeps its value. */
+  async reload(): Promise<void> {
+    await Promise.all(this.#watches.map(({ reload }) => reload()));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancel?.();
+  }
+
+  #plan(): void {
+    if (this.#isStopped) return;
+    this.#cancel = this.#clock.setTimer(after(this.#clock.now(), periodMs), () => {
+      void Promise.all(this.#watches.map((watch) => this.#check(watch))).then(() => this.#plan());
+    });
+  }
+
+  async #check(watch: Watch): Promise<void> {
+    const before = watch.seen;
+    watch.seen = await stampOf(watch.paths);
+    // A file that still changes may be written only in part.
+    if (watch.seen !== before || watch.seen === watch.loaded) return;
+    watch.loaded = watch.seen;
+    try {
+      await watch.reload();
+      this.#logger.info('changed files were read again', { files: watch.paths.join(', ') });
+    } catch (error) {
+      this.#logger.error('a changed file cannot be used, so its earlier content still counts', { error });
+    }
+  }
+}
+
+interface Watch {
+  readonly paths: readonly string[];
+  readonly reload: () => Promise<void>;
+  loaded: string;
+  seen: string;
+}
+
+const periodMs = 1000;
+
+async function stampOf(paths: readonly string[]): Promise<string> {
+  const stamps = paths.map((path) =>
+    stat(path).then(({ ino, size, ctimeMs }) => `${ino} ${size} ${ctimeMs}`, errorText),
+  );
+  return (await Promise.all(stamps)).join();
+}
+
+async function load<T>(paths: readonly string[], read: (...texts: string[]) => T): Promise<T> {
+  try {
+    return read(...(await Promise.all(paths.map(readText))));
+  } catch (cause) {
+    const source = paths.join(', ') || 'a PEM text';
+    throw new ClusterError('invalid-options', `${source}: ${withoutCode(errorText(cause))}`, { cause });
+  }
+}
+
+async function readText(path: string): Promise<string> {
+  const file = decodeTextFile(await readFile(path));
+  if (file.kind === 'text') return file.text;
+  throw new ClusterError('invalid-options', `line ${file.line}: expected ${file.expected}`);
+}
+
+/** Reads a certificate or key once, unless it is given as a PEM text. Rejects with `invalid-options`. */
+export async function readPem(given: string): Promise<string> {
+  return isPem(given) ? given : load([given], checkPem);
+}
+
+/** For an empty list of authorities, Node would trust all public ones. */
+function checkPem(text: string): string {
+  if (isPem(text)) return text;
+  throw new TypeError('expected PEM text, which begins with -----BEGIN');
+}
+
+/** Says whether an option holds a certificate or key itself, and not the path of its file. */
+export function isPem(text: string): boolean {
+  return text.includes('-----BEGIN ');
+}

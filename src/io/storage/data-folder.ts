@@ -1,0 +1,139 @@
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import { packageVersion } from '../../core/version.js';
+import type { Checksum } from './machine/layout.js';
+import { bytesToHex } from './machine/log-id.js';
+import { TargetPool } from './machine/target-pool.js';
+import type { Files } from './files.js';
+import type { Metrics } from '../metrics/api.js';
+import type { Secrets } from '../../core/secrets.js';
+import { DiskWatch } from './disk-watch.js';
+import { LogStore } from './log-store.js';
+import { readWindow } from './read-window.js';
+import { LogStateStore, stateFileBytes } from './state/log-state-store.js';
+import { type FolderPause, SnapshotFiles } from './snapshot-files.js';
+import { StorageMetrics } from './storage-metrics.js';
+import { SyncGate } from './sync-gate.js';
+
+/** What a data folder is opened with. */
+export interface DataFolderParts {
+  readonly files: Files;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly secrets: Pick<Secrets, 'randomBytes'>;
+  readonly checksum: Checksum;
+}
+
+/** The format of the folder as a whole: which files are where. The logs in it have versions of their own. */
+export const folderFormat = 1;
+
+/** An open data folder. */
+export interface DataFolder {
+  readonly logs: LogStore;
+  readonly state: LogStateStore;
+  /** Holds all writes back, for a backup. */
+  readonly pause: () => FolderPause;
+  /** Stores everything and lets another process have the folder. */
+  close(): Promise<void>;
+}
+
+/** Locks and opens a data folder, and makes it if it is new. Rejects with `in-use`, `incompatible`, `disk-full` or `disk-failed`. */
+export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder> {
+  const files = new SnapshotFiles(parts.files);
+  const unlock = await files.lock();
+  try {
+    await checkFormat(files);
+    const metrics = new StorageMetrics(parts.metrics);
+    const disk = new DiskWatch(files, parts.logger, metrics);
+    await disk.look();
+    const logs = new LogStore({
+      ...parts,
+      files,
+      metrics,
+      disk,
+      pool: new TargetPool(),
+      gate: new SyncGate(),
+      newId: () => bytesToHex(parts.secrets.randomBytes(16), 0, 16),
+    });
+    const state = await openState(logs, parts.logger);
+    return { logs, state, pause: () => files.pause(), close: () => closeFolder(logs, state, unlock) };
+  } catch (error) {
+    await unlock();
+    throw error;
+  }
+}
+
+async function openState(logs: LogStore, logger: Logger): Promise<LogStateStore> {
+  try {
+    const log = await logs.open('$state', { damage: 'cut', fileBytes: stateFileBytes });
+    return await LogStateStore.open(log, logger);
+  } catch (error) {
+    await logs.close();
+    throw error;
+  }
+}
+
+async function closeFolder(logs: LogStore, state: LogStateStore, unlock: () => Promise<void>): Promise<void> {
+  // Each step runs, whatever becomes of the one before.
+  const results = [await settled(state.close()), await settled(logs.close()), await settled(unlock())];
+  const failed = results.find(({ status }) => status === 'rejected');
+  if (failed?.status === 'rejected') throw failed.reason;
+}
+
+async function settled(step: Promise<void>): Promise<PromiseSettledResult<void>> {
+  const [result] = await Promise.allSettled([step]);
+  return result;
+}
+
+/** Refuses a folder of a newer release, and signs a new one. */
+async function checkFormat(files: Files): Promise<void> {
+  const isKnown = (await files.list('')).some(({ name }) => name === formatFile);
+  if (!isKnown) await sign(files);
+  // Each time: a power failure during the first start can keep the format file and lose this folder.
+  await files.makeFolder('logs');
+  // Logs sync names in their folders, not in this one; and a process that made it may have ended before it did.
+  await files.syncFolder('');
+  if (!isKnown) return;
+  const { format, writtenBy } = await readFormat(files);
+  if (format <= folderFormat) return;
+  const text = `the data folder has format ${format}, written by scalebus ${writtenBy}; this is ${packageVersion}: use a newer release`;
+  throw new ClusterError('incompatible', text, { details: { format, writtenBy } });
+}
+
+async function readFormat(files: Files): Promise<{ readonly format: number; readonly writtenBy: string }> {
+  const file = await files.open(formatFile, 'read');
+  try {
+    const text: unknown = JSON.parse(bytesToText(await readWindow(file, 0, 4096)));
+    if (typeof text !== 'object' || text === null) throw new TypeError('no object');
+    const [format, writtenBy] = [Reflect.get(text, 'format') as unknown, Reflect.get(text, 'writtenBy') as unknown];
+    if (typeof format !== 'number') throw new TypeError('no format');
+    return { format, writtenBy: String(writtenBy) };
+  } catch (cause) {
+    throw new ClusterError(
+      'damaged',
+      `${formatFile} in the data folder cannot be read; delete it if the folder is yours`,
+      { cause },
+    );
+  } finally {
+    await file.close();
+  }
+}
+
+/** Written beside and renamed: a power failure leaves either no sign or a whole one. */
+async function sign(files: Files): Promise<void> {
+  const draft = `${formatFile}.new`;
+  await files.remove(draft);
+  const file = await files.open(draft, 'create');
+  try {
+    await file.write([textToBytes(`${JSON.stringify({ format: folderFormat, writtenBy: packageVersion })}\n`)], 0);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await files.rename(draft, formatFile);
+}
+
+const formatFile = 'scalebus.json';

@@ -1,0 +1,61 @@
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import type { DiskSpace, Files } from './files.js';
+import type { StorageMetrics } from './storage-metrics.js';
+
+/**
+ * How full the disk is, and what follows.
+ *
+ * - `low`: a log line.
+ * - `short`: logs that may drop their oldest records do, one file at each look.
+ * - `full`: logs take no records, except those of high priority; reading and deleting go on.
+ */
+export type DiskLevel = 'free' | 'low' | 'short' | 'full';
+
+/** Watches the free space of the disk, so that a full one is a stated behaviour and not a surprise in the middle of a write. */
+export class DiskWatch {
+  readonly #files: Files;
+  readonly #logger: Logger;
+  readonly #metrics: StorageMetrics;
+  #level: DiskLevel = 'free';
+  #space: DiskSpace = { freeBytes: 0, totalBytes: 0 };
+
+  constructor(files: Files, logger: Logger, metrics: StorageMetrics) {
+    this.#files = files;
+    this.#logger = logger;
+    this.#metrics = metrics;
+  }
+
+  get level(): DiskLevel {
+    return this.#level;
+  }
+
+  get isFull(): boolean {
+    return this.#level === 'full';
+  }
+
+  fullError(): ClusterError {
+    const { freeBytes, totalBytes } = this.#space;
+    return new ClusterError('disk-full', `only ${freeBytes} of ${totalBytes} bytes of the disk are free`);
+  }
+
+  /** Looks at the disk. Without an answer the level stays as it is. */
+  async look(): Promise<void> {
+    this.#space = await this.#files.space();
+    this.#metrics.freeBytes.set(this.#space.freeBytes);
+    const level = levelOf(this.#space);
+    if (level === this.#level) return;
+    const write = level === 'full' || level === 'short' ? 'error' : 'info';
+    this.#logger[write]('disk space', { level, was: this.#level, ...this.#space });
+    this.#level = level;
+  }
+}
+
+/** Shares suit small disks, and fixed amounts large ones: 2 % of 4 TB are no shortage. */
+function levelOf({ freeBytes, totalBytes }: DiskSpace): DiskLevel {
+  if (freeBytes < Math.min(totalBytes * 0.02, 256 * mebibyte)) return 'full';
+  if (freeBytes < Math.min(totalBytes * 0.05, 1024 * mebibyte)) return 'short';
+  return freeBytes < Math.min(totalBytes * 0.1, 4096 * mebibyte) ? 'low' : 'free';
+}
+
+const mebibyte = 0x10_0000;

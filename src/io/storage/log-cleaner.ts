@@ -1,0 +1,124 @@
+import type { RecordChoice } from './machine/remove-records.js';
+import { SegmentRewriter } from './machine/segment-rewriter.js';
+import type { OpenFile } from './files.js';
+import type { CleanedRecords } from './log.js';
+import { SegmentLogReader } from './log-reader.js';
+import type { Segment } from './segment-files.js';
+import type { LogContext } from './storage-context.js';
+
+/** Bytes that are read and sorted in one turn: a few milliseconds of work. */
+const stepBytes = 0x4_0000;
+/** Files that one new file replaces at most. */
+const filesMax = 64;
+
+/** What the log does for its cleaner. */
+export interface CleanerHost {
+  readonly isClosing: () => boolean;
+  /** Syncs everything that was appended so far. */
+  readonly syncAll: () => Promise<void>;
+}
+
+/** A new file on its way. */
+interface Draft {
+  readonly file: OpenFile;
+  readonly rewriter: SegmentRewriter;
+  readonly old: Segment[];
+  at: number;
+}
+
+/**
+ * Takes single records out of the files of a log. It writes files without them beside the old ones, and joins small ones. Between two steps
+ * everything else goes on.
+ */
+export class LogCleaner {
+  readonly #log: LogContext;
+  readonly #host: CleanerHost;
+
+  constructor(log: LogContext, host: CleanerHost) {
+    this.#log = log;
+    this.#host = host;
+  }
+
+  /**
+   * Cleans the first file from a sequence on, and small ones behind it. Only records before `limit` may go. Resolves with `undefined` when there is no
+   * complete file.
+   */
+  async clean(from: number, limit: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {
+    const { segments } = this.#log;
+    const first = segments.all.find((segment) => segments.limitOf(segment) > from);
+    if (first === undefined || !this.#isComplete(first, limit)) return undefined;
+    const next = segments.limitOf(first);
+    const head = await segments.head(first);
+    // Without a header nothing of it can be read.
+    if (head.kind !== 'good') return { next, kept: 0, removed: 0 };
+    const rewriter = new SegmentRewriter(head.header, isNeeded, this.#log.shared.checksum);
+    const draft = { file: await segments.createReplacement(rewriter.name), rewriter, old: [first], at: 0 };
+    let isReplaced = false;
+    try {
+      await this.#write(draft, [rewriter.begin()]);
+      const end = await this.#copy(draft, limit);
+      if (end === undefined) return undefined;
+      await this.#write(draft, rewriter.finish());
+      const { kept, removed } = rewriter;
+      if (removed > 0 || draft.old.length > 1) {
+        // A record may be useless because of one that is still on its way to the disk.
+        await this.#host.syncAll();
+        await this.#log.shared.gate.run('normal', () => draft.file.sync());
+        isReplaced = await segments.replace(draft.old, draft.at);
+      }
+      return { next: end, kept, removed };
+    } finally {
+      await draft.file.close();
+      if (!isReplaced) await segments.removeReplacement(rewriter.name);
+    }
+  }
+
+  #isComplete(segment: Segment | undefined, limit: number): segment is Segment {
+    const { segments } = this.#log;
+    return segment !== undefined && segments.limitOf(segment) <= limit && !segments.isOpen(segment.name);
+  }
+
+  /** Copies what is needed. Returns where it ends; `undefined` when the log was closed or deleted the records meanwhile. */
+  async #copy(draft: Draft, limit: number): Promise<number | undefined> {
+    const { segments, shared } = this.#log;
+    const { old, rewriter } = draft;
+    const [first] = old;
+    let end = first === undefined ? 0 : segments.limitOf(first);
+    const source = {
+      get first(): number {
+        return segments.all[0]?.first ?? end;
+      },
+      get end(): number {
+        return end;
+      },
+      files: segments,
+      checksum: shared.checksum,
+      more: () => Promise.resolve(),
+      forget: () => undefined,
+    };
+    const reader = new SegmentLogReader(source, first?.first ?? 0);
+    try {
+      while (reader.position < end) {
+        for (const batch of await reader.next(stepBytes)) {
+          if (batch.kind === 'records') await this.#write(draft, rewriter.add(batch));
+          else if (batch.reason === 'removed') return undefined;
+        }
+        if (this.#host.isClosing()) return undefined;
+        const next = segments.find(end);
+        const isRoom = draft.at < this.#log.options.segmentBytes / 2 && old.length < filesMax;
+        if (reader.position < end || !isRoom || !this.#isComplete(next, limit)) continue;
+        old.push(next);
+        end = segments.limitOf(next);
+      }
+      return end;
+    } finally {
+      reader.close();
+    }
+  }
+
+  async #write(draft: Draft, parts: readonly Uint8Array[]): Promise<void> {
+    if (parts.length === 0) return;
+    await draft.file.write(parts, draft.at);
+    for (const { length } of parts) draft.at += length;
+  }
+}

@@ -1,0 +1,111 @@
+import { ClusterError } from '../../core/errors.js';
+import type { DiskFault, WriterEffects } from './machine/log-writer.js';
+import type { WriterSegment } from './machine/writer-segment.js';
+import type { LogContext } from './storage-context.js';
+
+/** What the disk side of a log tells it. */
+export interface LogDiskEvents {
+  wrote(): void;
+  writeFailed(fault: DiskFault): void;
+  synced(): void;
+  syncFailed(fault: DiskFault): void;
+  advanced(): void;
+  gaveUp(from: number, fault: DiskFault, cause: unknown): void;
+  doubted(from: number, cause: unknown): void;
+}
+
+/** Carries out what a log's writer decides: writes and syncs its files. */
+export class LogDisk implements WriterEffects {
+  readonly #log: LogContext;
+  readonly #events: LogDiskEvents;
+  /** New segments whose names may not survive a power failure yet. */
+  readonly #unnamed = new Set<WriterSegment>();
+  #cause: unknown;
+
+  constructor(log: LogContext, events: LogDiskEvents) {
+    this.#log = log;
+    this.#events = events;
+  }
+
+  write(segment: WriterSegment, at: number, parts: readonly Uint8Array[]): void {
+    void this.#write(segment, at, parts);
+  }
+
+  sync(segment: WriterSegment): void {
+    void this.#sync(segment);
+  }
+
+  leave(segment: WriterSegment): void {
+    this.#unnamed.delete(segment);
+    // Nothing of it is needed any more; a fault of closing changes nothing.
+    this.#log.segments.close(segment.name).catch((cause: unknown) => this.#report('closing a log file failed', cause));
+  }
+
+  advanced(): void {
+    this.#events.advanced();
+  }
+
+  gaveUp(from: number, fault: DiskFault): void {
+    this.#events.gaveUp(from, fault, this.#cause);
+  }
+
+  doubted(from: number, next: number): void {
+    this.#log.shared.logger.error('a sync failed: records may not survive a power failure', {
+      log: this.#log.name,
+      from,
+      next,
+    });
+    this.#events.doubted(from, this.#cause);
+  }
+
+  async #write(segment: WriterSegment, at: number, parts: readonly Uint8Array[]): Promise<void> {
+    const bytes = segment.at;
+    try {
+      const { segments } = this.#log;
+      const { name, replaces } = segment;
+      const file = await (at === 0 ? segments.create(name, replaces) : segments.writable(name));
+      await file.write(parts, at);
+    } catch (cause) {
+      this.#events.writeFailed(this.#toFault('writing to a log failed', cause));
+      return;
+    }
+    this.#log.shared.metrics.writtenBytes.add(bytes - at);
+    if (at === 0) {
+      this.#unnamed.add(segment);
+      this.#log.segments.add({ name: segment.name, first: segment.first, life: segment.life, bytes });
+    }
+    this.#log.segments.grow(segment.name, bytes);
+    this.#events.wrote();
+  }
+
+  async #sync(segment: WriterSegment): Promise<void> {
+    try {
+      await this.#log.shared.gate.run(this.#log.options.priority, async () => {
+        const { segments } = this.#log;
+        const file = await segments.writable(segment.name);
+        await file.sync();
+        if (!this.#unnamed.has(segment)) return;
+        if (segment.replaces) await segments.publish(segment.name);
+        await segments.syncNames();
+        segment.replaces = false;
+      });
+    } catch (cause) {
+      this.#events.syncFailed(this.#toFault('syncing a log failed', cause));
+      return;
+    }
+    this.#log.shared.metrics.syncs.add();
+    if (this.#unnamed.delete(segment)) this.#log.segments.removeReplaced();
+    this.#events.synced();
+  }
+
+  #toFault(text: string, cause: unknown): DiskFault {
+    this.#cause = cause;
+    this.#log.shared.metrics.faults.add();
+    this.#report(text, cause);
+    return cause instanceof ClusterError && cause.code === 'disk-full' ? 'disk-full' : 'disk-failed';
+  }
+
+  #report(text: string, cause: unknown): void {
+    this.#log.shared.logger.error(text, { log: this.#log.name, cause });
+  }
+}

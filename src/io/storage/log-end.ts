@@ -1,0 +1,56 @@
+import { closingBytes, encodeClosing } from './machine/closing-mark.js';
+import { WriterSegment } from './machine/writer-segment.js';
+import type { LogContext } from './storage-context.js';
+
+/** A log that nothing is written to at present. */
+export interface RestingLog {
+  readonly id: string;
+  readonly first: number;
+  readonly next: number;
+  readonly life: number;
+  readonly term: number;
+  readonly timeMs: number;
+  readonly segment: WriterSegment | undefined;
+}
+
+/**
+ * Begins a new file at `next`, which ends the older ones there. Nothing is deleted from them: either the new file is there after a power
+ * failure, or the log is as it was.
+ */
+export async function cutLog(log: RestingLog, next: number, { segments, shared }: LogContext): Promise<WriterSegment> {
+  const life = log.life + 1;
+  const createdMs = Math.max(log.timeMs, shared.clock.wallMs());
+  const segment = WriterSegment.create({ id: log.id, first: next, life, createdMs }, shared.checksum);
+  const header = segment.takeHeader();
+  await shared.gate.run('high', async () => {
+    const file = await segments.create(segment.name, true);
+    await file.write([header], 0);
+    await file.sync();
+    await segments.publish(segment.name);
+    await segments.syncNames();
+  });
+  if (log.segment !== undefined) await segments.close(log.segment.name);
+  segments.add({ name: segment.name, first: next, life, bytes: header.length });
+  segments.removeReplaced();
+  return segment;
+}
+
+/**
+ * Writes the mark that lets the next opening trust the end of the log, once everything is synced. The mark itself is not: without it, the last file is read.
+ * The log may go on meanwhile, behind it.
+ */
+export async function markEnd(log: RestingLog, { segments, shared }: LogContext): Promise<void> {
+  const { segment } = log;
+  if (segment === undefined || segment.isNew || segment.isMarked) return;
+  const at = segment.takeMark(closingBytes);
+  try {
+    const file = await segments.writable(segment.name);
+    await file.write([encodeClosing(log, segment.seed, shared.checksum)], at);
+    segments.grow(segment.name, segment.at);
+  } catch (cause) {
+    shared.logger.info('the mark at the end of a log could not be written; the next opening reads its last file', {
+      log: log.id,
+      cause,
+    });
+  }
+}

@@ -1,0 +1,126 @@
+import { type KeptSegment, retainedFrom } from './machine/retention.js';
+import type { LogHold, LogRetention } from './log.js';
+import type { Segment, SegmentFiles } from './segment-files.js';
+import type { LogContext } from './storage-context.js';
+
+/** Decides which records of one log are kept: what holds need, and what retention allows. */
+export class LogKeeper {
+  readonly #log: LogContext;
+  readonly #files: SegmentFiles;
+  readonly #retention: LogRetention;
+  #holds: Set<Hold> | undefined;
+  #first: number;
+  #isFull = false;
+
+  constructor(log: LogContext, first: number) {
+    this.#log = log;
+    this.#files = log.segments;
+    this.#retention = log.options.retention;
+    this.#first = first;
+  }
+
+  /** Sequence of the oldest record that can be read. */
+  get first(): number {
+    return this.#first;
+  }
+
+  /** True when the log has reached `bytesMax` and may delete nothing. */
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
+  hold(from: number): LogHold {
+    this.#holds ??= new Set();
+    const hold = new Hold(from, this.#holds);
+    this.#holds.add(hold);
+    return hold;
+  }
+
+  /** Deletes what comes before this sequence and nobody holds. */
+  trim(before: number): void {
+    this.#moveTo(Math.min(before, this.heldFrom));
+  }
+
+  /** The log's end was cut: it ends before `next`, or begins there when it jumped ahead. */
+  restart(next: number, isAhead: boolean): void {
+    if (isAhead) this.#moveTo(next);
+    else this.#first = Math.min(this.#first, next);
+  }
+
+  /** Applies the limits. `isSpaceShort`: the disk is nearly full, so what may be dropped is dropped. */
+  retain(next: number, isSpaceShort: boolean): void {
+    const limits = this.#retention;
+    const segments = this.#files.all;
+    const state = {
+      segments: segments.map((segment, index) => this.#toKept(segment, segments[index + 1])),
+      first: this.#first,
+      next,
+      heldFrom: this.heldFrom,
+      nowMs: this.#log.shared.clock.wallMs(),
+    };
+    let from = retainedFrom(limits, state);
+    // One file at a time: the next look at the disk says whether more has to go.
+    if (isSpaceShort && limits.whenFull === 'drop-oldest') from = Math.max(from, segments[1]?.first ?? from);
+    if (from > state.heldFrom) this.#reportDropped(Math.max(this.#first, state.heldFrom), from);
+    this.#moveTo(from);
+    this.#isFull =
+      this.#files.bytes >= (limits.bytesMax ?? Number.POSITIVE_INFINITY) && limits.whenFull !== 'drop-oldest';
+  }
+
+  /** The first sequence that a hold needs; infinity without one. */
+  get heldFrom(): number {
+    let from = Number.POSITIVE_INFINITY;
+    for (const hold of this.#holds ?? []) from = Math.min(from, hold.from);
+    return from;
+  }
+
+  #moveTo(first: number): void {
+    this.#first = Math.max(this.#first, first);
+    this.#files.removeBefore(this.#first);
+  }
+
+  /** A segment's newest record is older than the next segment, whose header is read when it is needed first. */
+  #toKept(segment: Segment, next: Segment | undefined): KeptSegment {
+    const head = next?.head;
+    if (next !== undefined && head === undefined && this.#retention.ageMs !== undefined) {
+      // Known at the next look; a header that cannot be read is found by readers.
+      void this.#files.head(next).catch(() => undefined);
+    }
+    return {
+      first: segment.first,
+      bytes: segment.bytes,
+      newestMs: head?.kind === 'good' ? head.header.createdMs : undefined,
+    };
+  }
+
+  #reportDropped(from: number, next: number): void {
+    this.#log.shared.metrics.droppedRecords.add(next - from);
+    this.#log.shared.logger.error('a log is full: records were deleted that somebody still needed', {
+      log: this.#log.name,
+      from,
+      next,
+    });
+  }
+}
+
+class Hold implements LogHold {
+  readonly #all: Set<Hold>;
+  #from: number;
+
+  constructor(from: number, all: Set<Hold>) {
+    this.#from = from;
+    this.#all = all;
+  }
+
+  get from(): number {
+    return this.#from;
+  }
+
+  move(from: number): void {
+    this.#from = Math.max(this.#from, from);
+  }
+
+  release(): void {
+    this.#all.delete(this);
+  }
+}

@@ -1,0 +1,40 @@
+import { ClusterError } from '../../core/errors.js';
+import { bytesToText, isWellFormed, textToBytes } from '../../core/text.js';
+
+/**
+ * Names of logs as names of folders. Users name streams, so any text must work on any file system, also on one that takes `A` and `a` for the same:
+ * everything but lower-case letters, digits, `.`, `_` and `-` is written as `%` and two digits.
+ */
+export function logFolderName(name: string): string {
+  const folder = Array.from(textToBytes(name), (byte, index) => {
+    const isPlain = plainBytes.has(byte) && !(index === 0 && byte === dot);
+    return isPlain ? String.fromCharCode(byte) : `%${byte.toString(16).padStart(2, '0')}`;
+  }).join('');
+  if (folder === '' || folder.length > nameLengthMax || !isWellFormed(name)) {
+    throw new ClusterError(
+      'invalid-options',
+      `a log's name has 1 to ${nameLengthMax} characters, not '${name.slice(0, 60)}'`,
+    );
+  }
+  return folder;
+}
+
+/** The log's name that a folder stands for; `undefined` when none does. */
+export function logNameOf(folder: string): string | undefined {
+  if (!/^(?:[a-z0-9._-]|%[0-9a-f]{2})+$/.test(folder)) return undefined;
+  const bytes: number[] = [];
+  for (let index = 0; index < folder.length; index += 1) {
+    if (folder[index] !== '%') {
+      bytes.push(folder.charCodeAt(index));
+      continue;
+    }
+    bytes.push(Number.parseInt(folder.slice(index + 1, index + 3), 16));
+    index += 2;
+  }
+  const name = bytesToText(Uint8Array.from(bytes));
+  return name.includes('\u{fffd}') || logFolderName(name) !== folder ? undefined : name;
+}
+
+const nameLengthMax = 200;
+const dot = 0x2e;
+const plainBytes = new Set(textToBytes('abcdefghijklmnopqrstuvwxyz0123456789._-'));

@@ -1,0 +1,67 @@
+import { checkInteger, checkObject, checkOptionNames, checkWord, withoutUndefined } from '../../core/option-checks.js';
+import type { Durability, LogOptions, LogRetention } from './log.js';
+
+/** `LogOptions` with every default applied, and what follows from them. */
+export interface ResolvedLogOptions {
+  readonly durability: Durability;
+  readonly syncIntervalMs: number;
+  readonly retention: LogRetention;
+  readonly damage: 'skip' | 'cut' | 'refuse';
+  readonly priority: 'high' | 'normal';
+  /** Where a new file begins. */
+  readonly segmentBytes: number;
+  /** Most bytes that may wait for the disk. */
+  readonly waitingBytesMax: number;
+}
+
+/** Applies defaults and checks; throws `invalid-options` and names the option. */
+export function resolveLogOptions(given: LogOptions): ResolvedLogOptions {
+  checkOptionNames(given, optionNames, 'a log');
+  const options = { ...defaults, ...withoutUndefined(given) };
+  checkWord('durability', options.durability, durabilities);
+  checkInteger('syncIntervalMs', options.syncIntervalMs, 10, 600_000);
+  checkWord('damage', options.damage, damages);
+  checkWord('priority', options.priority, priorities);
+  checkRetention(options.retention);
+  const { fileBytes = segmentBytesOf(options.retention) } = given;
+  checkInteger('fileBytes', fileBytes, segmentBytesMin, 0x4000_0000);
+  const { durability, syncIntervalMs, retention, damage, priority } = options;
+  return { durability, syncIntervalMs, retention, damage, priority, segmentBytes: fileBytes, waitingBytesMax };
+}
+
+/** Files are deleted whole: with eight of them, a log exceeds its limit by an eighth. */
+function segmentBytesOf({ bytes = Infinity, bytesMax = Infinity }: LogRetention): number {
+  return Math.min(segmentBytesMax, Math.max(segmentBytesMin, Math.ceil(Math.min(bytes, bytesMax) / 8)));
+}
+
+function checkRetention(retention: LogRetention): void {
+  checkObject('retention', 'give an object of limits', retention);
+  checkOptionNames(retention, retentionNames, 'retention');
+  for (const name of ['ageMs', 'bytes', 'records', 'bytesMax'] as const) {
+    const value = retention[name];
+    if (value !== undefined) checkInteger(`retention.${name}`, value, 0, Number.MAX_SAFE_INTEGER);
+  }
+  if (retention.whenFull !== undefined) checkWord('retention.whenFull', retention.whenFull, policies);
+}
+
+const optionNames = new Set(['durability', 'syncIntervalMs', 'retention', 'damage', 'fileBytes', 'priority']);
+const retentionNames = new Set(['ageMs', 'bytes', 'records', 'bytesMax', 'whenFull']);
+const durabilities = new Set(['written', 'interval', 'synced']);
+const damages = new Set(['skip', 'cut', 'refuse']);
+const priorities = new Set(['high', 'normal']);
+const policies = new Set(['drop-oldest', 'refuse']);
+
+const defaults = {
+  durability: 'synced',
+  syncIntervalMs: 1000,
+  retention: {},
+  damage: 'skip',
+  priority: 'normal',
+} as const;
+
+/** After a crash, one file is read to find the end of the log: 64 MiB take 0.1 s. */
+const segmentBytesMax = 0x400_0000;
+const segmentBytesMin = 0x4000;
+
+/** One tenth of a second of a quick disk, and room for the largest record. */
+const waitingBytesMax = 0x100_0000;

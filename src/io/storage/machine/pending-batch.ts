@@ -1,0 +1,107 @@
+import type { BatchOrigin, LogRecord, NewBatch } from '../log.js';
+import {
+  batchFlags,
+  batchHeaderBytes,
+  BatchHeader,
+  type Checksum,
+  originBytes,
+  paddedBytes,
+  setU64,
+} from './layout.js';
+import { hexInto } from './log-id.js';
+import { newTarget, type RecordTarget, writeRecord } from './record-writer.js';
+
+/** Where a batch goes, and what its header says of the log at that moment. */
+export interface BatchPlace {
+  readonly life: number;
+  readonly seed: number;
+  /** Everything before this sequence was synced. */
+  readonly synced: number;
+}
+
+/** A batch on its way to the disk. Its bytes stay until it is stored, because a write that fails is repeated in another file. */
+export class PendingBatch {
+  readonly target: RecordTarget;
+  readonly term: number;
+  readonly timeMs: number;
+  count = 0;
+  /** Sequence of the first record; set when the batch is complete. */
+  first = 0;
+  #end = batchHeaderBytes;
+  #flags = 0;
+  #bodyChecksum = -1;
+
+  constructor(target: RecordTarget, timeMs: number, term: number) {
+    this.target = target;
+    this.timeMs = timeMs;
+    this.term = term;
+  }
+
+  /** Makes one of encoded records. */
+  static copy(batch: NewBatch, timeMs: number, term: number): PendingBatch {
+    const originLength = batch.origin === undefined ? 0 : originBytes;
+    const target = newTarget(paddedBytes(originLength + batch.body.length));
+    const pending = new PendingBatch(target, timeMs, term);
+    if (batch.origin !== undefined) pending.#writeOrigin(batch.origin);
+    target.bytes.set(batch.body, pending.#end);
+    pending.#end += batch.body.length;
+    pending.count = batch.count;
+    return pending;
+  }
+
+  get next(): number {
+    return this.first + this.count;
+  }
+
+  get bytes(): number {
+    return paddedBytes(this.#end - batchHeaderBytes);
+  }
+
+  /** Says whether a record of at most this number of bytes fits. */
+  fits(recordBytes: number): boolean {
+    // Up to 7 bytes are padding.
+    return this.#end + recordBytes + 7 <= this.target.bytes.length;
+  }
+
+  /** Adds a record that fits. */
+  add(record: LogRecord, nowMs: number): void {
+    this.#end = writeRecord(this.target, this.#end, record, nowMs - this.timeMs);
+    this.count += 1;
+  }
+
+  /** Returns the bytes for the file. A batch that is written again, elsewhere, gets another header. */
+  seal(place: BatchPlace, checksum: Checksum): Uint8Array {
+    const { bytes, view } = this.target;
+    if (this.#bodyChecksum < 0) {
+      this.#bodyChecksum = checksum(bytes.subarray(batchHeaderBytes, this.#end));
+      // The buffer may have been used before.
+      bytes.fill(0, this.#end, this.bytes);
+    }
+    sealing.bodyBytes = this.#end - batchHeaderBytes;
+    sealing.first = this.first;
+    sealing.timeMs = this.timeMs;
+    sealing.count = this.count;
+    sealing.life = place.life;
+    sealing.term = this.term;
+    sealing.flags = this.#flags;
+    sealing.unsynced = Math.max(0, this.first - place.synced);
+    sealing.bodyChecksum = this.#bodyChecksum;
+    sealing.write(view, 0, place.seed, checksum);
+    return bytes.subarray(0, this.bytes);
+  }
+
+  #writeOrigin(origin: BatchOrigin): void {
+    const { bytes, view } = this.target;
+    const at = this.#end;
+    hexInto(origin.log, bytes, at);
+    view.setUint32(at + 16, origin.life, true);
+    view.setUint32(at + 20, origin.lost === true ? 1 : 0, true);
+    setU64(view, at + 24, origin.first);
+    setU64(view, at + 32, origin.next);
+    this.#flags |= batchFlags.origin;
+    this.#end += originBytes;
+  }
+}
+
+/** Used for one header at a time. */
+const sealing = new BatchHeader();

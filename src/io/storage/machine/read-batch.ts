@@ -1,0 +1,46 @@
+import type { BatchOrigin, RecordBatch } from '../log.js';
+import { batchFlags, type BatchHeader, getU64, originBytes } from './layout.js';
+import { bytesToHex } from './log-id.js';
+import { sliceRecords } from './record-cursor.js';
+
+/** The part of a batch that a reader wants. */
+export interface WantedRange {
+  readonly from: number;
+  /** Sequence after the last one. */
+  readonly limit: number;
+}
+
+/** Makes a batch for readers of one in a file, without copying its records. `undefined` when it has none of those that are wanted. */
+export function readBatch(header: BatchHeader, body: Uint8Array, range: WantedRange): RecordBatch | undefined {
+  const hasOrigin = (header.flags & batchFlags.origin) !== 0;
+  const records = hasOrigin ? body.subarray(originBytes) : body;
+  const first = Math.max(range.from, header.first);
+  const next = Math.min(range.limit, header.next);
+  if (first >= next) return undefined;
+  const isWhole = next - first === header.count;
+  const batch = {
+    kind: 'records' as const,
+    first,
+    next,
+    count: next - first,
+    life: header.life,
+    term: header.term,
+    timeMs: header.timeMs,
+    body: isWhole ? records : sliceRecords(records, first - header.first, next - header.first),
+  };
+  return hasOrigin ? { ...batch, origin: readOrigin(body, header, first, next) } : batch;
+}
+
+/** A part of a batch covers a part of its origin, as long as no filter left records out. */
+function readOrigin(body: Uint8Array, header: BatchHeader, first: number, next: number): BatchOrigin {
+  const view = new DataView(body.buffer, body.byteOffset, originBytes);
+  const [originFirst, originNext] = [getU64(view, 24), getU64(view, 32)];
+  const isWhole = originNext - originFirst === header.count;
+  const origin = {
+    log: bytesToHex(body, 0, 16),
+    life: view.getUint32(16, true),
+    first: isWhole ? originFirst + first - header.first : originFirst,
+    next: isWhole ? originFirst + next - header.first : originNext,
+  };
+  return view.getUint32(20, true) === 1 ? { ...origin, lost: true } : origin;
+}

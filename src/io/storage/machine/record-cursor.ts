@@ -1,0 +1,202 @@
+import { emptyBytes } from '../../../core/bytes.js';
+import { bytesToText, sliceToText } from '../../../core/text.js';
+import type { RecordBatch } from '../log.js';
+import { recordHeadBytes, removedMark, writeRemoved } from './record-writer.js';
+
+/**
+ * Walks through the records of batches without an object for each. After `open`, every `move` that returns true puts the next record's
+ * fields here. Its bytes are those of the batch.
+ */
+export class RecordCursor {
+  /** Where the fields below point into. */
+  bytes: Uint8Array = new Uint8Array(0);
+  sequence = 0;
+  timeMs = 0;
+  headersStart = 0;
+  /** Also where the headers end. */
+  valueStart = 0;
+  valueEnd = 0;
+  #view: DataView = new DataView(new ArrayBuffer(0));
+  #baseMs = 0;
+  #left = 0;
+  #topicStart = 0;
+
+  /** Begins with a batch; the first `move` goes to its first record. */
+  open(batch: RecordBatch): void {
+    const { body } = batch;
+    this.bytes = body;
+    this.#view = new DataView(body.buffer, body.byteOffset, body.length);
+    this.#baseMs = batch.timeMs;
+    this.#left = batch.count;
+    this.sequence = batch.first - 1;
+    this.valueEnd = 0;
+  }
+
+  /** Goes to the next record; false when there is none. */
+  move(): boolean {
+    if (this.#left <= 0) return false;
+    const at = this.valueEnd;
+    const view = this.#view;
+    const topicStart = at + recordHeadBytes;
+    if (topicStart > view.byteLength) return this.#stop();
+    const topicBytes = view.getUint16(at + 8, true);
+    const valueBytes = view.getUint32(at, true);
+    if (topicBytes === removedMark) return this.#skip(topicStart, valueBytes);
+    const headersStart = topicStart + topicBytes;
+    const valueStart = headersStart + view.getUint16(at + 10, true);
+    const valueEnd = valueStart + valueBytes;
+    if (valueEnd > view.byteLength) return this.#stop();
+    this.#left -= 1;
+    this.#topicStart = topicStart;
+    this.headersStart = headersStart;
+    this.valueStart = valueStart;
+    this.valueEnd = valueEnd;
+    this.timeMs = this.#baseMs + view.getUint32(at + 4, true);
+    this.sequence += 1;
+    return true;
+  }
+
+  /** Where the record begins. Marks of removed records may lie between it and the record before it. */
+  get recordStart(): number {
+    return this.#topicStart - recordHeadBytes;
+  }
+
+  /** The record's topic. Topics that repeat are one text. */
+  get topic(): string {
+    return topicTexts.get(this.bytes, this.#view, this.#topicStart, this.headersStart);
+  }
+
+  /** A view of the record's value. */
+  get value(): Uint8Array {
+    return this.bytes.subarray(this.valueStart, this.valueEnd);
+  }
+
+  /** A view of the record's headers; empty without any. */
+  get headers(): Uint8Array {
+    return this.bytes.subarray(this.headersStart, this.valueStart);
+  }
+
+  /** Passes over records that were removed. */
+  #skip(end: number, count: number): boolean {
+    if (count < 1) return this.#stop();
+    this.#left -= count;
+    this.sequence += count;
+    this.valueEnd = end;
+    return this.move();
+  }
+
+  /** A body that says more than it holds: only one that was changed outside of a log, whose checksum finds every fault. */
+  #stop(): boolean {
+    this.#left = 0;
+    return false;
+  }
+}
+
+/** Says whether a body holds exactly `count` records, removed ones included. For bodies that come from outside. */
+export function hasRecords(body: Uint8Array, count: number): boolean {
+  const place = findRecord(body, count);
+  return place.at === body.length && place.index === count;
+}
+
+/** A place between two records of a body. */
+interface RecordPlace {
+  readonly at: number;
+  /** How many records come before it. */
+  readonly index: number;
+}
+
+/** Finds the place behind `count` records. Removed records cannot be divided: then it is the place behind all of them. */
+function findRecord(body: Uint8Array, count: number): RecordPlace {
+  const view = new DataView(body.buffer, body.byteOffset, body.length);
+  let [at, index] = [0, 0];
+  while (index < count && at + recordHeadBytes <= body.length) {
+    const topicBytes = view.getUint16(at + 8, true);
+    const valueBytes = view.getUint32(at, true);
+    const isRemoved = topicBytes === removedMark;
+    index += isRemoved ? Math.max(1, valueBytes) : 1;
+    at += recordHeadBytes + (isRemoved ? 0 : topicBytes + view.getUint16(at + 10, true) + valueBytes);
+  }
+  return { at, index };
+}
+
+/**
+ * Returns the records of a body from one index up to another, without copying them. Only where a mark stands for removed records on both sides of
+ * a border, the result is a copy with a mark for those inside.
+ */
+export function sliceRecords(body: Uint8Array, from: number, to: number): Uint8Array {
+  const start = findRecord(body, from);
+  const end = findRecord(body, to);
+  if (start.index === from && end.index === to) return body.subarray(start.at, end.at);
+  if (start.at >= end.at) return removedRecords(to - from);
+  const isEndCut = end.index > to;
+  const middle = body.subarray(start.at, isEndCut ? end.at - recordHeadBytes : end.at);
+  const removedAtEnd = isEndCut ? countMarked(body, end.at - recordHeadBytes) - (end.index - to) : 0;
+  return joinBytes([removedRecords(start.index - from), middle, removedRecords(removedAtEnd)]);
+}
+
+/** Returns the parts one after the other, in new memory. */
+export function joinBytes(parts: readonly Uint8Array[]): Uint8Array {
+  const joined = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const part of parts) {
+    joined.set(part, at);
+    at += part.length;
+  }
+  return joined;
+}
+
+function countMarked(body: Uint8Array, at: number): number {
+  return new DataView(body.buffer, body.byteOffset + at, recordHeadBytes).getUint32(0, true);
+}
+
+/** Returns a mark for this number of removed records; nothing for none. */
+export function removedRecords(count: number): Uint8Array {
+  if (count === 0) return emptyBytes;
+  const bytes = new Uint8Array(recordHeadBytes);
+  writeRemoved(new DataView(bytes.buffer), 0, count);
+  return bytes;
+}
+
+/** A text with its UTF-8 as numbers of four bytes. The last number overlaps the one before it. */
+interface KnownText {
+  readonly text: string;
+  readonly lengthBytes: number;
+  readonly words: readonly number[];
+}
+
+/** Texts that were read lately, found by their bytes: that is several times faster than decoding them. */
+class TextTable {
+  #known: (KnownText | undefined)[] | undefined;
+
+  get(bytes: Uint8Array, view: DataView, start: number, end: number): string {
+    const lengthBytes = end - start;
+    if (lengthBytes < 4 || lengthBytes > keptBytesMax) return sliceToText(bytes, start, end);
+    let hash = lengthBytes;
+    for (let at = start; at < end; at += 4) hash = Math.imul(hash ^ (hash >>> 15) ^ wordAt(view, at, end), 0x2c1b3c6d);
+    const slot = hash >>> (32 - slotBits);
+    this.#known ??= Array.from({ length: 2 ** slotBits }, () => undefined);
+    const known = this.#known[slot];
+    if (known?.lengthBytes === lengthBytes && isSame(known.words, view, start, end)) return known.text;
+    const text = bytesToText(bytes.subarray(start, end));
+    const words: number[] = [];
+    for (let at = start; at < end; at += 4) words.push(wordAt(view, at, end));
+    this.#known[slot] = { text, lengthBytes, words };
+    return text;
+  }
+}
+
+const slotBits = 14;
+const keptBytesMax = 128;
+/** All cursors share it. */
+const topicTexts = new TextTable();
+
+function wordAt(view: DataView, at: number, end: number): number {
+  return view.getInt32(Math.min(at, end - 4), true);
+}
+
+function isSame(words: readonly number[], view: DataView, start: number, end: number): boolean {
+  for (let index = 0; index < words.length; index += 1) {
+    if (words[index] !== wordAt(view, start + index * 4, end)) return false;
+  }
+  return true;
+}

@@ -1,0 +1,154 @@
+import { ClusterError } from '../../core/errors.js';
+import { type Closing, closingBytes, readClosing } from './machine/closing-mark.js';
+import { logFormatVersion, segmentStart } from './machine/layout.js';
+import { confirmsOlder, findLogEnd, type SegmentEnd, SegmentSearch } from './machine/recovery.js';
+import { SegmentWalk } from './machine/segment-walk.js';
+import { arrangeSegments, readSegmentName, type SegmentFile } from './machine/segments.js';
+import { WriterSegment } from './machine/writer-segment.js';
+import type { LogLoss, LogOptions } from './log.js';
+import { readWindow } from './read-window.js';
+import { draftEnding, type FoundSegments, type LogFolder, type Segment, SegmentFiles } from './segment-files.js';
+
+/** What an opening found: where the log goes on. */
+export interface OpenedLog {
+  readonly files: SegmentFiles;
+  readonly id: string | undefined;
+  readonly first: number;
+  readonly next: number;
+  /** A life that no record of this log has. */
+  readonly life: number;
+  readonly term: number;
+  readonly timeMs: number;
+  /** The file to go on in; a new one is made without. */
+  readonly segment: WriterSegment | undefined;
+  readonly loss: LogLoss | undefined;
+  /** Everything before this sequence is surely on the disk. What follows was written by a process that ended before it could sync it. */
+  readonly synced: number;
+}
+
+/** Where and how to open a log. */
+export interface OpeningPlace extends LogFolder {
+  readonly name: string;
+}
+
+type DamagePolicy = NonNullable<LogOptions['damage']>;
+
+/** Finds the end of a log. Reads only the last segment, and of a log that was at rest only its last bytes. */
+export async function openLog(place: OpeningPlace, damage: DamagePolicy): Promise<OpenedLog> {
+  const files = new SegmentFiles(place, await findSegments(place));
+  const last = files.all.at(-1);
+  if (last === undefined) return newLog(files);
+  const head = await files.head(last);
+  if (head.kind === 'newer') refuseNewer(place.name, head.version);
+  const closing = head.kind === 'good' && damage !== 'refuse' ? await findClosing(place, files, last) : undefined;
+  if (closing !== undefined) {
+    const segment = await resume(files, last, closing.next);
+    segment?.takeMark(0);
+    return { ...closing, files, segment, ...(await identify(files, closing)), synced: closing.next, loss: undefined };
+  }
+  const end = findLogEnd(await searchEnds(place, files, damage), damage !== 'skip');
+  const damaged = end.damaged[0];
+  if (damage === 'refuse' && damaged !== undefined) refuseDamaged(place.name, damaged);
+  const isWhole = end.lostBytes === 0 && damaged === undefined;
+  const segment = end.canContinue ? await resume(files, last, end.next) : undefined;
+  const { id, first, life } = await identify(files, end);
+  // Batches that cannot be read may have had lives of their own, and their records may have been passed on.
+  const loss = end.lostBytes === 0 ? undefined : { from: end.next, bytes: end.lostBytes };
+  return { ...end, files, segment, id, first, life: isWhole ? life : life + 1000, loss };
+}
+
+function newLog(files: SegmentFiles): OpenedLog {
+  const start = { id: undefined, first: 1, next: 1, life: 1, term: 0, timeMs: 0, synced: 1 };
+  return { ...start, files, segment: undefined, loss: undefined };
+}
+
+async function findSegments({ files, folder }: OpeningPlace): Promise<FoundSegments> {
+  const segments: SegmentFile[] = [];
+  for (const { name, bytes } of await files.list(folder)) {
+    const segment = readSegmentName(name, bytes);
+    if (segment !== undefined) segments.push(segment);
+    else if (name.endsWith(draftEnding)) await files.remove(`${folder}/${name}`);
+  }
+  return arrangeSegments(segments);
+}
+
+async function identify(
+  files: SegmentFiles,
+  end: { readonly life: number; readonly first?: number },
+): Promise<Pick<OpenedLog, 'id' | 'first' | 'life'>> {
+  const first = Math.max(end.first ?? 1, files.all[0]?.first ?? 1);
+  const life = Math.max(end.life, ...files.all.map((segment) => segment.life)) + 1;
+  // Any segment knows the log's id.
+  for (const segment of files.all.toReversed()) {
+    const head = await files.head(segment);
+    if (head.kind === 'good') return { id: head.header.id, first, life };
+  }
+  return { id: undefined, first, life };
+}
+
+async function resume(files: SegmentFiles, segment: Segment, next: number): Promise<WriterSegment | undefined> {
+  const head = await files.head(segment);
+  return head.kind === 'good' ? WriterSegment.resume(segment, head.seed, next) : undefined;
+}
+
+async function findClosing(place: OpeningPlace, files: SegmentFiles, last: Segment): Promise<Closing | undefined> {
+  const at = last.bytes - closingBytes;
+  const head = await files.head(last);
+  if (at < segmentStart || head.kind !== 'good') return undefined;
+  const file = await files.openForReading(last);
+  try {
+    return readClosing(await readWindow(file, at, closingBytes), head.seed, place.checksum);
+  } finally {
+    await file.close();
+  }
+}
+
+/** Reads the last segment, and older ones as long as they may be incomplete; all of them for a log that may not miss a record. */
+async function searchEnds(
+  place: OpeningPlace,
+  files: SegmentFiles,
+  damage: DamagePolicy,
+): Promise<readonly SegmentEnd[]> {
+  const ends: SegmentEnd[] = [];
+  for (const segment of files.all.toReversed()) {
+    const end = await searchSegment(place, files, segment);
+    ends.unshift(end);
+    if (damage !== 'refuse' && confirmsOlder(end)) break;
+  }
+  return ends;
+}
+
+async function searchSegment({ checksum }: OpeningPlace, files: SegmentFiles, segment: Segment): Promise<SegmentEnd> {
+  const { first, life, bytes } = segment;
+  const limit = files.limitOf(segment);
+  const head = await files.head(segment);
+  // Without a header nothing can be verified, so nothing is found.
+  const start = { seed: head.kind === 'good' ? head.seed : 0, at: segmentStart, first, life: 0, limit };
+  const walk = new SegmentWalk(start, checksum);
+  const search = new SegmentSearch(walk, { first, next: limit });
+  if (head.kind !== 'good') return { ...search.finish(bytes), life, restBytes: bytes };
+  const file = await files.openForReading(segment);
+  try {
+    for (;;) {
+      const base = walk.at;
+      const lengthBytes = Math.max(windowBytes, walk.wantedBytes);
+      const window = await readWindow(file, base, lengthBytes);
+      if (search.feed({ bytes: window, base, isEnd: window.length < lengthBytes })) return search.finish(bytes);
+    }
+  } finally {
+    await file.close();
+  }
+}
+
+function refuseDamaged(name: string, { first, next }: { readonly first: number; readonly next: number }): never {
+  throw new ClusterError('damaged', `log ${name}: records ${first} to ${next - 1} cannot be read`, {
+    details: { log: name, first, next },
+  });
+}
+
+function refuseNewer(name: string, version: number): never {
+  const text = `log ${name} has format ${version}, this release reads up to ${logFormatVersion}; use a newer release`;
+  throw new ClusterError('incompatible', text);
+}
+
+const windowBytes = 0x10_0000;

@@ -1,0 +1,61 @@
+import type { Checksum } from './machine/layout.js';
+import { PendingBatch } from './machine/pending-batch.js';
+import { WriterSegment } from './machine/writer-segment.js';
+import type { LogBatch, RecordBatch } from './log.js';
+import { SegmentLogReader } from './log-reader.js';
+import type { OpenedLog } from './open-log.js';
+
+/** What the rewriting needs beside the log. */
+export interface RewriteParts {
+  readonly id: string;
+  /** The first record to write again. The new file begins there, also without any. */
+  readonly from: number;
+  readonly checksum: Checksum;
+  /** Runs a sync when there is a place for it. */
+  readonly sync: (work: () => Promise<void>) => Promise<void>;
+}
+
+/**
+ * Writes the end of a log once more, to a new file, and syncs that.
+ *
+ * These records were written by a process that ended before it could say that they are synced. They can be read, but perhaps only from the
+ * system's memory: if a sync had failed, another one would report success and do nothing. They keep their lives, because they may have been
+ * passed on.
+ */
+export async function rewriteEnd(opened: OpenedLog, parts: RewriteParts): Promise<OpenedLog> {
+  const { files, next, timeMs, life } = opened;
+  const { from } = parts;
+  const batches = await readEnd(opened, parts);
+  const segment = WriterSegment.create({ id: parts.id, first: from, life, createdMs: timeMs }, parts.checksum);
+  const bytes = [segment.takeHeader(), ...batches.map((batch) => seal(batch, segment.seed, parts))];
+  segment.at = bytes.reduce((sum, part) => sum + part.length, 0);
+  segment.next = next;
+  const file = await files.create(segment.name, true);
+  await file.write(bytes, 0);
+  await parts.sync(async () => {
+    await file.sync();
+    await files.publish(segment.name);
+    await files.syncNames();
+  });
+  files.add({ name: segment.name, first: from, life, bytes: segment.at });
+  files.removeReplaced();
+  return { ...opened, segment, synced: next, life: life + 1 };
+}
+
+async function readEnd({ files, next }: OpenedLog, { from, checksum }: RewriteParts): Promise<readonly RecordBatch[]> {
+  const log = { first: from, end: next, files, checksum, more: () => Promise.resolve(), forget: () => undefined };
+  const reader = new SegmentLogReader(log, from);
+  const batches: LogBatch[] = [];
+  while (reader.position < next) batches.push(...(await reader.next(readBytes)));
+  reader.close();
+  // A gap stays one: the next batch says where it begins.
+  return batches.filter((batch) => batch.kind === 'records');
+}
+
+function seal(batch: RecordBatch, seed: number, { from, checksum }: RewriteParts): Uint8Array {
+  const pending = PendingBatch.copy(batch, batch.timeMs, batch.term ?? 0);
+  pending.first = batch.first;
+  return pending.seal({ life: batch.life, seed, synced: from }, checksum);
+}
+
+const readBytes = 0x10_0000;

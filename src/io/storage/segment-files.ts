@@ -1,0 +1,282 @@
+import { must } from '../../core/assert.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { type Checksum, readSegmentHeader, type SegmentHeaderRead, segmentStart } from './machine/layout.js';
+import { SeekIndex } from './machine/seek-index.js';
+import type { SegmentFile } from './machine/segments.js';
+import type { Files, OpenFile } from './files.js';
+import { readWindow } from './read-window.js';
+
+/** A segment of an open log. */
+export interface Segment extends SegmentFile {
+  bytes: number;
+  /** What its header says; read when it is needed first. */
+  head: SegmentHeaderRead | undefined;
+  /** Where some of its records begin; built while they are read. */
+  index: SeekIndex | undefined;
+  /** Set when its file was replaced by one with fewer records: where it ended. Readers that have the old file go on with it. */
+  endedAt: number | undefined;
+  /** True while its file has the name of a draft. */
+  isDraft: boolean;
+}
+
+/** What follows the name of a file that is not complete. */
+export const draftEnding = '.new';
+
+/** Where a log is, and what its files are read with. */
+export interface LogFolder {
+  readonly folder: string;
+  readonly files: Files;
+  readonly logger: Logger;
+  readonly checksum: Checksum;
+}
+
+/** The files of one log: which there are, and the open one that is written. */
+export class SegmentFiles {
+  readonly folder: string;
+  readonly #files: Files;
+  readonly #logger: Logger;
+  readonly #checksum: Checksum;
+  #segments: Segment[];
+  /** Files whose records are replaced by a later life, until that one is safe. */
+  #replaced: readonly SegmentFile[];
+  #writable: Map<string, Promise<OpenFile>> | undefined;
+  #removing: Promise<void> = Promise.resolve();
+  /** Whether the name of the log's folder survives a power failure: the process that made it may not have come to that. */
+  #isFolderSafe = false;
+
+  constructor({ folder, files, logger, checksum }: LogFolder, found: FoundSegments) {
+    this.folder = folder;
+    this.#files = files;
+    this.#logger = logger;
+    this.#checksum = checksum;
+    this.#segments = found.segments.map(toSegment);
+    this.#replaced = found.replaced;
+  }
+
+  get all(): readonly Segment[] {
+    return this.#segments;
+  }
+
+  get bytes(): number {
+    return this.#segments.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** The segment that holds a sequence. */
+  find(sequence: number): Segment | undefined {
+    return this.#segments.findLast(({ first }) => first <= sequence);
+  }
+
+  /** The sequence after the last one of a segment: the next one begins there. */
+  limitOf(segment: Segment): number {
+    if (segment.endedAt !== undefined) return segment.endedAt;
+    return this.#segments.find(({ first }) => first > segment.first)?.first ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** About how many bytes the records from a sequence to `next` take: of a file that has earlier ones too, a share. */
+  bytesFrom(sequence: number, next: number): number {
+    let sum = 0;
+    for (const segment of this.#segments) {
+      const limit = Math.min(this.limitOf(segment), next);
+      const [count, wanted] = [limit - segment.first, limit - Math.max(sequence, segment.first)];
+      if (count > 0 && wanted > 0) sum += (segment.bytes * wanted) / count;
+    }
+    return Math.ceil(sum);
+  }
+
+  /** A new file takes over from its first sequence on. */
+  add(file: SegmentFile): void {
+    const replaced = this.#segments.filter(({ first }) => first >= file.first);
+    this.#replaced = [...this.#replaced, ...replaced];
+    this.#segments = this.#segments.filter(({ first }) => first < file.first);
+    this.#segments.push(toSegment(file));
+  }
+
+  /** A file grew. */
+  grow(name: string, bytes: number): void {
+    const segment = this.#segments.findLast((one) => one.name === name);
+    if (segment !== undefined) segment.bytes = bytes;
+  }
+
+  /**
+   * Makes a new file. One that takes over from older files before their end is a draft until `publish`: if the process or the power fails before it is complete,
+   * the older files are as they were.
+   */
+  create(name: string, isDraft: boolean): Promise<OpenFile> {
+    const created = this.#create(isDraft ? `${name}${draftEnding}` : name);
+    (this.#writable ??= new Map()).set(name, created);
+    return created;
+  }
+
+  async #create(name: string): Promise<OpenFile> {
+    if (!this.#isFolderSafe) await this.#files.makeFolder(this.folder);
+    return this.#files.open(`${this.folder}/${name}`, 'create');
+  }
+
+  /** Gives a draft its name. Its content must be synced. */
+  publish(name: string): Promise<void> {
+    return this.#files.rename(`${this.folder}/${name}${draftEnding}`, `${this.folder}/${name}`);
+  }
+
+  /** The file for writing; it stays open until `close`, because a file that is opened later may not hear of a failed write. */
+  writable(name: string): Promise<OpenFile> {
+    const known = this.#writable?.get(name);
+    if (known !== undefined) return known;
+    const opened = this.#files.open(`${this.folder}/${name}`, 'write');
+    (this.#writable ??= new Map()).set(name, opened);
+    return opened;
+  }
+
+  isOpen(name: string): boolean {
+    return this.#writable?.has(name) === true;
+  }
+
+  /** Frees the memory that quick seeking needs; it is built again while reading. */
+  forgetIndexes(): void {
+    for (const segment of this.#segments) segment.index = undefined;
+  }
+
+  /** Closes a file that is not written any more. */
+  async close(name: string): Promise<void> {
+    const opened = this.#writable?.get(name);
+    this.#writable?.delete(name);
+    // A file that could not be opened was reported when it was to be written.
+    const file = await opened?.catch(() => undefined);
+    await file?.close();
+  }
+
+  async closeAll(): Promise<void> {
+    for (const name of this.#writable?.keys() ?? []) await this.close(name);
+    await this.#removing;
+  }
+
+  /** Makes the names of new files survive a power failure. */
+  async syncNames(): Promise<void> {
+    await this.#files.syncFolder(this.folder);
+    if (this.#isFolderSafe) return;
+    await this.#files.syncFolder(this.folder.slice(0, this.folder.lastIndexOf('/')));
+    this.#isFolderSafe = true;
+  }
+
+  /** Deletes files whose records were replaced. Only once what replaced them is safe. */
+  removeReplaced(): void {
+    const replaced = this.#replaced;
+    this.#replaced = [];
+    for (const { name } of replaced) this.#remove(name);
+  }
+
+  /** Deletes the oldest files as long as all their records come before `first`. */
+  removeBefore(first: number): void {
+    while ((this.#segments[1]?.first ?? Number.POSITIVE_INFINITY) <= first) {
+      this.#remove(must(this.#segments.shift(), 'a segment').name);
+    }
+  }
+
+  /** Reads the header of a segment, once. */
+  async head(segment: Segment): Promise<SegmentHeaderRead> {
+    if (segment.head !== undefined) return segment.head;
+    const file = await this.openForReading(segment);
+    try {
+      segment.head = readSegmentHeader(await readWindow(file, 0, segmentStart), this.#checksum);
+      return segment.head;
+    } finally {
+      await file.close();
+    }
+  }
+
+  async openForReading(segment: Segment): Promise<OpenFile> {
+    const path = `${this.folder}/${segment.name}`;
+    if (segment.isDraft) {
+      try {
+        return await this.#files.open(`${path}${draftEnding}`, 'read');
+      } catch (error) {
+        // Otherwise it got its name meanwhile.
+        if (!(error instanceof ClusterError && error.code === 'not-found')) throw error;
+      }
+    }
+    return this.#files.open(path, 'read');
+  }
+
+  /** False when the segment was deleted or replaced. */
+  has(segment: Segment): boolean {
+    return this.#segments.includes(segment);
+  }
+
+  /** Makes a file that will replace segments. */
+  async createReplacement(name: string): Promise<OpenFile> {
+    const path = `${this.folder}/${name}${draftEnding}`;
+    await this.#files.remove(path);
+    return this.#files.open(path, 'create');
+  }
+
+  async removeReplacement(name: string): Promise<void> {
+    await this.#files.remove(`${this.folder}/${name}${draftEnding}`);
+  }
+
+  /**
+   * Lets a new file take the place of segments in a row. It has the name of the first one and is synced. Returns false, and changes nothing, if one of them is
+   * gone. Readers that have an old file open go on with it.
+   */
+  async replace(old: readonly Segment[], bytes: number): Promise<boolean> {
+    const replacing = this.#removing.then(() => this.#replace(old, bytes));
+    this.#removing = replacing.then(
+      () => undefined,
+      () => undefined,
+    );
+    return replacing;
+  }
+
+  async #replace(old: readonly Segment[], bytes: number): Promise<boolean> {
+    const [first] = old;
+    if (first === undefined || !old.every((segment) => this.has(segment))) return false;
+    const segment: Segment = { ...toSegment({ ...first, bytes }), isDraft: true };
+    for (const one of old) one.endedAt = this.limitOf(one);
+    // Before the file gets its name, so that a reader that opens it then knows that it is another one.
+    this.#segments.splice(this.#segments.indexOf(first), old.length, segment);
+    try {
+      await this.publish(first.name);
+    } catch (error) {
+      for (const one of old) one.endedAt = undefined;
+      if (this.has(segment)) this.#segments.splice(this.#segments.indexOf(segment), 1, ...old);
+      throw error;
+    }
+    segment.isDraft = false;
+    // The others go only when the new file surely has its name.
+    await this.#files.syncFolder(this.folder);
+    for (const { name } of old.slice(1)) this.#remove(name);
+    return true;
+  }
+
+  /** One after the other, oldest first: a power failure in between must not leave a hole in the row. */
+  #remove(name: string): void {
+    this.#removing = this.#removeAfter(this.#removing, name);
+  }
+
+  async #removeAfter(earlier: Promise<void>, name: string): Promise<void> {
+    await earlier;
+    try {
+      await this.#files.remove(`${this.folder}/${name}`);
+      await this.#files.syncFolder(this.folder);
+    } catch (cause) {
+      // It takes space and does no other harm.
+      this.#logger.error('a file of a log cannot be deleted', { folder: this.folder, name, cause });
+    }
+  }
+}
+
+/** What a folder holds, see `arrangeSegments`. */
+export interface FoundSegments {
+  readonly segments: readonly SegmentFile[];
+  readonly replaced: readonly SegmentFile[];
+}
+
+function toSegment(file: SegmentFile): Segment {
+  const { name, first, life, bytes } = file;
+  return { name, first, life, bytes, head: undefined, index: undefined, endedAt: undefined, isDraft: false };
+}
+
+/** Returns the segment's index, made if needed. */
+export function indexOf(segment: Segment): SeekIndex {
+  segment.index ??= new SeekIndex();
+  return segment.index;
+}

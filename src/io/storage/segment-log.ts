@@ -1,0 +1,345 @@
+import { assert } from '../../core/assert.js';
+import { after, type CancelTimer } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { bodyBytesMax, type Checksum, originBytes } from './machine/layout.js';
+import { type DiskFault, LogWriter } from './machine/log-writer.js';
+import { hasRecords } from './machine/record-cursor.js';
+import type { RecordChoice } from './machine/remove-records.js';
+import type { CleanedRecords, Durability, Log, LogHold, LogLoss, LogReader, LogRecord, NewBatch } from './log.js';
+import { LogCleaner } from './log-cleaner.js';
+import { LogDisk } from './log-disk.js';
+import { cutLog, markEnd, type RestingLog } from './log-end.js';
+import { LogKeeper } from './log-keeper.js';
+import { type ReadableLog, SegmentLogReader } from './log-reader.js';
+import { LogWaiters } from './log-waiters.js';
+import type { OpenedLog } from './open-log.js';
+import type { SegmentFiles } from './segment-files.js';
+import type { LogContext } from './storage-context.js';
+
+/** A log on files, see `Log`. Decisions are the writer's; this class joins it with the disk, with readers and with those who wait. */
+export class SegmentLog implements Log, ReadableLog {
+  readonly id: string;
+  readonly loss: LogLoss | undefined;
+  readonly #log: LogContext;
+  readonly #writer: LogWriter;
+  #usedDisk: LogDisk | undefined;
+  readonly #keeper: LogKeeper;
+  readonly #waiters: LogWaiters;
+  readonly #onClosed: () => void;
+  #readers: Set<SegmentLogReader> | undefined;
+  #moreWaits: (() => void)[] = [];
+  #readyWaits: (() => void)[] = [];
+  #isTurnPlanned = false;
+  #turnMs = 0;
+  #cancelSync: CancelTimer | undefined;
+  #segmentCount = 0;
+  #wasUsed = false;
+  #restCount = 0;
+  #closing: Promise<void> | undefined;
+  #cleaning: Promise<unknown> | undefined;
+
+  constructor(log: LogContext, opened: OpenedLog, onClosed: () => void) {
+    const { shared, options } = log;
+    this.id = opened.id ?? shared.newId();
+    this.loss = opened.loss;
+    this.#log = log;
+    this.#onClosed = onClosed;
+    const { durability, segmentBytes, waitingBytesMax } = options;
+    const { next, life, term, timeMs, segment } = opened;
+    const start = { id: this.id, next, life, term, timeMs, segment, durability, segmentBytes, waitingBytesMax };
+    this.#writer = new LogWriter(start, shared.pool, shared.checksum);
+    this.#waiters = new LogWaiters(this.#writer, durability);
+    this.#keeper = new LogKeeper(log, opened.first);
+  }
+
+  get #disk(): LogDisk {
+    this.#usedDisk ??= this.#createDisk();
+    return this.#usedDisk;
+  }
+
+  /** Only a log that is written needs it. */
+  #createDisk(): LogDisk {
+    return new LogDisk(this.#log, {
+      wrote: () => this.#writer.wrote(this.#disk),
+      writeFailed: (fault) => this.#writer.writeFailed(fault, this.#disk),
+      synced: () => this.#writer.synced(this.#disk),
+      syncFailed: (fault) => this.#writer.syncFailed(fault, this.#disk),
+      advanced: () => this.#advance(),
+      gaveUp: (from, fault, cause) => this.#giveUp(from, fault, cause),
+      doubted: (from, cause) => this.#waiters.doubt(from, toError('disk-failed', cause)),
+    });
+  }
+
+  get name(): string {
+    return this.#log.name;
+  }
+
+  get files(): SegmentFiles {
+    return this.#log.segments;
+  }
+
+  get life(): number {
+    return this.#writer.life;
+  }
+
+  get first(): number {
+    return this.#keeper.first;
+  }
+
+  get end(): number {
+    return this.#writer.storedNext;
+  }
+
+  get next(): number {
+    return this.#writer.next;
+  }
+
+  get bytes(): number {
+    return this.files.bytes;
+  }
+
+  get checksum(): Checksum {
+    return this.#log.shared.checksum;
+  }
+
+  append(record: LogRecord): number {
+    this.#checkOpen();
+    return this.#writer.append(record, this.#beginTurn(), this.#disk);
+  }
+
+  appendBatch(batch: NewBatch): number {
+    this.#checkOpen();
+    if (batch.body.length > bodyBytesMax - originBytes) {
+      throw new ClusterError(
+        'too-large',
+        `a batch has ${batch.body.length} bytes, more than ${bodyBytesMax - originBytes}`,
+      );
+    }
+    if (!(batch.count >= 1) || !hasRecords(batch.body, batch.count)) {
+      throw new ClusterError('invalid-value', `the batch does not hold ${batch.count} records`);
+    }
+    return this.#writer.appendBatch(batch, this.#beginTurn(), this.#disk);
+  }
+
+  stored(durability: Durability = this.#log.options.durability): Promise<void> {
+    if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
+    const promise = this.#waiters.wait(durability);
+    if (this.#waiters.wantsSync) this.#beginTurn();
+    return promise;
+  }
+
+  ready(): Promise<void> {
+    if (!this.#writer.isOverloaded) return Promise.resolve();
+    return new Promise((resolve) => this.#readyWaits.push(resolve));
+  }
+
+  read(from: number): LogReader {
+    if (this.#closing !== undefined) throw stoppedError(this.name);
+    const reader = new SegmentLogReader(this, from);
+    (this.#readers ??= new Set()).add(reader);
+    return reader;
+  }
+
+  bytesFrom(sequence: number): number {
+    return this.files.bytesFrom(sequence, this.next);
+  }
+
+  async findTime(wallMs: number): Promise<number> {
+    let from = this.first;
+    for (const segment of this.files.all) {
+      const head = await this.files.head(segment);
+      if (head.kind === 'good' && head.header.createdMs > wallMs) break;
+      from = Math.max(from, segment.first);
+    }
+    const reader = this.read(from);
+    try {
+      while (reader.position < this.end) {
+        for (const batch of await reader.next(searchBytes)) {
+          if (batch.kind === 'records' && batch.timeMs >= wallMs) return batch.first;
+        }
+      }
+      return this.next;
+    } finally {
+      reader.close();
+    }
+  }
+
+  hold(from: number): LogHold {
+    return this.#keeper.hold(from);
+  }
+
+  trim(before: number): void {
+    this.#keeper.trim(Math.min(before, this.end));
+    this.retain(false);
+  }
+
+  clean(from: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {
+    if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
+    assert(this.#cleaning === undefined, 'one call of clean() at a time');
+    const cleaner = new LogCleaner(this.#log, {
+      isClosing: () => this.#closing !== undefined,
+      syncAll: () => this.stored('synced'),
+    });
+    const limit = Math.min(this.#writer.syncedNext, this.#keeper.heldFrom);
+    const cleaning = cleaner.clean(from, limit, isNeeded).finally(() => {
+      this.#cleaning = undefined;
+    });
+    this.#cleaning = cleaning;
+    return cleaning;
+  }
+
+  async cutEnd(from: number): Promise<void> {
+    this.#checkOpen();
+    assert(this.#writer.isIdle, 'no record on its way while the end of a log is cut');
+    const isAhead = from > this.next;
+    const segment = await cutLog(this.#resting(), from, this.#log);
+    this.#writer.restart(segment);
+    this.#keeper.restart(from, isAhead);
+    for (const reader of this.#readers ?? []) reader.rewind(from);
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  /** Applies the limits, see `LogKeeper.retain`. Called when the log grew by a file, and by the store from time to time. */
+  retain(isSpaceShort: boolean): void {
+    this.#keeper.retain(this.end, isSpaceShort);
+  }
+
+  /** Frees what a log without traffic does not need. Called by the store from time to time. */
+  async rest(): Promise<void> {
+    const { segment, isIdle, syncedNext, next } = this.#writer;
+    const wasUsed = this.#wasUsed;
+    this.#wasUsed = false;
+    this.#restCount += 1;
+    // A log that promises no sync gets one from time to time, so that it need not be searched far after a power failure.
+    if (wasUsed && this.#restCount % syncEveryRests === 0 && syncedNext < next) this.#writer.requestSync(this.#disk);
+    if (wasUsed || !isIdle || segment === undefined || this.#closing !== undefined) return;
+    if (this.#readers === undefined) this.files.forgetIndexes();
+    if (syncedNext < next) {
+      this.#writer.requestSync(this.#disk);
+      return;
+    }
+    await markEnd(this.#resting(), this.#log);
+    if (this.#writer.isIdle && this.files.isOpen(segment.name)) await this.files.close(segment.name);
+  }
+
+  /** There is space on the disk again. */
+  retry(): void {
+    this.#writer.retry();
+  }
+
+  /** Resolves when `end` grew, or the log was closed. */
+  more(): Promise<void> {
+    return new Promise((resolve) => this.#moreWaits.push(resolve));
+  }
+
+  forget(reader: SegmentLogReader): void {
+    this.#readers?.delete(reader);
+    if (this.#readers?.size === 0) this.#readers = undefined;
+    // It may wait for more.
+    this.#wakeReaders();
+  }
+
+  #checkOpen(): void {
+    if (this.#closing !== undefined) throw stoppedError(this.name);
+    const { shared, options } = this.#log;
+    if (shared.disk.isFull && options.priority === 'normal') throw shared.disk.fullError();
+    if (this.#keeper.isFull) throw new ClusterError('disk-full', `log ${this.name} has reached its limit of bytes`);
+  }
+
+  /** Returns the wall's time, read once in each turn. What came in the turn is written at its end. */
+  #beginTurn(): number {
+    if (this.#isTurnPlanned) return this.#turnMs;
+    this.#isTurnPlanned = true;
+    this.#wasUsed = true;
+    this.#turnMs = this.#log.shared.clock.wallMs();
+    this.#log.shared.clock.afterTurn(this.#endTurn);
+    return this.#turnMs;
+  }
+
+  readonly #endTurn = (): void => {
+    this.#isTurnPlanned = false;
+    this.#waiters.endTurn();
+    this.#writer.endTurn(this.#disk);
+    if (this.#waiters.wantsSync) this.#writer.requestSync(this.#disk);
+  };
+
+  #advance(): void {
+    this.#waiters.settle();
+    if (this.#moreWaits.length > 0) this.#wakeReaders();
+    if (this.#readyWaits.length > 0 && !this.#writer.isOverloaded) this.#wakeWriters();
+    if (this.#log.options.durability === 'interval') this.#syncLater();
+    if (this.files.all.length === this.#segmentCount) return;
+    this.#segmentCount = this.files.all.length;
+    this.retain(false);
+  }
+
+  #syncLater(): void {
+    const { writtenNext, syncedNext } = this.#writer;
+    if (this.#cancelSync !== undefined || writtenNext <= syncedNext) return;
+    const { clock } = this.#log.shared;
+    this.#cancelSync = clock.setTimer(after(clock.now(), this.#log.options.syncIntervalMs), () => {
+      this.#cancelSync = undefined;
+      this.#writer.requestSync(this.#disk);
+    });
+  }
+
+  #giveUp(from: number, fault: DiskFault, cause: unknown): void {
+    this.#waiters.fail(from, toError(fault, cause));
+    this.#wakeWriters();
+  }
+
+  #wakeReaders(): void {
+    const waits = this.#moreWaits;
+    this.#moreWaits = [];
+    for (const resolve of waits) resolve();
+  }
+
+  #wakeWriters(): void {
+    const waits = this.#readyWaits;
+    this.#readyWaits = [];
+    for (const resolve of waits) resolve();
+  }
+
+  #resting(): RestingLog {
+    const { next, life, term, timeMs, segment } = this.#writer;
+    return { id: this.id, first: this.first, next, life, term, timeMs, segment };
+  }
+
+  async #close(): Promise<void> {
+    for (const reader of this.#readers ?? []) reader.close();
+    this.#endTurn();
+    const { next, syncedNext } = this.#writer;
+    try {
+      // It ends at its next step. Its caller hears of an error.
+      await this.#cleaning?.catch(() => undefined);
+      if (syncedNext < next) {
+        const stored = this.#waiters.wait('synced');
+        this.#writer.requestSync(this.#disk);
+        await stored;
+      }
+      await markEnd(this.#resting(), this.#log);
+    } finally {
+      this.#cancelSync?.();
+      await this.files.closeAll();
+      this.#onClosed();
+    }
+  }
+}
+
+function stoppedError(name: string): ClusterError {
+  return new ClusterError('stopped', `log ${name} is closed`);
+}
+
+function toError(fault: DiskFault, cause: unknown): ClusterError {
+  return new ClusterError(fault, 'records could not be stored', { cause });
+}
+
+/** A minute, see `LogStore`. */
+const syncEveryRests = 12;
+
+/** Read at once while looking for a time. */
+const searchBytes = 0x8_0000;

@@ -1,0 +1,119 @@
+import { ClusterError } from '../../core/errors.js';
+import type { DiskSpace, FileEntry, Files, OpenFile } from './files.js';
+
+/** A file as it was at one moment. It stays readable when it is removed or replaced, and later writes go behind `bytes`. */
+export interface SnapshotFile {
+  readonly path: string;
+  readonly bytes: number;
+  readonly file: Pick<OpenFile, 'read' | 'close'>;
+}
+
+/** A moment in which nothing in the folder changes. */
+export interface FolderPause {
+  /** The caller closes them. They show one moment only if `resume` is called after this has resolved. */
+  readonly files: Promise<readonly SnapshotFile[]>;
+  /** Idempotent. */
+  readonly resume: () => void;
+}
+
+/** A data folder that can be copied while it is used. The copy is what a killed process leaves. This works because logs only append to their files. */
+export class SnapshotFiles implements Files {
+  readonly #files: Files;
+  #paused: Promise<void> | undefined;
+  #changing = 0;
+  #onIdle: (() => void) | undefined;
+
+  constructor(files: Files) {
+    this.#files = files;
+  }
+
+  /** Lets running changes end, and holds new ones back. Throws `in-use` during another pause. */
+  pause(): FolderPause {
+    if (this.#paused !== undefined) throw new ClusterError('in-use', 'another backup is beginning; try again');
+    let release: (() => void) | undefined;
+    const paused = new Promise<void>((resolve) => {
+      release = resolve;
+    });
+    this.#paused = paused;
+    const idle = new Promise<void>((resolve) => {
+      this.#onIdle = resolve;
+      if (this.#changing === 0) resolve();
+    });
+    const resume = (): void => {
+      if (this.#paused !== paused) return;
+      this.#paused = undefined;
+      release?.();
+    };
+    return { files: Promise.race([idle, paused]).then(() => this.#openAll()), resume };
+  }
+
+  lock(): Promise<() => Promise<void>> {
+    return this.#files.lock();
+  }
+
+  list(folder: string): Promise<readonly FileEntry[]> {
+    return this.#files.list(folder);
+  }
+
+  async open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile> {
+    if (mode === 'read') return this.#files.open(path, mode);
+    const file = await this.#change(() => this.#files.open(path, mode));
+    return {
+      read: (into, at) => file.read(into, at),
+      write: (parts, at) => this.#change(() => file.write(parts, at)),
+      sync: () => file.sync(),
+      size: () => file.size(),
+      close: () => file.close(),
+    };
+  }
+
+  makeFolder(path: string): Promise<void> {
+    return this.#files.makeFolder(path);
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    return this.#change(() => this.#files.rename(from, to));
+  }
+
+  remove(path: string): Promise<void> {
+    return this.#change(() => this.#files.remove(path));
+  }
+
+  syncFolder(path: string): Promise<void> {
+    return this.#files.syncFolder(path);
+  }
+
+  space(): Promise<DiskSpace> {
+    return this.#files.space();
+  }
+
+  async #change<T>(change: () => Promise<T>): Promise<T> {
+    while (this.#paused !== undefined) await this.#paused;
+    this.#changing += 1;
+    try {
+      return await change();
+    } finally {
+      this.#changing -= 1;
+      if (this.#changing === 0) this.#onIdle?.();
+    }
+  }
+
+  async #openAll(): Promise<readonly SnapshotFile[]> {
+    const files = this.#files;
+    const folders = (await files.list('logs')).filter(({ bytes }) => bytes === 0).map(({ name }) => `logs/${name}`);
+    const segments = await Promise.all(
+      folders.map(async (folder) =>
+        (await files.list(folder)).map(({ name, bytes }) => ({ name: `${folder}/${name}`, bytes })),
+      ),
+    );
+    const entries = [...(await files.list('')).filter(({ name }) => name === 'scalebus.json'), ...segments.flat()];
+    const results = await Promise.allSettled(
+      entries.map(async ({ name, bytes }) => ({ path: name, bytes, file: await files.open(name, 'read') })),
+    );
+    const opened = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    const failed = results.find((result) => result.status === 'rejected');
+    if (failed === undefined) return opened;
+    await Promise.all(opened.map(({ file }) => file.close()));
+    throw failed.reason;
+  }
+}

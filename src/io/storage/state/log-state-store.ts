@@ -1,0 +1,221 @@
+import { ByteWriter } from '../../../core/bytes.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Logger } from '../../../core/logger.js';
+import { RecordCursor } from '../machine/record-cursor.js';
+import { readChanges, writeChange } from '../machine/state-change.js';
+import type { Log, LogBatch } from '../log.js';
+import type { StateChange, StateStore, StateTable } from '../state-store.js';
+import { MemoryTable, type TableOwner } from './memory-table.js';
+import { UnstoredChanges } from './unstored-changes.js';
+import { ValueMemory } from './value-memory.js';
+
+/**
+ * Key-value state in memory and on a log.
+ *
+ * There are no snapshots to write in one go. When the log is much longer than what it holds, values at its old end that are still in use are written
+ * again at its new end, and the old end is deleted. So the log stays short, opening it takes a bounded time, and no change waits for a snapshot.
+ */
+export class LogStateStore implements StateStore, TableOwner {
+  readonly #log: Log;
+  readonly #logger: Logger;
+  readonly #tables = new Map<string, MemoryTable>();
+  readonly #memory = new ValueMemory();
+  readonly #writer = new ByteWriter(1024);
+  readonly #unstored = new UnstoredChanges();
+  /** What the keys and values in use take in the log. */
+  #liveBytes = 0;
+  #writtenBytes = 0;
+  #cleaning: Promise<void> | undefined;
+  #isClosed = false;
+
+  private constructor(log: Log, logger: Logger) {
+    this.#log = log;
+    this.#logger = logger;
+  }
+
+  /** Reads the log into memory. The store owns the log from now on. */
+  static async open(log: Log, logger: Logger): Promise<LogStateStore> {
+    const store = new LogStateStore(log, logger);
+    const reader = log.read(log.first);
+    while (reader.position < log.end) store.#replay(await reader.next(readBytes));
+    reader.close();
+    return store;
+  }
+
+  table(name: string): StateTable {
+    return this.#tables.get(name) ?? this.#newTable(name);
+  }
+
+  *tables(): Iterable<string> {
+    for (const [name, { size }] of this.#tables) if (size > 0) yield name;
+  }
+
+  write(changes: readonly StateChange[]): void {
+    this.#prepare();
+    for (const { table, key, value } of changes) this.#encode(table, key, value);
+    if (changes.length === 0) return;
+    const sequence = this.#append();
+    for (const { table, key, value } of changes) this.#apply(table, key, value, sequence);
+    this.#clean();
+  }
+
+  /** One change of a table. */
+  change(table: string, key: string, value: Uint8Array | undefined): void {
+    this.#prepare();
+    this.#encode(table, key, value);
+    this.#apply(table, key, value, this.#append());
+    this.#clean();
+  }
+
+  async stored(durability: 'written' | 'synced' = 'synced'): Promise<void> {
+    this.#prepare();
+    await this.#log.stored(durability);
+  }
+
+  ready(): Promise<void> {
+    return this.#log.ready();
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#cleaning;
+    await this.#log.close();
+  }
+
+  /** Before each change: writes what the log gave up when the disk was full or failed, so that the changes on the disk keep their order. */
+  #prepare(): void {
+    if (this.#isClosed) throw new ClusterError('stopped', 'the state store is closed');
+    this.#writer.reset();
+    const lost = this.#unstored.takeLost(this.#log.next, this.#log.end);
+    if (lost.length === 0) return;
+    // The newest value of each key: all of them in one record, as a crash must not separate what was written together.
+    for (const { table, key } of lost) writeChange(this.#writer, table, key, this.#tables.get(table)?.get(key));
+    try {
+      const sequence = this.#append();
+      for (const { table, key } of lost) this.#move(table, key, sequence);
+    } catch (error) {
+      this.#unstored.putBack(lost);
+      throw error;
+    }
+    this.#writer.reset();
+  }
+
+  /** Adds a change to the next record. */
+  #encode(table: string, key: string, value: Uint8Array | undefined): void {
+    if (value !== undefined && this.#liveBytes > liveBytesMax) {
+      throw new ClusterError('too-large', `the state store is full: it holds ${this.#liveBytes} bytes`);
+    }
+    writeChange(this.#writer, table, key, value);
+  }
+
+  #append(): number {
+    this.#writtenBytes += this.#writer.length;
+    return this.#log.append({ topic: '', value: this.#writer.view() });
+  }
+
+  #apply(name: string, key: string, value: Uint8Array | undefined, sequence: number): void {
+    this.#set(name, key, value, sequence);
+    this.#unstored.add(name, key, sequence);
+  }
+
+  #set(name: string, key: string, value: Uint8Array | undefined, sequence: number): void {
+    const { values } = this.#tables.get(name) ?? this.#newTable(name);
+    const old = values.get(key);
+    if (old !== undefined) this.#liveBytes -= recordBytes(name, key, old.length);
+    if (value === undefined) {
+      values.delete(key);
+      return;
+    }
+    values.set(key, this.#memory.store(value, sequence));
+    this.#liveBytes += recordBytes(name, key, value.length);
+  }
+
+  /** The value of a key is in another record now. */
+  #move(name: string, key: string, sequence: number): void {
+    const value = this.#tables.get(name)?.get(key);
+    this.#apply(name, key, value, sequence);
+  }
+
+  #newTable(name: string): MemoryTable {
+    const table = new MemoryTable(name, this);
+    this.#tables.set(name, table);
+    return table;
+  }
+
+  #replay(batches: readonly LogBatch[]): void {
+    eachRecord(batches, (sequence, bytes) => {
+      if (!readChanges(bytes, (table, key, value) => this.#set(table, key, value, sequence))) {
+        this.#logger.error('a record of the state log is malformed', { sequence });
+      }
+    });
+  }
+
+  /** Begins to clean the log when it has grown enough since the last look. */
+  #clean(): void {
+    if (this.#writtenBytes < lookEveryBytes || this.#cleaning !== undefined) return;
+    this.#writtenBytes = 0;
+    if (this.#isShort()) return;
+    this.#cleaning = this.#cleanAll();
+  }
+
+  #isShort(): boolean {
+    return this.#log.bytes <= 2 * this.#liveBytes + spareBytes;
+  }
+
+  async #cleanAll(): Promise<void> {
+    try {
+      while (!this.#isClosed && !this.#isShort()) await this.#cleanSome();
+    } catch (cause) {
+      // The next look tries again. Nothing was deleted that is not stored elsewhere.
+      this.#logger.error('the state log could not be cleaned', { cause });
+    } finally {
+      this.#cleaning = undefined;
+    }
+  }
+
+  /** Writes what is still in use at the old end of the log once more, and deletes the old end when that is safe. */
+  async #cleanSome(): Promise<void> {
+    await this.#log.ready();
+    const reader = this.#log.read(this.#log.first);
+    const batches = await reader.next(readBytes);
+    reader.close();
+    const { position } = reader;
+    this.#prepare();
+    eachRecord(batches, (sequence, bytes) => {
+      readChanges(bytes, (table, key) => {
+        if (this.#tables.get(table)?.values.get(key)?.sequence !== sequence) return;
+        this.#writer.reset();
+        writeChange(this.#writer, table, key, this.#tables.get(table)?.get(key));
+        this.#move(table, key, this.#append());
+      });
+    });
+    await this.#log.stored();
+    this.#log.trim(position);
+  }
+}
+
+function eachRecord(batches: readonly LogBatch[], take: (sequence: number, bytes: Uint8Array) => void): void {
+  const cursor = new RecordCursor();
+  for (const batch of batches) {
+    if (batch.kind === 'gap') continue;
+    cursor.open(batch);
+    while (cursor.move()) take(cursor.sequence, cursor.value);
+  }
+}
+
+/** What one value takes in the log, about. */
+function recordBytes(table: string, key: string, valueBytes: number): number {
+  return 20 + table.length + key.length + valueBytes;
+}
+
+const readBytes = 0x4_0000;
+const lookEveryBytes = 0x1_0000;
+
+/** Files of the state log; the last one can never be deleted. */
+export const stateFileBytes = 0x40_0000;
+
+/** How much longer than twice its content the log may be. */
+const spareBytes: number = 4 * stateFileBytes;
+
+/** All of it is in memory, and read at each start. */
+const liveBytesMax = 0x4000_0000;

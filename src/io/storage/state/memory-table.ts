@@ -1,0 +1,54 @@
+import type { StateTable } from '../state-store.js';
+import type { StoredValue } from './value-memory.js';
+
+/** What a table asks of its store. */
+export interface TableOwner {
+  change(table: string, key: string, value: Uint8Array | undefined): void;
+}
+
+/** One table of a store. Reading is its own work; changes go through the store. */
+export class MemoryTable implements StateTable {
+  readonly name: string;
+  /** Made by the first change: many tables stay empty. */
+  #values: Map<string, StoredValue> | undefined;
+  readonly #owner: TableOwner;
+
+  constructor(name: string, owner: TableOwner) {
+    this.name = name;
+    this.#owner = owner;
+  }
+
+  get values(): Map<string, StoredValue> {
+    this.#values ??= new Map();
+    return this.#values;
+  }
+
+  get size(): number {
+    return this.#values?.size ?? 0;
+  }
+
+  get(key: string): Uint8Array | undefined {
+    const stored = this.#values?.get(key);
+    return stored === undefined ? undefined : toView(stored);
+  }
+
+  has(key: string): boolean {
+    return this.#values?.has(key) === true;
+  }
+
+  *entries(): Iterable<readonly [key: string, value: Uint8Array]> {
+    for (const [key, stored] of this.#values ?? []) yield [key, toView(stored)];
+  }
+
+  put(key: string, value: Uint8Array): void {
+    this.#owner.change(this.name, key, value);
+  }
+
+  delete(key: string): void {
+    if (this.has(key)) this.#owner.change(this.name, key, undefined);
+  }
+}
+
+function toView({ block, start, length }: StoredValue): Uint8Array {
+  return block.subarray(start, start + length);
+}

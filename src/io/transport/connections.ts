@@ -1,0 +1,80 @@
+import type { Address } from '../../core/address.js';
+
+/** Opens ordered byte connections: TCP, TLS, Unix sockets (a host that begins with `/` is a path), or a network in memory. */
+export interface Connections {
+  /** Listens on an address; port 0 chooses a free one. Rejects with `address-in-use` or `unavailable` and leaves nothing open. */
+  listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer>;
+  /**
+   * Connects to an address. Rejects with `unavailable` when that fails or takes longer than `timeoutMs`; `details` is a `DialFault`, and
+   * nothing stays open.
+   */
+  dial(to: Address, options: DialOptions): Promise<Connection>;
+}
+
+/** Options of one dial. */
+export interface DialOptions {
+  readonly timeoutMs: number;
+}
+
+/**
+ * Why a dial failed. `refused`: the host answers, but no program listens on this port. `silent`: no answer in time. `failed`: anything
+ * else.
+ */
+export type DialFault = 'refused' | 'silent' | 'failed';
+
+/** Listens on one address. */
+export interface ConnectionServer {
+  readonly local: Address;
+  /** Stops accepting connections; those that were accepted stay open. Idempotent. */
+  close(): Promise<void>;
+}
+
+/** One ordered stream of bytes in both directions. */
+export interface Connection {
+  /** Address of the other side, for logs and limits. It proves no identity. */
+  readonly remote: string;
+  /** The certificate that the other side presented; `undefined` without TLS. */
+  readonly certificate: PeerCertificate | undefined;
+  /** Bytes accepted by `write` and not yet taken by the operating system. */
+  readonly bufferedBytes: number;
+  /**
+   * Sends bytes in order. The caller MUST NOT change them until `bufferedBytes` is 0 again. Does nothing after the connection ended.
+   */
+  write(bytes: Uint8Array): void;
+  /** Sets the handlers; called once. Bytes that came before this call are kept and delivered after it. */
+  listen(handlers: ConnectionHandlers): void;
+  /** Stops delivering bytes, which slows the sender down. An end is still reported. */
+  pause(): void;
+  /** Delivers bytes again. */
+  resume(): void;
+  /** Optional, inside `onBytes`: the next read waits a millisecond, so that many small packets come together. */
+  readLater?(): void;
+  /** Sends what is buffered, then closes both directions within a limited time. */
+  end(): void;
+  /** Closes at once. What is buffered is lost. */
+  destroy(): void;
+}
+
+/** The certificate of the other side of a TLS connection. */
+export interface PeerCertificate {
+  /** True when the chain was verified against the configured authorities. */
+  readonly authorized: boolean;
+  /** Common name and alternative names. */
+  readonly names: readonly string[];
+}
+
+/** Receives what happens on a connection. The methods MUST NOT throw. */
+export interface ConnectionHandlers {
+  /** Bytes came, in order. They are valid only during the call: copy what you keep. */
+  onBytes(bytes: Uint8Array): void;
+  /** `bufferedBytes` went back to 0. */
+  onDrain(): void;
+  /** The connection is closed. Called exactly once, and last. */
+  onClosed(reason: ConnectionEnd): void;
+}
+
+/**
+ * How a connection ended. `ended`: both sides closed it in order. `reset`: the other side reset it. `failed`: the network or the system
+ * reported an error. `destroyed`: this side called `destroy`.
+ */
+export type ConnectionEnd = 'ended' | 'reset' | 'failed' | 'destroyed';

@@ -1,0 +1,297 @@
+import { type Address, addressToText } from '../../core/address.js';
+import { after, type Clock } from '../../core/clock.js';
+import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.js';
+import type { Datagrams, DatagramSocket } from './datagrams.js';
+import { type Fabric, MemoryConnection } from './memory-connection.js';
+import { type DatagramTarget, MemorySocket } from './memory-socket.js';
+import type { NetworkConditions } from './network-conditions.js';
+import { lingerDefaultMs, receiveBufferBytes } from './transport-defaults.js';
+import { bindError, dialError, targetToText } from './transport-errors.js';
+
+/** Options of a network in memory. */
+export interface MemoryNetworkOptions {
+  readonly clock: Clock;
+  /** Faults and delays. Without, everything arrives in the next turn. */
+  readonly conditions?: NetworkConditions;
+  /** How long an ended connection waits for the other side. @defaultValue 5000 */
+  readonly lingerMs?: number;
+}
+
+/** One host of the network: opens sockets there. */
+export interface MemoryHost {
+  /** The host's only address, for `Address.host`. */
+  readonly name: string;
+  readonly datagrams: Datagrams;
+  readonly connections: Connections;
+}
+
+/**
+ * A network of hosts in memory, for tests, simulations and several nodes in one process. A host can bind its own name, a wildcard address,
+ * or any path as a Unix socket. Connections to hosts that were never created are refused.
+ */
+export class MemoryNetwork {
+  readonly #fabric: Fabric;
+  readonly #directory = new Directory();
+
+  constructor(options: MemoryNetworkOptions) {
+    this.#fabric = {
+      clock: options.clock,
+      conditions: options.conditions,
+      lingerMs: options.lingerMs ?? lingerDefaultMs,
+      receiveBuffer: new Uint8Array(receiveBufferBytes),
+    };
+  }
+
+  /** Returns the host of this name, the same object each time. */
+  host(name: string): MemoryHost {
+    const known = this.#directory.find(name);
+    if (known !== undefined) return known;
+    const host = new Host(name, this.#fabric, this.#directory);
+    this.#directory.add(host);
+    return host;
+  }
+
+  /**
+   * Crashes all processes of a host: none of their handlers is called again, and new ones can bind the same addresses. `reset`: the host's
+   * operating system resets their connections. `silent`: the others learn nothing; conditions should cut the host off too.
+   */
+  crash(name: string, how: 'reset' | 'silent'): void {
+    this.#directory.find(name)?.crash(how);
+  }
+}
+
+/** Finds hosts by name and address. One cache of parsed addresses serves the whole network: one for each socket would take far more. */
+class Directory {
+  readonly #hosts = new Map<string, Host>();
+  readonly #targets = new Map<string, Target>();
+
+  find(name: string): Host | undefined {
+    return this.#hosts.get(name);
+  }
+
+  add(host: Host): void {
+    this.#hosts.set(host.name, host);
+  }
+
+  /** Reads `host:port`. An invalid address becomes a target without a socket. */
+  target(to: string): Target {
+    const known = this.#targets.get(to);
+    if (known !== undefined) return known;
+    const colon = to.lastIndexOf(':');
+    const host = to.startsWith('[') ? to.slice(1, colon - 1) : to.slice(0, colon);
+    const target = new Target(this, host, Number(to.slice(colon + 1)));
+    // Addresses come from gossip, so their number has no limit.
+    if (this.#targets.size >= targetsMax) this.#targets.clear();
+    this.#targets.set(to, target);
+    return target;
+  }
+}
+
+class Target implements DatagramTarget {
+  readonly host: string;
+  readonly #port: number;
+  readonly #directory: Directory;
+  #found: Host | undefined;
+
+  constructor(directory: Directory, host: string, port: number) {
+    this.#directory = directory;
+    this.host = host;
+    this.#port = port;
+  }
+
+  findSocket(): MemorySocket | undefined {
+    // A host may be created after the first datagram to it, and is never removed.
+    this.#found ??= this.#directory.find(this.host);
+    return this.#found?.findSocket(this.#port);
+  }
+}
+
+class Host implements MemoryHost, Datagrams, Connections {
+  readonly name: string;
+  readonly #fabric: Fabric;
+  readonly #directory: Directory;
+  readonly #sockets = new Map<number, MemorySocket>();
+  readonly #servers = new Map<string, MemoryServer>();
+  readonly #connections = new Set<MemoryConnection>();
+  #nextPort = firstFreePort;
+
+  constructor(name: string, fabric: Fabric, directory: Directory) {
+    this.name = name;
+    this.#fabric = fabric;
+    this.#directory = directory;
+  }
+
+  get datagrams(): Datagrams {
+    return this;
+  }
+
+  get connections(): Connections {
+    return this;
+  }
+
+  async bind(local: Address): Promise<DatagramSocket> {
+    this.#checkLocal(local);
+    const port = local.port === 0 ? this.#freePort((one) => this.#sockets.has(one)) : local.port;
+    if (this.#sockets.has(port)) throw bindError(local, taken());
+    const socket = new MemorySocket(this.#fabric, {
+      host: this.name,
+      local: { host: local.host, port },
+      target: (to) => this.#directory.target(to),
+      forget: () => this.#sockets.delete(port),
+    });
+    this.#sockets.set(port, socket);
+    return socket;
+  }
+
+  async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
+    const isPath = local.host.startsWith('/');
+    if (!isPath) this.#checkLocal(local);
+    const isTaken = (one: number): boolean => this.#servers.has(String(one));
+    const port = local.port === 0 && !isPath ? this.#freePort(isTaken) : local.port;
+    const key = isPath ? local.host : String(port);
+    if (this.#servers.has(key)) throw bindError(local, taken());
+    const server: MemoryServer = {
+      local: { host: local.host, port },
+      accept,
+      close: async () => {
+        if (this.#servers.get(key) === server) this.#servers.delete(key);
+      },
+    };
+    this.#servers.set(key, server);
+    return server;
+  }
+
+  dial(to: Address, options: DialOptions): Promise<Connection> {
+    return new Promise((resolve, reject) => {
+      const { clock, conditions } = this.#fabric;
+      const peerHost = to.host.startsWith('/') ? this.name : to.host;
+      let open = true;
+      const settle = (run: () => void): void => {
+        if (!open) return;
+        open = false;
+        cancelTimeout();
+        run();
+      };
+      const cancelTimeout = clock.setTimer(after(clock.now(), options.timeoutMs), () =>
+        this.#atHost(this.name, () => settle(() => reject(dialError(to, 'silent')))),
+      );
+      const fate = conditions?.dialFate(this.name, peerHost) ?? 'open';
+      if (fate === 'silence') return;
+      const answer = (run: () => void): void =>
+        this.#carry(
+          peerHost,
+          this.name,
+          () => this.#atHost(this.name, run),
+          () => open,
+        );
+      this.#carry(
+        this.name,
+        peerHost,
+        () => {
+          const own = this.#connect(to, peerHost, fate);
+          if (own === undefined) answer(() => settle(() => reject(dialError(to, 'refused'))));
+          // After a timeout the connection is reset, so that the other side does not keep it open.
+          else answer(() => (open ? settle(() => resolve(own)) : own.destroy()));
+        },
+        () => open,
+      );
+    });
+  }
+
+  findSocket(port: number): MemorySocket | undefined {
+    return this.#sockets.get(port);
+  }
+
+  findServer(key: string): MemoryServer | undefined {
+    return this.#servers.get(key);
+  }
+
+  crash(how: 'reset' | 'silent'): void {
+    for (const socket of this.#sockets.values()) socket.crash();
+    this.#sockets.clear();
+    this.#servers.clear();
+    for (const connection of this.#connections) connection.crash(how);
+    this.#connections.clear();
+  }
+
+  /** Answers a request to connect as the operating system of the other host does, without its processes. */
+  #connect(to: Address, peerHost: string, fate: string): MemoryConnection | undefined {
+    const other = this.#directory.find(peerHost);
+    const server = other?.findServer(to.host.startsWith('/') ? to.host : String(to.port));
+    if (fate === 'swallow') return this.#newConnection(peerHost, targetToText(to));
+    if (fate === 'refuse' || other === undefined || server === undefined) return undefined;
+    const own = this.#newConnection(peerHost, targetToText(to));
+    const from = addressToText({ host: this.name, port: this.#freePort(() => false) });
+    const accepted = other.#newConnection(this.name, from);
+    MemoryConnection.join(own, accepted);
+    this.#atHost(peerHost, () => server.accept(accepted));
+    return own;
+  }
+
+  #newConnection(peerHost: string, remote: string): MemoryConnection {
+    const connection = new MemoryConnection(this.#fabric, {
+      host: this.name,
+      peerHost,
+      remote,
+      forget: (one) => this.#connections.delete(one),
+    });
+    this.#connections.add(connection);
+    return connection;
+  }
+
+  #atHost(host: string, run: () => void): void {
+    const { conditions } = this.#fabric;
+    if (conditions === undefined) run();
+    else conditions.arrive(host, 'stream', run);
+  }
+
+  /** Sends one step of a handshake, again and again until it gets through or `isWanted` returns false. */
+  #carry(from: string, to: string, run: () => void, isWanted: () => boolean): void {
+    const { clock, conditions } = this.#fabric;
+    if (conditions === undefined) {
+      clock.afterTurn(run);
+      return;
+    }
+    let waitMs = handshakeRetryMs;
+    const attempt = (): void => {
+      if (!isWanted()) return;
+      const delayMs = conditions.streamDelayMs(from, to);
+      clock.setTimer(after(clock.now(), delayMs ?? waitMs), delayMs === undefined ? attempt : run);
+      waitMs *= 2;
+    };
+    attempt();
+  }
+
+  #checkLocal(local: Address): void {
+    if (local.host === this.name || wildcards.has(local.host)) return;
+    throw bindError(local, `host ${this.name} has no such address`);
+  }
+
+  #freePort(isTaken: (port: number) => boolean): number {
+    for (let tries = firstFreePort; tries <= 65_535; tries += 1) {
+      const port = this.#nextPort;
+      this.#nextPort = port === 65_535 ? firstFreePort : port + 1;
+      if (!isTaken(port)) return port;
+    }
+    throw bindError({ host: this.name, port: 0 }, 'no free port is left');
+  }
+}
+
+interface MemoryServer extends ConnectionServer {
+  readonly accept: (connection: Connection) => void;
+}
+
+/** Most parsed addresses that a network keeps. */
+const targetsMax = 65_536;
+
+/** Start of the dynamic ports (RFC 6335). */
+const firstFreePort = 49_152;
+
+/** TCP's first wait for an answer to a SYN (RFC 6298). */
+const handshakeRetryMs = 1000;
+
+const wildcards: ReadonlySet<string> = new Set(['0.0.0.0', '::', '']);
+
+function taken(): Error {
+  return Object.assign(new Error('address already in use'), { code: 'EADDRINUSE' });
+}

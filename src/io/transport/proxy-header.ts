@@ -1,0 +1,63 @@
+import { isIP, SocketAddress } from 'node:net';
+import { addressToText } from '../../core/address.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+
+/** What a load balancer sends before the bytes of a client. */
+export interface ProxyHeader {
+  /** Bytes of the header. */
+  readonly length: number;
+  /** `host:port` of the client; `undefined` for a connection of the load balancer itself. */
+  readonly remote: string | undefined;
+}
+
+/** Reads the header of the PROXY protocol, version 1 or 2, from the first bytes of a connection. */
+export function readProxyHeader(bytes: Uint8Array): ProxyHeader | 'incomplete' | 'malformed' {
+  if (beginsLike(bytes, textSignature)) return readText(bytes);
+  return beginsLike(bytes, binarySignature) ? readBinary(bytes) : 'malformed';
+}
+
+const textSignature = textToBytes('PROXY ');
+const binarySignature = textToBytes('\r\n\r\n\0\r\nQUIT\n');
+const textBytesMax = 107;
+const fixedBytes = 16;
+/** The protocol allows 64 KiB. Load balancers send a few hundred bytes. */
+const binaryBytesMax = 4096;
+
+function beginsLike(bytes: Uint8Array, signature: Uint8Array): boolean {
+  return bytes.subarray(0, signature.length).every((byte, index) => byte === signature[index]);
+}
+
+function readText(bytes: Uint8Array): ReturnType<typeof readProxyHeader> {
+  const end = bytes.subarray(0, textBytesMax).indexOf(0x0a);
+  if (end < 0) return bytes.length < textBytesMax ? 'incomplete' : 'malformed';
+  const length = end + 1;
+  const line = bytesToText(bytes.subarray(0, length));
+  if (/^PROXY UNKNOWN.*\r\n$/.test(line)) return { length, remote: undefined };
+  const [, family, host = '', port] = /^PROXY TCP([46]) ([\da-fA-F.:]+) \S+ (\d{1,5}) \d{1,5}\r\n$/.exec(line) ?? [];
+  if (isIP(host) !== Number(family) || Number(port) > 65_535) return 'malformed';
+  return { length, remote: toRemote(host, Number(port)) };
+}
+
+function readBinary(bytes: Uint8Array): ReturnType<typeof readProxyHeader> {
+  if (bytes.length < fixedBytes) return 'incomplete';
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const [command, family] = [view.getUint8(12), view.getUint8(13) >> 4];
+  const length = fixedBytes + view.getUint16(14);
+  if ((command !== 0x20 && command !== 0x21) || family > 3 || length > binaryBytesMax) return 'malformed';
+  if (bytes.length < length) return 'incomplete';
+  // 0x20 is LOCAL. The families 1 and 2 are IPv4 and IPv6.
+  if (command === 0x20 || (family !== 1 && family !== 2)) return { length, remote: undefined };
+  const portAt = fixedBytes + (family === 1 ? 8 : 32);
+  if (length < portAt + 4) return 'malformed';
+  const host =
+    family === 1
+      ? bytes.subarray(fixedBytes, fixedBytes + 4).join('.')
+      : Array.from({ length: 8 }, (_, index) => view.getUint16(fixedBytes + 2 * index).toString(16)).join(':');
+  return { length, remote: toRemote(host, view.getUint16(portAt)) };
+}
+
+/** The same spelling as the address of a socket has. */
+function toRemote(host: string, port: number): string {
+  const short = host.includes(':') ? new SocketAddress({ address: host, family: 'ipv6' }).address : host;
+  return addressToText({ host: short.replace(/^::ffff:(?=\d+\.)/, ''), port });
+}

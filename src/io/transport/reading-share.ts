@@ -1,0 +1,75 @@
+import type { Clock, MonotonicMs } from '../../core/clock.js';
+
+/**
+ * Limits the time that reading takes in one turn of the event loop, for all connections that share it. Without it, megabytes from many
+ * busy peers are read in one turn, and timers, probes and answers wait for all of them. After the limit, connections take turns: at least
+ * one of them is read in each turn of the loop.
+ */
+export class ReadingShare {
+  readonly #clock: Clock;
+  readonly #shareMs: number;
+  #waiting: (() => void)[] = [];
+  /** True from the first read of a turn until the end of that turn. */
+  #isTurn = false;
+  #isSpent = false;
+  #begunAt: MonotonicMs;
+
+  constructor(clock: Clock, shareMs: number) {
+    this.#clock = clock;
+    this.#shareMs = shareMs;
+    this.#begunAt = clock.now();
+  }
+
+  /** Says whether a connection may deliver bytes now. After it did, it MUST call `mayReadMore`. */
+  mayRead(): boolean {
+    if (!this.#isTurn) this.#beginTurn();
+    return !this.#isSpent;
+  }
+
+  /** Bytes were delivered. Says whether the connection may deliver more in this turn. */
+  mayReadMore(): boolean {
+    this.#isSpent ||= this.#clock.now() - this.#begunAt >= this.#shareMs;
+    return !this.#isSpent;
+  }
+
+  /** Calls `read` after this turn or a later one, in the order of these calls. */
+  readLater(read: () => void): void {
+    this.#waiting.push(read);
+    if (!this.#isTurn) this.#beginTurn();
+  }
+
+  #beginTurn(): void {
+    this.#isTurn = true;
+    this.#begunAt = this.#clock.now();
+    this.#clock.afterTurn(this.#takeTurns);
+  }
+
+  readonly #takeTurns = (): void => {
+    this.#isSpent = false;
+    if (this.#waiting.length === 0) {
+      this.#isTurn = false;
+      return;
+    }
+    this.#begunAt = this.#clock.now();
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    let done = 0;
+    let hasTime = true;
+    try {
+      for (const read of waiting) {
+        done += 1;
+        read();
+        hasTime = this.mayReadMore();
+        if (!hasTime) break;
+      }
+    } finally {
+      if (done < waiting.length) this.#waiting = [...waiting.slice(done), ...this.#waiting];
+      // If connections still wait, the rest of this turn and the next turn share one time limit.
+      if (!hasTime || this.#waiting.length > 0) this.#clock.afterTurn(this.#afterNextTurn);
+      else this.#isTurn = false;
+    }
+  };
+
+  /** `afterTurn` at the end of a turn still runs in the same turn. Calling it twice waits for the end of the next one. */
+  readonly #afterNextTurn = (): void => this.#clock.afterTurn(this.#takeTurns);
+}

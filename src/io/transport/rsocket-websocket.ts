@@ -1,0 +1,105 @@
+import { WebSocket } from 'ws';
+import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.js';
+
+/** Over TCP, each RSocket frame begins with its length in three bytes. */
+const lengthBytes = 3;
+const frameBytesMax = 0xff_ffff;
+
+/** Opens a WebSocket to an RSocket server. The connection has the same bytes as one over TCP. Rejects with `unavailable`. */
+export function dialRsocketWebsocket(url: string, timeoutMs: number): Promise<Connection> {
+  return new Promise((resolve, reject) => {
+    const options = { handshakeTimeout: timeoutMs, maxPayload: frameBytesMax, perMessageDeflate: false };
+    const socket = new WebSocket(url, options);
+    // The URL may contain a password or a token.
+    const { host } = new URL(url);
+    socket.once('open', () => resolve(new FrameMessages(socket, host)));
+    socket.once('error', (cause) => {
+      reject(new ClusterError('unavailable', `no WebSocket to ${host}: ${cause.message}`, { cause }));
+    });
+  });
+}
+
+/** Over WebSocket, each frame is one message without a length. This class removes and adds the lengths. */
+class FrameMessages implements Connection {
+  readonly remote: string;
+  readonly certificate = undefined;
+  readonly #socket: WebSocket;
+  /** The beginning of a frame whose end was not written yet. */
+  readonly #incomplete = new ByteWriter();
+  #handlers: ConnectionHandlers | undefined;
+  #bufferedBytes = 0;
+  #end: ConnectionEnd | undefined;
+
+  constructor(socket: WebSocket, remote: string) {
+    this.remote = remote;
+    this.#socket = socket;
+    socket.pause();
+    socket.on('error', () => (this.#end ??= 'failed'));
+  }
+
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
+  }
+
+  listen(handlers: ConnectionHandlers): void {
+    this.#handlers = handlers;
+    this.#socket.on('message', (frame: Buffer) => {
+      const writer = new ByteWriter(lengthBytes + frame.length);
+      writer.u24(frame.length);
+      writer.bytes(frame);
+      handlers.onBytes(writer.view());
+    });
+    this.#socket.once('close', (code) => {
+      this.#handlers = undefined;
+      handlers.onClosed(this.#end ?? (code === closedWithoutHandshake ? 'reset' : 'ended'));
+    });
+    this.#socket.resume();
+  }
+
+  write(bytes: Uint8Array): void {
+    if (this.#socket.readyState !== WebSocket.OPEN) return;
+    this.#incomplete.bytes(bytes);
+    const all = this.#incomplete.view();
+    const reader = new ByteReader(all);
+    let sent = 0;
+    for (let frame = reader.bytes(reader.u24()); reader.ok; frame = reader.bytes(reader.u24())) {
+      this.#send(frame.slice());
+      sent = reader.offset;
+    }
+    if (sent === 0) return;
+    const rest = all.slice(sent);
+    this.#incomplete.reset();
+    this.#incomplete.bytes(rest);
+  }
+
+  pause(): void {
+    this.#socket.pause();
+  }
+
+  resume(): void {
+    this.#socket.resume();
+  }
+
+  end(): void {
+    this.#socket.close();
+  }
+
+  destroy(): void {
+    this.#end ??= 'destroyed';
+    this.#socket.terminate();
+  }
+
+  #send(frame: Uint8Array): void {
+    this.#bufferedBytes += frame.length;
+    // A failed write closes the socket, which `onClosed` reports.
+    this.#socket.send(frame, () => {
+      this.#bufferedBytes -= frame.length;
+      if (this.#bufferedBytes === 0) this.#handlers?.onDrain();
+    });
+  }
+}
+
+/** RFC 6455, 7.4.1. */
+const closedWithoutHandshake = 1006;

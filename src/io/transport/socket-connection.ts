@@ -1,0 +1,213 @@
+import type { Duplex } from 'node:stream';
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import type { Connection, ConnectionEnd, ConnectionHandlers, PeerCertificate } from './connections.js';
+import type { AwakeLoop } from './awake-loop.js';
+import { ByteQueue } from './byte-queue.js';
+import type { ReadingShare } from './reading-share.js';
+import { findSystemCode } from './transport-errors.js';
+import { writeAtOnce } from './write-at-once.js';
+
+/** What a connection over a Node socket needs. */
+export interface SocketConnectionDeps {
+  readonly socket: Duplex;
+  readonly clock: Clock;
+  readonly lingerMs: number;
+  /** Shared with the other connections of its kind. */
+  readonly reading: ReadingShare;
+  /** Most bytes that are read from the socket and kept while the owner does not take them. */
+  readonly heldBytesMax: number;
+  /** Keeps the event loop awake for answers; `undefined` lets it sleep. */
+  readonly awake: AwakeLoop | undefined;
+  readonly remote: string;
+  readonly certificate: PeerCertificate | undefined;
+  /** Tries each write without the stream of the socket first. MUST NOT be set with TLS. */
+  readonly writesAtOnce?: boolean;
+  /** Closes the socket with a reset, if this kind of socket has one. */
+  readonly reset: () => void;
+}
+
+/**
+ * A connection over a Node socket: TCP, TLS or a Unix socket. Its creator gives the bytes that the socket reads to `take`. Before `listen`
+ * and after `pause` it keeps a limited number of bytes, so that it still notices an end or a reset behind them. Then it stops reading,
+ * which slows the sender down.
+ *
+ * States: `open` -> `ending` (`end` was called; the rest is sent) -> `closed` -> `reported` (`onClosed` was called). `destroy` goes from
+ * `open` or `ending` to `destroyed`, and the socket then reports `closed`.
+ */
+export class SocketConnection implements Connection {
+  readonly remote: string;
+  readonly certificate: PeerCertificate | undefined;
+  readonly #socket: Duplex;
+  readonly #clock: Clock;
+  readonly #lingerMs: number;
+  readonly #reading: ReadingShare;
+  readonly #heldBytesMax: number;
+  readonly #awake: AwakeLoop | undefined;
+  readonly #reset: () => void;
+  readonly #writesAtOnce: boolean;
+  readonly #held = new ByteQueue();
+  #handlers: ConnectionHandlers | undefined;
+  #state: 'open' | 'ending' | 'destroyed' | 'closed' | 'reported' = 'open';
+  /** How it ended, from `closed` on. */
+  #end: ConnectionEnd = 'ended';
+  #failure: unknown;
+  #cancelLinger: CancelTimer | undefined;
+  /** The system has not taken all bytes: `onDrain` follows when it has. */
+  #isDrainOwed = false;
+  #isPaused = false;
+  #readsLater = false;
+  #isReadingStopped = false;
+  #isDeliverPlanned = false;
+
+  constructor(deps: SocketConnectionDeps) {
+    this.remote = deps.remote;
+    this.certificate = deps.certificate;
+    this.#socket = deps.socket;
+    this.#clock = deps.clock;
+    this.#lingerMs = deps.lingerMs;
+    this.#reading = deps.reading;
+    this.#heldBytesMax = deps.heldBytesMax;
+    this.#awake = deps.awake;
+    this.#reset = deps.reset;
+    this.#writesAtOnce = deps.writesAtOnce ?? false;
+    deps.socket.on('error', (cause) => {
+      this.#failure ??= cause;
+    });
+    // Node closes its own side by itself. `end` limits the time for that and stops further writes, which would be errors.
+    deps.socket.on('end', () => this.end());
+    deps.socket.on('close', () => this.#onClose());
+  }
+
+  get bufferedBytes(): number {
+    // Read for every frame, so the common case is fast: without an owed drain the system has taken every byte.
+    return this.#isDrainOwed && this.#state !== 'closed' && this.#state !== 'reported'
+      ? this.#socket.writableLength
+      : 0;
+  }
+
+  write(bytes: Uint8Array): void {
+    if (this.#state !== 'open' || bytes.length === 0) return;
+    const taken = this.#writesAtOnce ? writeAtOnce(this.#socket, bytes) : 0;
+    if (taken < bytes.length) this.#socket.write(taken === 0 ? bytes : bytes.subarray(taken), this.#onWritten);
+    if (this.#socket.writableLength > 0) this.#isDrainOwed = true;
+    this.#awake?.onSent();
+  }
+
+  listen(handlers: ConnectionHandlers): void {
+    this.#handlers = handlers;
+    this.#planDeliver();
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    this.#planDeliver();
+  }
+
+  readLater(): void {
+    this.#readsLater = true;
+  }
+
+  end(): void {
+    if (this.#state !== 'open') return;
+    this.#state = 'ending';
+    this.#socket.end();
+    const until = after(this.#clock.now(), this.#lingerMs);
+    this.#cancelLinger = this.#clock.setTimer(until, () => this.destroy());
+  }
+
+  destroy(): void {
+    if (this.#isOver()) return;
+    const isEnding = this.#state === 'ending';
+    this.#state = 'destroyed';
+    this.#held.clear();
+    // A socket that is shutting down cannot be reset any more.
+    if (isEnding) this.#socket.destroy();
+    else this.#reset();
+  }
+
+  /** Takes bytes that the socket read; they are valid only during the call. Returning false stops reading until the socket is resumed. */
+  take(bytes: Uint8Array): boolean {
+    if (this.#isOver()) return true;
+    this.#awake?.onReceived();
+    if (this.#handlers !== undefined && !this.#isPaused && this.#held.length === 0) {
+      const isTaken = this.#reading.mayRead();
+      if (isTaken) this.#handlers.onBytes(bytes);
+      else this.#held.push(bytes.slice());
+      if (isTaken && this.#reading.mayReadMore()) return !this.#readsLater || this.#restReading();
+      // The time limit of this turn is reached: this connection goes on when its turn comes.
+      this.#isReadingStopped = true;
+      this.#planDeliver();
+      return false;
+    }
+    this.#held.push(bytes.slice());
+    this.#isReadingStopped = this.#held.length >= this.#heldBytesMax;
+    return !this.#isReadingStopped;
+  }
+
+  #restReading(): false {
+    this.#readsLater = false;
+    this.#isReadingStopped = true;
+    this.#clock.setTimer(after(this.#clock.now(), 1), () => this.#planDeliver());
+    return false;
+  }
+
+  #isOver(): boolean {
+    return this.#state !== 'open' && this.#state !== 'ending';
+  }
+
+  #planDeliver(): void {
+    if (this.#isDeliverPlanned) return;
+    this.#isDeliverPlanned = true;
+    this.#reading.readLater(this.#deliver);
+  }
+
+  /** Delivers the kept bytes, starts reading again, and reports an end that came behind the bytes. */
+  readonly #deliver = (): void => {
+    this.#isDeliverPlanned = false;
+    if (this.#handlers === undefined) return;
+    if (!this.#isPaused && this.#held.length > 0) {
+      const bytes = new Uint8Array(this.#held.length);
+      this.#held.takeInto(bytes, bytes.length);
+      this.#handlers.onBytes(bytes);
+    }
+    if (this.#isReadingStopped && this.#held.length < this.#heldBytesMax && !this.#isOver()) {
+      this.#isReadingStopped = false;
+      this.#socket.resume();
+    }
+    this.#reportClosed();
+  };
+
+  readonly #onWritten = (failure?: Error | null): void => {
+    if (!this.#isDrainOwed || this.#isOver() || (failure !== undefined && failure !== null)) return;
+    if (this.#socket.writableLength > 0) return;
+    this.#isDrainOwed = false;
+    this.#handlers?.onDrain();
+  };
+
+  #onClose(): void {
+    this.#cancelLinger?.();
+    this.#end = this.#state === 'destroyed' ? 'destroyed' : failureToEnd(this.#failure);
+    this.#state = 'closed';
+    if (this.#end !== 'ended') this.#held.clear();
+    this.#reportClosed();
+  }
+
+  /** Reports the end. An orderly end is reported after the bytes before it, a failure at once. */
+  #reportClosed(): void {
+    if (this.#state !== 'closed' || this.#handlers === undefined || this.#held.length > 0) return;
+    this.#state = 'reported';
+    this.#handlers.onClosed(this.#end);
+  }
+}
+
+const resetCodes: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED']);
+
+function failureToEnd(failure: unknown): ConnectionEnd {
+  if (failure === undefined) return 'ended';
+  return resetCodes.has(findSystemCode(failure) ?? '') ? 'reset' : 'failed';
+}

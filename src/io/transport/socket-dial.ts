@@ -1,0 +1,76 @@
+import type { Socket } from 'node:net';
+import type { Address } from '../../core/address.js';
+import { after, type Clock } from '../../core/clock.js';
+import type { DialFault } from './connections.js';
+import { dialError, findSystemCode } from './transport-errors.js';
+
+/** One attempt to connect: `S` is the kind of socket, `T` the connection that the caller creates from it. */
+export interface SocketDial<S extends Socket, T> {
+  readonly to: Address;
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  /** The event that reports a ready socket. */
+  readonly event: 'connect' | 'secureConnect';
+  /** Starts to connect. */
+  readonly open: () => S;
+  /** Called inside that event, so that no later event of the socket is missed. */
+  readonly wrap: (socket: S) => T;
+}
+
+/** Waits until a socket is connected. Destroys it and rejects if that fails or takes too long. */
+export function awaitDial<S extends Socket, T>(dial: SocketDial<S, T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    let socket: S;
+    try {
+      socket = dial.open();
+    } catch (cause) {
+      // Node throws for an invalid port or path.
+      reject(dialError(dial.to, 'failed', cause));
+      return;
+    }
+    const settle = (): void => {
+      cancel();
+      socket.off('error', onError);
+      socket.off(dial.event, onReady);
+    };
+    const fail = (fault: DialFault, cause?: unknown): void => {
+      settle();
+      // Without a listener, a later error of this socket would end the process.
+      socket.on('error', () => undefined);
+      socket.destroy();
+      reject(dialError(dial.to, fault, cause));
+    };
+    const onError = (cause: unknown): void => fail(faults[findSystemCode(cause) ?? ''] ?? 'failed', cause);
+    const onReady = (): void => {
+      if (isSelfConnected(socket)) {
+        fail('refused');
+        return;
+      }
+      settle();
+      resolve(dial.wrap(socket));
+    };
+    const until = after(dial.clock.now(), dial.timeoutMs);
+    const cancel = dial.clock.setTimer(until, () => fail('silent'));
+    socket.once('error', onError);
+    socket.once(dial.event, onReady);
+  });
+}
+
+/** A missing socket file means the same as a refused connection: no program listens. */
+const faults: Readonly<Record<string, DialFault>> = {
+  ECONNREFUSED: 'refused',
+  ENOENT: 'refused',
+  ETIMEDOUT: 'silent',
+};
+
+/**
+ * Says whether a socket is connected to itself. A dial to a free local port can get the same port as its own source port (TCP's
+ * simultaneous open). No program listens there.
+ */
+function isSelfConnected(socket: Socket): boolean {
+  return (
+    socket.localPort !== undefined &&
+    socket.localPort === socket.remotePort &&
+    socket.localAddress === socket.remoteAddress
+  );
+}

@@ -1,0 +1,88 @@
+import type { Server } from 'node:net';
+import type { Address } from '../../core/address.js';
+import { readField } from '../../core/errors.js';
+import type { FaultLog } from '../../core/fault-log.js';
+import { textToBytes } from '../../core/text.js';
+import type { ConnectionServer } from './connections.js';
+import type { Counter } from '../metrics/api.js';
+import { bindError, findSystemCode, targetToText } from './transport-errors.js';
+
+/** Where the errors of a listening server go. */
+export interface ListenFailures {
+  readonly counter: Counter;
+  readonly faults: FaultLog;
+}
+
+/** Makes a Node server listen on an address or a socket path. Later errors of the server are counted and logged. */
+export function startListening(
+  server: Server,
+  local: Address,
+  failures: ListenFailures,
+  isForClients = false,
+): Promise<ConnectionServer> {
+  return new Promise((resolve, reject) => {
+    if (isLongPath(local)) {
+      reject(bindError(local, `a socket path has at most ${pathBytesMax} bytes`));
+      return;
+    }
+    const fail = (cause: unknown): void => {
+      server.close();
+      reject(bindError(local, cause));
+    };
+    server.once('error', fail);
+    const listening = (): void => {
+      server.off('error', fail);
+      // The connection stays in the system's queue, and the server goes on.
+      server.on('error', (error) => {
+        failures.counter.add();
+        const address = targetToText(local);
+        failures.faults.warn(acceptFailedText, address, { address, reason: findSystemCode(error) });
+      });
+      resolve({ local: boundAddress(server, local), close: () => closeServer(server) });
+    };
+    try {
+      // Exclusive, so that two workers of one Node.js cluster do not share a port by accident.
+      const exclusive = !isForClients || !isSupervised();
+      if (local.host.startsWith('/')) server.listen({ path: local.host, exclusive, backlog }, listening);
+      else server.listen({ host: local.host, port: local.port, exclusive, backlog }, listening);
+    } catch (cause) {
+      fail(cause);
+    }
+  });
+}
+
+/** Says whether `--processes` or `runProcesses` has started this process. Such processes share their ports for clients. */
+export function isSupervised(): boolean {
+  return (
+    process.env['SCALEBUS_PROCESS'] !== undefined &&
+    readField(process.getBuiltinModule('node:cluster'), 'isWorker') === true
+  );
+}
+
+const acceptFailedText =
+  'a connection could not be accepted, usually because too many files are open: raise the limit of open files of this process (ulimit -n)';
+
+/**
+ * Connections that may wait until they are accepted; the system has its own limit too. Further clients, for example when all devices
+ * reconnect at once, try again after 1, 3 and 7 seconds.
+ */
+const backlog = 4096;
+
+/** Says whether a socket path is too long for the system. libuv would cut it and use another file. */
+export function isLongPath(address: Address): boolean {
+  return address.host.startsWith('/') && textToBytes(address.host).length > pathBytesMax;
+}
+
+/** `sun_path` of macOS without its final zero byte; Linux allows four bytes more. */
+const pathBytesMax = 103;
+
+function boundAddress(server: Server, local: Address): Address {
+  const bound = server.address();
+  const port = bound === null || typeof bound === 'string' ? 0 : bound.port;
+  return { host: local.host, port };
+}
+
+/** Does not wait for Node's callback: it comes after the last connection has ended, but the address is free at once. */
+async function closeServer(server: Server): Promise<void> {
+  if (server.listening) server.close();
+}

@@ -1,0 +1,235 @@
+import { connect as connectTcp, isIP, type Socket } from 'node:net';
+import {
+  connect,
+  type ConnectionOptions,
+  createSecureContext,
+  createServer,
+  type PeerCertificate as NodeCertificate,
+  type SecureContext,
+  type SecureContextOptions,
+  type Server,
+  type TLSSocket,
+} from 'node:tls';
+import { type Address, addressToText } from '../../core/address.js';
+import { after, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { FaultLog } from '../../core/fault-log.js';
+import { type Logger, silentLogger } from '../../core/logger.js';
+import type { BridgeTls } from '../../features/bridges/api/bridge.js';
+import type { Connection, Connections, ConnectionServer, DialOptions, PeerCertificate } from './connections.js';
+import type { Counter, Metrics } from '../metrics/api.js';
+import { noMetrics } from '../metrics/no-metrics.js';
+import type { AwakeLoop } from './awake-loop.js';
+import { ReadingShare } from './reading-share.js';
+import { SocketConnection } from './socket-connection.js';
+import { awaitDial } from './socket-dial.js';
+import { type ListenFailures, startListening } from './socket-listening.js';
+import { countAcceptFailures, remoteOf, resetSocket } from './tcp-connections.js';
+import { findTlsFault } from './tls-faults.js';
+import { lingerDefaultMs, pausedBytesMax, readingMsMax } from './transport-defaults.js';
+
+/** Options of TLS connections. Certificates and keys are PEM text. */
+export interface TlsConnectionsOptions {
+  readonly clock: Clock;
+  /** This side's certificate with its chain. Needed to listen, and to dial a server that asks for a certificate. */
+  readonly certificate?: string;
+  /** The private key of `certificate`. */
+  readonly key?: string;
+  /** The authorities that the other side's certificate must come from. @defaultValue those that Node trusts */
+  readonly authorities?: string;
+  /** Asks clients for a certificate, and refuses those without one from `authorities`. @defaultValue true */
+  readonly mutual?: boolean;
+  /**
+   * When this side dials: requires a certificate that names the dialed host. False checks only the authorities, for clusters whose
+   * certificates name nodes instead of addresses; the caller then compares `certificate.names`. @defaultValue true
+   */
+  readonly checkHost?: boolean;
+  /** For dialing a server outside of the cluster, which may have only TLS 1.2. */
+  readonly outside?: BridgeTls;
+  /** Many devices have nothing newer than TLS 1.2. @defaultValue 'TLSv1.3' */
+  readonly minVersion?: 'TLSv1.2' | 'TLSv1.3';
+  /** Time that a client has to finish the handshake. @defaultValue 10000 */
+  readonly handshakeMs?: number;
+  /** How long an ended connection waits for the other side. @defaultValue 5000 */
+  readonly lingerMs?: number;
+  readonly metrics?: Metrics;
+  /** Gets a warning for each rejected certificate, with cause and remedy. @defaultValue none */
+  readonly logger?: Logger;
+  /** Keeps the event loop awake for answers. @defaultValue undefined: it may sleep */
+  readonly awake?: AwakeLoop | undefined;
+}
+
+/**
+ * Connections over TLS 1.3. The constructor throws `invalid-options` for a certificate or key that cannot be read, or that do not belong
+ * together. With TLS 1.3 the dialing side learns only after `dial` that the other side refused its certificate: the connection then
+ * fails.
+ */
+export class TlsConnections implements Connections {
+  #options: TlsConnectionsOptions;
+  readonly #reading: ReadingShare;
+  #context: SecureContext;
+  readonly #servers = new Set<Server>();
+  readonly #failures: ListenFailures;
+  readonly #handshakeFailures: Counter;
+  readonly #faults: FaultLog;
+
+  constructor(options: TlsConnectionsOptions) {
+    this.#options = options;
+    this.#reading = new ReadingShare(options.clock, readingMsMax);
+    this.#context = createContext(options.outside ?? secureOptions(options));
+    const metrics = options.metrics ?? noMetrics;
+    this.#faults = new FaultLog(options.clock, options.logger ?? silentLogger);
+    this.#failures = { counter: countAcceptFailures(metrics), faults: this.#faults };
+    this.#handshakeFailures = metrics.counter(
+      'scalebus_tls_handshake_failed_total',
+      'Incoming connections that were closed because their TLS handshake failed or took too long.',
+    );
+  }
+
+  /** Uses these certificates for new connections. Throws `invalid-options`, and keeps the earlier ones, if they cannot be used. */
+  renew(certificates: Pick<TlsConnectionsOptions, 'certificate' | 'key' | 'authorities'>): void {
+    const options = { ...this.#options, ...certificates };
+    this.#context = createContext(secureOptions(options));
+    this.#options = options;
+    for (const server of this.#servers) server.setSecureContext(secureOptions(options));
+  }
+
+  async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
+    const { mutual = true, handshakeMs = 10_000, certificate, key } = this.#options;
+    if (certificate === undefined || key === undefined) {
+      throw new ClusterError('invalid-options', 'listening with TLS needs a certificate and its key');
+    }
+    const server = createServer(
+      {
+        ...secureOptions(this.#options),
+        requestCert: mutual,
+        rejectUnauthorized: mutual,
+        handshakeTimeout: handshakeMs,
+        noDelay: true,
+      },
+      (socket) => {
+        // Only the TCP socket below can be reset.
+        const below: unknown = Reflect.get(socket, '_parent');
+        const reset = isSocket(below) ? () => resetSocket(below) : () => void socket.destroy();
+        accept(this.#wrap(socket, remoteOf(socket) ?? 'unknown', reset));
+      },
+    );
+    server.on('tlsClientError', (error, socket) => {
+      this.#handshakeFailures.add();
+      // A new port for each attempt would make each one a subject of its own.
+      this.#report(socket.remoteAddress ?? 'unknown', error, socket);
+    });
+    server.once('listening', () => this.#servers.add(server)).once('close', () => this.#servers.delete(server));
+    return startListening(server, local, this.#failures);
+  }
+
+  async dial(to: Address, options: DialOptions): Promise<Connection> {
+    const { clock } = this.#options;
+    const until = after(clock.now(), options.timeoutMs);
+    // First plain TCP: Node cannot start TLS on a socket that still tries several addresses of one name.
+    const below = await awaitDial({
+      to,
+      clock,
+      timeoutMs: options.timeoutMs,
+      event: 'connect',
+      open: () => connectTcp({ host: to.host, port: to.port, noDelay: true }),
+      wrap: (socket) => socket.on('error', () => undefined),
+    });
+    return awaitDial({
+      to,
+      clock,
+      timeoutMs: until - clock.now(),
+      event: 'secureConnect',
+      open: () =>
+        connect(this.#dialOptions(to, below)).once('error', (error) => this.#report(addressToText(to), error)),
+      wrap: (socket) => this.#wrap(socket, remoteOf(below) ?? 'unknown', () => resetSocket(below)),
+    });
+  }
+
+  #report(address: string, error: unknown, socket?: TLSSocket): void {
+    const fault = findTlsFault(error, socket === undefined ? undefined : Reflect.get(socket, 'authorizationError'));
+    if (fault !== undefined) this.#faults.warn(fault.text, address, { address, reason: fault.reason });
+  }
+
+  #dialOptions(to: Address, socket: Socket): ConnectionOptions {
+    const options: ConnectionOptions = {
+      secureContext: this.#context,
+      socket,
+      // The name that the certificate must have. An IP address is compared too, but must not be sent as server name (RFC 6066).
+      host: to.host,
+    };
+    if (isIP(to.host) === 0) options.servername = to.host;
+    if (this.#options.checkHost === false) options.checkServerIdentity = () => undefined;
+    return { ...options, ...this.#options.outside };
+  }
+
+  #wrap(socket: TLSSocket, remote: string, reset: () => void): SocketConnection {
+    const connection = new SocketConnection({
+      socket,
+      clock: this.#options.clock,
+      lingerMs: this.#options.lingerMs ?? lingerDefaultMs,
+      reading: this.#reading,
+      heldBytesMax: pausedBytesMax,
+      awake: this.#options.awake,
+      remote,
+      certificate: toCertificate(socket),
+      reset,
+    });
+    socket.on('data', (chunk: Buffer) => {
+      const bytes = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
+      if (!connection.take(bytes)) socket.pause();
+    });
+    return connection;
+  }
+}
+
+function secureOptions({
+  certificate,
+  key,
+  authorities,
+  minVersion = 'TLSv1.3',
+}: TlsConnectionsOptions): SecureContextOptions {
+  return {
+    minVersion,
+    ...(certificate === undefined ? {} : { cert: certificate }),
+    ...(key === undefined ? {} : { key }),
+    ...(authorities === undefined ? {} : { ca: authorities }),
+  };
+}
+
+function createContext(options: SecureContextOptions): SecureContext {
+  try {
+    return createSecureContext(options);
+  } catch (cause) {
+    throw ClusterError.from(cause, 'invalid-options');
+  }
+}
+
+function isSocket(value: unknown): value is Socket {
+  return typeof value === 'object' && value !== null && 'resetAndDestroy' in value && 'destroyed' in value;
+}
+
+/** The certificate of the other side. */
+export function toCertificate(socket: TLSSocket): PeerCertificate {
+  // Without a certificate of the other side, Node returns an empty object.
+  const certificate: Partial<NodeCertificate> = socket.getPeerCertificate();
+  const names = new Set<string>();
+  for (const name of [certificate.subject?.CN ?? []].flat()) names.add(name);
+  for (const name of alternativeNames(certificate.subjectaltname ?? '')) names.add(name);
+  return { authorized: socket.authorized, names: [...names] };
+}
+
+/** Node prints alternative names as `DNS:a, IP Address:1.2.3.4`, with a value in JSON quotes when it has odd characters. */
+function alternativeNames(text: string): readonly string[] {
+  const found = text.matchAll(/(?:DNS|IP Address|URI|email):("(?:[^"\\]|\\.)*"|[^,]*)/g);
+  return [...found].map(([, name = '']) => (name.startsWith('"') ? unquote(name) : name));
+}
+
+function unquote(text: string): string {
+  try {
+    return String(JSON.parse(text));
+  } catch {
+    // Not valid JSON: the quoted text stays and matches no name.
+    return text;
+  }
+}

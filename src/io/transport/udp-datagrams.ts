@@ -1,0 +1,213 @@
+import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
+import { isIPv4, isIPv6 } from 'node:net';
+import { type Address, findAddress } from '../../core/address.js';
+import { assert } from '../../core/assert.js';
+import type { Clock } from '../../core/clock.js';
+import { FaultLog } from '../../core/fault-log.js';
+import { datagramBytesMax } from '../../core/limits.js';
+import { type Logger, silentLogger } from '../../core/logger.js';
+import type { DatagramHandler, Datagrams, DatagramSocket } from './datagrams.js';
+import type { Counter, Metrics } from '../metrics/api.js';
+import { noMetrics } from '../metrics/no-metrics.js';
+import { bindError, findSystemCode } from './transport-errors.js';
+
+/** Options of UDP sockets. */
+export interface UdpDatagramsOptions {
+  /**
+   * Size of the system's receive buffer, which keeps datagrams while the event loop is blocked. The system may grant less (Linux:
+   * `net.core.rmem_max`). On Linux each small datagram takes about 800 bytes of it. @defaultValue 1 MiB
+   */
+  readonly receiveBufferBytes?: number;
+  readonly metrics?: Metrics;
+  /** Gets a warning when datagrams cannot be sent, at most once a minute for each reason. @defaultValue none */
+  readonly logger?: Logger;
+  /** The text of that warning. @defaultValue one about gossip */
+  readonly sendFailedText?: string;
+  /** Limits the rate of these warnings. */
+  readonly clock: Pick<Clock, 'now'>;
+}
+
+/**
+ * Datagrams over UDP, IPv4 and IPv6; a socket bound to `::` takes both. Hosts are IP addresses or `localhost`; the caller looks up other
+ * names. A datagram that cannot be sent is counted and dropped.
+ */
+export class UdpDatagrams implements Datagrams {
+  readonly #receiveBufferBytes: number;
+  readonly #failures: SendFailures;
+
+  constructor(options: UdpDatagramsOptions) {
+    this.#receiveBufferBytes = options.receiveBufferBytes ?? 1_048_576;
+    const counter = (options.metrics ?? noMetrics).counter(
+      'scalebus_datagram_send_failed_total',
+      'Datagrams that the system refused to send, or whose address is none.',
+    );
+    this.#failures = {
+      counter,
+      text: options.sendFailedText ?? sendFailedText,
+      faults: new FaultLog(options.clock, options.logger ?? silentLogger),
+    };
+  }
+
+  bind(local: Address): Promise<DatagramSocket> {
+    return new Promise((resolve, reject) => {
+      const host = local.host === 'localhost' ? '127.0.0.1' : local.host;
+      // Node would cut a larger port to 16 bits.
+      if (!(isIPv4(host) || isIPv6(host)) || local.port < 0 || local.port > 65_535) {
+        reject(bindError(local, 'a UDP socket needs an IP address and a port up to 65535'));
+        return;
+      }
+      const type = isIPv4(host) ? 'udp4' : 'udp6';
+      const socket = createSocket({ type, lookup: lookupNothing });
+      const fail = (cause: unknown): void => {
+        socket.close();
+        reject(bindError(local, cause));
+      };
+      socket.once('error', fail);
+      const bound = (): void => {
+        socket.off('error', fail);
+        growReceiveBuffer(socket, this.#receiveBufferBytes);
+        resolve(new UdpSocket(socket, { host: local.host, port: socket.address().port }, this.#failures));
+      };
+      // Exclusive, so that two workers of one Node.js cluster do not share a port by accident.
+      try {
+        socket.bind({ address: host, port: local.port, exclusive: true }, bound);
+      } catch (cause) {
+        fail(cause);
+      }
+    });
+  }
+}
+
+interface SendFailures {
+  readonly counter: Counter;
+  readonly text: string;
+  readonly faults: FaultLog;
+}
+
+class UdpSocket implements DatagramSocket {
+  readonly local: Address;
+  readonly #socket: Socket;
+  readonly #failures: SendFailures;
+  readonly #isIPv6: boolean;
+  readonly #targets = new Map<string, Target | undefined>();
+  readonly #origins = new Map<string, Origin>();
+  #handle: DatagramHandler | undefined;
+  #closing: Promise<void> | undefined;
+
+  constructor(socket: Socket, local: Address, failures: SendFailures) {
+    this.#socket = socket;
+    this.local = local;
+    this.#failures = failures;
+    this.#isIPv6 = local.host.includes(':');
+    socket.on('error', (cause) => this.#onFailed(cause));
+    socket.on('message', this.#onMessage);
+  }
+
+  send(to: string, bytes: Uint8Array): void {
+    assert(bytes.length <= datagramBytesMax, `at most ${datagramBytesMax} bytes, not ${bytes.length}`);
+    if (this.#closing !== undefined) return;
+    const target = this.#target(to);
+    if (target === undefined) {
+      this.#failures.counter.add();
+      return;
+    }
+    // A copy, because Node keeps the bytes while the system's buffer is full.
+    this.#socket.send(Buffer.from(bytes), target.port, target.host, this.#onSent);
+  }
+
+  listen(handle: DatagramHandler): void {
+    this.#handle = handle;
+  }
+
+  close(): Promise<void> {
+    this.#handle = undefined;
+    this.#closing ??= new Promise((resolve) => {
+      this.#socket.close(() => resolve());
+    });
+    return this.#closing;
+  }
+
+  readonly #onSent = (cause: unknown): void => {
+    if (cause !== null && cause !== undefined) this.#onFailed(cause);
+  };
+
+  #onFailed(cause: unknown): void {
+    this.#failures.counter.add();
+    const reason = findSystemCode(cause) ?? 'unknown';
+    this.#failures.faults.warn(this.#failures.text, reason, { reason });
+  }
+
+  readonly #onMessage = (message: Buffer, from: RemoteInfo): void => {
+    if (this.#handle === undefined) return;
+    // Not the Buffer itself: its `slice` shares memory, that of a Uint8Array copies.
+    const bytes = new Uint8Array(message.buffer, message.byteOffset, message.length);
+    this.#handle(this.#originText(from), bytes);
+  };
+
+  /** Returns the same string object for the same sender, so that a Map with it as key does not hash it again for each datagram. */
+  #originText(from: RemoteInfo): string {
+    const known = this.#origins.get(from.address);
+    if (known !== undefined && known.port === from.port) return known.text;
+    const host = from.address.startsWith(mappedPrefix) ? from.address.slice(mappedPrefix.length) : from.address;
+    const text = host.includes(':') ? `[${host}]:${from.port}` : `${host}:${from.port}`;
+    // Sender addresses can be forged, so their number has no limit. Clearing the table is simple and cheap.
+    if (this.#origins.size >= addressesMax) this.#origins.clear();
+    this.#origins.set(from.address, { port: from.port, text });
+    return text;
+  }
+
+  #target(to: string): Target | undefined {
+    const known = this.#targets.get(to);
+    if (known !== undefined) return known;
+    if (this.#targets.size >= addressesMax) this.#targets.clear();
+    const target = this.#parseTarget(to);
+    this.#targets.set(to, target);
+    return target;
+  }
+
+  #parseTarget(to: string): Target | undefined {
+    const address = findAddress(to);
+    if (address === undefined || address.port === 0) return undefined;
+    const { port } = address;
+    const host = address.host === 'localhost' ? '127.0.0.1' : address.host;
+    if (isIPv4(host)) return { host: this.#isIPv6 ? `${mappedPrefix}${host}` : host, port };
+    return isIPv6(host) && this.#isIPv6 ? { host, port } : undefined;
+  }
+}
+
+const sendFailedText =
+  'gossip cannot be sent, so that other nodes may take this one for dead: check the network and the firewall of this machine';
+
+interface Target {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** The last port of an address, and the text of both. */
+interface Origin {
+  readonly port: number;
+  readonly text: string;
+}
+
+/** Most addresses whose parsed or printed form is kept. */
+const addressesMax = 4096;
+
+/** Prefix of an IPv4 address on an IPv6 socket (RFC 4291, 2.5.5.2). */
+const mappedPrefix = '::ffff:';
+
+/** Replaces the DNS lookup: every host here is an IP address already. Answering at once makes `send` send at once. */
+function lookupNothing(
+  host: string,
+  _options: unknown,
+  done: (error: Error | null, address: string, family: number) => void,
+): void {
+  done(null, host, isIPv4(host) ? 4 : 6);
+}
+
+function growReceiveBuffer(socket: Socket, bytes: number): void {
+  try {
+    socket.setRecvBufferSize(bytes);
+  } catch {
+    // Some systems refuse a size above their limit. The default size works too, but holds less.
+  }
+}

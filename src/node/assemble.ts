@@ -1,0 +1,236 @@
+import { type ClusterBus, createClusterBus } from '../cluster/bus/cluster/create-cluster-bus.js';
+import { layerCodec } from '../io/codec/layered-codec.js';
+import { createMsgpackCodec } from '../io/codec/msgpack-codec.js';
+import { createPlainMsgpackCodec } from '../io/codec/plain-msgpack-codec.js';
+import { jsonCodec } from '../io/codec/json-codec.js';
+import { LinkManager } from '../cluster/link/link-manager.js';
+import {
+  type CertificateCheck,
+  type GivenLinkOptions,
+  type LinkOptions,
+  nodeLinkTimes,
+  resolveLinkOptions,
+} from '../cluster/link/link-options.js';
+import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.js';
+import { rsocketJsEngines } from '../cluster/link/rsocket-js-engine.js';
+import { loadRsocketJs } from '../cluster/link/rsocket-js-module.js';
+import { nodeRow, nodeRowValue, placementCapability } from '../state/placement/placement-rows.js';
+import { traceCapability } from '../cluster/rpc/call-metadata.js';
+import { NodeRpc } from '../cluster/rpc/node-rpc.js';
+import { SharedTables } from '../cluster/table/shared-tables.js';
+import { addressToText } from '../core/address.js';
+import { CancelSource, type CancelToken } from '../core/cancel.js';
+import type { Logger } from '../core/logger.js';
+import type { LaneCodec } from '../io/codec/api.js';
+import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
+import type { SharedTable } from '../cluster/table/api.js';
+import type { Connection } from '../io/transport/connections.js';
+import { logBusFaults } from '../cluster/bus/bus-faults.js';
+import type { NodeBusOptions } from '../cluster/bus/options.js';
+import { type NodeEnvironment, versionsOf } from './environment.js';
+import { EarlyCallers } from './guests/early-callers.js';
+import { type NodePorts, openNodePorts } from './node-ports.js';
+import { createMembership, type NodeMembership } from './node-membership.js';
+import type { ResolvedNodeOptions } from './options/node-options.js';
+import { StopSteps } from '../host/stop-steps.js';
+import { startTelemetry } from './telemetry/start-telemetry.js';
+import { UndoStack } from '../core/undo-stack.js';
+
+/** The parts of a running node, connected to each other. */
+export interface RunningParts {
+  readonly ports: NodePorts;
+  readonly address: string;
+  readonly membership: NodeMembership;
+  readonly links: LinkManager;
+  readonly tables: SharedTables;
+  /** Who keeps which stream. It is open from the start, so that streams are known when a program asks for one. */
+  readonly streamTable: SharedTable;
+  /** Who owns which keys. Open from the start too: a node that joins must know who takes part. */
+  readonly placementTable: SharedTable;
+  /** Where the voters of the registry are. */
+  readonly registryTable: SharedTable;
+  readonly rpc: NodeRpc;
+  readonly bus: ClusterBus;
+  readonly stopTelemetry: () => void;
+}
+
+/**
+ * Creates and starts the parts of a node in this order: ports, membership, links, tables, rpc, bus. `createNode()` passes the environment of
+ * this machine, the simulator a simulated one. When a part fails to start, the parts before it are stopped again. `cancel` ends a start
+ * that still looks for other nodes.
+ */
+export async function startParts(
+  environment: NodeEnvironment,
+  options: ResolvedNodeOptions,
+  cancel: CancelToken = new CancelSource(),
+): Promise<RunningParts> {
+  const undo = new UndoStack();
+  const { clock, random, logger, metrics } = environment;
+  const early = new EarlyCallers();
+  let accept = (connection: Connection): void => early.hold(connection);
+  try {
+    const ports = await openNodePorts(environment, options, (connection) => accept(connection));
+    undo.push(() => ports.server.close());
+    undo.push(() => Promise.resolve(early.destroy()));
+    undo.push(() => ports.datagrams.close());
+    const address = options.advertise ?? (await findOwnAddress(environment, options, ports));
+    const membership = createMembership(environment, options, { address, ports });
+    // A node that others have already seen says good-bye, so that they do not suspect it.
+    undo.push(() => membership.leave(leaveMsMax));
+    const unlisten = cancel.listen(() => void membership.leave(leaveMsMax));
+    await membership.start();
+    // A started node leaves in the order of `stopParts`.
+    unlisten();
+    const createEngine = await loadEngine(options);
+    const codec = createMsgpackCodec(options);
+    const busCodec = chooseBusCodec(codec, options.bus);
+    const links = createLinks(environment, options, { membership, createEngine, codec: busCodec });
+    accept = (connection) => links.accept(connection);
+    links.start();
+    undo.push(() => links.stop(0));
+    early.release(accept);
+    membership.attachStreams(links);
+    const shared = { links, membership, clock, logger, metrics };
+    const tables = new SharedTables(shared);
+    const foreignCodecs = [jsonCodec, createPlainMsgpackCodec()];
+    const tags = { ...environment.hostTags, ...options.tags };
+    const opened = openTables(tables);
+    const rpc = new NodeRpc({ ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, tags }, options.rpc);
+    const { exposeStacks } = options;
+    const bus = createClusterBus(
+      { ...shared, tables, random: random.fork('bus'), self: links.self, codec: busCodec, exposeStacks },
+      options.bus,
+    );
+    logBusFaults(bus, logger, metrics);
+    const stopTelemetry = startTelemetry(bus, environment, options);
+    await rpc.start();
+    undo.push(() => rpc.stop());
+    await bus.start();
+    undo.push(() => bus.stop());
+    await tables.start();
+    undo.push(() => tables.stop());
+    return { ports, address, membership, links, tables, ...opened, rpc, bus, stopTelemetry };
+  } catch (error) {
+    await undo.run();
+    throw error;
+  }
+}
+
+/**
+ * Stops the parts of a node in the order of docs/architecture.md, Stopping: withdraw and wait until peers know it; refuse new work; finish
+ * running work until `drainMs`; send the final sequence numbers; leave the membership; close. Every step has its own deadline, so a stalled
+ * peer cannot block it. A step that fails is logged, the next steps still run, and the error is thrown at the end. Later calls of the program
+ * fail with `reason`.
+ */
+export async function stopParts(parts: RunningParts, drainMs: number, logger: Logger, reason?: string): Promise<void> {
+  const { membership, links, tables, rpc, bus, ports } = parts;
+  const withdrawMs = Math.min(withdrawMsMax, drainMs);
+  const steps = new StopSteps(logger);
+  await Promise.all([
+    steps.step('rpc', () => rpc.withdraw(withdrawMs)),
+    steps.step('bus', () => bus.withdraw(withdrawMs)),
+  ]);
+  await steps.step('rpc', () => rpc.refuse());
+  await Promise.all([steps.step('rpc', () => rpc.finish(drainMs)), steps.step('bus', () => bus.finish(drainMs))]);
+  parts.stopTelemetry();
+  await steps.step('links', () => links.withdraw());
+  await steps.step('bus', () => bus.sayFinal(Math.min(finalMsMax, drainMs)));
+  await steps.step('membership', () => membership.leave(Math.min(leaveMsMax, drainMs)));
+  await steps.step('bus', () => bus.stop(reason));
+  await steps.step('rpc', () => rpc.stop(reason));
+  await steps.step('tables', () => tables.stop());
+  await steps.step('links', () => links.stop(0));
+  await steps.step('membership', () => membership.stop());
+  await steps.step('ports', () => ports.server.close());
+  await steps.step('ports', () => ports.datagrams.close());
+  steps.assertAllEnded();
+}
+
+/** Peers acknowledge within a round trip. A stalled peer delays a stop by no more than these times. */
+const withdrawMsMax = 1000;
+const finalMsMax = 1000;
+const leaveMsMax = 1000;
+
+function openTables(tables: SharedTables): Pick<RunningParts, 'streamTable' | 'registryTable' | 'placementTable'> {
+  const streamTable = tables.open('streams');
+  const registryTable = tables.open('registry');
+  const placementTable = tables.open('placement');
+  placementTable.set(nodeRow, nodeRowValue(false));
+  return { streamTable, registryTable, placementTable };
+}
+
+function chooseBusCodec(base: LaneCodec, { codec = 'msgpack' }: NodeBusOptions): LaneCodec {
+  if (codec === 'msgpack') return base;
+  return layerCodec(base, codec === 'json' ? jsonCodec : codec);
+}
+
+async function loadEngine(options: ResolvedNodeOptions): Promise<EngineFactory> {
+  return options.engine === 'rsocket-js' ? rsocketJsEngines(await loadRsocketJs()) : createOwnEngine;
+}
+
+function createLinks(
+  environment: NodeEnvironment,
+  options: ResolvedNodeOptions,
+  parts: { readonly membership: NodeMembership; readonly createEngine: EngineFactory; readonly codec: LaneCodec },
+): LinkManager {
+  const { membership, createEngine } = parts;
+  const { clock, random, secrets, connections, logger, metrics } = environment;
+  const { name, epoch, address } = membership.self;
+  return new LinkManager(
+    {
+      self: { name, epoch, address },
+      clock,
+      random: random.fork('links'),
+      secrets,
+      connections,
+      membership,
+      logger,
+      metrics,
+      createEngine,
+    },
+    withRing(membership.keyRing, {
+      authenticate: options.authenticate,
+      capabilities: [
+        ...parts.codec.capabilities,
+        ...capabilitiesOf(createEngine),
+        traceCapability,
+        placementCapability,
+      ],
+      ...nodeLinkTimes,
+      linksMax: options.linksMax,
+      accountKey: (account: string) => options.access.keyOf(account),
+      ...versionsOf(environment),
+      checkCertificate: options.tls === undefined ? undefined : certificateCheck(options.tls.mutual),
+    }),
+  );
+}
+
+/**
+ * A certificate must contain the name of its node. Otherwise any certificate of the authorities would do, and one node could pretend to be
+ * another. Without `mutual`, only the side that was dialed has a certificate.
+ */
+function certificateCheck(mutual: boolean): CertificateCheck {
+  return (certificate, name, side) => (side === 'accepted' && !mutual) || certificate.names.includes(name);
+}
+
+/** Links read their keys from the key ring of the membership, so that one change of the key changes both. */
+function withRing(ring: KeyRing | undefined, given: GivenLinkOptions): LinkOptions {
+  const options = resolveLinkOptions(given);
+  if (ring === undefined) return options;
+  return {
+    ...options,
+    get keys() {
+      return ring.keys;
+    },
+  };
+}
+
+/** The address that others dial. A node that listens on every address must choose one of them. */
+async function findOwnAddress(
+  environment: NodeEnvironment,
+  { seeds }: ResolvedNodeOptions,
+  { local }: NodePorts,
+): Promise<string> {
+  const isEvery = local.host === '0.0.0.0' || local.host === '::';
+  return addressToText({ host: isEvery ? await environment.publicHost(seeds) : local.host, port: local.port });
+}

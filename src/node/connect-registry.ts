@@ -1,0 +1,138 @@
+import { GuestLinks } from '../cluster/link/guest-links.js';
+import { guestNamePrefix } from '../cluster/link/hello-message.js';
+import { resolveLinkOptions } from '../cluster/link/link-options.js';
+import { after } from '../core/clock.js';
+import { ClusterError } from '../core/errors.js';
+import { waitMaxMs } from '../core/limits.js';
+import { RegistryClient, type RegistryClientOptions } from '../state/registry/client/registry-client.js';
+import { askStatus, askVoters } from '../state/registry/embedded/ask-status.js';
+import { EmbeddedBackend } from '../state/registry/embedded/embedded-backend.js';
+import { dialOverLinks } from '../state/registry/embedded/link-channel.js';
+import { noRegistryError } from '../state/registry/embedded/voter-calls.js';
+import type { GuestOptions } from './guests/connect-guest.js';
+import { createGuestEnvironment } from './guest-environment.js';
+import type { NodeEnvironment } from './environment.js';
+import { createNodeEnvironment, createOptionSources } from './node-environment.js';
+import { readProcessFacts } from '../io/nodejs/process-facts.js';
+import { resolveNodeOptions } from './options/node-options.js';
+import type { RegistryOptions } from '../state/registry/options.js';
+import { createRegistryId } from '../state/registry/start-embedded.js';
+import type { Voters } from '../state/registry/lazy-registry.js';
+
+/** The embedded registry for a process that is no member, such as the command line. */
+export interface RegistryGuest extends Voters {
+  readonly registry: RegistryClient;
+  stop(): Promise<void>;
+}
+
+/** Where and how `connectRegistry` connects. */
+export interface RegistryGuestOptions extends Pick<GuestOptions, 'acceptedKeys' | 'tls'> {
+  /** Any node. It says where the voters are. */
+  readonly address: string;
+  readonly key: string | undefined;
+  readonly timeoutMs: number;
+  readonly sessionMs: number;
+}
+
+/** Links of a guest to the voters. */
+export class VoterLinks {
+  readonly name: string;
+  readonly clock: NodeEnvironment['clock'];
+  readonly dial: ReturnType<typeof dialOverLinks>;
+  readonly #links: GuestLinks;
+  readonly #secrets: NodeEnvironment['secrets'];
+
+  constructor(
+    environment: Pick<NodeEnvironment, 'clock' | 'secrets' | 'connections' | 'logger' | 'metrics'>,
+    key?: Uint8Array,
+    acceptedKeys: readonly Uint8Array[] = [],
+  ) {
+    this.name = `${guestNamePrefix}${createRegistryId(environment.secrets)}`;
+    this.clock = environment.clock;
+    this.#secrets = environment.secrets;
+    const self = { name: this.name, epoch: Math.floor(this.clock.wallMs()) };
+    this.#links = new GuestLinks(
+      { ...environment, self },
+      resolveLinkOptions({ keys: key === undefined ? [] : [key, ...acceptedKeys] }),
+    );
+    this.dial = dialOverLinks(this.clock, (address) => this.#links.direct.dial(address));
+  }
+
+  createBackend(voters: readonly string[], timeoutMs: number): EmbeddedBackend {
+    const { clock, dial } = this;
+    return new EmbeddedBackend({
+      clock,
+      dial,
+      voters: () => voters,
+      client: createRegistryId(this.#secrets),
+      timeoutMs,
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.#links.stop();
+  }
+}
+
+/** Rejects with `not-found` if the node knows no voters. */
+export async function connectRegistry({
+  address,
+  timeoutMs,
+  sessionMs,
+  ...security
+}: RegistryGuestOptions): Promise<RegistryGuest> {
+  const options = resolveNodeOptions({ ...security, registry: { sessionMs } }, createOptionSources());
+  const environment = await createGuestEnvironment(options);
+  const { clock, callClock = clock, logger } = environment;
+  const links = new VoterLinks(environment, options.key, options.acceptedKeys);
+  // The process must not end while it has no connection to any voter.
+  const releaseProcess = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
+  const first = await askStatus(links, address);
+  if (first instanceof ClusterError || first.voters.length === 0) {
+    await links.stop().finally(releaseProcess);
+    throw first instanceof ClusterError ? first : noRegistryError();
+  }
+  const backend = links.createBackend(first.voters, timeoutMs);
+  const registry = new RegistryClient(backend, { ...options.registry, ...describeGuest(), clock, logger, timeoutMs });
+  return {
+    registry,
+    voters: () => askVoters(links, first.voters),
+    changeVoters: (change, voter) => backend.changeVoters(change, voter),
+    stop: async () => {
+      await registry.close();
+      await links.stop().finally(releaseProcess);
+    },
+  };
+}
+
+/** Connects to ZooKeeper, etcd or a database, without a node. Rejects with the reason if it gets no session. */
+export async function connectStore(given: RegistryOptions): Promise<RegistryGuest> {
+  const options = resolveNodeOptions({ registry: given }, createOptionSources());
+  const { backend } = options.registry;
+  if (backend === undefined) {
+    throw new ClusterError(
+      'invalid-options',
+      'this file names no ZooKeeper, etcd or database; give the address of a voter',
+    );
+  }
+  const { clock, callClock = clock, logger } = createNodeEnvironment({}, options);
+  const context = { ...options.registry, ...describeGuest(), clock, logger };
+  const registry = new RegistryClient(await backend.connect(context), context);
+  const releaseProcess = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
+  const stop = (): Promise<void> => registry.close().finally(releaseProcess);
+  await registry.session().catch(async (error: unknown) => {
+    await stop();
+    throw error;
+  });
+  return { registry, stop, voters: refuseVoters, changeVoters: refuseVoters };
+}
+
+function refuseVoters(): never {
+  throw new ClusterError('invalid-options', 'only the embedded registry has voters');
+}
+
+function describeGuest(): Pick<RegistryClientOptions, 'nodeName' | 'describe'> {
+  const facts = readProcessFacts('');
+  const nodeName = `${facts.hostName}-${facts.pid}`;
+  return { nodeName, describe: () => ({ ...facts, node: nodeName, host: '', port: 0 }) };
+}

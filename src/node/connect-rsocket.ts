@@ -1,0 +1,190 @@
+import { GuestLinks } from '../cluster/link/guest-links.js';
+import { resolveLinkOptions } from '../cluster/link/link-options.js';
+import type { ContractMethods, ServiceContract } from '../cluster/rpc/contract.js';
+import type { ClientOptions } from '../cluster/rpc/rpc-manager.js';
+import { NodeRpc } from '../cluster/rpc/node-rpc.js';
+import type { ServiceClient } from '../cluster/rpc/service-types.js';
+import { toForeignCodec } from '../cluster/rpc/foreign-codec.js';
+import { type ForeignRoute, ForeignRoutes } from '../cluster/rpc/calling/foreign-routes.js';
+import { createScalecubeRoutes, withScalecubeErrors } from '../cluster/rpc/calling/scalecube-calls.js';
+import { binaryHeaders, jsonHeaders } from '../cluster/rpc/calling/scalecube-headers.js';
+import { jsonCodec } from '../io/codec/json-codec.js';
+import { createPlainMsgpackCodec } from '../io/codec/plain-msgpack-codec.js';
+import { findAddress } from '../core/address.js';
+import { ClusterError } from '../core/errors.js';
+import { waitMaxMs } from '../core/limits.js';
+import { checkFunction, checkNumber, checkOptionNames, checkWord, optionError } from '../core/option-checks.js';
+import { textToBytes } from '../core/text.js';
+import type { Connection, Connections } from '../io/transport/connections.js';
+import type { Link } from '../cluster/link/api.js';
+import { GuestContext } from './guests/guest-context.js';
+import { createNodeEnvironment, createOptionSources } from './node-environment.js';
+import { resolveNodeOptions } from './options/node-options.js';
+
+/** Options of `connectRsocket`. */
+export interface RsocketServerOptions {
+  /** The address of the server as `host:port` for TCP without TLS, or as a `ws://` or `wss://` URL. */
+  readonly address: string;
+  /**
+   * How a call names its method. `composite` is RSocket's standard, which Spring uses. `scalecube` is for ScaleCube services, and
+   * `scalecube-json` for those that encode headers with Jackson. @defaultValue 'composite'
+   */
+  readonly metadata?: 'composite' | 'scalecube' | 'scalecube-json';
+  /** How values are encoded. Methods with `raw` send their bytes as they are. @defaultValue 'json' */
+  readonly codec?: 'json' | 'msgpack';
+  /** Makes the routing tag of a method, 1 to 255 bytes. @defaultValue `service/method` */
+  readonly route?: ForeignRoute;
+  /** Time for the connection to open, in milliseconds. 500 to 10000 is sensible. @defaultValue 2000 */
+  readonly timeoutMs?: number;
+}
+
+/** A connection to an RSocket server in any language. */
+export interface RsocketServer {
+  readonly address: string;
+  /** False after the connection is lost. Calls then fail with `unavailable`, and the program must connect again. */
+  readonly up: boolean;
+  /**
+   * Creates a client for a contract. Whether the server serves the contract shows at the first call. Deadlines and cancellation work as
+   * between nodes. Each header is sent as a metadata entry of its own name. Errors of the server have the code `remote`, or `not-executed` or
+   * `invalid-value` when RSocket says so. Throws `invalid-options` for a route that is too long, and for
+   * channels and one-way methods of ScaleCube.
+   */
+  client<Methods extends ContractMethods>(
+    contract: ServiceContract<Methods>,
+    options?: ClientOptions,
+  ): ServiceClient<Methods>;
+  /** Closes the connection. Idempotent. */
+  stop(): Promise<void>;
+}
+
+/** Connects to an RSocket server. Rejects with `unavailable` or `invalid-options`. */
+export async function connectRsocket(options: RsocketServerOptions): Promise<RsocketServer> {
+  checkServerOptions(options);
+  const { address, timeoutMs = 2000, route = defaultRoute, metadata = 'composite' } = options;
+  const environment = createNodeEnvironment({}, resolveNodeOptions({ name: 'guest' }, createOptionSources()));
+  const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
+  const self = { name: `guest-${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
+  const links = new GuestLinks({ self, clock, secrets, connections, logger, metrics }, resolveLinkOptions());
+  const codec = toForeignCodec(options.codec === 'msgpack' ? createPlainMsgpackCodec() : jsonCodec);
+  const connection = await dial(connections, address, timeoutMs);
+  // Spring reads the media type from SETUP only. A URL may contain a token, so the link is named after the host.
+  const link = links.linkRsocket(connection, isWebsocketUrl(address) ? connection.remote : address, codec.name);
+  const context = new GuestContext(self, link.peer);
+  const { membership, tables } = context;
+  const headers = { composite: undefined, scalecube: binaryHeaders, 'scalecube-json': jsonHeaders }[metadata];
+  const routes = headers === undefined ? new ForeignRoutes(route) : createScalecubeRoutes(route, headers);
+  const deps = {
+    links: headers === undefined ? links : withScalecubeErrors(links, link, headers),
+    membership,
+    tables,
+    clock: callClock,
+    random,
+    codec,
+    foreignCodecs: [],
+    routes,
+    metrics,
+    logger,
+  };
+  const rpc = new NodeRpc(deps);
+  await rpc.start();
+  return new ConnectedServer({ route, link, context, rpc, links, isScalecube: headers !== undefined });
+}
+
+async function dial(connections: Connections, address: string, timeoutMs: number): Promise<Connection> {
+  const tcp = isWebsocketUrl(address) ? undefined : findAddress(address);
+  if (tcp !== undefined) return connections.dial(tcp, { timeoutMs });
+  const { dialRsocketWebsocket } = await import('../io/transport/rsocket-websocket.js');
+  return dialRsocketWebsocket(address, timeoutMs);
+}
+
+function isWebsocketUrl(address: string): boolean {
+  return /^wss?:\/\/[^#]+$/.test(address) && URL.canParse(address);
+}
+
+function checkServerOptions(options: RsocketServerOptions): void {
+  checkOptionNames(options, optionNames, 'connectRsocket');
+  const { address, codec, metadata, route, timeoutMs } = options;
+  if (typeof address !== 'string' || (!isWebsocketUrl(address) && findAddress(address) === undefined)) {
+    throw optionError('address', 'give host:port, [ipv6]:port or ws://host:port/path', address);
+  }
+  if (codec !== undefined) checkWord('codec', codec, codecNames);
+  if (metadata !== undefined) checkWord('metadata', metadata, metadataNames);
+  if (route !== undefined) checkFunction('route', route);
+  if (timeoutMs !== undefined) checkNumber('timeoutMs', timeoutMs, 1, waitMaxMs);
+}
+
+const optionNames: ReadonlySet<string> = new Set<keyof RsocketServerOptions>([
+  'address',
+  'codec',
+  'metadata',
+  'route',
+  'timeoutMs',
+]);
+const metadataNames: ReadonlySet<string> = new Set(['composite', 'scalecube', 'scalecube-json']);
+const codecNames: ReadonlySet<string> = new Set(['json', 'msgpack']);
+
+function defaultRoute(service: string, method: string): string {
+  return `${service}/${method}`;
+}
+
+class ConnectedServer implements RsocketServer {
+  readonly #parts: ServerParts;
+  #stopping: Promise<void> | undefined;
+
+  constructor(parts: ServerParts) {
+    this.#parts = parts;
+  }
+
+  get address(): string {
+    return this.#parts.link.peer.address;
+  }
+
+  get up(): boolean {
+    return this.#parts.link.up;
+  }
+
+  client<Methods extends ContractMethods>(
+    contract: ServiceContract<Methods>,
+    options: ClientOptions = {},
+  ): ServiceClient<Methods> {
+    for (const [method, { kind }] of Object.entries(contract.methods)) {
+      this.#checkTag(contract.name, method);
+      if (this.#parts.isScalecube && kind !== 'call' && kind !== 'stream') {
+        throw optionError(`the method ${method}`, 'ScaleCube services are called with call() or stream()', kind);
+      }
+    }
+    this.#parts.context.serves(contract, 'stock');
+    return this.#parts.rpc.client(contract, options);
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  #checkTag(service: string, method: string): void {
+    const { length } = textToBytes(this.#parts.route(service, method));
+    if (length > 0 && length <= tagBytesMax) return;
+    throw new ClusterError(
+      'invalid-options',
+      `the route of ${service}.${method} takes ${length} of 1 to ${tagBytesMax} bytes`,
+    );
+  }
+
+  async #stop(): Promise<void> {
+    await this.#parts.rpc.stop();
+    await this.#parts.links.stop(0);
+  }
+}
+
+/** The length of a tag is one byte (RSocket, Routing Metadata Extension). */
+const tagBytesMax = 255;
+
+interface ServerParts {
+  readonly route: ForeignRoute;
+  readonly link: Link;
+  readonly context: GuestContext;
+  readonly rpc: NodeRpc;
+  readonly links: GuestLinks;
+  readonly isScalecube: boolean;
+}

@@ -1,0 +1,12 @@
+import type { NodeEnvironment } from './environment.js';
+import type { ResolvedNodeOptions } from './options/node-options.js';
+import { createNodeEnvironment } from './node-environment.js';
+
+/** The environment of a client that never listens. It reads its certificates once. Rejects with `invalid-options`. */
+export async function createGuestEnvironment(options: ResolvedNodeOptions): Promise<NodeEnvironment> {
+  const { tls } = options;
+  if (tls === undefined) return createNodeEnvironment({}, options);
+  const { readPem } = await import('../io/nodejs/watched-files.js');
+  const texts = { cert: await readPem(tls.cert), key: await readPem(tls.key), ca: await readPem(tls.ca) };
+  return createNodeEnvironment({}, { ...options, tls: { ...tls, ...texts } });
+}

@@ -1,0 +1,223 @@
+import { GuestLinks } from '../../cluster/link/guest-links.js';
+import { guestNamePrefix } from '../../cluster/link/hello-message.js';
+import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.js';
+import { resolveLinkOptions } from '../../cluster/link/link-options.js';
+import { traceCapability } from '../../cluster/rpc/call-metadata.js';
+import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
+import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
+import { findAddress } from '../../core/address.js';
+import { ClusterError } from '../../core/errors.js';
+import { waitMaxMs } from '../../core/limits.js';
+import { checkNumber, checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
+import type { Link } from '../../cluster/link/api.js';
+import type { NodeEnvironment } from '../environment.js';
+import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
+import { guestContract, type GuestMethods } from './guest-contract.js';
+import { GuestContext } from './guest-context.js';
+import type { GuestCallOptions, GuestNode, GuestSendOptions, GuestSubscribeOptions } from './guest-node.js';
+import { createGuestEnvironment } from '../guest-environment.js';
+import { createOptionSources } from '../node-environment.js';
+import { checkTexts } from '../../config/option-kinds.js';
+import { resolveNodeOptions, type TlsOptions } from '../options/node-options.js';
+import { local } from '../../cluster/membership/node-profiles.js';
+import { readUserName } from '../../io/nodejs/process-facts.js';
+
+/** Options of `connectGuest`. */
+export interface GuestOptions {
+  /** Addresses of nodes as `host:port`, tried in order. @defaultValue ports 7700 to 7715 on 127.0.0.1 */
+  readonly addresses?: readonly string[];
+  /** The key of the cluster. Needed when its nodes have one. */
+  readonly key?: string | Uint8Array | undefined;
+  /** Further keys that the node may use, while the key of the cluster changes. @defaultValue none */
+  readonly acceptedKeys?: readonly (string | Uint8Array)[];
+  /** For nodes with `tls`: PEM texts or paths. The certificate may have any name. @defaultValue no TLS */
+  readonly tls?: Omit<TlsOptions, 'mutual'>;
+  /** Time for one address to answer, in milliseconds. 500 to 10000 is sensible. @defaultValue 2000 */
+  readonly timeoutMs?: number;
+}
+
+/** Connects to a running node as a guest. Rejects with `unavailable` and the addresses it tried, `unauthorized`, or `invalid-options`. */
+export async function connectGuest(options: GuestOptions = {}): Promise<GuestNode> {
+  checkGuestOptions(options);
+  const { key, acceptedKeys, tls } = options;
+  const resolved = resolveNodeOptions(
+    { name: 'guest', ...withoutUndefined({ key, acceptedKeys, tls }) },
+    createOptionSources(),
+  );
+  const environment = await createGuestEnvironment(resolved);
+  return connectGuestIn(environment, resolved.key, options, resolved.acceptedKeys);
+}
+
+function checkGuestOptions(options: GuestOptions): void {
+  checkOptionNames(options, guestNames, 'connectGuest');
+  const { addresses, timeoutMs } = options;
+  if (timeoutMs !== undefined) checkNumber('timeoutMs', timeoutMs, 1, waitMaxMs);
+  if (addresses === undefined) return;
+  checkTexts('addresses', '127.0.0.1:7700', addresses);
+  for (const address of addresses) {
+    if (findAddress(address) === undefined) throw optionError('addresses', 'give host:port, or [ipv6]:port', address);
+  }
+}
+
+const guestNames: ReadonlySet<string> = new Set<keyof GuestOptions>([
+  'addresses',
+  'key',
+  'acceptedKeys',
+  'tls',
+  'timeoutMs',
+]);
+
+/** Connects in a given environment, as the simulator does. */
+export async function connectGuestIn(
+  environment: NodeEnvironment,
+  key: Uint8Array | undefined,
+  options: GuestOptions,
+  acceptedKeys: readonly Uint8Array[] = [],
+): Promise<GuestNode> {
+  const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
+  const self = { name: `${guestNamePrefix}${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
+  const timeoutMs = options.timeoutMs ?? 2000;
+  const codec = createMsgpackCodec();
+  const links = new GuestLinks(
+    { self, clock, secrets, connections, logger, metrics },
+    resolveLinkOptions({
+      helloTimeoutMs: timeoutMs,
+      keys: key === undefined ? [] : [key, ...acceptedKeys],
+      capabilities: [...codec.capabilities, ...capabilitiesOf(createOwnEngine), traceCapability],
+    }),
+  );
+  const link = await dialFirst(links, options.addresses ?? local().seeds, timeoutMs);
+  const context = new GuestContext(self, link.peer);
+  context.serves(guestContract, 'node');
+  const { membership, tables } = context;
+  const rpc = new NodeRpc(
+    { links, membership, tables, clock: callClock, random, codec, foreignCodecs: [codec], metrics, logger },
+    { select: 'random' },
+  );
+  await rpc.start();
+  return new AttachedGuest(link, rpc.client(guestContract), async () => {
+    await rpc.stop();
+    await links.stop(0);
+  });
+}
+
+async function dialFirst(links: GuestLinks, addresses: readonly string[], timeoutMs: number): Promise<Link> {
+  let refused: ClusterError | undefined;
+  let last: ClusterError | undefined;
+  for (const address of addresses) {
+    try {
+      return await links.dial(address, timeoutMs);
+    } catch (cause) {
+      last = ClusterError.from(cause, 'unavailable');
+      // Another program may use that port, so the next addresses are tried. A refusal says more than silence, so it is reported.
+      if (last.code !== 'unavailable') refused ??= last;
+    }
+  }
+  await links.stop(0);
+  if (refused !== undefined) throw refused;
+  const tried = addresses.length > 2 ? `${addresses[0] ?? ''} to ${addresses.at(-1) ?? ''}` : addresses.join(', ');
+  // With a single address the reason helps: an unknown host name is not a node that is down.
+  const why = addresses.length === 1 ? (faultTexts[String(last?.details)] ?? '') : '';
+  const text = `no node answers at ${tried}${why}; start one, or give the address of a running one`;
+  throw new ClusterError('unavailable', text, { cause: last });
+}
+
+const faultTexts: Readonly<Record<string, string>> = {
+  refused: ' (nothing listens there)',
+  silent: ' (no answer)',
+  'no-node': ' (what listens there is no scalebus node, or needs TLS)',
+  reset: ' (what listens there is no scalebus node, or one that is full, stops or needs another TLS certificate)',
+  failed: ' (the host name is unknown, there is no route to it, or TLS has failed)',
+};
+
+class AttachedGuest implements GuestNode {
+  readonly host: GuestNode['host'];
+  readonly #client: ServiceClient<GuestMethods>;
+  readonly #close: () => Promise<void>;
+  #stopping: Promise<void> | undefined;
+
+  constructor(link: Link, client: ServiceClient<GuestMethods>, close: () => Promise<void>) {
+    const { name, epoch, address } = link.peer;
+    this.host = { name, epoch, address };
+    this.#client = client;
+    this.#close = close;
+  }
+
+  members(): ReturnType<GuestNode['members']> {
+    return this.#client.members();
+  }
+
+  subscribe(patterns: readonly string[], options: GuestSubscribeOptions = {}): ReturnType<GuestNode['subscribe']> {
+    const { signal, group } = options;
+    const interest = group === undefined ? { patterns } : { patterns, group };
+    return untilAborted(this.#client.subscribe(interest, streamOptions(signal)), signal);
+  }
+
+  publish(topic: string, value: unknown, options: GuestSendOptions = {}): ReturnType<GuestNode['publish']> {
+    return this.#client.publish({ topic, value, ...options });
+  }
+
+  request(topic: string, value: unknown, options: GuestSendOptions = {}): ReturnType<GuestNode['request']> {
+    return this.#client.request({ topic, value, ...options }, callOptions(options.timeoutMs));
+  }
+
+  requestMany(topic: string, value: unknown, options: GuestSendOptions = {}): ReturnType<GuestNode['requestMany']> {
+    return this.#client.requestMany({ topic, value, ...options }, callOptions(options.timeoutMs));
+  }
+
+  invoke(service: string, method: string, input: unknown, options: GuestCallOptions = {}): Promise<unknown> {
+    return this.#client.invoke(
+      { service, method, input, user: readUserName(), ...options },
+      callOptions(options.timeoutMs),
+    );
+  }
+
+  invokeStream(
+    service: string,
+    method: string,
+    input: unknown,
+    options: GuestCallOptions = {},
+  ): AsyncIterable<unknown> {
+    return this.#client.invokeStream({ service, method, input, user: readUserName(), ...options });
+  }
+
+  instances(service?: string): ReturnType<GuestNode['instances']> {
+    return this.#client.instances(service === undefined ? {} : { service });
+  }
+
+  explain(topic: string): ReturnType<GuestNode['explain']> {
+    return this.#client.explain({ topic });
+  }
+
+  tap(
+    pattern: string,
+    options: { readonly sample?: number; readonly signal?: AbortSignal } = {},
+  ): ReturnType<GuestNode['tap']> {
+    const tap = { pattern, sample: options.sample ?? 1 };
+    return untilAborted(this.#client.tap(tap, streamOptions(options.signal)), options.signal);
+  }
+
+  stats(): ReturnType<GuestNode['stats']> {
+    return this.#client.stats();
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#close();
+    return this.#stopping;
+  }
+}
+
+function streamOptions(signal: AbortSignal | undefined): { readonly signal?: AbortSignal } {
+  return signal === undefined ? {} : { signal };
+}
+
+/** The guest waits a little longer than the node, so that the node's answer says what happened. */
+function callOptions(timeoutMs: number | undefined): { readonly timeoutMs?: number } {
+  return timeoutMs === undefined ? {} : { timeoutMs: timeoutMs + 500 };
+}
+
+/** Items until the signal aborts. An abort by the reader is an end, not an error. */
+function untilAborted<T>(items: AsyncIterable<T>, signal: AbortSignal | undefined): AsyncIterable<T> {
+  return new ForwardedItems(items, { map: (item) => item, isEnd: () => signal?.aborted === true });
+}

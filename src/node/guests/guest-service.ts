@@ -1,0 +1,150 @@
+import { map } from 'rxjs/internal/operators/map';
+import { Observable } from 'rxjs/internal/Observable';
+import { call, defineService } from '../../cluster/rpc/contract.js';
+import { type LossySource, withOverflow } from '../../cluster/rpc/sources.js';
+import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import type { BusEvent, PublishOptions, RequestOptions } from '../../cluster/bus/api.js';
+import type { Member } from '../../cluster/membership/api.js';
+import type { InvokeOptions } from '../../cluster/rpc/api.js';
+import type { Streams } from '../../state/streams/api.js';
+import { streamAccessContract, streamAccessHandlers } from '../../state/streams/stream-access.js';
+import type { RunningParts } from '../assemble.js';
+import { cancelOf } from '../../cluster/rpc/cancel-of.js';
+import { explainWithSimilar, readSummary } from '../summary/node-summary.js';
+import { readSchemas } from './read-schemas.js';
+import type { NodeEnvironment } from '../environment.js';
+import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
+import {
+  guestContract,
+  type GuestCall,
+  type GuestInterest,
+  type GuestMessage,
+  type GuestMethods,
+} from './guest-contract.js';
+import type { MemberView } from './guest-node.js';
+import { TaggedMembers } from '../member-tags.js';
+import { readStats } from './node-stats.js';
+import { TopicMeter } from './topic-meter.js';
+import type { AuditEntry, AuditLog } from '../../host/audit-log.js';
+import { GuestAudit } from './guest-audit.js';
+
+/**
+ * Registers the built-in service through which guests use this node; see docs/decisions/0005-guests.md. The returned meter must stop before
+ * the bus.
+ */
+export function serveGuests(
+  parts: RunningParts,
+  streams: Streams,
+  environment: NodeEnvironment,
+  log: AuditLog,
+): TopicMeter {
+  const meter = new TopicMeter({ bus: parts.bus, clock: environment.clock });
+  const handlers = {
+    ...guestHandlers(parts, meter, environment, new GuestAudit(log, parts.links)),
+    schemas: () => readSchemas(parts),
+    audit: ({ search, limit }: AuditQuery) => log.read(search, limit),
+  };
+  parts.rpc.register(servedContract, handlers, { id: 'node' });
+  parts.rpc.register(streamAccessContract, streamAccessHandlers(streams), { id: 'node' });
+  return meter;
+}
+
+type AuditQuery = { readonly search: string; readonly limit: number };
+
+/** Only consoles ask for schemas and the audit log. The contract of guests lacks these methods, so that it also fits older nodes. */
+const servedContract = defineService(guestContract.name, {
+  version: guestContract.version,
+  methods: {
+    ...guestContract.methods,
+    schemas: call<void, unknown>({ idempotent: true }),
+    audit: call<AuditQuery, readonly AuditEntry[]>({ idempotent: true }),
+  },
+});
+
+function guestHandlers(
+  parts: RunningParts,
+  meter: TopicMeter,
+  environment: NodeEnvironment,
+  audit: GuestAudit,
+): ServiceHandlers<GuestMethods> {
+  const { bus, rpc, membership } = parts;
+  const sources = { parts, meter, environment };
+  const tagged = new TaggedMembers(membership, rpc);
+  return {
+    host: () => selfView(parts, tagged),
+    members: () => tagged.members().map((member) => viewOf(member, membership.self.name)),
+    publish: (message: GuestMessage) => bus.publish(message.topic, message.value, publishOptions(message)),
+    subscribe: (interest: GuestInterest) => guestEvents(parts, interest),
+    request: async (message: GuestMessage, context) =>
+      toPlain(await bus.request(message.topic, message.value, requestOptions(message, context))),
+    requestMany: (message: GuestMessage, context) =>
+      new ForwardedItems(bus.requestMany(message.topic, message.value, requestOptions(message, context)), {
+        map: toPlain,
+      }),
+    invoke: (asked: GuestCall, context) =>
+      audit.call(asked, context, () =>
+        rpc.invoke(asked.service, asked.method, asked.input, invokeOptions(asked, context)),
+      ),
+    invokeStream: (asked: GuestCall, context) =>
+      audit.stream(asked, context, () =>
+        rpc.invokeStream(asked.service, asked.method, asked.input, invokeOptions(asked, context)),
+      ),
+    instances: ({ service }) => rpc.instances(service),
+    explain: ({ topic, similar }) => (similar === true ? explainWithSimilar(sources, topic) : bus.explain(topic)),
+    tap: ({ pattern, sample }) =>
+      withOverflow(bus.tap(pattern, { sample }).pipe(map(toPlain)), 'drop-oldest', guestQueueMax),
+    stats: (query) =>
+      query?.rowsMax === undefined
+        ? readStats(parts, meter)
+        : readSummary(sources, { rowsMax: query.rowsMax, metrics: query.metrics ?? [] }),
+  };
+}
+
+/** Events that wait for a slow guest. The oldest are dropped first, because a person at a terminal wants the newest. */
+const guestQueueMax = 4096;
+
+function guestEvents({ bus }: RunningParts, { patterns, group }: GuestInterest): LossySource<BusEvent> {
+  const options = group === undefined ? {} : { group: { name: group, strategy: 'random' as const } };
+  const events = new Observable<BusEvent>((subscriber) => {
+    const subscription = bus.subscribe(patterns, (event) => subscriber.next(toPlain(event)), options);
+    return () => subscription.stop();
+  });
+  return withOverflow(events, 'drop-oldest', guestQueueMax);
+}
+
+/** An event as plain data, without the class that made it. */
+function toPlain({ topic, value, headers, source, captures }: BusEvent): BusEvent {
+  return { topic, value, headers, source, captures };
+}
+
+/** Only the fields that this release knows. A guest of a later release may send more. */
+function publishOptions({ key, headers, ttlMs }: GuestMessage): PublishOptions {
+  return {
+    ...(key === undefined ? {} : { key }),
+    ...(headers === undefined ? {} : { headers }),
+    ...(ttlMs === undefined ? {} : { ttlMs }),
+  };
+}
+
+function requestOptions(message: GuestMessage, context: CallContext): RequestOptions {
+  const { timeoutMs } = message;
+  const wait = timeoutMs === undefined ? {} : { timeoutMs };
+  return { ...publishOptions(message), ...wait, cancel: cancelOf(context) };
+}
+
+function invokeOptions({ node, timeoutMs }: GuestCall, context: CallContext): InvokeOptions {
+  return {
+    ...(node === undefined ? {} : { node }),
+    ...(timeoutMs === undefined ? {} : { timeoutMs }),
+    cancel: cancelOf(context),
+  };
+}
+
+function selfView({ membership: { self }, address }: RunningParts, tagged: TaggedMembers): MemberView {
+  const member = tagged.members().find(({ name }) => name === self.name);
+  return { ...viewOf(member ?? self, self.name), address };
+}
+
+function viewOf({ name, epoch, address, status, tags }: Member, self: string): MemberView {
+  return { name, epoch, address, status, self: name === self, ...(tags === undefined ? {} : { tags }) };
+}

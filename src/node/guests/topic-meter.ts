@@ -1,0 +1,114 @@
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { normalizeTopic } from '../../core/topic.js';
+import { TopRows } from '../summary/top-rows.js';
+import { visitInTurns } from '../../io/metrics/visit-in-turns.js';
+
+/** Counting ends after this time without a question. */
+export const meterIdleMs = 5000;
+/** Topics that are counted separately. The events of all further topics are counted together. */
+export const meteredTopicsMax = 10_000;
+/** Topics in an answer, the busiest first. */
+const shownTopicsMax = 50;
+/** A rate is the average of about this time. */
+const rateWindowMs = 3000;
+
+/** Events of one topic that this node has published since counting began. */
+export interface TopicRate {
+  readonly topic: string;
+  readonly count: number;
+}
+
+interface Counted {
+  readonly topic: string;
+  count: number;
+  /** `count` at the last question for rates. */
+  rated: number;
+  /** A count in which older events fade. It begins as a fraction, because V8 would otherwise convert all objects at the first question. */
+  recent: number;
+}
+
+/** The part of the bus that a meter needs. */
+export interface MeteredBus {
+  onPublished: ((topic: string) => void) | undefined;
+}
+
+/**
+ * Counts the events that this node publishes, by topic, while somebody looks. The first question begins to count, and a while after the last
+ * question counting ends. So a node that nobody looks at pays nothing.
+ */
+export class TopicMeter {
+  readonly #bus: MeteredBus;
+  readonly #clock: Clock;
+  readonly #counts = new Map<string, Counted>();
+  #ratedAt = 0;
+  /** The time that `recent` of each topic belongs to. It fades in the same way. */
+  #recentMs = 0;
+  #cancelIdle: CancelTimer | undefined;
+
+  constructor(deps: { readonly bus: MeteredBus; readonly clock: Clock }) {
+    this.#bus = deps.bus;
+    this.#clock = deps.clock;
+  }
+
+  /** The busiest topics since counting began. Empty on the first question. */
+  read(): readonly TopicRate[] {
+    this.#keepCounting();
+    const busiest = new TopRows<Counted>(shownTopicsMax);
+    for (const counted of this.#counts.values()) busiest.add(counted, counted.count);
+    return busiest.rows.map(({ topic, count }) => ({ topic, count }));
+  }
+
+  /** The busiest topics of the last seconds, and the rate of all topics together. */
+  async readRates(topicsMax: number): Promise<{
+    readonly perSecond: number;
+    readonly topics: readonly (TopicRate & { readonly perSecond: number })[];
+  }> {
+    this.#keepCounting();
+    const now = this.#clock.now();
+    const kept = Math.exp((this.#ratedAt - now) / rateWindowMs);
+    this.#recentMs = this.#recentMs * kept + now - this.#ratedAt;
+    this.#ratedAt = now;
+    const busiest = new TopRows<Counted>(topicsMax);
+    let all = 0;
+    await visitInTurns(this.#clock, this.#counts.values(), (counted) => {
+      counted.recent = counted.recent * kept + counted.count - counted.rated;
+      counted.rated = counted.count;
+      all += counted.recent;
+      busiest.add(counted, counted.recent);
+      // A silent topic makes room for a new one.
+      if (counted.recent < 0.001 && this.#counts.size > meteredTopicsMax / 2) this.#counts.delete(counted.topic);
+    });
+    const seconds = Math.max(this.#recentMs, 1) / 1000;
+    return {
+      perSecond: all / seconds,
+      topics: busiest.rows.map(({ topic, count, recent }) => ({ topic, count, perSecond: recent / seconds })),
+    };
+  }
+
+  /** Ends counting. Idempotent. */
+  stop(): void {
+    this.#cancelIdle?.();
+    this.#cancelIdle = undefined;
+    this.#bus.onPublished = undefined;
+    this.#counts.clear();
+  }
+
+  #keepCounting(): void {
+    if (this.#cancelIdle === undefined) [this.#ratedAt, this.#recentMs] = [this.#clock.now(), 0];
+    this.#cancelIdle?.();
+    this.#cancelIdle = this.#clock.setTimer(after(this.#clock.now(), meterIdleMs), () => this.stop());
+    this.#bus.onPublished = this.#count;
+  }
+
+  readonly #count = (topic: string): void => {
+    const normal = normalizeTopic(topic);
+    const isOther = this.#counts.size >= meteredTopicsMax && !this.#counts.has(normal);
+    const name = isOther ? otherTopics : normal;
+    const counted = this.#counts.get(name);
+    if (counted === undefined) this.#counts.set(name, { topic: name, count: 1, rated: 0, recent: Number.MIN_VALUE });
+    else counted.count += 1;
+  };
+}
+
+/** Not a possible topic, because topics begin with a slash. */
+const otherTopics = '(other topics)';

@@ -1,0 +1,53 @@
+import type { NodeRpc } from '../cluster/rpc/node-rpc.js';
+import type { Unlisten } from '../core/listeners.js';
+import type { Member, MemberEvent, Membership } from '../cluster/membership/api.js';
+import { hostTagPrefix } from './options/node-tags.js';
+import { guestContract } from './guests/guest-contract.js';
+
+/**
+ * The members of the cluster with their tags. Gossip does not carry tags: they are part of the service that every node has for its guests. A
+ * node that existed before tags did, or that this node has no link to yet, has none.
+ */
+export class TaggedMembers {
+  readonly #membership: Pick<Membership, 'members' | 'findMember' | 'listen'>;
+  readonly #rpc: Pick<NodeRpc, 'instances' | 'listen'>;
+
+  constructor(
+    membership: Pick<Membership, 'members' | 'findMember' | 'listen'>,
+    rpc: Pick<NodeRpc, 'instances' | 'listen'>,
+  ) {
+    this.#membership = membership;
+    this.#rpc = rpc;
+  }
+
+  members(): readonly Member[] {
+    const instances = new Map(this.#rpc.instances(guestContract.name).map((one) => [one.node, one]));
+    return this.#membership.members().map((member) => {
+      const instance = instances.get(member.name);
+      return instance?.epoch === member.epoch ? withTags(member, instance.tags) : member;
+    });
+  }
+
+  /** Changes of members. When tags that a program gave a member arrive, it is `updated`. */
+  listen(listener: (event: MemberEvent) => void): Unlisten {
+    const unlistenMembers = this.#membership.listen(({ kind, member }) => {
+      const instance = this.#rpc.instances(guestContract.name).find((one) => one.node === member.name);
+      listener({ kind, member: instance?.epoch === member.epoch ? withTags(member, instance.tags) : member });
+    });
+    const unlistenTags = this.#rpc.listen(({ kind, instance }) => {
+      if (kind !== 'added' || instance.service.name !== guestContract.name) return;
+      const member = this.#membership.findMember(instance.node);
+      const hasOwnTags = Object.keys(instance.tags).some((name) => !name.startsWith(hostTagPrefix));
+      if (member?.epoch !== instance.epoch || !hasOwnTags) return;
+      listener({ kind: 'updated', member: withTags(member, instance.tags) });
+    });
+    return () => {
+      unlistenMembers();
+      unlistenTags();
+    };
+  }
+}
+
+function withTags(member: Member, tags: Readonly<Record<string, string>>): Member {
+  return Object.keys(tags).length === 0 ? member : { ...member, tags };
+}

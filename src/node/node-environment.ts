@@ -1,0 +1,119 @@
+import { createHash } from 'node:crypto';
+import { arch, availableParallelism, hostname, platform, totalmem } from 'node:os';
+import { AwakeLoop } from '../io/transport/awake-loop.js';
+import { TcpConnections } from '../io/transport/tcp-connections.js';
+import { TlsConnections } from '../io/transport/tls-connections.js';
+import { UdpDatagrams } from '../io/transport/udp-datagrams.js';
+import type { Clock } from '../core/clock.js';
+import type { Logger } from '../core/logger.js';
+import type { Connections } from '../io/transport/connections.js';
+import type { Metrics } from '../io/metrics/api.js';
+import type { NodeEnvironment } from './environment.js';
+import { chooseLogger } from '../io/nodejs/choose-logger.js';
+import { NodeCipher } from '../io/nodejs/node-cipher.js';
+import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
+import { NodeResolver } from '../io/nodejs/node-resolver.js';
+import { createNodeRandom } from '../io/nodejs/node-random.js';
+import { NodeSecrets } from '../io/nodejs/node-secrets.js';
+import type { NodeOptions, OptionSources, ResolvedNodeOptions } from './options/node-options.js';
+import { hostTagPrefix } from './options/node-tags.js';
+import { protectMetrics } from '../io/metrics/safe-metrics.js';
+import { NodeLogger } from './telemetry/node-logger.js';
+import { ProcessMetrics } from '../io/metrics/process-metrics.js';
+import { createRenewedConnections } from '../io/nodejs/renewed-connections.js';
+import { findPublicHost, hostSources } from '../io/nodejs/public-host.js';
+import { deviceReading } from '../io/transport/transport-defaults.js';
+
+/** The environment of this process: real sockets, time and random numbers. */
+export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeOptions): NodeEnvironment {
+  const clock = new NodeClock();
+  const logger = new NodeLogger(chooseLogger(given.logger, options.name), options.name, clock);
+  const metrics = chooseMetrics(given.metrics, logger);
+  return {
+    clock,
+    callClock: holdProcess(clock),
+    random: createNodeRandom(),
+    secrets: new NodeSecrets(),
+    cipher: new NodeCipher(),
+    resolver: new NodeResolver(),
+    datagrams: new UdpDatagrams({ clock, metrics, logger }),
+    connections: createConnections({ clock, metrics, logger }, options),
+    logger,
+    metrics,
+    deviceConnections: new TcpConnections({
+      clock,
+      metrics,
+      logger,
+      ...deviceReading,
+      writesAtOnce: true,
+      isForClients: true,
+    }),
+    deviceDatagrams: new UdpDatagrams({
+      clock,
+      metrics,
+      logger,
+      sendFailedText: 'a datagram for a device cannot be sent: check the network and the firewall',
+    }),
+    hostTags: readHostTags(),
+    processUsage: () => {
+      const { user, system } = process.cpuUsage();
+      return { memoryBytes: process.memoryUsage.rss(), cpuMs: (user + system) / 1000, upMs: process.uptime() * 1000 };
+    },
+    publicHost: (seeds) => findPublicHost(seeds, hostSources(logger)),
+    ...chooseStorage(given, { clock, logger, metrics }),
+  };
+}
+
+/** The module for files is loaded only by nodes that keep something. */
+function chooseStorage(
+  { data, storage }: NodeOptions,
+  parts: { readonly clock: Clock; readonly logger: Logger; readonly metrics: Metrics },
+): Pick<NodeEnvironment, 'openStorage'> {
+  if (storage !== undefined) {
+    // The program closes its own.
+    const { logs, state } = storage;
+    return { openStorage: () => Promise.resolve({ logs, state, close: () => Promise.resolve() }) };
+  }
+  if (data === undefined) return {};
+  return {
+    openStorage: async () => {
+      const { openFolderAt } = await import('../io/nodejs/node-storage.js');
+      return openFolderAt(data, parts);
+    },
+  };
+}
+
+function createConnections(
+  parts: { readonly clock: Clock; readonly metrics: Metrics; readonly logger: Logger },
+  { tls, awakeMaxUs }: Pick<ResolvedNodeOptions, 'tls' | 'awakeMaxUs'>,
+): Connections {
+  const awake = awakeMaxUs === 0 ? undefined : new AwakeLoop({ clock: parts.clock, awakeMaxUs });
+  if (tls === undefined) return new TcpConnections({ ...parts, awake });
+  const { key, cert, ca, mutual } = tls;
+  // Hello compares the names in the certificate with the name of the node. The address does not matter.
+  const options = { ...parts, awake, mutual, checkHost: false };
+  return [cert, key, ca].every((text) => text.includes('-----BEGIN'))
+    ? new TlsConnections({ ...options, key, certificate: cert, authorities: ca })
+    : createRenewedConnections(options, [cert, key, ca]);
+}
+
+function readHostTags(): Readonly<Record<string, string>> {
+  const memoryGiB = (totalmem() / 2 ** 30).toFixed(1);
+  const facts = { name: hostname(), os: platform(), arch: arch(), cpus: String(availableParallelism()), memoryGiB };
+  return Object.fromEntries(Object.entries(facts).map(([name, value]) => [`${hostTagPrefix}${name}`, value]));
+}
+
+function chooseMetrics(given: Metrics | undefined, logger: Logger): Metrics {
+  if (given === undefined) return new ProcessMetrics();
+  return given instanceof ProcessMetrics ? given : protectMetrics(given, logger);
+}
+
+/** What the check of options takes from this machine. */
+export function createOptionSources(): OptionSources {
+  const secrets = new NodeSecrets();
+  return {
+    defaultName: () =>
+      `node-${Array.from(secrets.randomBytes(4), (byte) => byte.toString(16).padStart(2, '0')).join('')}`,
+    hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
+  };
+}

@@ -1,0 +1,79 @@
+import { StaticMembership } from '../cluster/membership/static-membership.js';
+import {
+  lanMembership,
+  localMembership,
+  type MembershipProfile,
+  wanMembership,
+} from '../cluster/membership/membership-options.js';
+import { SwimMembership } from '../cluster/membership/swim-membership.js';
+import type { ClusterError } from '../core/errors.js';
+import type { Unlisten } from '../core/listeners.js';
+import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
+import type { Links } from '../cluster/link/api.js';
+import type { ClusterWatch, Gossip, Member, Membership } from '../cluster/membership/api.js';
+import { type NodeEnvironment, versionsOf } from './environment.js';
+import type { NodePorts } from './node-ports.js';
+import type { ResolvedNodeOptions } from './options/node-options.js';
+import type { Profile } from '../cluster/membership/node-profiles.js';
+
+/** The membership of a node, with what programs and the assembly need in addition to the interface. */
+export interface NodeMembership extends Membership {
+  readonly watch: ClusterWatch;
+  readonly gossip: Gossip;
+  readonly keyRing: KeyRing | undefined;
+  /** Whether `start()` waits for a link to this member. */
+  isAwaited(member: Member): boolean;
+  /** Calls the listener once, when another node has taken this node's name and this node must stop. */
+  listenFault(listener: (fault: ClusterError) => void): Unlisten;
+  /** Passes the links, for probes that UDP does not carry. */
+  attachStreams(links: Links): void;
+}
+
+/** Membership by gossip, or by the list of the option `nodes`. */
+export function createMembership(
+  environment: NodeEnvironment,
+  options: ResolvedNodeOptions,
+  own: { readonly address: string; readonly ports: NodePorts },
+): NodeMembership {
+  const { clock, random, logger } = environment;
+  const { address } = own;
+  const common = {
+    name: options.name,
+    address,
+    keys: options.key === undefined ? [] : [options.key, ...options.acceptedKeys],
+    ...(options.metadata === undefined ? {} : { metadata: options.metadata }),
+  };
+  const ownRandom = random.fork('membership');
+  if (options.nodes !== undefined) {
+    return new StaticMembership({ clock, random: ownRandom, logger }, { ...common, nodes: options.nodes });
+  }
+  const { metrics, cipher, secrets, resolver } = environment;
+  return new SwimMembership(
+    {
+      clock,
+      random: ownRandom,
+      socket: own.ports.datagrams,
+      logger,
+      metrics,
+      cipher,
+      secrets,
+      ...(resolver === undefined ? {} : { resolver }),
+    },
+    {
+      ...membershipProfile(options.profile),
+      ...common,
+      label: options.label,
+      seeds: options.seeds.filter((seed) => seed !== address),
+      // The profile's seeds are addresses where another node may be.
+      hasGuessedSeeds: options.seeds === options.profile.seeds,
+      joinRequired: options.joinRequired,
+      joinTimeoutMs: options.joinTimeoutMs,
+      ...versionsOf(environment),
+    },
+  );
+}
+
+function membershipProfile(profile: Profile): MembershipProfile {
+  if (profile.kind === 'local') return localMembership();
+  return profile.kind === 'lan' ? lanMembership(profile.nodes) : wanMembership(profile.nodes);
+}

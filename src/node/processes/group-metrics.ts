@@ -1,0 +1,28 @@
+import type { ClusterNode } from '../cluster-node.js';
+import { mergeMetricLines, readMetricLines } from '../../io/metrics/metrics-page.js';
+import { operate, operationsContract } from '../../features/operations/operations-contract.js';
+import { textToBytes } from '../../core/text.js';
+import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
+
+/** The metrics of all processes that share the HTTP port of this node, each with the label `process`. A process that does not answer is left out. */
+export async function readGroupMetrics(own: ClusterNode): Promise<Uint8Array> {
+  const { name, rpc, parts } = own;
+  const all = rpc.instances(operationsContract.name);
+  const group = all.find(({ node }) => node === name)?.tags['process.group'];
+  // The program keeps its metrics itself, or the node comes from a second copy of this package.
+  if (group === undefined && !(parts.metrics instanceof ProcessMetrics)) return textToBytes(own.metricsText());
+  if (group === undefined) return mergeMetricLines(parts.clock, await readMetricLines(parts, { processes: 1 }));
+  const members = all.filter(({ tags }) => tags['process.group'] === group);
+  const answers = await Promise.allSettled(
+    members.map(({ node, tags }) =>
+      operate(rpc, { node, timeoutMs: 3000 }, 'metricLines', {
+        process: Number(tags['process']),
+        processes: members.length,
+      }),
+    ),
+  );
+  return mergeMetricLines(
+    parts.clock,
+    answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : [])),
+  );
+}

@@ -1,0 +1,51 @@
+import { existsSync, rmSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
+import { join } from 'node:path';
+import type { Address } from '../../core/address.js';
+import type { Logger } from '../../core/logger.js';
+import type { Connection, Connections, ConnectionServer, DialOptions } from '../../io/transport/connections.js';
+
+/** Links between the processes of one machine use Unix sockets, which cost less than TCP. Each socket has the name of its TCP port. */
+export class LocalConnections implements Connections {
+  readonly #tcp: Connections;
+  readonly #folder: string;
+  readonly #logger: Logger;
+  readonly #advertised: Address | undefined;
+  #ownHosts: readonly string[] = [];
+
+  constructor(tcp: Connections, folder: string, logger: Logger, advertised: Address | undefined) {
+    this.#tcp = tcp;
+    this.#folder = folder;
+    this.#logger = logger;
+    this.#advertised = advertised;
+  }
+
+  async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
+    const server = await this.#tcp.listen(local, accept);
+    const own = this.#advertised ?? server.local;
+    const isEvery = own.host === '0.0.0.0' || own.host === '::';
+    this.#ownHosts = isEvery
+      ? Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address))
+      : [own.host];
+    const path = join(this.#folder, String(own.port));
+    try {
+      // This process has the port, so the file is that of a killed one.
+      rmSync(path, { force: true });
+      const unix = await this.#tcp.listen({ host: path, port: 0 }, accept);
+      return { local: server.local, close: async () => void (await Promise.all([unix.close(), server.close()])) };
+    } catch (error) {
+      this.#logger.warn('the processes of this machine use TCP, because a Unix socket could not be opened', {
+        path,
+        error,
+      });
+      return server;
+    }
+  }
+
+  dial(to: Address, options: DialOptions): Promise<Connection> {
+    const path = join(this.#folder, String(to.port));
+    if (!this.#ownHosts.includes(to.host) || !existsSync(path)) return this.#tcp.dial(to, options);
+    // Another program may have the port of a killed process.
+    return this.#tcp.dial({ host: path, port: 0 }, options).catch(() => this.#tcp.dial(to, options));
+  }
+}

@@ -1,0 +1,55 @@
+import { ClusterError } from '../../core/errors.js';
+import { checkFunction, checkObject } from '../../core/option-checks.js';
+import { isSupervised } from '../../io/transport/socket-listening.js';
+import type { ClusterNode } from '../cluster-node.js';
+import { wasDrained } from '../../features/operations/drain.js';
+import type { NodeOptions } from '../options/node-options.js';
+
+/** The options of `createNode`, for all processes together. */
+export interface ProcessesOptions extends NodeOptions {
+  /** The number of processes, 1 to 64. @defaultValue 'auto': one for each core */
+  readonly processes?: number | 'auto';
+}
+
+/**
+ * Runs this program in several processes with one node each. They share their TCP ports for clients. `setup` gets the started node of its process.
+ * A dead process starts again, SIGHUP replaces one after the other, and SIGINT and SIGTERM stop all.
+ *
+ * The call returns only in the supervising process, when all others have ended. It rejects if one of them fails before all are ready.
+ */
+export async function runProcesses(options: ProcessesOptions, setup: (node: ClusterNode) => unknown): Promise<void> {
+  checkObject('options', 'give the options of the nodes', options);
+  checkFunction('setup', setup);
+  const { processes = 'auto', ...shared } = options;
+  const asked = new AbortController();
+  const stop = (): void => asked.abort();
+  process.on('SIGINT', stop).on('SIGTERM', stop);
+  try {
+    if (isSupervised()) await runOne(shared, setup, asked.signal);
+    else await (await import('./supervise.js')).supervise(processes, shared, asked.signal);
+  } finally {
+    process.off('SIGINT', stop).off('SIGTERM', stop);
+  }
+}
+
+async function runOne(options: NodeOptions, setup: (node: ClusterNode) => unknown, signal: AbortSignal): Promise<void> {
+  const { runSupervised } = await import('./supervised-process.js');
+  await runSupervised(options, async (node, { onJoined, onReady }) => {
+    if (signal.aborted) return;
+    const asked = new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
+    const work = async (): Promise<void> => {
+      await node.start();
+      const ended = node.members$.forEach(() => undefined);
+      onJoined();
+      await setup(node);
+      onReady();
+      await ended;
+      if (!wasDrained(node)) throw new ClusterError('stopped', `node ${node.name} has stopped by itself`);
+    };
+    try {
+      await Promise.race([asked, work()]);
+    } finally {
+      await node.stop();
+    }
+  });
+}

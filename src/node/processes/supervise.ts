@@ -1,0 +1,115 @@
+import cluster, { type Worker } from 'node:cluster';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { checkInteger } from '../../core/option-checks.js';
+import { chooseLogger } from '../../io/nodejs/choose-logger.js';
+import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { createOptionSources } from '../node-environment.js';
+import { type NodeOptions, resolveNodeOptions } from '../options/node-options.js';
+import { toProcessOptions } from './process-options.js';
+import type { ProcessReport } from './supervised-process.js';
+import { Supervisor } from './supervisor.js';
+
+/** Runs this program again in several processes, until the signal aborts. Rejects if one of them fails before all are ready. */
+export async function supervise(processes: number | 'auto', options: NodeOptions, signal: AbortSignal): Promise<void> {
+  const count = countProcesses(processes);
+  const { name: group } = resolveNodeOptions(options, createOptionSources());
+  const logger = chooseLogger(options.logger, group);
+  checkOptions(options, count, logger);
+  resolveNodeOptions(toProcessOptions(options, { number: count, group, seeds: [] }), createOptionSources());
+  if (signal.aborted) return;
+  const sockets = mkdtempSync(join(tmpdir(), 'scalebus-'));
+  const shared = {
+    SCALEBUS_PROCESS_GROUP: group,
+    SCALEBUS_PROCESS_SOCKETS: sockets,
+  };
+  const workers = new Map<number, Worker>();
+  const error = await new Promise<ClusterError | undefined>((resolve) => {
+    const replace = (): void => supervisor.replaceAll();
+    const supervisor: Supervisor = new Supervisor({
+      clock: holdProcess(new NodeClock()),
+      logger,
+      count,
+      start: (number, seeds) => {
+        const worker = cluster.fork({
+          ...shared,
+          SCALEBUS_PROCESS: String(number),
+          SCALEBUS_PROCESS_SEEDS: seeds.join(','),
+        });
+        workers.set(number, worker);
+        follow(worker, number, supervisor);
+      },
+      send: (number, command) => {
+        const worker = workers.get(number);
+        if (command === 'drain') worker?.send({ scalebus: 'drain' });
+        // A signal also reaches a process that does not read its messages yet.
+        else worker?.process.kill(command === 'kill' ? 'SIGKILL' : 'SIGTERM');
+      },
+      onEnd: (failure) => {
+        process.off('SIGHUP', replace);
+        resolve(failure);
+      },
+    });
+    process.on('SIGHUP', replace);
+    signal.addEventListener('abort', () => supervisor.stop(), { once: true });
+    supervisor.start();
+  });
+  rmSync(sockets, { recursive: true, force: true });
+  if (error !== undefined) throw error;
+}
+
+const processesMax = 64;
+
+/** The number of processes on this machine. Throws `invalid-options`. */
+export function countProcesses(processes: number | 'auto'): number {
+  const count = processes === 'auto' ? Math.min(availableParallelism(), processesMax) : processes;
+  checkInteger('option processes', count, 1, processesMax);
+  return count;
+}
+
+function follow(worker: Worker, number: number, supervisor: Supervisor): void {
+  let failure: ClusterError | undefined;
+  let isStopped = false;
+  let isDrained = false;
+  worker.on('message', (report: ProcessReport | null) => {
+    if (report?.scalebus === 'address') supervisor.onAddress(number, report.address);
+    if (report?.scalebus === 'ready') supervisor.onReady(number);
+    if (report?.scalebus === 'refused') supervisor.onRefused(number, report.reason);
+    if (report?.scalebus === 'failed') failure = new ClusterError(report.code, `process ${number}: ${report.reason}`);
+    if (report?.scalebus === 'stopped') [isStopped, isDrained] = [true, report.isDrained];
+  });
+  worker.on('error', (cause) => {
+    failure ??= ClusterError.from(cause, 'unavailable');
+  });
+  worker.process.once('close', (code, signal) => {
+    const isInterrupted = signal === 'SIGTERM' || signal === 'SIGINT';
+    const reason =
+      failure ?? new ClusterError('internal', `process ${number} has ended with ${signal ?? `exit code ${code}`}`);
+    supervisor.onExit(number, isStopped || isInterrupted ? undefined : reason, isDrained);
+  });
+}
+
+function checkOptions({ data, nodes, storage }: NodeOptions, count: number, logger: Logger): void {
+  if (nodes !== undefined || storage !== undefined) {
+    throw new ClusterError(
+      'invalid-options',
+      'several processes need seeds in place of nodes, and data in place of storage',
+    );
+  }
+  if (data === undefined) return;
+  if (existsSync(join(data, 'scalebus.json'))) {
+    throw new ClusterError(
+      'invalid-options',
+      `${data} is the folder of a single node: move its content to ${join(data, '1')}`,
+    );
+  }
+  const folder = join(data, String(count + 1));
+  if (existsSync(folder)) {
+    logger.warn('no process uses this data folder: run more processes, or delete it if its node was drained', {
+      folder,
+    });
+  }
+}

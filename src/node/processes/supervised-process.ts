@@ -1,0 +1,86 @@
+import { findAddress } from '../../core/address.js';
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core/errors.js';
+import type { ClusterNode } from '../cluster-node.js';
+import { createNodeIn } from '../create-node.js';
+import { createNodeEnvironment, createOptionSources } from '../node-environment.js';
+import { drain, wasDrained } from '../../features/operations/drain.js';
+import { type NodeOptions, resolveNodeOptions } from '../options/node-options.js';
+import { LocalConnections } from './local-connections.js';
+import { toProcessOptions } from './process-options.js';
+import { drainWaitMs } from './supervisor.js';
+
+/** What a process tells its supervisor. */
+export type ProcessReport =
+  | { readonly scalebus: 'address'; readonly address: string }
+  | { readonly scalebus: 'ready' }
+  | { readonly scalebus: 'stopped'; readonly isDrained: boolean }
+  | { readonly scalebus: 'refused'; readonly reason: string }
+  | { readonly scalebus: 'failed'; readonly code: ErrorCode; readonly reason: string };
+
+/** The steps of a node that its supervisor waits for. */
+export interface NodeProgress {
+  readonly onJoined: () => void;
+  readonly onReady: () => void;
+}
+
+/** Runs the node of this process, and ends the process. `run` starts the node, and resolves when it has stopped on purpose. */
+export async function runSupervised(
+  options: NodeOptions,
+  run: (node: ClusterNode, progress: NodeProgress) => Promise<void>,
+): Promise<never> {
+  // A terminal sends it to every process. Only the supervisor acts on it.
+  process.on('SIGHUP', () => undefined);
+  try {
+    const node = createOwnNode(options);
+    process.on('message', (message) => {
+      if (readField(message, 'scalebus') !== 'drain') return;
+      drain(node, { waitMs: drainWaitMs }).catch((error: unknown) =>
+        report({ ...describe(error), scalebus: 'refused' }),
+      );
+    });
+    await run(node, {
+      onJoined: () => void report({ scalebus: 'address', address: node.address }),
+      onReady: () => void report({ scalebus: 'ready' }),
+    });
+    await report({ scalebus: 'stopped', isDrained: wasDrained(node) });
+  } catch (error) {
+    process.exitCode = 1;
+    await report({ ...describe(error), scalebus: 'failed' });
+  }
+  // Open handles of the program must not keep the next process from starting.
+  return process.exit();
+}
+
+function createOwnNode(shared: NodeOptions): ClusterNode {
+  const {
+    SCALEBUS_PROCESS: number,
+    SCALEBUS_PROCESS_GROUP: group = '',
+    SCALEBUS_PROCESS_SEEDS: seeds = '',
+    SCALEBUS_PROCESS_SOCKETS: sockets = '',
+  } = process.env;
+  const options = toProcessOptions(shared, {
+    number: Number(number),
+    group,
+    seeds: seeds === '' ? [] : seeds.split(','),
+  });
+  const resolved = resolveNodeOptions(options, createOptionSources());
+  const environment = createNodeEnvironment(options, resolved);
+  if (resolved.tls !== undefined || process.platform === 'win32') return createNodeIn(environment, resolved);
+  const connections = new LocalConnections(
+    environment.connections,
+    sockets,
+    environment.logger,
+    findAddress(resolved.advertise ?? ''),
+  );
+  return createNodeIn({ ...environment, connections }, resolved);
+}
+
+function describe(error: unknown): { readonly code: ErrorCode; readonly reason: string } {
+  const { code, message } = ClusterError.from(error, 'internal');
+  return { code, reason: withoutCode(message) };
+}
+
+/** Sending fails only without a supervisor, and Node then ends this process. */
+function report(message: ProcessReport): Promise<void> {
+  return new Promise((resolve) => void process.send?.(message, () => resolve()));
+}

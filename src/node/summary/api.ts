@@ -1,0 +1,63 @@
+import type { SubscriptionStats } from '../../cluster/bus/api.js';
+
+/** Asks `stats` of the guest service for a `NodeSummary`. A node of an earlier release answers with all rows and without `totals`. */
+export interface SummaryQuery {
+  /** Most subscriptions, lanes and topics. Those that lose events or hold the most come first. */
+  readonly rowsMax: number;
+  /** Names of counters and gauges. */
+  readonly metrics: readonly string[];
+}
+
+/** A subscription with its counters. */
+export interface SubscriptionSummary extends SubscriptionStats {
+  readonly id: string;
+  readonly patterns: readonly string[];
+}
+
+/** The events from one node to another. */
+export interface LaneSummary {
+  readonly node: string;
+  readonly linked: boolean;
+  readonly suspect: boolean;
+  readonly sent: number;
+  readonly dropped: number;
+  readonly resent: number;
+  readonly inFlight: number;
+  readonly heldBytes: number;
+}
+
+/** What a process uses. */
+export interface ProcessUsage {
+  readonly memoryBytes: number;
+  readonly cpuMs: number;
+  readonly upMs: number;
+}
+
+/** Sums over all rows of a node. */
+export interface NodeTotals {
+  /** The monotonic clock of the node, for rates. */
+  readonly nowMs: number;
+  readonly version: string;
+  readonly subscriptions: number;
+  readonly publishedPerSecond: number;
+  /** Each metric summed over its labels, and as `name:value` for each value of its label `event`. */
+  readonly metrics: Readonly<Record<string, number>>;
+  readonly process?: ProcessUsage;
+}
+
+/** The state of one node. Its size does not depend on the number of topics, subscriptions or devices. */
+export interface NodeSummary {
+  readonly name: string;
+  readonly members: readonly { readonly name: string; readonly status: string }[];
+  readonly links: readonly { readonly peer: string; readonly role: string; readonly bufferedBytes: number }[];
+  readonly lanes: readonly LaneSummary[];
+  readonly subscriptions: readonly SubscriptionSummary[];
+  readonly topics: readonly { readonly topic: string; readonly count: number; readonly perSecond?: number }[];
+  readonly totals?: NodeTotals;
+}
+
+/** A subscription whose pattern matches a topic, or nearly. */
+export interface SimilarSubscription extends SubscriptionSummary {
+  /** Why the pattern does not match. Absent if it does. */
+  readonly difference?: string;
+}

@@ -1,0 +1,74 @@
+import type { Explanation } from '../../cluster/bus/explain.js';
+import { packageVersion } from '../../core/version.js';
+import type { NodeTotals, SimilarSubscription, SubscriptionSummary, SummaryQuery } from './api.js';
+import type { RunningParts } from '../assemble.js';
+import type { NodeEnvironment } from '../environment.js';
+import { type NodeStats, readConnections } from '../guests/node-stats.js';
+import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
+import type { TopicMeter } from '../guests/topic-meter.js';
+import { compareWith } from './similar-subscriptions.js';
+import { TopRows } from './top-rows.js';
+import { visitInTurns } from '../../io/metrics/visit-in-turns.js';
+
+/** What a node answers the consoles from. */
+export interface SummarySources {
+  readonly parts: RunningParts;
+  readonly meter: TopicMeter;
+  readonly environment: NodeEnvironment;
+}
+
+const matchesMax = 100;
+const similarMax = 10;
+
+/** The counters of a node with a limited number of rows. */
+export async function readSummary(
+  sources: SummarySources,
+  query: SummaryQuery,
+): Promise<NodeStats & { readonly totals: NodeTotals }> {
+  const { parts, meter, environment } = sources;
+  const { clock, metrics, processUsage } = environment;
+  const rowsMax = Math.min(query.rowsMax, 100);
+  const subscriptions = new TopRows<SubscriptionSummary>(rowsMax);
+  let count = 0;
+  await visitInTurns(clock, parts.bus.eachSubscription(), (one) => {
+    count += 1;
+    subscriptions.add(one, (one.queued + one.dropped + one.failed) * 1e12 + one.received);
+  });
+  const { links, lanes, ...rest } = readConnections(parts);
+  const rates = await meter.readRates(rowsMax);
+  return {
+    ...rest,
+    links: links.toSorted((left, right) => right.bufferedBytes - left.bufferedBytes).slice(0, rowsMax),
+    lanes: lanes
+      .toSorted((left, right) => Number(left.linked) - Number(right.linked) || right.heldBytes - left.heldBytes)
+      .slice(0, rowsMax),
+    subscriptions: subscriptions.rows.map((one) => Object.assign(one, { patterns: one.patterns.slice(0, 5) })),
+    topics: rates.topics,
+    totals: {
+      nowMs: clock.now(),
+      version: packageVersion,
+      subscriptions: count,
+      publishedPerSecond: rates.perSecond,
+      metrics: metrics instanceof ProcessMetrics ? metrics.totals(query.metrics) : {},
+      ...(processUsage === undefined ? {} : { process: processUsage() }),
+    },
+  };
+}
+
+/** The explanation of a topic, with the subscriptions that nearly match it. */
+export async function explainWithSimilar(
+  sources: SummarySources,
+  topic: string,
+): Promise<Explanation & { readonly similar: readonly SimilarSubscription[] }> {
+  const explanation = sources.parts.bus.explain(topic);
+  const matching = new Set(explanation.subscriptions.map(({ id }) => id));
+  const matches: SimilarSubscription[] = [];
+  const others: SimilarSubscription[] = [];
+  const compare = compareWith(explanation.topic);
+  await visitInTurns(sources.environment.clock, sources.parts.bus.eachSubscription(), (one) => {
+    if (matching.has(one.id)) matches.push({ ...one, patterns: [] });
+    else if (others.length < similarMax) others.push(...compare(one));
+  });
+  const similar = [...matches.slice(0, matchesMax), ...others];
+  return { ...explanation, subscriptions: explanation.subscriptions.slice(0, matchesMax), similar };
+}

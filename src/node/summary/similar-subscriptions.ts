@@ -1,0 +1,45 @@
+import type { SimilarSubscription, SubscriptionSummary } from './api.js';
+
+/** The function gives a subscription with its difference if it would match the topic after one small change, and otherwise nothing. */
+export function compareWith(topic: string): (subscription: SubscriptionSummary) => readonly SimilarSubscription[] {
+  const segments = topic.split('/').slice(1);
+  const stems = segments.map(toStem);
+  return (subscription) => {
+    for (const pattern of subscription.patterns) {
+      if (!stems.some((stem) => pattern.toLowerCase().includes(stem))) continue;
+      const difference = findDifference(pattern.split('/').filter(Boolean), segments);
+      if (difference !== undefined) return [{ ...subscription, patterns: [pattern], difference }];
+    }
+    return [];
+  };
+}
+
+/** Describes the one difference between a pattern and a topic. `undefined` if there are more, or if they have no word in common. */
+function findDifference(given: readonly string[], topic: readonly string[]): string | undefined {
+  const rest = given.indexOf('**');
+  const filled = Array.from({ length: rest < 0 ? 0 : topic.length - given.length + 1 }, () => '*');
+  const pattern = rest < 0 ? given : given.toSpliced(rest, 1, ...filled);
+  const wrong = topic.flatMap((segment, at) => (matches(pattern[at] ?? '*', segment) ? [] : [at]));
+  if (wrong.length > 1 || !topic.some((segment, at) => toStem(pattern[at] ?? '') === toStem(segment))) return undefined;
+  const [at] = wrong;
+  if (at !== undefined) {
+    return pattern.length === topic.length
+      ? `Segment ${at + 1} of the topic is "${topic[at]}", but the pattern wants "${pattern[at]}".`
+      : undefined;
+  }
+  if (pattern.length > topic.length) {
+    return `The topic ends where the pattern wants "${pattern.slice(topic.length).join('/')}".`;
+  }
+  return pattern.length < topic.length
+    ? `The pattern ends before "${topic.slice(pattern.length).join('/')}". Only ** matches several segments.`
+    : undefined;
+}
+
+function matches(wanted: string, segment: string): boolean {
+  return wanted === '*' || wanted === '**' || wanted.startsWith('{') || wanted === segment;
+}
+
+/** A segment without capitals and plural. */
+function toStem(segment: string): string {
+  return segment.toLowerCase().replace(/s$/, '');
+}

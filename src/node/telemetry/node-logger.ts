@@ -1,0 +1,54 @@
+import { isTelemetryTopic } from '../../cluster/bus/followers.js';
+import type { Clock } from '../../core/clock.js';
+import type { LogFields, Logger } from '../../core/logger.js';
+import { fieldToText } from '../../io/nodejs/repeat-limit-logger.js';
+import type { FollowFeed } from '../../host/follow-feed.js';
+import { findDevice, type NodeTracing } from './node-tracing.js';
+
+/** Adds node, trace and device to each line, and also publishes it while somebody follows the log. */
+export class NodeLogger implements Logger {
+  tracing: NodeTracing | undefined;
+  feed: FollowFeed | undefined;
+  readonly error: Logger['error'] = (text, fields) => this.#write('error', text, fields);
+  readonly warn: Logger['warn'] = (text, fields) => this.#write('warn', text, fields);
+  readonly info: Logger['info'] = (text, fields) => this.#write('info', text, fields);
+  readonly debug: Logger['debug'] = (text, fields) => this.#write('debug', text, fields);
+  readonly #inner: Logger;
+  readonly #node: string;
+  readonly #clock: Clock;
+
+  constructor(inner: Logger, node: string, clock: Clock) {
+    this.#inner = inner;
+    this.#node = node;
+    this.#clock = clock;
+  }
+
+  #write(level: keyof Logger, text: string, given: LogFields | undefined): void {
+    const topic = typeof given?.['topic'] === 'string' ? given['topic'] : '';
+    // Many lines have a field `node` for the other node that they are about.
+    const fields = {
+      // The given fields come first, and win.
+      ...given,
+      nodeName: this.#node,
+      ...this.tracing?.logFields(given?.['error']),
+      ...findDevice(topic),
+      ...given,
+    };
+    this.#inner[level](text, fields);
+    // A follower that fails must not be sent its own failure.
+    if (this.feed === undefined || isTelemetryTopic(topic)) return;
+    this.feed.send(`/logging/${level}/${this.#node}`, () => {
+      const head = { level, text: toPlain(text), timeMs: this.#clock.wallMs() };
+      const present = Object.entries<unknown>(fields).filter(([name, value]) => value !== undefined && !(name in head));
+      return { ...head, ...Object.fromEntries(present.slice(0, 32).map(([name, value]) => [name, toPlain(value)])) };
+    });
+  }
+}
+
+function toPlain(value: unknown): unknown {
+  if (typeof value === 'number' || typeof value === 'boolean') return value;
+  // The cut may split a character.
+  return fieldToText(value)
+    .slice(0, 1000)
+    .replaceAll(/\p{Surrogate}/gu, '\ufffd');
+}

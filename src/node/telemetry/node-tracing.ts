@@ -1,0 +1,207 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { isTelemetryTopic } from '../../cluster/bus/followers.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError, errorText, isError, readField } from '../../core/errors.js';
+import { headersBytesMax, headersMax } from '../../core/limits.js';
+import type { Random } from '../../core/random.js';
+import { utf8Length } from '../../core/text.js';
+import { segmentToText } from '../../core/topic.js';
+import {
+  type SpanAttributes,
+  type TracedWork,
+  type TraceSpan,
+  traceTopicHeader,
+  type Tracing,
+} from '../../io/metrics/tracing.js';
+import { type FollowFeed, SecondBudget } from '../../host/follow-feed.js';
+import type { SdkSpan, SdkSpans, SpanIds } from './sdk-spans.js';
+
+/** What tracing takes from its node. */
+export interface TracingDeps {
+  readonly node: string;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly sdk: SdkSpans | undefined;
+  readonly feed: FollowFeed | undefined;
+}
+
+/** Traces that begin on one node in a second because somebody follows them. */
+const tracesPerSecondMax = 100;
+
+/** A place in a trace. `origin` is the topic on which a followed trace began. */
+interface Parent extends SpanIds {
+  readonly origin: string | undefined;
+}
+
+interface OpenSpan extends Parent {
+  readonly topic: string;
+  isOpen: boolean;
+}
+
+/** The spans of one node, for followers and for the trace SDK. */
+export class NodeTracing implements Tracing {
+  readonly #deps: TracingDeps;
+  readonly #storage = new AsyncLocalStorage<OpenSpan>();
+  readonly #failed = new WeakMap<Error, OpenSpan>();
+  readonly #budget: SecondBudget;
+
+  constructor(deps: TracingDeps) {
+    this.#deps = deps;
+    this.#budget = new SecondBudget(deps.clock, tracesPerSecondMax);
+  }
+
+  mayTrace(topic: string, headers: TracedWork['headers']): boolean {
+    const { sdk, feed } = this.#deps;
+    if (sdk !== undefined || headers?.[traceTopicHeader] !== undefined || this.#current() !== undefined) return true;
+    return feed?.followers.mayFollow(topic) === true && this.#budget.hasRoom();
+  }
+
+  start(work: TracedWork): TraceSpan | undefined {
+    const { kind, topic, headers } = work;
+    if (headers?.[traceTopicHeader] === '' || isTelemetryTopic(topic)) return undefined;
+    const isReceived = kind === 'consumer' || kind === 'server';
+    const parent = this.#findParent(readParent(headers), isReceived);
+    if (isReceived && parent === undefined) return undefined;
+    const origin = parent?.origin ?? (isReceived ? undefined : this.#beginFollowing(topic));
+    const sdk = this.#deps.sdk?.start(work, !isReceived);
+    return origin === undefined && sdk === undefined ? undefined : this.#open(work, parent, origin, sdk);
+  }
+
+  /** The fields that a log line gets from the span that ended with its error, or else from the running span. */
+  logFields(error: unknown): Readonly<Record<string, string>> | undefined {
+    const failed = [error, readField(error, 'cause')]
+      .filter(isError)
+      .map((one) => this.#failed.get(one))
+      .find(Boolean);
+    const own = failed ?? this.#current();
+    const ids = failed ?? this.#deps.sdk?.current() ?? own;
+    return ids === undefined
+      ? undefined
+      : { traceId: ids.traceId, spanId: ids.spanId, ...findDevice(own?.topic ?? '') };
+  }
+
+  /** On Node 20 the storage slows down every promise of the process until this call. */
+  pause(): void {
+    this.#storage.disable();
+  }
+
+  #current(): OpenSpan | undefined {
+    const span = this.#storage.getStore();
+    return span?.isOpen === true ? span : undefined;
+  }
+
+  /** A handler that passes on the headers of its event is a nearer parent than the publisher of that event. */
+  #findParent(sent: Parent | undefined, isReceived: boolean): Parent | undefined {
+    const running = isReceived ? undefined : this.#current();
+    return sent === undefined || sent.traceId === running?.traceId ? running : sent;
+  }
+
+  #beginFollowing(given: string): string | undefined {
+    const topic = given.startsWith('/') ? given : `/${given}`;
+    return this.#deps.feed?.followers.wants(`/trace${topic}`) === true && this.#budget.take() ? topic : undefined;
+  }
+
+  #open(work: TracedWork, parent: Parent | undefined, origin: string | undefined, sdk: SdkSpan | undefined): TraceSpan {
+    const { node, clock, feed } = this.#deps;
+    const { name, kind, topic } = work;
+    const { traceId, spanId, parentId } = sdk ?? {
+      traceId: parent?.traceId ?? this.#draw(4),
+      spanId: this.#draw(2),
+      parentId: parent?.spanId,
+    };
+    const span: OpenSpan = { traceId, spanId, origin, topic, isOpen: true };
+    const attributes = { ...work.attributes, ...deviceAttributes(topic), 'scalebus.node.name': node };
+    const [startMs, began] = [clock.wallMs(), clock.now()];
+    const end = (thrown?: unknown): void => {
+      span.isOpen = false;
+      if (isError(thrown)) this.#failed.set(thrown, span);
+      const error = thrown === undefined ? undefined : errorText(thrown).slice(0, 1000);
+      if (thrown !== undefined) Object.assign(attributes, { 'error.type': typeOf(thrown) });
+      sdk?.end(attributes, error);
+      if (origin === undefined) return;
+      const durationMs = Math.round((clock.now() - began) * 1000) / 1000;
+      feed?.send(`/trace${origin}`, () => ({
+        name,
+        node,
+        durationMs,
+        error: error ?? null,
+        kind,
+        traceId,
+        spanId,
+        parentId: parentId ?? null,
+        startMs,
+        attributes,
+      }));
+    };
+    // What follows a send finds it in the headers. Batches and timers that the send starts also work for other events.
+    const isSending = kind === 'producer' || kind === 'client';
+    const context = { traceparent: `00-${traceId}-${spanId}-01`, ...sdk?.headers };
+    return {
+      headers: addHeaders(
+        work.headers ?? {},
+        origin === undefined ? context : { ...context, [traceTopicHeader]: origin },
+      ),
+      run: (run) =>
+        runToEnd(
+          () => (isSending ? run() : this.#storage.run(span, () => (sdk === undefined ? run() : sdk.enter(run)))),
+          end,
+        ),
+      end,
+    };
+  }
+
+  #draw(words: number): string {
+    return Array.from({ length: words }, () =>
+      this.#deps.random
+        .below(2 ** 32)
+        .toString(16)
+        .padStart(8, '0'),
+    ).join('');
+  }
+}
+
+/** The device that a topic belongs to. */
+export function findDevice(topic: string): { readonly product: string; readonly device: string } | undefined {
+  const [, product, device = ''] = /^\/device\/([^/]+)\/([^/]+)\//.exec(topic) ?? [];
+  return product === undefined ? undefined : { product: segmentToText(product), device: segmentToText(device) };
+}
+
+function deviceAttributes(topic: string): SpanAttributes {
+  const found = findDevice(topic);
+  return found === undefined ? {} : { 'device.id': found.device, 'device.model.identifier': found.product };
+}
+
+/** Devices can send these headers too, with any text. */
+function readParent(headers: TracedWork['headers']): Parent | undefined {
+  const text = headers?.['traceparent'];
+  if (text === undefined) return undefined;
+  const [, traceId, spanId = ''] = /^00-(?!0{32})([\da-f]{32})-([\da-f]{16})-[\da-f]{2}$/.exec(text) ?? [];
+  const origin = headers?.[traceTopicHeader];
+  return traceId === undefined
+    ? undefined
+    : { traceId, spanId, origin: origin?.startsWith('/') === true ? origin : undefined };
+}
+
+/** An event that is near the limits for headers travels without its trace. Rules and edges need some room too. */
+function addHeaders(headers: TraceSpan['headers'], more: TraceSpan['headers']): TraceSpan['headers'] {
+  const all = { ...headers, ...more };
+  const entries = Object.entries(all);
+  return entries.length <= headersMax - 8 && utf8Length(entries.join('')) <= headersBytesMax - 1024 ? all : headers;
+}
+
+function runToEnd<T>(work: () => T, end: (error?: unknown) => void): T {
+  try {
+    const result = work();
+    if (!(result instanceof Promise)) end();
+    else result.then(() => end(), end);
+    return result;
+  } catch (error) {
+    end(error);
+    throw error;
+  }
+}
+
+function typeOf(error: unknown): string {
+  if (error instanceof ClusterError) return error.code;
+  return isError(error) ? error.name : '_OTHER';
+}

@@ -1,0 +1,64 @@
+import type { Context, Span } from '@opentelemetry/api';
+import { loadTraceApi } from '../../cluster/rpc/trace-api.js';
+import { packageVersion } from '../../core/version.js';
+import type { SpanAttributes, TracedWork } from '../../io/metrics/tracing.js';
+
+/** The identity of a span, in hexadecimal digits. */
+export interface SpanIds {
+  readonly traceId: string;
+  readonly spanId: string;
+}
+
+/** A span of the trace SDK. */
+export interface SdkSpan extends SpanIds {
+  readonly parentId: string | undefined;
+  /** Trace context and baggage. */
+  readonly headers: Readonly<Record<string, string>>;
+  enter<T>(work: () => T): T;
+  end(attributes: SpanAttributes, failure: string | undefined): void;
+}
+
+/** Timers and sockets keep the context in which they were made. A span of ours that has ended is nobody's parent. */
+const ended = new WeakSet<Span>();
+
+/** Gives spans to the OpenTelemetry SDK of the process. */
+export class SdkSpans {
+  readonly #api = loadTraceApi();
+  readonly #tracer = this.#api.trace.getTracer('scalebus', packageVersion);
+
+  current(): SpanIds | undefined {
+    return this.#api.trace.getSpanContext(this.#active());
+  }
+
+  /** Returns `undefined` if no SDK is registered. */
+  start(work: TracedWork, inherits: boolean): SdkSpan | undefined {
+    const { context, propagation, trace, ROOT_CONTEXT, SpanKind, SpanStatusCode } = this.#api;
+    const { PRODUCER, CONSUMER, CLIENT, SERVER, INTERNAL } = SpanKind;
+    const kind = { producer: PRODUCER, consumer: CONSUMER, client: CLIENT, server: SERVER, internal: INTERNAL }[
+      work.kind
+    ];
+    const sent = propagation.extract(ROOT_CONTEXT, work.headers ?? {});
+    const sentId = trace.getSpanContext(sent)?.traceId;
+    const outer = inherits && (sentId === undefined || sentId === this.current()?.traceId) ? this.#active() : sent;
+    const span = this.#tracer.startSpan(work.name, { kind, attributes: work.attributes }, outer);
+    const { traceId, spanId } = span.spanContext();
+    const parentId = trace.getSpanContext(outer)?.spanId;
+    if (!trace.isSpanContextValid(span.spanContext()) || spanId === parentId) return undefined;
+    const inner = trace.setSpan(outer, span);
+    const headers = {};
+    propagation.inject(inner, headers);
+    const end: SdkSpan['end'] = (attributes, message) => {
+      span.setAttributes(attributes);
+      if (message !== undefined) span.setStatus({ code: SpanStatusCode.ERROR, message });
+      span.end();
+      ended.add(span);
+    };
+    return { traceId, spanId, parentId, headers, enter: (run) => context.with(inner, run), end };
+  }
+
+  #active(): Context {
+    const { context, trace, ROOT_CONTEXT } = this.#api;
+    const span = trace.getActiveSpan();
+    return span !== undefined && ended.has(span) ? ROOT_CONTEXT : context.active();
+  }
+}

@@ -1,0 +1,50 @@
+import type { ClusterBus } from '../../cluster/bus/cluster/create-cluster-bus.js';
+import type { Clock } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import type { Random } from '../../core/random.js';
+import type { Metrics } from '../../io/metrics/api.js';
+import { FollowFeed } from '../../host/follow-feed.js';
+import { NodeLogger } from './node-logger.js';
+import { NodeTracing } from './node-tracing.js';
+import { SdkSpans } from './sdk-spans.js';
+import type { TelemetryOptions } from './telemetry-options.js';
+
+const spansPerSecondMax = 2000;
+const linesPerSecondMax = 200;
+
+/** Switches spans and the publishing of log lines on and off as followers come and go. The returned function ends both. */
+export function startTelemetry(
+  bus: ClusterBus,
+  {
+    clock,
+    random,
+    logger,
+    metrics,
+  }: { readonly clock: Clock; readonly random: Random; readonly logger: Logger; readonly metrics: Metrics },
+  { name, telemetry: { sdk, follow } }: { readonly name: string; readonly telemetry: Required<TelemetryOptions> },
+): () => void {
+  const { followers } = bus;
+  const [spans, lines] = [spansPerSecondMax, linesPerSecondMax].map((most) =>
+    follow ? new FollowFeed({ bus, clock, metrics }, most) : undefined,
+  );
+  const tracing = new NodeTracing({
+    node: name,
+    clock,
+    random: random.fork('traces'),
+    sdk: sdk ? new SdkSpans() : undefined,
+    feed: spans,
+  });
+  const set = (hasSpans: boolean, hasLines: boolean): void => {
+    bus.setTracing(hasSpans ? tracing : undefined);
+    if (!hasSpans) tracing.pause();
+    if (!(logger instanceof NodeLogger)) return;
+    logger.tracing = hasSpans ? tracing : undefined;
+    logger.feed = hasLines ? lines : undefined;
+  };
+  set(sdk, false);
+  if (follow) followers.onChange = () => set(sdk || followers.hasPrefix('/trace/'), followers.hasPrefix('/logging/'));
+  return () => {
+    followers.onChange = undefined;
+    set(false, false);
+  };
+}

@@ -1,6 +1,0 @@
-import { hashText } from '../../core/hash.js';
-
-/** The slot of a key. Every node must compute the same, so this never changes. `slots` is a power of two. */
-export function keyToSlot(key: string, slots: number): number {
-  return hashText(key) & (slots - 1);
-}

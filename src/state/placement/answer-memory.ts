@@ -1,0 +1,133 @@
+/**
+ * Answers of calls that may be repeated, so that a change counts once. They are a record of their own beside the record that was changed: both
+ * are written, copied and moved together. An answer stays until its caller has it, or until a minute after the deadline of its call.
+ *
+ *     answers     for each, the oldest first: text caller, varint number, varint wall time of its end, block answer
+ */
+import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { valueBytesMax } from './machine/placement-wire.js';
+import type { RoleMachine } from './machine/role-machine.js';
+import type { RecordChange, RecordSide } from './api.js';
+import type { CallId } from './arrived-call.js';
+
+/** Keys that begin with this character belong to placement itself. */
+export const ownKeyMark = '\u0000';
+const answersMark = `${ownKeyMark}answers `;
+
+/** The key of the answers for a record. */
+export function answersKey(key: string): string {
+  return answersMark + key;
+}
+
+interface KeptAnswer {
+  readonly caller: string;
+  readonly number: number;
+  readonly untilMs: number;
+  readonly answer: Uint8Array;
+}
+
+/** Answers that were stored for a record, with those of this turn. */
+export class AnswersChange implements RecordChange {
+  readonly #answers: KeptAnswer[];
+  readonly #wallMs: number;
+  readonly #oldestOpen = new Map<string, number>();
+
+  constructor(stored: Uint8Array | undefined, wallMs: number) {
+    this.#answers = readAnswers(stored);
+    this.#wallMs = wallMs;
+  }
+
+  get value(): Uint8Array {
+    const isNeeded = ({ caller, number, untilMs }: KeptAnswer): boolean =>
+      untilMs > this.#wallMs && number >= (this.#oldestOpen.get(caller) ?? 0);
+    return writeAnswers(this.#answers.filter(isNeeded));
+  }
+
+  add({ caller, number, oldestOpen }: CallId, answer: Uint8Array, remainingMs: number): void {
+    this.#oldestOpen.set(caller, oldestOpen);
+    this.#answers.push({ caller, number, answer, untilMs: Math.ceil(this.#wallMs + remainingMs + keptMs) });
+    if (this.#answers.length > answersMax) this.#answers.shift();
+  }
+
+  find({ caller, number }: CallId): Uint8Array | undefined {
+    return this.#answers.find((kept) => kept.number === number && kept.caller === caller)?.answer;
+  }
+}
+
+/** Joins the answers of both sides of a partition. */
+export function mergeAnswers(sides: readonly RecordSide[]): Uint8Array {
+  const all = sides.toReversed().flatMap(({ value }) => readAnswers(value));
+  const distinct = new Map(all.map((kept) => [`${kept.caller} ${kept.number}`, kept]));
+  return writeAnswers([...distinct.values()].slice(-answersMax));
+}
+
+/** Deletes answers when nobody can repeat their calls any more. */
+export class AnswerSweep {
+  readonly #machine: RoleMachine;
+  readonly #clock: Clock;
+  /** By the key of the answers, the earliest first. */
+  readonly #due = new Map<string, { readonly slot: number; readonly at: MonotonicMs }>();
+
+  constructor(machine: RoleMachine, clock: Clock) {
+    this.#machine = machine;
+    this.#clock = clock;
+  }
+
+  /** Answers were written under this key. */
+  written(slot: number, key: string): void {
+    if (!this.#due.has(key)) this.#due.set(key, { slot, at: after(this.#clock.now(), keptMs) });
+  }
+
+  /** This node owns a slot from now on. */
+  loaded(slot: number): void {
+    const keys = this.#machine.context.slots[slot]?.contents.records.keys() ?? [];
+    for (const key of keys) if (key.startsWith(answersMark)) this.written(slot, key);
+  }
+
+  tick(now: MonotonicMs): void {
+    for (const [key, { slot, at }] of this.#due) {
+      if (at > now) return;
+      this.#due.delete(key);
+      const state = this.#machine.context.slots[slot];
+      if (state?.ownership === undefined) continue;
+      const wallMs = this.#clock.wallMs();
+      const isNeeded = readAnswers(state.contents.records.get(key)?.value).some(({ untilMs }) => untilMs > wallMs);
+      if (isNeeded || state.ownership.handover !== undefined) this.written(slot, key);
+      else this.#machine.write(slot, [{ key, value: undefined }], () => undefined, now);
+    }
+  }
+}
+
+function readAnswers(value: Uint8Array | undefined): KeptAnswer[] {
+  if (value === undefined) return [];
+  const answers: KeptAnswer[] = [];
+  const reader = new ByteReader(value);
+  while (reader.remaining > 0 && reader.ok) {
+    const caller = reader.text(callerBytesMax);
+    answers.push({ caller, number: reader.varint(), untilMs: reader.varint(), answer: reader.block(valueBytesMax) });
+  }
+  return answers;
+}
+
+/** Writes the newest answers that fit into a record. */
+function writeAnswers(answers: readonly KeptAnswer[]): Uint8Array {
+  let bytes = 0;
+  const lastDropped = answers.findLastIndex(({ answer }) => (bytes += answer.length + headBytesMax) > valueBytesMax);
+  const writer = new ByteWriter();
+  for (const { caller, number, untilMs, answer } of answers.slice(lastDropped + 1)) {
+    writer.text(caller);
+    writer.varint(number);
+    writer.varint(untilMs);
+    writer.block(answer);
+  }
+  return writer.view();
+}
+
+/** Answers that are kept for each record. */
+const answersMax = 4096;
+/** Allows for clocks that differ. */
+const keptMs = 60_000;
+/** The name of a node and its epoch. */
+const callerBytesMax = 128;
+const headBytesMax = callerBytesMax + 32;

@@ -1,0 +1,151 @@
+import { emptyBytes } from '../../core/bytes.js';
+import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { type ErrorOrigin, writeErrorBody } from '../../core/error-body.js';
+import { ClusterError } from '../../core/errors.js';
+import type { NodeId } from '../../core/ids.js';
+import { ignoringSink } from '../../cluster/link/ignoring-sink.js';
+import {
+  type IncomingStream,
+  type Link,
+  type Links,
+  type Stream,
+  streamErrorCodes,
+  type StreamSink,
+} from '../../cluster/link/api.js';
+import type { ArrivedCall, CallId } from './arrived-call.js';
+import { findSizeFault, isRefusal } from './call-faults.js';
+import { callId, type CallHead, readCallHead, writeOwner, takeData } from './call-wire.js';
+import { passOnCall } from './pass-on-call.js';
+
+/** What is needed to serve calls of other nodes. */
+export interface ArrivingCallsDeps {
+  readonly clock: Clock;
+  readonly links: Links;
+  readonly origin: ErrorOrigin;
+  /** Runs a call. Returns false if this node does not have the role. */
+  readonly serve: (role: string, call: ArrivedCall) => boolean;
+}
+
+/**
+ * For each link and caller, the newest series of which a call was sent back. The rest of that series must not run, because it would overtake
+ * that call. Older series are sent back too: this costs them a round trip, and saves a list.
+ */
+const refusedSeries = new WeakMap<Link, Map<string, number>>();
+
+/** Accepts a call of another node. */
+export function acceptCall({ stream, payload }: IncomingStream, deps: ArrivingCallsDeps): StreamSink {
+  const head = stream.link.peer.role === 'peer' ? readCallHead(payload) : undefined;
+  if (head === undefined) {
+    const error = new ClusterError('rejected', 'this is no call of a node', { ran: false });
+    stream.fail(streamErrorCodes.invalid, writeErrorBody(error, deps.origin));
+    return ignoringSink;
+  }
+  const call = new RemoteCall(stream, head, takeData(payload), deps);
+  call.begin();
+  return call;
+}
+
+/** A call whose caller is on another node. */
+class RemoteCall implements ArrivedCall, StreamSink {
+  isOver = false;
+  readonly body: Uint8Array;
+  readonly arrivedAt: MonotonicMs;
+  readonly #stream: Stream;
+  readonly #head: CallHead;
+  readonly #deps: ArrivingCallsDeps;
+  #cancelPassed: (() => void) | undefined;
+
+  constructor(stream: Stream, head: CallHead, body: Uint8Array, deps: ArrivingCallsDeps) {
+    this.#stream = stream;
+    this.#head = head;
+    this.#deps = deps;
+    this.body = body;
+    this.arrivedAt = deps.clock.now();
+  }
+
+  get deadlineAt(): MonotonicMs {
+    return after(this.arrivedAt, this.#head.remainingMs);
+  }
+
+  get key(): string {
+    return this.#head.key;
+  }
+
+  get from(): string {
+    return this.#caller.name;
+  }
+
+  get id(): CallId | undefined {
+    return callId(this.#caller, this.#head.number, this.#head.oldestOpen);
+  }
+
+  begin(): void {
+    const { role, relay, follows, series } = this.#head;
+    const { links, serve, origin } = this.#deps;
+    const owner = relay?.owner ?? origin.node;
+    if (follows && series <= (refusedSeries.get(this.#stream.link)?.get(this.#life) ?? 0)) {
+      this.moved(undefined);
+      return;
+    }
+    const link = owner === origin.node ? undefined : links.findLink(owner);
+    if (link !== undefined) this.#cancelPassed = passOnCall(this, this.#head, link);
+    else if (owner !== origin.node || !serve(role, this)) this.moved(undefined);
+  }
+
+  answer(answer: Uint8Array): void {
+    const tooLarge = findSizeFault(this.#stream.link, answer.length, true);
+    this.isOver = true;
+    if (tooLarge === undefined) this.#stream.nextAndComplete(emptyBytes, answer);
+    else this.fail(tooLarge, true);
+  }
+
+  moved(owner: string | undefined): void {
+    this.isOver = true;
+    this.#refuseSeries();
+    this.#stream.nextAndComplete(writeOwner(owner), emptyBytes);
+  }
+
+  fail(error: ClusterError, ran: boolean): void {
+    this.isOver = true;
+    if (isRefusal(error, ran) || error.code === 'link-lost') this.#refuseSeries();
+    const code = ran ? streamErrorCodes.applicationError : streamErrorCodes.rejected;
+    this.#stream.fail(code, writeErrorBody(error, this.#deps.origin));
+  }
+
+  onNext(): void {
+    // The request is all that a caller sends.
+  }
+
+  onComplete(): void {
+    // As above.
+  }
+
+  onFail(): void {
+    this.onCancel();
+  }
+
+  onCredit(): void {
+    // The answer is one item.
+  }
+
+  onCancel(): void {
+    this.isOver = true;
+    this.#cancelPassed?.();
+  }
+
+  get #caller(): NodeId {
+    return this.#head.relay?.caller ?? this.#stream.link.peer;
+  }
+
+  /** Tells the callers of one link apart. */
+  get #life(): string {
+    const caller = this.#head.relay?.caller;
+    return caller === undefined ? '' : `${caller.name} ${caller.epoch}`;
+  }
+
+  #refuseSeries(): void {
+    const { link } = this.#stream;
+    const callers = refusedSeries.get(link) ?? new Map<string, number>();
+    refusedSeries.set(link, callers.set(this.#life, Math.max(this.#head.series, callers.get(this.#life) ?? 0)));
+  }
+}

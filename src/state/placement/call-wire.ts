@@ -1,0 +1,103 @@
+/**
+ * A call to the owner of a key is one RSocket request. Its data is what the handler gets.
+ *
+ *     request metadata     text role, text key, varints remainingMs, number, oldestOpen unless the number is 0, series, u8 follows;
+ *                          if another node passes it on: text owner, text caller, varint epoch of the caller
+ *     answer metadata      nothing: the data is the answer; or text owner: the call did not run and belongs there, empty if that is unknown
+ */
+import { BytePool } from '../../core/byte-pool.js';
+import { ByteReader } from '../../core/bytes.js';
+import type { NodeId } from '../../core/ids.js';
+import { nodeNameBytesMax } from '../../core/limits.js';
+import type { PayloadView } from '../../core/payload-view.js';
+import { RepeatedText } from '../../core/repeated-text.js';
+import { keyBytesMax, roleNameBytesMax } from './machine/placement-wire.js';
+import type { CallId } from './arrived-call.js';
+
+/** What is sent with the body of a call. */
+export interface CallHead {
+  readonly role: string;
+  readonly key: string;
+  readonly remainingMs: number;
+  /** The number of a call that may be repeated; 0 for others. */
+  readonly number: number;
+  /** The caller repeats no call with a lower number. */
+  readonly oldestOpen: number;
+  /** Ordered calls to a key that are on their way together form a series. A later series has a higher number. 0: not ordered. */
+  readonly series: number;
+  /** True unless the call is the first of its series. */
+  readonly follows: boolean;
+  /** Set if the caller has no link to the owner. */
+  readonly relay: { readonly owner: string; readonly caller: NodeId } | undefined;
+}
+
+/** The metadata of a request. */
+export function writeCallHead(head: CallHead): Uint8Array {
+  const writer = pool.begin(headBytes + 3 * head.key.length);
+  writer.text(head.role);
+  writer.text(head.key);
+  writer.varint(Math.max(0, Math.ceil(head.remainingMs)));
+  writer.varint(head.number);
+  if (head.number > 0) writer.varint(head.oldestOpen);
+  writer.varint(head.series);
+  writer.u8(head.follows ? 1 : 0);
+  if (head.relay !== undefined) {
+    writer.text(head.relay.owner);
+    writer.text(head.relay.caller.name);
+    writer.varint(head.relay.caller.epoch);
+  }
+  return pool.end();
+}
+
+/** Returns `undefined` if it is malformed. */
+export function readCallHead({ bytes, metadataStart, metadataEnd }: PayloadView): CallHead | undefined {
+  const reader = new ByteReader(bytes, metadataStart, metadataEnd);
+  const role = roleName.read(reader, bytes, roleNameBytesMax);
+  const key = reader.text(keyBytesMax);
+  const remainingMs = reader.varint();
+  const number = reader.varint();
+  const head = {
+    role,
+    key,
+    remainingMs,
+    number,
+    oldestOpen: number > 0 ? reader.varint() : 0,
+    series: reader.varint(),
+    follows: reader.u8() === 1,
+    relay: reader.remaining === 0 ? undefined : readRelay(reader),
+  };
+  return reader.ok ? head : undefined;
+}
+
+function readRelay(reader: ByteReader): CallHead['relay'] {
+  const owner = reader.text(nodeNameBytesMax);
+  return { owner, caller: { name: reader.text(nodeNameBytesMax), epoch: reader.varint() } };
+}
+
+/** Names a call that may be repeated, the same for each attempt. */
+export function callId({ name, epoch }: NodeId, number: number, oldestOpen: number): CallId | undefined {
+  return number === 0 ? undefined : { caller: `${name} ${epoch}`, number, oldestOpen };
+}
+
+/** The metadata of an answer that names the owner. */
+export function writeOwner(owner: string | undefined): Uint8Array {
+  const writer = pool.begin(headBytes);
+  writer.text(owner ?? '');
+  return pool.end();
+}
+
+/** The owner that an answer names; `undefined` if it names none. */
+export function readOwner({ bytes, metadataStart, metadataEnd }: PayloadView): string | undefined {
+  const owner = new ByteReader(bytes, metadataStart, metadataEnd).text(nodeNameBytesMax);
+  return owner === '' ? undefined : owner;
+}
+
+/** The data of a call or an answer, as bytes that never change. */
+export function takeData(payload: PayloadView): Uint8Array {
+  return payload.isOwned ? payload.data() : pool.copy(payload.bytes, payload.dataStart, payload.dataEnd);
+}
+
+const pool = new BytePool();
+const roleName = new RepeatedText();
+/** Room for all but the key, in the usual case. */
+const headBytes = 256;

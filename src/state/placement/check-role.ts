@@ -1,0 +1,39 @@
+import { ClusterError } from '../../core/errors.js';
+import { checkFunction, checkInteger, optionError } from '../../core/option-checks.js';
+import { isWellFormed, utf8Length } from '../../core/text.js';
+import { roleNameBytesMax } from './machine/placement-wire.js';
+import type { PlacementRole } from './api.js';
+import { ownKeyMark } from './answer-memory.js';
+import { areSlots, slotsMax } from './placement-rows.js';
+
+/** Throws `invalid-options`. */
+export function checkRole(role: PlacementRole): void {
+  const { name, format = 1, slots = 1, copies = 2 } = role;
+  const nameBytes = utf8Length(name);
+  if (nameBytes === 0 || !isWellFormed(name) || nameBytes > roleNameBytesMax) {
+    throw optionError('name', `give 1 to ${roleNameBytesMax} bytes of UTF-8`, name);
+  }
+  checkInteger('format', format, 1, formatMax);
+  if (!areSlots(slots)) throw optionError('slots', `give a power of two up to ${slotsMax}`, slots);
+  checkInteger('copies', copies, 1, 2);
+  if (role.strict === true && (copies === 1 || role.lease === false)) {
+    throw optionError('strict', 'it needs two copies and a lease: remove `copies: 1` and `lease: false`', role.strict);
+  }
+  if (role.confirmAlone === false && copies === 1) throw optionError('confirmAlone', 'it needs two copies', false);
+  checkFunction('handle', Reflect.get(role, 'handle'));
+}
+
+/** Throws `invalid-value`. */
+export function checkKey(key: string): void {
+  // A UTF-16 unit has at most three bytes of UTF-8.
+  const isShort = key.length * 3 <= keyBytesMax || utf8Length(key) <= keyBytesMax;
+  if (key.length > 0 && isShort && isWellFormed(key) && key[0] !== ownKeyMark) return;
+  throw new ClusterError(
+    'invalid-value',
+    `a key has 1 to ${keyBytesMax} bytes of valid UTF-8, and does not begin with a zero character`,
+  );
+}
+
+const formatMax = 1_000_000;
+/** Below the limit of the wire, because the key of stored answers is a little longer. */
+const keyBytesMax = 4000;

@@ -1,0 +1,40 @@
+import type { SlotClaim } from './machine/strict-ledger.js';
+
+/** The value of a slot's key in the registry. */
+export function claimToText({ term, session, holders, listedIn }: SlotClaim): string {
+  return JSON.stringify({
+    version: 1,
+    token: term.counter,
+    owner: term.node,
+    epoch: term.epoch,
+    session,
+    holders,
+    listedIn,
+  });
+}
+
+/** Returns `undefined` if the text is malformed or of a later version. */
+export function textToClaim(text: string): SlotClaim | undefined {
+  const { version, token, owner, epoch, session, holders, listedIn } = parseObject(text);
+  if (version !== 1 || !isCount(token) || !isCount(epoch) || !isCount(listedIn)) return undefined;
+  if (!isText(owner) || !isText(session) || !Array.isArray(holders) || !holders.every(isText)) return undefined;
+  return { term: { counter: token, node: owner, epoch }, session, holders, listedIn };
+}
+
+function parseObject(text: string): Readonly<Record<string, unknown>> {
+  try {
+    const value: unknown = JSON.parse(text);
+    return typeof value === 'object' ? { ...value } : {};
+  } catch {
+    // The caller reports the key.
+    return {};
+  }
+}
+
+function isCount(value: unknown): value is number {
+  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+}
+
+function isText(value: unknown): value is string {
+  return typeof value === 'string';
+}

@@ -1,0 +1,288 @@
+import type { CancelToken } from '../../core/cancel.js';
+import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { NodeId } from '../../core/ids.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { PayloadView } from '../../core/payload-view.js';
+import type { WheelEntry } from '../../core/timer-wheel.js';
+import type { Link, Stream, StreamFault, StreamSink } from '../../cluster/link/api.js';
+import type { KeyCall as KeyCallRequest } from './api.js';
+import type { ArrivedCall, CallId } from './arrived-call.js';
+import { faultToError, findSizeFault, isRefusal } from './call-faults.js';
+import type { CallLine, LineCall } from './call-line.js';
+import { callId, readOwner, writeCallHead, takeData } from './call-wire.js';
+
+/** Where a call goes: to this node, over a link, or nowhere for now. `no-role`: no node has the role. */
+export type CallTarget =
+  | { readonly kind: 'here'; readonly owner: string; readonly route: { serve(call: ArrivedCall): void } }
+  | { readonly kind: 'link'; readonly owner: string; readonly route: Link }
+  | { readonly kind: 'wait' }
+  | { readonly kind: 'no-role' };
+
+/** What a call needs of its node. */
+export interface KeyCallOwner {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly isStopped: boolean;
+  /** See `CallHead.oldestOpen`. */
+  readonly oldestOpen: number;
+  /** A number that is higher each time. */
+  nextSequence(): number;
+  /** Finds the owner. `hint` is the node that another one named. */
+  findTarget(line: CallLine, hint: string | undefined): CallTarget;
+  /** Resumes the line of the call when the owner may be known. Returns false if too many calls are open. */
+  wait(call: KeyCall): boolean;
+  /** The call has ended. */
+  ended(call: KeyCall): void;
+}
+
+/** One call to the owner of a key, wherever that is. It is the receiver of its answer and its own deadline. */
+export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
+  readonly request: KeyCallRequest;
+  readonly deadlineAt: MonotonicMs;
+  /** See `CallHead.number`. */
+  readonly number: number;
+  readonly sequence: number;
+  /** A call that is not ordered has a line of its own. */
+  readonly line: CallLine;
+  isOver = false;
+  wheelNext: WheelEntry | undefined = undefined;
+  wheelPrevious: WheelEntry | undefined = undefined;
+  wheelSlot = -1;
+  wheelTick = 0;
+  readonly #owner: KeyCallOwner;
+  readonly #timeoutMs: number;
+  #resolve: (answer: Uint8Array) => void = ignore;
+  #reject: (error: ClusterError) => void = ignore;
+  #unlisten: Unlisten | undefined;
+  #stream: Stream | undefined;
+  /** The node that has the call now. */
+  #at: string | undefined;
+  /** Set while the call is on its way or runs. */
+  #mayRun = false;
+  /** Set when an earlier attempt may have run. */
+  #wasLost = false;
+  #hasWaited = false;
+  /** How often the call was sent to a node that does not own the key. */
+  #moves = 0;
+
+  constructor(owner: KeyCallOwner, request: KeyCallRequest, number: number, line: CallLine) {
+    this.#owner = owner;
+    this.request = request;
+    this.number = number;
+    this.line = line;
+    this.sequence = owner.nextSequence();
+    this.#timeoutMs = request.timeoutMs ?? timeoutMsDefault;
+    this.deadlineAt = after(owner.clock.now(), this.#timeoutMs);
+  }
+
+  get key(): string {
+    return this.request.key;
+  }
+
+  get body(): Uint8Array {
+    return this.request.body;
+  }
+
+  get from(): string {
+    return this.#owner.self.name;
+  }
+
+  get id(): CallId | undefined {
+    return callId(this.#owner.self, this.number, this.#owner.oldestOpen);
+  }
+
+  begin(): Promise<Uint8Array> {
+    const promise = new Promise<Uint8Array>(capture);
+    this.#resolve = captured.resolve;
+    this.#reject = captured.reject;
+    if (this.request.cancel !== undefined) this.#listen(this.request.cancel);
+    if (!this.isOver) this.attempt(undefined);
+    return promise;
+  }
+
+  /** Sends the call to the owner, as far as this node knows it. */
+  attempt(hint: string | undefined): void {
+    const { request, line } = this;
+    const target = this.#owner.findTarget(line, hint);
+    if (target.kind === 'no-role' && !this.#wasLost && this.#timeoutMs - this.#remainingMs > noRoleMs) {
+      this.#end(new ClusterError('not-found', `no node has the role ${request.role}`, { ran: false }));
+      return;
+    }
+    if (target.kind === 'wait' || target.kind === 'no-role' || !this.#mayTake(target.route)) {
+      this.#wait();
+      return;
+    }
+    if (line.sent === 0 && request.ordered === true) line.series = this.#owner.nextSequence();
+    line.route = target.route;
+    line.sent += 1;
+    this.#at = target.owner;
+    if (target.kind === 'here') target.route.serve(this);
+    else this.#send(target.route, target.owner);
+  }
+
+  onDeadline(): void {
+    if (this.#owner.isStopped) {
+      const ran = this.#mayRun || this.#wasLost ? {} : { ran: false };
+      this.#end(new ClusterError('stopped', `node ${this.from} was stopped`, ran));
+      return;
+    }
+    const what = `${this.key} of ${this.request.role}`;
+    const time = `within ${this.#timeoutMs} ms`;
+    this.#end(
+      this.#mayRun || this.#wasLost
+        ? new ClusterError('deadline-exceeded', `${this.#at ?? 'the owner'} did not answer for ${what} ${time}`)
+        : new ClusterError('unavailable', `${what} had no owner ${time}`, { ran: false }),
+    );
+  }
+
+  entered(): void {
+    this.#mayRun = true;
+  }
+
+  answer(answer: Uint8Array): void {
+    if (this.#close()) this.#resolve(answer);
+  }
+
+  moved(owner: string | undefined): void {
+    if (this.isOver) return;
+    this.#moves += 1;
+    this.line.hint = owner;
+    this.#wait();
+    const { clock } = this.#owner;
+    if (this.#moves < movesMax) this.#resumeLine();
+    else if (this.#moves < 4 * movesMax) clock.setTimer(after(clock.now(), this.#moves), () => this.line.resume());
+  }
+
+  fail(error: ClusterError, ran: boolean): void {
+    if (this.isOver) return;
+    this.#stream = undefined;
+    const isRepeated = error.code === 'link-lost' && this.number > 0;
+    this.#wasLost ||= isRepeated;
+    if (isRepeated || isRefusal(error, ran)) this.#wait();
+    else this.#end(error);
+  }
+
+  onNext(payload: PayloadView): void {
+    if (payload.metadataLength > 0) this.moved(readOwner(payload));
+    else this.answer(takeData(payload));
+  }
+
+  onComplete(): void {
+    // An answer ends the stream too.
+  }
+
+  onFail(fault: StreamFault): void {
+    const error = faultToError(fault, this.#at ?? '');
+    this.fail(error, error.ran !== false);
+  }
+
+  onCredit(): void {
+    // The request is all that is sent.
+  }
+
+  onCancel(): void {
+    // As above.
+  }
+
+  #listen(cancel: CancelToken): void {
+    this.#unlisten = cancel.listen(() => this.#end(new ClusterError('cancelled', 'the caller cancelled the call')));
+  }
+
+  get #remainingMs(): number {
+    return this.#hasWaited ? this.deadlineAt - this.#owner.clock.now() : this.#timeoutMs;
+  }
+
+  /** False if the call could overtake an earlier one, or if the owner would have to keep too many answers. */
+  #mayTake(route: unknown): boolean {
+    const { line } = this;
+    if (line.hasWaiting) return false;
+    return line.sent === 0 || (line.route === route && (this.number === 0 || line.sent < repeatableMax));
+  }
+
+  #send(link: Link, owner: string): void {
+    const { request, line, number } = this;
+    const metadata = writeCallHead({
+      role: request.role,
+      key: request.key,
+      remainingMs: this.#remainingMs,
+      number,
+      oldestOpen: number === 0 ? 0 : this.#owner.oldestOpen,
+      series: line.series,
+      follows: line.sent > 1,
+      relay: owner === link.peer.name ? undefined : { owner, caller: this.#owner.self },
+    });
+    const tooLarge = findSizeFault(link, metadata.length + request.body.length, false);
+    if (tooLarge !== undefined) {
+      this.#end(tooLarge);
+      return;
+    }
+    this.#mayRun = true;
+    const stream = link.open(
+      { kind: 'placement', interaction: 'response', credit: 1, metadata, data: request.body },
+      this,
+    );
+    if (typeof stream === 'string') this.#wait();
+    else this.#stream = stream;
+  }
+
+  #wait(): void {
+    if (this.#at !== undefined) this.line.sent -= 1;
+    this.#at = undefined;
+    this.#stream = undefined;
+    this.#mayRun = false;
+    this.#hasWaited = true;
+    if (this.#owner.wait(this)) {
+      this.line.hold(this);
+      return;
+    }
+    const text = `too many calls wait for owners of role ${this.request.role}`;
+    this.#end(new ClusterError('overloaded', text, { ran: this.#wasLost }));
+  }
+
+  #resumeLine(): void {
+    const { line } = this;
+    if (line.sent === 0) this.#owner.clock.afterTurn(() => line.resume());
+  }
+
+  #end(error: ClusterError): void {
+    if (!this.#close()) return;
+    this.#stream?.cancel();
+    this.#reject(error);
+  }
+
+  /** Returns false if the call had ended before. */
+  #close(): boolean {
+    if (this.isOver) return false;
+    this.isOver = true;
+    this.#unlisten?.();
+    this.#owner.ended(this);
+    if (this.#at === undefined) return true;
+    this.line.sent -= 1;
+    if (this.line.hasWaiting) this.#resumeLine();
+    return true;
+  }
+}
+
+const timeoutMsDefault = 10_000;
+/** After this number of nodes that do not own the key, the call pauses for some milliseconds. Later it waits for newer tables. */
+const movesMax = 3;
+/** How long a call waits for a node with the role. */
+const noRoleMs = 1000;
+/** Calls to one key that may be repeated and are on their way together. */
+const repeatableMax = 256;
+
+/** The functions of the newest promise. This saves a closure for each call. */
+const captured: { resolve: (answer: Uint8Array) => void; reject: (error: ClusterError) => void } = {
+  resolve: ignore,
+  reject: ignore,
+};
+
+function capture(resolve: typeof captured.resolve, reject: typeof captured.reject): void {
+  captured.resolve = resolve;
+  captured.reject = reject;
+}
+
+function ignore(): void {
+  // Replaced when the call begins.
+}

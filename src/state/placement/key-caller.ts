@@ -1,0 +1,159 @@
+import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { NodeId } from '../../core/ids.js';
+import { TimerWheel } from '../../core/timer-wheel.js';
+import { keyToSlot } from './machine/key-slot.js';
+import type { Link, Links } from '../../cluster/link/api.js';
+import type { KeyCall as KeyCallRequest } from './api.js';
+import { CallLine, CallLines } from './call-line.js';
+import { type CallTarget, KeyCall, type KeyCallOwner } from './key-call.js';
+import { slotsMax } from './placement-rows.js';
+import type { RoleHome } from './role-home.js';
+import type { RoleView } from './role-view.js';
+
+/** What is needed to make calls. */
+export interface KeyCallerDeps {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly links: Links;
+  readonly findHome: (role: string) => RoleHome | undefined;
+  readonly findView: (role: string) => RoleView | undefined;
+}
+
+/** Makes calls to the owners of keys. While a key has no owner, its calls wait here. */
+export class KeyCaller implements KeyCallOwner {
+  readonly clock: Clock;
+  oldestOpen = 1;
+  isStopped = false;
+  readonly #deps: KeyCallerDeps;
+  readonly #deadlines: TimerWheel;
+  readonly #waiting = new Map<string, Set<CallLine>>();
+  /** Created by the first ordered call. */
+  #lines: CallLines | undefined;
+  /** Numbers of the open calls that may be repeated. */
+  readonly #repeatable = new Set<number>();
+  /** Since when owners have no link to this node. */
+  readonly #unlinked = new Map<string, MonotonicMs>();
+  #draining: { open: number; readonly upTo: number; readonly done: () => void } | undefined;
+  readonly #checked = new Set<string>();
+  #lastNumber = 0;
+  #lastSequence = 0;
+
+  constructor(deps: KeyCallerDeps) {
+    this.#deps = deps;
+    this.clock = deps.clock;
+    this.#deadlines = new TimerWheel(deps.clock);
+  }
+
+  get self(): NodeId {
+    return this.#deps.self;
+  }
+
+  call(request: KeyCallRequest): Promise<Uint8Array> {
+    const number = request.repeat === true ? (this.#lastNumber += 1) : 0;
+    if (number > 0) this.#repeatable.add(number);
+    const { role, key } = request;
+    const hash = keyToSlot(key, slotsMax);
+    const line =
+      request.ordered === true
+        ? (this.#lines ??= new CallLines()).lineOf(role, key, hash)
+        : new CallLine(role, key, hash);
+    line.open += 1;
+    const call = new KeyCall(this, request, number, line);
+    this.#deadlines.set(call, call.deadlineAt);
+    return call.begin();
+  }
+
+  /** Calls `done` when the calls that are open now have ended. It is for the stop of the node, which asks once. */
+  drain(done: () => void): void {
+    if (this.#deadlines.size === 0) done();
+    else this.#draining = { open: this.#deadlines.size, upTo: this.#lastSequence, done };
+  }
+
+  nextSequence(): number {
+    return (this.#lastSequence += 1);
+  }
+
+  /** Owners of a role may be known now. Its waiting calls are sent at the end of the turn. */
+  check(role: string): void {
+    if (!this.#waiting.has(role) || this.#checked.has(role)) return;
+    this.#checked.add(role);
+    this.clock.afterTurn(() => {
+      this.#checked.delete(role);
+      this.#retry(role);
+    });
+  }
+
+  /** Tries all waiting calls again. Called regularly. */
+  checkAll(): void {
+    for (const [node, since] of this.#unlinked) {
+      const isOver = this.#deps.links.findLink(node) !== undefined || this.clock.now() - since > unlinkedMsMax;
+      if (isOver) this.#unlinked.delete(node);
+    }
+    // Calls that must wait longer are added again.
+    const roles = [...this.#waiting.keys()];
+    for (const role of roles) this.#retry(role);
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.#deadlines.expireAll();
+  }
+
+  findTarget({ role, key, hash }: CallLine, hint: string | undefined): CallTarget {
+    const { findHome, findView, links } = this.#deps;
+    const home = findHome(role);
+    const view = findView(role);
+    if (view === undefined || (home === undefined && view.nodes.size === 0)) return { kind: 'no-role' };
+    const self = this.self.name;
+    const owner = hint ?? view.directory.ownerOf(hash & (view.slots - 1))?.node ?? self;
+    if (home !== undefined && (owner === self || home.owns(key))) return { kind: 'here', owner: self, route: home };
+    const link = owner === self ? undefined : (links.findLink(owner) ?? this.#findRelay(owner, view));
+    return link === undefined ? { kind: 'wait' } : { kind: 'link', owner, route: link };
+  }
+
+  wait({ request: { role }, line }: KeyCall): boolean {
+    if (this.#deadlines.size > openMax) return false;
+    this.#waiting.set(role, (this.#waiting.get(role) ?? new Set<CallLine>()).add(line));
+    return true;
+  }
+
+  ended(call: KeyCall): void {
+    const { request, line, number } = call;
+    this.#deadlines.cancel(call);
+    line.open -= 1;
+    if (line.open === 0 && request.ordered === true) this.#lines?.remove(line);
+    if (number > 0) {
+      this.#repeatable.delete(number);
+      while (this.oldestOpen <= this.#lastNumber && !this.#repeatable.has(this.oldestOpen)) this.oldestOpen += 1;
+    }
+    const draining = this.#draining;
+    if (draining === undefined || call.sequence > draining.upTo) return;
+    draining.open -= 1;
+    if (draining.open === 0) draining.done();
+  }
+
+  /** A link to a node that can pass calls on. The nodes take turns, because one of them may have no link to the owner either. */
+  #findRelay(owner: string, view: RoleView): Link | undefined {
+    const now = this.clock.now();
+    const since = this.#unlinked.get(owner) ?? now;
+    this.#unlinked.set(owner, since);
+    const turn = Math.floor((now - since) / relayTurnMs);
+    // At first the owner has more likely failed. A call that was passed on to it would have an unknown result.
+    if (turn === 0) return undefined;
+    const links = [...view.nodes.keys()].flatMap((node) => this.#deps.links.findLink(node) ?? []);
+    return links[turn % links.length];
+  }
+
+  #retry(role: string): void {
+    const lines = this.#waiting.get(role);
+    if (lines === undefined) return;
+    this.#waiting.delete(role);
+    for (const line of lines) line.resume();
+  }
+}
+
+/** With more open calls, a call fails instead of waiting for an owner. */
+const openMax = 100_000;
+const relayTurnMs = 1000;
+/** After this time a missing link is forgotten, so that nodes which are gone take no memory. */
+const unlinkedMsMax = 600_000;

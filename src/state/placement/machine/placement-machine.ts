@@ -1,0 +1,160 @@
+import type { MonotonicMs } from '../../../core/clock.js';
+import type { NodeId } from '../../../core/ids.js';
+import { ClusterView } from './cluster-view.js';
+import { noHistory } from './history.js';
+import { Lease, leaseAskMs } from './lease.js';
+import type { OwnerDirectory } from './owner-directory.js';
+import { placementLimits } from './placement-limits.js';
+import type { NodeMessage, SlotMessage } from './placement-messages.js';
+import { Ranking } from './ranking.js';
+import { RoleContext, type RoleEffects, type RoleSettings } from './role-context.js';
+import { RoleMachine } from './role-machine.js';
+import type { StrictLedger } from './strict-ledger.js';
+import { TransferBudget } from './transfers.js';
+
+/** What the state machine of a node asks of its driver. Messages to one node arrive in order, or not at all. */
+export interface PlacementEffects {
+  sendNode(node: string, message: NodeMessage): void;
+  sendSlot(node: string, role: string, message: SlotMessage): void;
+}
+
+/** The state machine of placement on one node: its roles, its lease, and the nodes that it sees. */
+export class PlacementMachine {
+  readonly view: ClusterView;
+  readonly lease: Lease;
+  readonly roles: Map<string, RoleMachine> = new Map();
+  readonly #effects: PlacementEffects;
+  readonly #budget: TransferBudget;
+  /** Nodes that asked whether they may own a slot, with the time. They must know whom this node sees. */
+  readonly #askers = new Map<string, MonotonicMs>();
+  #leaseAskedAt = 0;
+
+  constructor(self: NodeId, effects: PlacementEffects, now: MonotonicMs, transferBytesPerSecond: number) {
+    this.view = new ClusterView(self);
+    this.lease = new Lease(now);
+    this.#effects = effects;
+    this.#budget = new TransferBudget(transferBytesPerSecond, now);
+  }
+
+  /** Creates a role. This node takes part in it once it is in `roles`. */
+  createRole(name: string, { settings, effects, directory, ledger }: RoleParts, now: MonotonicMs): RoleMachine {
+    const context = new RoleContext({
+      view: this.view,
+      lease: this.lease,
+      directory,
+      limits: placementLimits,
+      effects: { ...effects, send: (node, message) => this.#effects.sendSlot(node, name, message) },
+      settings,
+      ledger,
+      ranking: new Ranking([]),
+      now,
+    });
+    return new RoleMachine(context, this.#budget);
+  }
+
+  /** The other nodes that are alive or suspect and take part in placement. */
+  setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
+    this.#checkLease(now);
+    this.view.setPresent(nodes, now);
+    if (nodes.size > 0) this.lease.setAlone(false, now);
+    for (const [node, askedAt] of this.#askers) {
+      if (now - askedAt > askerMs) this.#askers.delete(node);
+      else this.#tellView(node);
+    }
+  }
+
+  /** A node left, failed, or has a new life. */
+  nodeGone(node: string, now: MonotonicMs): void {
+    this.#askers.delete(node);
+    for (const role of this.roles.values()) role.nodeGone(node, now);
+  }
+
+  /** There is a new link to a node. */
+  reconnected(node: string, now: MonotonicMs): void {
+    for (const role of this.roles.values()) role.reconnected(node, now);
+  }
+
+  /** Called every `tickMs`. */
+  tick(now: MonotonicMs): void {
+    const { view, lease } = this;
+    if (view.present.size === 0) lease.checkWitness(0, now);
+    this.#checkLease(now);
+    if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
+    if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs) {
+      this.#leaseAskedAt = now;
+      const { question, nodes } = lease.ask(now, view.present);
+      for (const node of nodes) this.#effects.sendNode(node, { kind: 'lease', question });
+    }
+    for (const role of this.roles.values()) role.tick(now);
+  }
+
+  /** Goes on after the effect `paused` of a role, unless the role has ended. */
+  proceed(role: string, now: MonotonicMs): void {
+    this.#checkLease(now);
+    this.roles.get(role)?.proceed(now);
+  }
+
+  receiveNode(from: string, message: NodeMessage, now: MonotonicMs): void {
+    switch (message.kind) {
+      case 'lease': {
+        const { question } = message;
+        const seenMs = this.view.seenMsOf(from, now);
+        if (this.view.giveLease(from, now)) this.#effects.sendNode(from, { kind: 'leased', question, seenMs });
+        return;
+      }
+      case 'leased':
+        // A lease that comes too late must not hide that the last one is over.
+        this.lease.checkWitness(message.seenMs, now);
+        this.#checkLease(now);
+        this.lease.granted(message.question, from);
+        return;
+      case 'members':
+        this.view.setViewOf(from, message.names);
+    }
+  }
+
+  receiveSlot(from: string, role: string, message: SlotMessage, now: MonotonicMs): void {
+    this.#checkLease(now);
+    // Once for all questions of an item. An earlier message may have been lost.
+    if (message.kind === 'ask' && this.#askers.get(from) !== now) {
+      this.#askers.set(from, now);
+      this.#tellView(from);
+    }
+    const machine = this.roles.get(role);
+    if (machine !== undefined) machine.receive(from, message, now);
+    else if (message.kind === 'ask') this.#answerWithoutRole(from, role, message, now);
+  }
+
+  /** This node has no records of the role. It must know the owner's lease all the same. */
+  #answerWithoutRole(from: string, role: string, ask: SlotMessage & { readonly kind: 'ask' }, now: MonotonicMs): void {
+    const { slot, term } = ask;
+    const answer: SlotMessage = this.view.hasOpenLease(now)
+      ? { kind: 'wait', slot, term }
+      : { kind: 'promise', slot, term, history: noHistory };
+    this.#effects.sendSlot(from, role, answer);
+  }
+
+  #checkLease(now: MonotonicMs): void {
+    if (this.lease.stateAt(now) !== 'over') return;
+    this.lease.restart(now);
+    for (const role of this.roles.values()) role.leaseOver(now);
+  }
+
+  #tellView(node: string): void {
+    this.#effects.sendNode(node, { kind: 'members', names: [...this.view.present.keys()] });
+  }
+}
+
+/** What a role consists of. `directory` says who owns which slots, and the driver keeps it up to date. */
+export interface RoleParts {
+  readonly settings: RoleSettings;
+  readonly effects: Omit<RoleEffects, 'send'>;
+  readonly directory: OwnerDirectory;
+  readonly ledger?: StrictLedger | undefined;
+}
+
+/** How often the driver calls `tick`. */
+export const tickMs = 100;
+
+/** A new owner starts within this time, or asks again. */
+const askerMs = 10_000;

@@ -1,0 +1,82 @@
+import { addHash, hashText } from '../../../core/hash.js';
+
+/** A node that can own slots of a role. */
+export interface Candidate {
+  readonly name: string;
+  readonly host: string;
+  /** False while it has just joined: then it keeps copies if nobody else can, and owns slots if no other node is settled. */
+  readonly isSettled: boolean;
+}
+
+/**
+ * The order in which nodes should own a slot, by rendezvous hashing (Thaler and Ravishankar, 1998): all nodes compute the same, and when one comes or
+ * goes, only its own slots move.
+ */
+export class Ranking {
+  readonly #candidates: readonly (Candidate & { readonly hash: number })[];
+  readonly #orders = new Map<number, readonly Candidate[]>();
+  readonly #firsts = new Map<number, string | undefined>();
+
+  constructor(candidates: readonly Candidate[]) {
+    // The name decides between equal scores.
+    this.#candidates = candidates
+      .toSorted((left, right) => (left.name < right.name ? -1 : 1))
+      .map((one) => ({ name: one.name, host: one.host, isSettled: one.isSettled, hash: hashText(one.name) }));
+  }
+
+  get size(): number {
+    return this.#candidates.length;
+  }
+
+  /** The node that should own a slot. Each node needs it for every slot, so it does not sort. */
+  firstOf(slot: number): string | undefined {
+    let first = this.#firsts.get(slot);
+    if (first !== undefined) return first;
+    const slotHash = hashText(`slot ${slot}`);
+    let best = Number.NEGATIVE_INFINITY;
+    for (const one of this.#candidates) {
+      const score = scoreOf(slotHash, one);
+      if (score <= best) continue;
+      best = score;
+      first = one.name;
+    }
+    this.#firsts.set(slot, first);
+    return first;
+  }
+
+  has(node: string): boolean {
+    return this.#candidates.some(({ name }) => name === node);
+  }
+
+  isNew(node: string): boolean {
+    return this.#candidates.some(({ name, isSettled }) => name === node && !isSettled);
+  }
+
+  /** The nodes of a slot, the one that should own it first. */
+  orderOf(slot: number): readonly Candidate[] {
+    const known = this.#orders.get(slot);
+    if (known !== undefined) return known;
+    const slotHash = hashText(`slot ${slot}`);
+    const scored = this.#candidates.map((one) => ({ one, score: scoreOf(slotHash, one) }));
+    scored.sort((left, right) => right.score - left.score);
+    const order = scored.map(({ one }) => one);
+    this.#orders.set(slot, order);
+    return order;
+  }
+
+  hasOther(node: string): boolean {
+    return this.#candidates.some(({ name }) => name !== node);
+  }
+
+  /** Nodes that can keep a copy beside `owner`, the best one first: those on other hosts come before those on the same one. */
+  copiesOf(slot: number, owner: string): readonly Candidate[] {
+    const order = this.orderOf(slot);
+    const host = this.#candidates.find(({ name }) => name === owner)?.host;
+    const others = order.filter(({ name }) => name !== owner);
+    return [...others.filter((one) => one.host !== host), ...others.filter((one) => one.host === host)];
+  }
+}
+
+function scoreOf(slotHash: number, { hash, isSettled }: Candidate & { readonly hash: number }): number {
+  return addHash(slotHash, hash) + (isSettled ? 2 ** 32 : 0);
+}

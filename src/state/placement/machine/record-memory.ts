@@ -1,0 +1,120 @@
+import { emptyBytes } from '../../../core/bytes.js';
+import type { Term, Version } from './term.js';
+
+/** A record with the change that wrote it. */
+export interface StoredRecord extends Version {
+  readonly value: Uint8Array;
+}
+
+/** A record whose value lies in a block of `RecordMemory`. A change reuses the object, which spares the garbage collector. */
+export class PackedRecord implements StoredRecord {
+  term: Term;
+  number: number;
+  length: number = 0;
+  block: Uint8Array = emptyBytes;
+  start: number = 0;
+
+  constructor(term: Term, number: number) {
+    this.term = term;
+    this.number = number;
+  }
+
+  get value(): Uint8Array {
+    return this.block.subarray(this.start, this.start + this.length);
+  }
+}
+
+/** Records, and the length of all their values. */
+interface RecordHolder {
+  readonly contents: { readonly records: ReadonlyMap<string, PackedRecord>; readonly bytes: number };
+}
+
+/**
+ * Keeps the values of a role in shared blocks, because an array of its own costs about 200 bytes for each value. Bytes in a block never change.
+ * When half of them are out of use, the others are copied to new blocks, and the garbage collector frees the old ones.
+ */
+export class RecordMemory {
+  #block: Uint8Array = emptyBytes;
+  readonly #isShared: ((key: string) => boolean) | undefined;
+  readonly #shared = new Map<string, WeakRef<Uint8Array>>();
+  #used = 0;
+  /** Bytes that were placed since the last compaction began, and since its last step. */
+  #placedBytes = 0;
+  #recentBytes = 0;
+  #nextSlot: number | undefined;
+
+  /** `isShared` says whether a key has the same value in every slot. Such a value is kept once. */
+  constructor(isShared?: (key: string) => boolean) {
+    this.#isShared = isShared;
+  }
+
+  /** Copies the value. */
+  keep(key: string, term: Term, number: number, value: Uint8Array): PackedRecord {
+    const record = new PackedRecord(term, number);
+    this.fill(key, record, value);
+    return record;
+  }
+
+  /** Gives a record a copy of another value. */
+  fill(key: string, record: PackedRecord, value: Uint8Array): void {
+    record.length = value.length;
+    record.start = 0;
+    if (value.length >= sharedBytesMin && this.#isShared?.(key) === true) record.block = this.#share(key, value);
+    else if (value.length > packedBytesMax) record.block = new Uint8Array(value);
+    else this.#place(record, value);
+    this.#placedBytes += value.length;
+    this.#recentBytes += value.length;
+  }
+
+  /** Does one step of the compaction, if it is needed. Returns true if more steps must follow. */
+  compact(slots: readonly RecordHolder[]): boolean {
+    // A step copies more than was written since the last one, so that the compaction ends under any load.
+    let budget = stepBytes + 2 * this.#recentBytes;
+    this.#recentBytes = 0;
+    if (this.#nextSlot === undefined) {
+      if (this.#placedBytes < stepBytes) return false;
+      if (this.#placedBytes < stepBytes + 2 * slots.reduce((sum, { contents }) => sum + contents.bytes, 0)) {
+        return false;
+      }
+      this.#placedBytes = 0;
+      this.#nextSlot = 0;
+      for (const [key, value] of this.#shared) if (value.deref() === undefined) this.#shared.delete(key);
+    }
+    for (; budget > 0 && this.#nextSlot < slots.length; this.#nextSlot += 1) {
+      for (const record of slots[this.#nextSlot]?.contents.records.values() ?? []) {
+        if (record.length < record.block.length) this.#place(record, record.value);
+        this.#placedBytes += record.length;
+        budget -= record.length + recordCostBytes;
+      }
+    }
+    if (this.#nextSlot === slots.length) this.#nextSlot = undefined;
+    return this.#nextSlot !== undefined;
+  }
+
+  #share(key: string, value: Uint8Array): Uint8Array {
+    const known = this.#shared.get(key)?.deref();
+    if (known?.length === value.length) return known;
+    const copy = new Uint8Array(value);
+    this.#shared.set(key, new WeakRef(copy));
+    return copy;
+  }
+
+  #place(record: PackedRecord, value: Uint8Array): void {
+    if (this.#used + value.length > this.#block.length) {
+      this.#block = new Uint8Array(blockBytes);
+      this.#used = 0;
+    }
+    this.#block.set(value, this.#used);
+    record.block = this.#block;
+    record.start = this.#used;
+    this.#used += value.length;
+  }
+}
+
+const blockBytes = 65_536;
+const packedBytesMax = 4096;
+/** A shorter value takes less memory than sharing it. */
+const sharedBytesMin = 256;
+const stepBytes = 2_000_000;
+/** Moving a record takes as long as copying this many bytes. */
+const recordCostBytes = 100;

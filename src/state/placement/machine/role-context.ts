@@ -1,0 +1,146 @@
+import type { MonotonicMs } from '../../../core/clock.js';
+import type { ClusterView } from './cluster-view.js';
+import type { Lease } from './lease.js';
+import type { OwnerDirectory } from './owner-directory.js';
+import type { PlacementLimits } from './placement-limits.js';
+import type { SlotMessage } from './placement-messages.js';
+import type { Ranking } from './ranking.js';
+import { RecordMemory } from './record-memory.js';
+import type { MergeRecords } from './record-union.js';
+import type { SlotContents } from './slot-contents.js';
+import { type Ownership, SlotState } from './slot-state.js';
+import type { StrictLedger } from './strict-ledger.js';
+
+/** What the state machine of a role asks of its driver. */
+export interface RoleEffects {
+  /** The driver MUST encode the message at once: its records can change afterwards. */
+  send(node: string, message: SlotMessage): void;
+  /** This node owns the slot, with all of its records. */
+  loaded(slot: number): void;
+  /** It does not own the slot any more. */
+  released(slot: number, reason: 'handed-over' | 'lost'): void;
+  /** Hold new calls back, and call `drained` when no call runs any more. */
+  drain(slot: number): void;
+  /** The handover was given up: let calls run again. */
+  resume(slot: number): void;
+  /** A record changed. */
+  changed(slot: SlotState, key: string): void;
+  /** The slot has another history, and perhaps other records. */
+  replaced(slot: SlotState, old: SlotContents): void;
+  /** Runs a function when all changes so far survive a power failure; at once where nothing is stored. */
+  whenStored(run: () => void): void;
+  /** Work is left: call `proceed` after other events had their turn. */
+  paused(): void;
+  count(event: PlacementEvent): void;
+}
+
+/** Events that a node counts. `partial`: a slot was owned by a node that is gone, and its last records may be missing here. */
+export type PlacementEvent =
+  | 'taken-over'
+  | 'handed-over'
+  | 'lost'
+  | 'merged-records'
+  | 'partial'
+  | 'copy-silent'
+  | 'no-holder'
+  | 'handover-failed';
+
+/** What the parts of a role's state machine share. */
+export class RoleContext {
+  readonly slots: SlotState[];
+  readonly view: ClusterView;
+  readonly lease: Lease;
+  readonly directory: OwnerDirectory;
+  readonly limits: PlacementLimits;
+  readonly effects: RoleEffects;
+  readonly settings: RoleSettings;
+  /** Set in a strict role. */
+  readonly ledger: StrictLedger | undefined;
+  readonly memory: RecordMemory;
+  ranking: Ranking;
+  /** The time of the current input. */
+  now: MonotonicMs;
+  /** Grows when a slot that was in order may need a change. */
+  revision = 0;
+  /** No slot needs a look before this time. */
+  idleUntil: number = 0;
+  /** This node waits for the nodes that its data folder names, because they may have newer records. */
+  isRestoring = false;
+  /** Some of them have not come. */
+  missesMembers = false;
+  #attempts = 0;
+
+  constructor(
+    parts: Pick<
+      RoleContext,
+      'view' | 'lease' | 'directory' | 'limits' | 'effects' | 'settings' | 'ledger' | 'ranking' | 'now'
+    >,
+  ) {
+    this.memory = new RecordMemory(parts.settings.isShared);
+    this.ledger = parts.ledger;
+    this.view = parts.view;
+    this.lease = parts.lease;
+    this.directory = parts.directory;
+    this.limits = parts.limits;
+    this.effects = parts.effects;
+    this.settings = parts.settings;
+    this.ranking = parts.ranking;
+    this.now = parts.now;
+    this.slots = Array.from({ length: parts.settings.slots }, (_, index) => new SlotState(index));
+  }
+
+  get self(): string {
+    return this.view.self.name;
+  }
+
+  /** True if this node leaves, and the others are too few to go on with its slots. */
+  get isClosing(): boolean {
+    return this.ranking.size < (this.settings.confirmAlone ? 1 : 2) && !this.ranking.has(this.self);
+  }
+
+  /** True if this node may become the owner of slots now. */
+  get mayOwn(): boolean {
+    const hasSession = this.ledger === undefined || this.ledger.session !== undefined;
+    return this.view.isReady && !this.isRestoring && !this.isClosing && hasSession && !this.isStale;
+  }
+
+  /** True if this node may have been replaced without knowing it. */
+  get isStale(): boolean {
+    const state = this.settings.lease ? this.lease.stateAt(this.now) : 'valid';
+    return state === 'stale' || state === 'over';
+  }
+
+  /** True if no other node can have taken an owned slot, as far as the role asks for that. */
+  isSure({ strict }: Ownership, now: MonotonicMs): boolean {
+    if (strict !== undefined) return strict.entry.session === this.ledger?.session;
+    return !this.settings.lease || this.lease.stateAt(now) === 'valid';
+  }
+
+  /** An input has come. */
+  wake(now: MonotonicMs): void {
+    this.now = now;
+    this.idleUntil = 0;
+  }
+
+  replace(slot: SlotState, contents: SlotContents): void {
+    const old = slot.contents;
+    slot.contents = contents;
+    this.effects.replaced(slot, old);
+  }
+
+  nextAttempt(): number {
+    this.#attempts += 1;
+    return this.#attempts;
+  }
+}
+
+/** What the role's module chose. */
+export interface RoleSettings {
+  readonly slots: number;
+  readonly copies: 1 | 2;
+  /** False also in a strict role, where the session of the registry does the work of the lease. */
+  readonly lease: boolean;
+  readonly confirmAlone: boolean;
+  readonly isShared?: ((key: string) => boolean) | undefined;
+  readonly merge: MergeRecords;
+}

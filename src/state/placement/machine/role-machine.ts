@@ -1,0 +1,374 @@
+import type { MonotonicMs } from '../../../core/clock.js';
+import { isComplete } from './confirmations.js';
+import { Copies } from './copies.js';
+import { Followings } from './following.js';
+import { Handovers } from './handovers.js';
+import { noHistory } from './history.js';
+import { listHolders } from './holder-list.js';
+import type { KeyChange, RecordsMessage, SlotMessage } from './placement-messages.js';
+import { type Candidate, Ranking } from './ranking.js';
+import type { RoleContext } from './role-context.js';
+import type { Ownership, SlotState, WaitingChange } from './slot-state.js';
+import { StepBudget, takeoverRecords } from './step-budget.js';
+import { Takeovers } from './takeovers.js';
+import { compareTerms, type Term } from './term.js';
+import { type TransferBudget, Transfers } from './transfers.js';
+
+/**
+ * The state machine of one role on one node: which slots it owns, who keeps their copies, and where they should be. It reads no clock and sends nothing by
+ * itself. The driver calls `tick` regularly and passes in what happens.
+ */
+export class RoleMachine {
+  readonly context: RoleContext;
+  readonly #takeovers: Takeovers;
+  readonly #transfers: Transfers;
+  readonly #copies: Copies;
+  readonly #followings: Followings;
+  readonly #handovers: Handovers;
+  readonly #step = new StepBudget(() => this.context.effects.paused());
+  #directoryRevision = 0;
+  #session: string | undefined;
+
+  constructor(context: RoleContext, budget: TransferBudget) {
+    this.context = context;
+    this.#takeovers = new Takeovers(context, (slot, ownership) => {
+      this.#copies.begin(slot, ownership);
+      context.effects.loaded(slot.index);
+      this.#care(slot);
+    });
+    this.#transfers = new Transfers(context, budget, this.#step);
+    this.#copies = new Copies(context, this.#transfers);
+    this.#followings = new Followings(context);
+    this.#handovers = new Handovers(context);
+  }
+
+  /** The nodes that can own slots have changed. */
+  setCandidates(candidates: readonly Candidate[], now: MonotonicMs): void {
+    const { context } = this;
+    context.wake(now);
+    context.ranking = new Ranking(candidates);
+    context.revision += 1;
+    // This tick also ranks the nodes for every slot, so it begins fewer copies.
+    this.tick(now, context.limits.startsMax / 5);
+  }
+
+  /** Called ten times a second. It looks at the slots only if something has happened, or may be due. */
+  tick(now: MonotonicMs, copiesMax: number = this.context.limits.startsMax): void {
+    const { context } = this;
+    context.now = now;
+    this.#step.beginStep();
+    this.#transfers.tick();
+    this.#handovers.tick();
+    const session = context.ledger?.session;
+    const isSame = this.#directoryRevision === context.directory.revision && this.#session === session;
+    if (isSame && now < context.idleUntil) return;
+    this.#directoryRevision = context.directory.revision;
+    this.#session = session;
+    context.idleUntil = now + context.limits.copyOfferMs / 2;
+    // After a node has joined, thousands of slots need new copies. Calls would wait if all of them began in one tick.
+    // A node that leaves has no time for that.
+    const startsMax = context.ranking.has(context.self) ? copiesMax : context.slots.length;
+    let starts = 0;
+    for (const slot of context.slots) {
+      const mayWait = this.#mayStartLater(slot);
+      if ((mayWait && starts >= startsMax) || !this.#care(slot)) context.idleUntil = 0;
+      if (mayWait && slot.ownership?.quietSince === undefined) starts += 1;
+    }
+    if (context.memory.compact(context.slots)) context.idleUntil = 0;
+  }
+
+  /** Goes on after the effect `paused`. Slots without an owner come first, because calls wait for them. */
+  proceed(now: MonotonicMs): void {
+    const { context } = this;
+    context.wake(now);
+    this.#step.beginStep();
+    for (const slot of context.slots) {
+      if ((slot.ownership ?? slot.question ?? context.directory.ownerOf(slot.index)) === undefined) this.#care(slot);
+    }
+    this.#transfers.tick();
+  }
+
+  /** This node had no lease for so long that others may own its slots. Promises from before are void too. */
+  leaseOver(now: MonotonicMs): void {
+    if (!this.context.settings.lease) return;
+    this.context.wake(now);
+    for (const slot of this.context.slots) {
+      slot.question = undefined;
+      if (slot.ownership === undefined) continue;
+      slot.carried = slot.ownership.waiting.splice(0);
+      slot.isOffered = true;
+      this.#lose(slot, slot.ownership);
+    }
+  }
+
+  /** A node left the role, failed or has a new life. */
+  nodeGone(node: string, now: MonotonicMs): void {
+    this.context.wake(now);
+    this.context.revision += 1;
+    this.#transfers.reset(node);
+    for (const slot of this.context.slots) {
+      slot.ownership?.followers.delete(node);
+      if (slot.givenTo === node) slot.givenTo = undefined;
+      if (slot.following?.owner === node) {
+        slot.following = undefined;
+        slot.offerAt = 0;
+      }
+      this.#takeovers.nodeGone(slot, node);
+    }
+  }
+
+  /** A new link to a node: what was on its way over the old one may be lost. */
+  reconnected(node: string, now: MonotonicMs): void {
+    this.context.wake(now);
+    this.#transfers.reset(node);
+    for (const slot of this.context.slots) {
+      const { ownership } = slot;
+      if (ownership?.followers.has(node) === true) this.#copies.follow(slot, ownership, node);
+      if (slot.following?.owner === node) slot.offerAt = 0;
+    }
+  }
+
+  /** Says whether calls may be answered now. */
+  isServing(index: number, now: MonotonicMs): boolean {
+    const ownership = this.context.slots[index]?.ownership;
+    return ownership !== undefined && this.context.isSure(ownership, now);
+  }
+
+  /** The other node that owns a slot, or is about to. */
+  findOwner(index: number): string | undefined {
+    return this.context.directory.ownerOf(index)?.node ?? this.context.slots[index]?.givenTo;
+  }
+
+  /**
+   * Changes records of an owned slot; the values are copied. `done` gets the number of copies when that is confirmed, or `undefined` if the slot is
+   * lost before.
+   */
+  write(index: number, changes: readonly KeyChange[], done: WaitingChange['done'], now: MonotonicMs): void {
+    const { slots, memory, effects } = this.context;
+    this.context.wake(now);
+    const slot = slots[index];
+    if (slot?.ownership === undefined) {
+      done(undefined);
+      return;
+    }
+    for (const { key, value } of changes) {
+      slot.contents.change(key, value, memory);
+      effects.changed(slot, key);
+    }
+    const { ownership } = slot;
+    this.#copies.change(slot, ownership, changes, done);
+    if (ownership.followers.size === 0 && ownership.quietSince !== this.context.revision) {
+      this.#copies.care(slot, ownership);
+    }
+  }
+
+  /** Calls `done` when everything that can be read now is confirmed. Returns true if no wait is needed; then `done` is not called. */
+  whenConfirmed(index: number, done: WaitingChange['done']): boolean {
+    const slot = this.context.slots[index];
+    if (slot?.ownership === undefined) done(undefined);
+    else if (this.isConfirmed(index)) return true;
+    else this.#copies.wait(slot, slot.ownership, done);
+    return false;
+  }
+
+  /** True if an answer may show the records of an owned slot at once. */
+  isConfirmed(index: number): boolean {
+    const { slots, settings, ledger } = this.context;
+    const slot = slots[index];
+    if (slot?.ownership === undefined) return false;
+    return slot.ownership.confirmed >= slot.contents.number || (!settings.lease && ledger === undefined);
+  }
+
+  /** No call of this slot runs any more. */
+  drained(index: number, now: MonotonicMs): void {
+    this.context.wake(now);
+    const slot = this.context.slots[index];
+    if (slot?.ownership?.handover === undefined) return;
+    slot.ownership.handover.isDrained = true;
+    this.#care(slot);
+  }
+
+  receive(from: string, message: SlotMessage, now: MonotonicMs): void {
+    this.context.wake(now);
+    const slot = this.context.slots[message.slot];
+    if (slot === undefined) return;
+    const { following, ownership } = slot;
+    if (message.kind === 'change') {
+      if (following?.owner !== from || following.attempt !== message.attempt) return;
+      this.#followings.onChange(slot, following, message.from, message.changes);
+    } else if (message.kind === 'held') {
+      if (ownership === undefined) return;
+      this.#copies.onHeld(slot, ownership, from, message);
+      if (ownership.quietSince !== this.context.revision) this.#care(slot);
+    } else if (message.kind === 'holding') {
+      if (ownership === undefined || this.#copies.onHolding(slot, ownership, from, message)) return;
+      this.#handovers.renew(slot, ownership);
+    } else this.#receiveRare(slot, from, message);
+  }
+
+  #receiveRare(
+    slot: SlotState,
+    from: string,
+    message: Exclude<SlotMessage, { kind: 'change' | 'held' | 'holding' }>,
+  ): void {
+    switch (message.kind) {
+      case 'ask':
+        this.#takeovers.onAsk(slot, from, message.term);
+        this.#handovers.ended(slot);
+        return;
+      case 'promise':
+        this.#takeovers.onPromise(slot, from, message.term, message.history);
+        return;
+      case 'wait':
+        return;
+      case 'mine':
+        this.#takeovers.onMine(slot, message.term);
+        return;
+      case 'refused':
+        this.#onRefused(slot, message.term);
+        return;
+      case 'take':
+        this.#onTake(slot);
+        return;
+      case 'collect':
+        this.#onCollect(slot, from, message.attempt);
+        return;
+      case 'records':
+        this.#onRecords(slot, from, message);
+        return;
+      case 'got':
+        this.#transfers.acknowledge(from, message);
+        return;
+      case 'follow':
+        this.#onFollow(slot, from, message);
+        return;
+      case 'forget':
+        this.#followings.onForget(slot, message);
+    }
+  }
+
+  /** Does what a slot needs now. Returns true if it needs nothing until something happens. */
+  #care(slot: SlotState): boolean {
+    const isQuiet = slot.ownership !== undefined && this.#careOwned(slot, slot.ownership);
+    return slot.ownership === undefined ? this.#careUnowned(slot) : isQuiet;
+  }
+
+  /** True for an owned slot that was in order until the nodes changed, and for which no change waits. */
+  #mayStartLater(slot: SlotState): boolean {
+    const { ownership } = slot;
+    if (ownership?.quietSince === undefined || ownership.quietSince === this.context.revision) return false;
+    return ownership.waiting.length === 0 && !this.#isReplaced(slot, ownership);
+  }
+
+  #careOwned(slot: SlotState, ownership: Ownership): boolean {
+    const { context } = this;
+    if (this.#isReplaced(slot, ownership)) {
+      this.#lose(slot, ownership);
+      return false;
+    }
+    const isConfirmed = ownership.confirmed >= slot.contents.number;
+    const waitedMs = context.now - ownership.progressAt;
+    const isOnTime = isConfirmed || (ownership.followers.size > 0 && waitedMs < context.limits.silentMs);
+    if (ownership.quietSince === context.revision && isOnTime) return isConfirmed;
+    if (waitedMs > context.limits.confirmMs) for (const { done } of ownership.waiting.splice(0)) done(undefined);
+    const areCopied = this.#copies.care(slot, ownership);
+    listHolders(context, slot, ownership, (isDone) => {
+      if (isDone) this.#care(slot);
+      else this.#lose(slot, ownership);
+    });
+    const isInOrder = this.#handovers.care(slot, ownership) && areCopied && isComplete(context, ownership);
+    ownership.quietSince = isInOrder ? context.revision : undefined;
+    return false;
+  }
+
+  /** True if another node has a later term, or if the session in which a strict slot was taken is over. */
+  #isReplaced({ index }: SlotState, { term, strict }: Ownership): boolean {
+    const { directory, self, view } = this.context;
+    // Others accept the promise of an old owner only from the epoch that its claim names.
+    if (strict !== undefined && term.epoch !== view.self.epoch) return true;
+    if (strict !== undefined && strict.entry.session !== this.#session) {
+      return strict.entry.session !== this.context.ledger?.session;
+    }
+    const other = directory.ownerOf(index);
+    return (
+      other !== undefined && (other.counter > term.counter || (other.counter === term.counter && other.node > self))
+    );
+  }
+
+  #careUnowned(slot: SlotState): boolean {
+    const { directory, ranking, self, now, limits } = this.context;
+    if (slot.carried.length > 0 && now - slot.askAt > limits.confirmMs) slot.failCarried();
+    if (slot.question !== undefined) {
+      this.#takeovers.check(slot);
+      return false;
+    }
+    const owner = directory.ownerOf(slot.index);
+    if (owner === undefined || slot.isOffered) {
+      const isMine = slot.isOffered || ranking.firstOf(slot.index) === self;
+      if (isMine && now >= slot.askAt && this.context.mayOwn) this.#takeOver(slot);
+      return !isMine;
+    }
+    if (slot.contents.isEmpty && slot.following === undefined) return true;
+    this.#followings.offer(slot, owner.node);
+    return slot.following?.owner === owner.node;
+  }
+
+  /** Handovers have a limit of their own, and a node that is alone asks nobody. */
+  #takeOver(slot: SlotState): void {
+    if (!slot.isOffered && this.context.view.present.size > 0) {
+      if (!this.#step.mayWork()) return;
+      this.#step.spend(takeoverRecords);
+    }
+    this.#takeovers.begin(slot);
+  }
+
+  #lose(slot: SlotState, ownership: Ownership): void {
+    const { effects, now } = this.context;
+    slot.ownership = undefined;
+    slot.askAt = now;
+    slot.offerAt = 0;
+    effects.count('lost');
+    effects.released(slot.index, 'lost');
+    for (const { done } of ownership.waiting.splice(0)) done(undefined);
+  }
+
+  #onRefused(slot: SlotState, term: Term): void {
+    this.#takeovers.onRefused(slot, term);
+    const { ownership } = slot;
+    // Somebody was asked by another node, which then found that this one is the owner. A new term settles it.
+    if (ownership !== undefined && compareTerms(ownership.term, term) < 0) this.#handovers.renew(slot, ownership);
+  }
+
+  #onTake(slot: SlotState): void {
+    if (slot.ownership !== undefined || slot.question !== undefined) return;
+    slot.isOffered = true;
+    slot.askAt = this.context.now;
+    this.#care(slot);
+  }
+
+  #onCollect(slot: SlotState, from: string, attempt: number): void {
+    const { promised, contents } = slot;
+    if (slot.ownership !== undefined || promised?.node !== from) return;
+    const isCurrent = (): boolean => slot.contents === contents && slot.promised?.counter === promised.counter;
+    this.#transfers.add({ slot, to: from, attempt, known: noHistory, isCurrent }, 'awaited');
+  }
+
+  #onRecords(slot: SlotState, from: string, message: RecordsMessage): void {
+    const { following } = slot;
+    const { attempt, index, keep } = message;
+    if (!keep) this.context.effects.send(from, { kind: 'got', slot: slot.index, attempt, index });
+    if (following?.owner === from && following.attempt === attempt) {
+      this.#followings.onRecords(slot, following, message);
+    } else this.#takeovers.onRecords(slot, from, message);
+  }
+
+  #onFollow(slot: SlotState, from: string, message: { readonly term: Term; readonly attempt: number }): void {
+    if (slot.promised !== undefined && compareTerms(slot.promised, message.term) > 0) {
+      this.context.effects.send(from, { kind: 'refused', slot: slot.index, term: slot.promised });
+      return;
+    }
+    if (slot.ownership !== undefined) this.#lose(slot, slot.ownership);
+    this.#takeovers.stop(slot);
+    this.#followings.begin(slot, from, message);
+  }
+}

@@ -1,0 +1,58 @@
+import { must } from '../../../core/assert.js';
+import { type History, noHistory } from './history.js';
+import type { PackedRecord, RecordMemory } from './record-memory.js';
+import type { Term } from './term.js';
+
+/** The records of a slot and the changes that they contain. */
+export class SlotContents {
+  readonly records: Map<string, PackedRecord>;
+  /** The length of all values. */
+  bytes: number;
+  /** The term of the last change. */
+  readonly #term: Term | undefined;
+  #number = 0;
+  /** The history when it was last asked for. */
+  #history: History;
+
+  /** `bytes` is the length of all values, if the caller knows it. */
+  constructor(records: Map<string, PackedRecord> = new Map(), history: History = noHistory, bytes?: number) {
+    this.records = records;
+    this.#history = history;
+    this.#term = history.newest?.term;
+    this.#number = history.newest?.last ?? 0;
+    this.bytes = bytes ?? 0;
+    if (bytes === undefined) for (const { length } of records.values()) this.bytes += length;
+  }
+
+  get history(): History {
+    if (this.#term !== undefined && this.#history.newest?.last !== this.#number) {
+      this.#history = this.#history.with(this.#term, this.#number);
+    }
+    return this.#history;
+  }
+
+  /** True if this node has nothing of the slot, not even the knowledge that it has no records. */
+  get isEmpty(): boolean {
+    return this.#term === undefined;
+  }
+
+  /** The number of the last change in the current term. */
+  get number(): number {
+    return this.#number;
+  }
+
+  /** Applies the next change of the current term; without a value the record is deleted. The value is copied. */
+  change(key: string, value: Uint8Array | undefined, memory: RecordMemory): void {
+    this.#number += 1;
+    const term = must(this.#term, 'a term');
+    const record = this.records.get(key);
+    this.bytes += (value?.length ?? 0) - (record?.length ?? 0);
+    if (value === undefined) this.records.delete(key);
+    else if (record === undefined) this.records.set(key, memory.keep(key, term, this.#number, value));
+    else {
+      record.term = term;
+      record.number = this.#number;
+      memory.fill(key, record, value);
+    }
+  }
+}

@@ -1,0 +1,182 @@
+import type { MonotonicMs } from '../../../core/clock.js';
+import type { History } from './history.js';
+import type { StoredRecord } from './record-memory.js';
+import type { RoleContext } from './role-context.js';
+import type { SlotState, TransferOrder } from './slot-state.js';
+import type { StepBudget } from './step-budget.js';
+
+/** How many bytes of records a node may send, so that calls and events keep their speed while slots move. All roles of a node share it. */
+export class TransferBudget {
+  readonly #bytesPerMs: number;
+  #bytes: number;
+  #at: MonotonicMs;
+
+  constructor(bytesPerSecond: number, now: MonotonicMs) {
+    this.#bytesPerMs = bytesPerSecond / 1000;
+    this.#bytes = this.#bytesPerMs * burstMs;
+    this.#at = now;
+  }
+
+  hasBytes(now: MonotonicMs): boolean {
+    this.#bytes = Math.min(this.#bytesPerMs * burstMs, this.#bytes + (now - this.#at) * this.#bytesPerMs);
+    this.#at = now;
+    return this.#bytes > 0;
+  }
+
+  spend(bytes: number): void {
+    this.#bytes -= bytes;
+  }
+}
+
+const burstMs = 200;
+
+/** `awaited`: calls wait for the records, so the budget does not apply. `repair`: the slot has no copy. `move`: all others. */
+export type Urgency = (typeof urgencies)[number];
+
+const urgencies = ['awaited', 'repair', 'move'] as const;
+
+/** Names a piece of a transfer. */
+interface PieceId {
+  readonly slot: number;
+  readonly attempt: number;
+  readonly index: number;
+}
+
+interface Progress {
+  records: Iterator<readonly [string, StoredRecord]> | undefined;
+  index: number;
+}
+
+/** What goes to one node. A slow node does not delay the others. */
+interface Route {
+  readonly queues: Record<Urgency, Map<TransferOrder, Progress>>;
+  readonly open: (PieceId & { readonly bytes: number; readonly sentAt: MonotonicMs })[];
+  openBytes: number;
+}
+
+/** Sends the records of slots in pieces. Few bytes are on their way at a time, because changes wait behind them on the link. */
+export class Transfers {
+  readonly #context: RoleContext;
+  readonly #budget: TransferBudget;
+  readonly #step: StepBudget;
+  readonly #routes = new Map<string, Route>();
+
+  constructor(context: RoleContext, budget: TransferBudget, step: StepBudget) {
+    this.#context = context;
+    this.#budget = budget;
+    this.#step = step;
+  }
+
+  add(order: TransferOrder, urgency: Urgency): void {
+    let route = this.#routes.get(order.to);
+    if (route === undefined) {
+      route = { queues: { awaited: new Map(), repair: new Map(), move: new Map() }, open: [], openBytes: 0 };
+      this.#routes.set(order.to, route);
+    }
+    route.queues[urgency].set(order, { records: undefined, index: 0 });
+    this.#pump();
+  }
+
+  /** Makes a transfer more urgent. */
+  raise(order: TransferOrder, urgency: Exclude<Urgency, 'move'>): void {
+    const queues = this.#routes.get(order.to)?.queues;
+    const progress = queues?.move.get(order) ?? queues?.repair.get(order);
+    if (queues === undefined || progress === undefined || queues[urgency].has(order)) return;
+    queues.move.delete(order);
+    queues.repair.delete(order);
+    queues[urgency].set(order, progress);
+    this.#pump();
+  }
+
+  acknowledge(from: string, { slot, attempt, index }: PieceId): void {
+    const route = this.#routes.get(from);
+    if (route === undefined) return;
+    const at = route.open.findIndex((one) => one.slot === slot && one.attempt === attempt && one.index === index);
+    for (const { bytes } of route.open.splice(0, at + 1)) route.openBytes -= bytes;
+    this.#pump();
+  }
+
+  /** Milliseconds that the oldest piece for a node has waited for its acknowledgement. */
+  silenceMsOf(node: string): number {
+    const { now } = this.#context;
+    return now - (this.#routes.get(node)?.open[0]?.sentAt ?? now);
+  }
+
+  /** The pieces on their way to a node are lost. */
+  reset(node: string): void {
+    const route = this.#routes.get(node);
+    if (route === undefined) return;
+    route.open.length = 0;
+    route.openBytes = 0;
+  }
+
+  tick(): void {
+    for (const [node, { open, queues }] of this.#routes) {
+      if (this.silenceMsOf(node) > this.#context.limits.restartMs) this.reset(node);
+      if (open.length === 0 && urgencies.every((urgency) => queues[urgency].size === 0)) this.#routes.delete(node);
+    }
+    this.#pump();
+  }
+
+  #pump(): void {
+    for (const urgency of urgencies) for (const route of this.#routes.values()) this.#sendQueue(route, urgency);
+  }
+
+  #sendQueue(route: Route, urgency: Urgency): void {
+    const { limits, now } = this.#context;
+    const queue = route.queues[urgency];
+    for (const [order, progress] of queue) {
+      let isOver = !order.isCurrent();
+      while (!isOver) {
+        if (route.openBytes >= limits.windowBytes || (urgency !== 'awaited' && !this.#budget.hasBytes(now))) return;
+        if (!this.#step.mayWork()) return;
+        isOver = this.#sendPiece(route, order, progress);
+      }
+      queue.delete(order);
+    }
+  }
+
+  /** Returns true if it was the last piece. */
+  #sendPiece(route: Route, order: TransferOrder, progress: Progress): boolean {
+    const { slot, to, attempt } = order;
+    const { records, unchanged, bytes, isLast } = this.#takePiece(slot, progress, order.known);
+    const id = { slot: slot.index, attempt, index: progress.index };
+    progress.index += 1;
+    this.#budget.spend(bytes);
+    this.#step.spend(records.length + unchanged.length);
+    route.open.push({ ...id, bytes, sentAt: this.#context.now });
+    route.openBytes += bytes;
+    const history = isLast ? slot.contents.history : undefined;
+    const { number } = slot.contents;
+    this.#context.effects.send(to, { kind: 'records', ...id, number, records, unchanged, history, keep: false });
+    order.onSent?.(isLast);
+    return isLast;
+  }
+
+  #takePiece(slot: SlotState, progress: Progress, known: History): Piece {
+    progress.records ??= slot.contents.records.entries();
+    const piece: Piece = { records: [], unchanged: [], bytes: pieceHeadBytes, isLast: false };
+    while (piece.bytes < this.#context.limits.pieceBytes) {
+      const next = progress.records.next();
+      if (next.done === true) return { ...piece, isLast: true };
+      const [key, record] = next.value;
+      piece.bytes += key.length + recordHeadBytes;
+      if (known.contains(record)) piece.unchanged.push(key);
+      else {
+        piece.records.push(next.value);
+        piece.bytes += record.value.length;
+      }
+    }
+    return piece;
+  }
+}
+
+interface Piece {
+  readonly records: (readonly [string, StoredRecord])[];
+  readonly unchanged: string[];
+  readonly isLast: boolean;
+  bytes: number;
+}
+
+const pieceHeadBytes = 64;
+const recordHeadBytes = 8;

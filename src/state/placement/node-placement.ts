@@ -1,0 +1,367 @@
+import type { ByteReader } from '../../core/bytes.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { NodeId } from '../../core/ids.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import { leaseMs } from './machine/lease.js';
+import { keyToSlot } from './machine/key-slot.js';
+import { PlacementMachine, tickMs } from './machine/placement-machine.js';
+import { readItem } from './machine/placement-wire.js';
+import type { Links } from '../../cluster/link/api.js';
+import type { Membership } from '../../cluster/membership/api.js';
+import type { KeyCall, KeyPlacement, PlacedRole, Placement, PlacementRole, RoleInfo } from './api.js';
+import type { Registry } from '../registry/api.js';
+import type { Startup } from '../../host/startup.js';
+import type { StateStore } from '../../io/storage/state-store.js';
+import type { SharedTable, TableChange } from '../../cluster/table/api.js';
+import { acceptCall, type ArrivingCallsDeps } from './arriving-calls.js';
+import { checkKey, checkRole } from './check-role.js';
+import { KeyCaller } from './key-caller.js';
+import { PeerChannels } from './peer-channels.js';
+import { nodeRow, nodeRowValue, readRoleKey } from './placement-rows.js';
+import { PresentNodes } from './present-nodes.js';
+import { RoleHome } from './role-home.js';
+import { findSlots, RoleView } from './role-view.js';
+
+/** What placement needs of its node. */
+export interface NodePlacementDeps {
+  readonly links: Links;
+  readonly membership: Membership;
+  /** The table `placement`. */
+  readonly table: SharedTable;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly exposeStacks: boolean;
+  readonly transferBytesPerSecond: number;
+  readonly startup: Pick<Startup, 'add'>;
+  /** Missing without a data folder. */
+  readonly state: StateStore | undefined;
+  /** Called only for strict roles. */
+  readonly registry: () => Registry;
+}
+
+/** Events since the start, by their names. */
+export type PlacementCounts = Readonly<Record<string, number>>;
+
+/** Runs placement on a node: the state machine with links, tables and timers. */
+export class NodePlacement implements Placement {
+  readonly #deps: NodePlacementDeps;
+  readonly #self: string;
+  readonly #machine: PlacementMachine;
+  readonly #present: PresentNodes;
+  readonly #channels: PeerChannels;
+  readonly #caller: KeyCaller;
+  readonly #views = new Map<string, RoleView>();
+  readonly #homes = new Map<string, RoleHome>();
+  readonly #counts: Record<string, number> = {};
+  readonly #unlisten: readonly Unlisten[];
+  #cancelTick: CancelTimer = () => undefined;
+  #tickedAt: MonotonicMs;
+  readonly #warnedAt = new Map<string, MonotonicMs>();
+  #stopping: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor(deps: NodePlacementDeps) {
+    const { links, membership, table, clock, exposeStacks } = deps;
+    this.#deps = deps;
+    this.#self = links.self.name;
+    this.#tickedAt = clock.now();
+    this.#present = new PresentNodes(deps);
+    this.#machine = new PlacementMachine(
+      {
+        name: this.#self,
+        get epoch() {
+          return membership.self.epoch;
+        },
+      },
+      {
+        sendNode: (node, message) => this.#channels.sendNode(node, message),
+        sendSlot: (node, role, message) => this.#channels.sendSlot(node, role, message),
+      },
+      clock.now(),
+      deps.transferBytesPerSecond,
+    );
+    this.#channels = new PeerChannels({
+      links,
+      clock,
+      receive: (from, item) => this.#receive(from, item),
+      opened: (node) => this.#machine.reconnected(node, clock.now()),
+      overflowed: () => this.#count('overflowed'),
+    });
+    this.#caller = new KeyCaller({
+      self: links.self,
+      clock,
+      links,
+      findHome: (role) => this.#homes.get(role),
+      findView: (role) => this.#findView(role),
+    });
+    const serving: ArrivingCallsDeps = {
+      clock,
+      links,
+      origin: { node: this.#self, exposeStacks },
+      serve: (role, call) => {
+        const home = this.#homes.get(role);
+        home?.serve(call);
+        return home !== undefined;
+      },
+    };
+    this.#unlisten = [
+      links.serve('placement', (incoming) =>
+        incoming.interaction === 'channel' ? this.#channels.accept(incoming) : acceptCall(incoming, serving),
+      ),
+      links.listen(() => this.#channels.update(this.#present.names)),
+      membership.listen(() => this.#refresh()),
+      table.listen((change) => this.#tableChanged(change)),
+    ];
+    this.#refresh();
+    this.#planTick();
+  }
+
+  /** Events since the start. */
+  get counts(): PlacementCounts {
+    return this.#counts;
+  }
+
+  join(role: PlacementRole): PlacedRole {
+    if (this.#stopping !== undefined) throw new ClusterError('stopped', `node ${this.#self} was stopped`);
+    checkRole(role);
+    const { name, slots = slotsDefault } = role;
+    if (this.#homes.has(name)) throw new ClusterError('in-use', `this node has joined the role ${name} already`);
+    const known = this.#findView(name);
+    const isUsable = known !== undefined && (known.slots === slots || known.nodes.size > 0);
+    const view = isUsable ? known : this.#createView(name, slots);
+    if (view.slots !== slots) {
+      const text = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
+      throw new ClusterError('invalid-options', text);
+    }
+    if ([...view.nodes.values()].some(({ strict }) => strict !== (role.strict === true))) {
+      throw new ClusterError('invalid-options', `role ${name} must be strict on every node, or on none`);
+    }
+    const { table, clock, logger, state, registry } = this.#deps;
+    const home = new RoleHome(role, {
+      self: this.#self,
+      clock,
+      logger,
+      table,
+      view,
+      state,
+      registry,
+      machine: this.#machine,
+      hostOf: (node) => this.#hostOf(node),
+      count: (event) => {
+        this.#count(event);
+        this.#warn(name, event);
+      },
+      moved: () => this.#caller.check(name),
+      ended: () => void this.#homes.delete(name),
+      erased: () => void this.#views.delete(name),
+    });
+    if (this.#homes.size === 0) this.#present.joined(clock.now());
+    this.#machine.view.isReady = this.#present.isReady(clock.now());
+    view.strict = role.strict === true;
+    this.#homes.set(name, home);
+    table.set(nodeRow, nodeRowValue(true));
+    home.nodesChanged();
+    // A role that needs a second node or the registry must not keep the first node of a cluster from becoming ready.
+    if (!view.strict && role.confirmAlone !== false && role.delaysStartup !== false) {
+      this.#deps.startup.add(`placement of ${name}`, home.ready);
+    }
+    return home;
+  }
+
+  call(request: KeyCall): Promise<Uint8Array> {
+    try {
+      this.#checkRunning();
+      checkKey(request.key);
+      return this.#caller.call(request);
+    } catch (error) {
+      return Promise.reject(ClusterError.from(error, 'internal'));
+    }
+  }
+
+  explain(role: string, key: string): KeyPlacement {
+    const home = this.#homes.get(role);
+    const view = this.#findView(role);
+    const slot = keyToSlot(key, view?.slots ?? slotsDefault);
+    const ranked = (home ?? view)?.rankedFor(slot) ?? [];
+    const owner = home?.owns(key) === true ? this.#self : view?.directory.ownerOf(slot)?.node;
+    return { role, slot, owner, copy: home?.copyOf(slot), ranked, state: stateOf(owner, ranked) };
+  }
+
+  info(): readonly RoleInfo[] {
+    return Array.from(this.#homes.values(), (home) => home.info());
+  }
+
+  /** Like `info`, without the records: for metrics. */
+  countSlots(): readonly Omit<RoleInfo, 'records'>[] {
+    return Array.from(this.#homes.values(), (home) => home.countSlots());
+  }
+
+  /** Hands all slots over. Calls to other nodes work until `close`. Idempotent. */
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  async #stop(): Promise<void> {
+    const { table, clock } = this.#deps;
+    await Promise.all(Array.from(this.#homes.values(), (home) => home.leave()));
+    table.set(nodeRow, nodeRowValue(false));
+    // Calls come until the others know that this node owns nothing.
+    const stops: Unlisten[] = [];
+    await new Promise<void>((resolve) => {
+      stops.push(table.whenHeld(table.revision, resolve), clock.setTimer(after(clock.now(), leaseMs), resolve));
+    });
+    await new Promise<void>((resolve) => {
+      this.#caller.drain(resolve);
+      stops.push(clock.setTimer(after(clock.now(), ownCallsMs), resolve));
+    });
+    for (const stop of stops) stop();
+  }
+
+  close(): void {
+    this.#isStopped = true;
+    for (const unlisten of this.#unlisten) unlisten();
+    this.#cancelTick();
+    this.#channels.stop();
+    this.#caller.stop();
+  }
+
+  #checkRunning(): void {
+    if (this.#isStopped) throw new ClusterError('stopped', `node ${this.#self} was stopped`);
+  }
+
+  #planTick(): void {
+    const { clock } = this.#deps;
+    this.#cancelTick = clock.setTimer(after(clock.now(), tickMs), () => {
+      this.#tick(clock.now());
+      this.#planTick();
+    });
+  }
+
+  #tick(now: MonotonicMs): void {
+    if (now - this.#tickedAt > leaseMs) this.#present.resumed(this.#tickedAt, now);
+    this.#tickedAt = now;
+    this.#machine.view.isReady = this.#present.isReady(now);
+    this.#machine.tick(now);
+    for (const home of this.#homes.values()) home.tick(now);
+    this.#caller.checkAll();
+  }
+
+  #receive(from: NodeId, item: ByteReader): boolean {
+    const now = this.#deps.clock.now();
+    const epoch = this.#present.epochOf(from.name);
+    // Messages of an earlier or later life are not for what this node knows now. They are repeated.
+    const isKnown = epoch === from.epoch;
+    let lastRole = '';
+    let isMisfit = false;
+    return readItem(item, {
+      node: (message) => {
+        if (isKnown) this.#machine.receiveNode(from.name, message, now);
+      },
+      slot: (role, message) => {
+        if (role !== lastRole) {
+          isMisfit = this.#homes.has(role) && this.#views.get(role)?.misfits.has(from.name) === true;
+        }
+        lastRole = role;
+        if (!isMisfit && (isKnown || epoch === undefined)) this.#machine.receiveSlot(from.name, role, message, now);
+      },
+    });
+  }
+
+  /** Looks again who takes part. */
+  #refresh(): void {
+    const now = this.#deps.clock.now();
+    const { gone, stopped, isChanged } = this.#present.refresh();
+    this.#machine.view.isReady = this.#present.isReady(now);
+    if (!isChanged) return;
+    for (const node of gone) {
+      for (const view of this.#views.values()) view.remove(node);
+      this.#machine.nodeGone(node, now);
+    }
+    for (const node of stopped) this.#machine.view.endLease(node);
+    const { names, epochs } = this.#present;
+    this.#machine.setPresent(epochs, now);
+    this.#channels.update(names);
+    for (const home of this.#homes.values()) home.nodesChanged();
+  }
+
+  #tableChanged(change: TableChange): void {
+    const { node } = change;
+    if (change.kind === 'gone') {
+      for (const view of this.#views.values()) view.remove(node.name);
+      this.#refresh();
+      return;
+    }
+    if (change.key === nodeRow) {
+      this.#refresh();
+      return;
+    }
+    const key = readRoleKey(change.key);
+    const view = key === undefined ? undefined : this.#views.get(key.role);
+    if (key === undefined || view === undefined) return;
+    const value = change.kind === 'set' ? change.value : undefined;
+    if (key.part === undefined) {
+      view.setNode(node.name, value);
+      if (view.misfits.size > 0) this.#warn(key.role, 'misfit');
+      if (value === undefined) this.#machine.roles.get(key.role)?.nodeGone(node.name, this.#deps.clock.now());
+      this.#homes.get(key.role)?.nodesChanged();
+    } else view.setOwned(node.name, key.part, value);
+    this.#caller.check(key.role);
+  }
+
+  /** What is known of a role; `undefined` if no node has it. */
+  #findView(role: string): RoleView | undefined {
+    const known = this.#views.get(role);
+    if (known !== undefined) return known;
+    const slots = findSlots(role, this.#deps.table);
+    return slots === undefined ? undefined : this.#createView(role, slots);
+  }
+
+  #createView(role: string, slots: number): RoleView {
+    const { table } = this.#deps;
+    const view = new RoleView(role, slots);
+    for (const node of table.nodes()) view.load(node, table);
+    this.#views.set(role, view);
+    return view;
+  }
+
+  #hostOf(node: string): string {
+    const { membership } = this.#deps;
+    const address = membership.findMember(node)?.address ?? '';
+    return address.slice(0, address.lastIndexOf(':'));
+  }
+
+  /** One line for all slots that meet the same trouble. */
+  #warn(role: string, event: string): void {
+    const { clock, logger } = this.#deps;
+    const text = warnings[event];
+    if (text === undefined) return;
+    const warnedAt = this.#warnedAt.get(`${event} ${role}`);
+    if (warnedAt !== undefined && clock.now() - warnedAt < warnEveryMs) return;
+    this.#warnedAt.set(`${event} ${role}`, clock.now());
+    logger.warn(text, { role });
+  }
+
+  #count(event: string): void {
+    this.#counts[event] = (this.#counts[event] ?? 0) + 1;
+  }
+}
+
+function stateOf(owner: string | undefined, ranked: readonly string[]): KeyPlacement['state'] {
+  if (owner === undefined) return ranked.length === 0 ? 'no-nodes' : 'taking-over';
+  return (ranked[0] ?? owner) === owner ? 'placed' : 'moving';
+}
+
+/** How long a node that stops waits for the answers to its own calls. */
+const ownCallsMs = 2000;
+const slotsDefault = 4096;
+const warnEveryMs = 60_000;
+const warnings: Readonly<Record<string, string>> = {
+  partial:
+    'some keys go on without their records, because no node that had them is here: they are merged if one returns',
+  misfit:
+    'nodes differ in the slots of a role or in `strict`, so its keys cannot move: stop the nodes with the wrong definition',
+  'no-holder': 'some strict keys have stopped, because no node that has their records is here: start the missing nodes',
+};

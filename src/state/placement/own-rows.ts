@@ -1,0 +1,72 @@
+import type { Clock } from '../../core/clock.js';
+import type { SlotState } from './machine/slot-state.js';
+import type { SharedTable } from '../../cluster/table/api.js';
+import {
+  ownedKey,
+  roleKey,
+  type RolePhase,
+  type RoleRow,
+  slotsPerRow,
+  writeCounters,
+  writeRoleRow,
+} from './placement-rows.js';
+
+/** Tells the other nodes about the part of this node in one role. */
+export class OwnRows {
+  readonly #role: string;
+  readonly #table: SharedTable;
+  readonly #clock: Clock;
+  readonly #slots: readonly SlotState[];
+  readonly #changed = new Set<number>();
+  #row: RoleRow;
+  #isOver = false;
+
+  constructor(
+    role: string,
+    row: RoleRow,
+    parts: { readonly table: SharedTable; readonly clock: Clock; readonly slots: readonly SlotState[] },
+  ) {
+    this.#role = role;
+    this.#row = row;
+    this.#table = parts.table;
+    this.#clock = parts.clock;
+    this.#slots = parts.slots;
+    this.setPhase(row.phase);
+  }
+
+  get phase(): RolePhase {
+    return this.#row.phase;
+  }
+
+  setPhase(phase: RolePhase): void {
+    this.#row = { ...this.#row, phase };
+    this.#table.set(roleKey(this.#role), writeRoleRow(this.#row));
+  }
+
+  /** This node owns a slot, or does not own it any more. The changes of one turn of the event loop are told together. */
+  slotChanged(slot: number): void {
+    if (this.#changed.size === 0) this.#clock.afterTurn(() => this.#tell());
+    this.#changed.add(Math.floor(slot / slotsPerRow));
+  }
+
+  remove(): void {
+    this.#isOver = true;
+    this.#table.remove(roleKey(this.#role));
+    for (let part = 0; part * slotsPerRow < this.#slots.length; part += 1) {
+      this.#table.remove(ownedKey(this.#role, part));
+    }
+  }
+
+  #tell(): void {
+    const changed = [...this.#changed];
+    this.#changed.clear();
+    if (this.#isOver) return;
+    for (const part of changed) {
+      const slots = this.#slots.slice(part * slotsPerRow, (part + 1) * slotsPerRow);
+      const counters = slots.map(({ ownership }) => ownership?.term.counter ?? 0);
+      const key = ownedKey(this.#role, part);
+      if (counters.every((counter) => counter === 0)) this.#table.remove(key);
+      else this.#table.set(key, writeCounters(counters));
+    }
+  }
+}

@@ -1,0 +1,307 @@
+import { ByteReader, ByteWriter, emptyBytes } from '../../core/bytes.js';
+import { after, type Clock } from '../../core/clock.js';
+import type { NodeId } from '../../core/ids.js';
+import { nodeNameBytesMax } from '../../core/limits.js';
+import type { PayloadView } from '../../core/payload-view.js';
+import type { NodeMessage, SlotMessage } from './machine/placement-messages.js';
+import { placementWireVersion, writeNodeMessage, writeRole, writeSlotMessage } from './machine/placement-wire.js';
+import { ignoringSink } from '../../cluster/link/ignoring-sink.js';
+import {
+  type IncomingStream,
+  type Link,
+  type Links,
+  type Stream,
+  streamErrorCodes,
+  type StreamSink,
+} from '../../cluster/link/api.js';
+
+/** What the channels need. */
+export interface PeerChannelsDeps {
+  readonly links: Links;
+  readonly clock: Clock;
+  /** Takes an item of another node. Returns false if it is malformed. */
+  readonly receive: (from: NodeId, item: ByteReader) => boolean;
+  /** There is a new channel to or from a node. What was on its way over the old one may be lost. */
+  readonly opened: (node: string) => void;
+  /** More waited for a node than the limit. It was dropped, and a new channel begins. */
+  readonly overflowed: (node: string) => void;
+}
+
+/**
+ * Carries the messages of placement between nodes: each node opens one channel to each other one. What is written in one turn of the event loop
+ * travels together, in order. Without a channel a third node passes the messages on. They may get lost: the state machine repeats what matters.
+ *
+ *     128 pass      text receiver, item
+ *     129 passed    text sender, varint epoch, item
+ *     130 part      bytes of a long item               131 last part
+ */
+export class PeerChannels {
+  readonly #deps: PeerChannelsDeps;
+  readonly #channels = new Map<string, Channel>();
+  readonly #written = new Set<Channel>();
+  /** Messages of this turn for nodes without a channel. */
+  readonly #detours = new Map<string, ItemWriter>();
+  #wanted: ReadonlySet<string> = new Set();
+  #isFlushPlanned = false;
+
+  constructor(deps: PeerChannelsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Opens a channel to each of these nodes that has a link, and closes the others. Called when nodes or links change. */
+  update(nodes: readonly string[]): void {
+    this.#wanted = new Set(nodes);
+    for (const [node, channel] of this.#channels) if (!this.#wanted.has(node)) this.#close(node, channel);
+    for (const node of nodes) this.#open(node);
+  }
+
+  stop(): void {
+    this.update([]);
+  }
+
+  sendNode(node: string, message: NodeMessage): void {
+    writeNodeMessage(this.#begin(node).writer, message);
+  }
+
+  sendSlot(node: string, role: string, message: SlotMessage): void {
+    const channel = this.#begin(node);
+    if (channel.role !== role) {
+      writeRole(channel.writer, role);
+      channel.role = role;
+    }
+    writeSlotMessage(channel.writer, message);
+  }
+
+  /** Accepts the channel of another node. */
+  accept({ stream }: IncomingStream): StreamSink {
+    const { link } = stream;
+    if (link.peer.role !== 'peer') {
+      stream.fail(streamErrorCodes.rejected, emptyBytes);
+      return ignoringSink;
+    }
+    let taken = 0;
+    const parts = new ItemParts();
+    stream.request(creditWindow);
+    this.#deps.opened(link.peer.name);
+    return {
+      ...ignoringSink,
+      onNext: (payload: PayloadView) => {
+        const item = parts.add(payload.data());
+        if (item !== undefined && !this.#receive(link.peer, item)) {
+          link.close('protocol');
+          return;
+        }
+        taken += 1;
+        if (taken < creditWindow / 2) return;
+        stream.request(taken);
+        taken = 0;
+      },
+      onComplete: () => stream.complete(),
+    };
+  }
+
+  #receive(from: NodeId, item: Uint8Array): boolean {
+    const reader = new ByteReader(item);
+    if (item[0] !== passTag && item[0] !== passedTag) return this.#deps.receive(from, reader);
+    const tag = reader.u8();
+    const name = reader.text(nodeNameBytesMax);
+    if (tag === passedTag) return this.#deps.receive({ name, epoch: reader.varint() }, reader);
+    const writer = new ByteWriter(item.length);
+    writer.u8(passedTag);
+    writer.text(from.name);
+    writer.varint(from.epoch);
+    writer.bytes(reader.rest());
+    if (reader.ok) this.#sendItem(this.#channels.get(name), writer.view());
+    return reader.ok;
+  }
+
+  #sendItem(channel: Channel | undefined, item: Uint8Array): void {
+    if (channel === undefined) return;
+    channel.add(item);
+    this.#flush(channel.link.peer.name, channel);
+  }
+
+  #open(node: string): void {
+    const known = this.#channels.get(node);
+    const link = this.#deps.links.findLink(node);
+    if (link === undefined || !this.#wanted.has(node) || known?.link === link) return;
+    const channel = new Channel(link);
+    const reopen = (): void => {
+      if (this.#channels.get(node) !== channel) return;
+      this.#channels.delete(node);
+      this.#openLater(node);
+    };
+    const stream = link.open(
+      { kind: 'placement', interaction: 'channel', metadata: emptyBytes, data: emptyBytes, credit: 1 },
+      { ...ignoringSink, onFail: reopen, onCancel: reopen, onCredit: () => this.#flush(node, channel) },
+    );
+    if (typeof stream === 'string') {
+      this.#openLater(node);
+      return;
+    }
+    channel.stream = stream;
+    this.#channels.set(node, channel);
+    this.#deps.opened(node);
+  }
+
+  /** A node that has just started may refuse the channel. */
+  #openLater(node: string): void {
+    const { clock } = this.#deps;
+    clock.setTimer(after(clock.now(), reopenMs), () => this.#open(node));
+  }
+
+  #close(node: string, channel: Channel): void {
+    this.#channels.delete(node);
+    channel.stream?.complete();
+  }
+
+  #begin(node: string): ItemWriter {
+    const channel = this.#channels.get(node);
+    if (channel === undefined) return this.#detours.get(node) ?? this.#beginDetour(node);
+    const { writer } = channel;
+    if (writer.length >= itemBytes) channel.cut();
+    if (writer.length > 0) return channel;
+    writer.u8(placementWireVersion);
+    this.#written.add(channel);
+    this.#planFlush();
+    return channel;
+  }
+
+  #beginDetour(node: string): ItemWriter {
+    const detour = { writer: new ByteWriter(64), role: undefined };
+    detour.writer.u8(passTag);
+    detour.writer.text(node);
+    detour.writer.u8(placementWireVersion);
+    this.#detours.set(node, detour);
+    this.#planFlush();
+    return detour;
+  }
+
+  #planFlush(): void {
+    if (this.#isFlushPlanned) return;
+    this.#isFlushPlanned = true;
+    this.#deps.clock.afterTurn(() => {
+      this.#isFlushPlanned = false;
+      for (const channel of this.#written) this.#flush(channel.link.peer.name, channel);
+      this.#written.clear();
+      if (this.#detours.size === 0) return;
+      // The nodes take turns, because one of them may have no link either.
+      const turn = Math.floor(this.#deps.clock.now() / detourTurnMs);
+      const third = [...this.#channels.values()][turn % this.#channels.size];
+      for (const { writer } of this.#detours.values()) this.#sendItem(third, writer.view());
+      this.#detours.clear();
+    });
+  }
+
+  #flush(node: string, channel: Channel): void {
+    if (this.#channels.get(node) !== channel || channel.send()) return;
+    this.#close(node, channel);
+    this.#deps.overflowed(node);
+    this.#openLater(node);
+  }
+}
+
+interface ItemWriter {
+  readonly writer: ByteWriter;
+  role: string | undefined;
+}
+
+/** Joins the parts of long items. */
+class ItemParts {
+  #joined: ByteWriter | undefined;
+
+  /** Returns the item when it is complete. An item that is too long is returned empty, which is malformed. */
+  add(bytes: Uint8Array): Uint8Array | undefined {
+    if (bytes[0] !== partTag && bytes[0] !== lastPartTag) return bytes;
+    const joined = this.#joined ?? new ByteWriter(2 * partBytes);
+    if (joined.length > waitingBytesMax) return emptyBytes;
+    joined.bytes(bytes.subarray(1));
+    this.#joined = bytes[0] === partTag ? joined : undefined;
+    return bytes[0] === partTag ? undefined : joined.view();
+  }
+}
+
+/** The way to one node. */
+class Channel implements ItemWriter {
+  readonly link: Link;
+  readonly writer = new ByteWriter(1024);
+  stream: Stream | undefined;
+  /** The role of the last message in `writer`. */
+  role: string | undefined;
+  readonly #items: Uint8Array[] = [];
+  #itemsBytes = 0;
+
+  constructor(link: Link) {
+    this.link = link;
+  }
+
+  /** Ends the item that is being written. */
+  cut(): void {
+    this.add(this.writer.take());
+    this.#reset();
+  }
+
+  /** A long item goes in parts, because a link limits the size of a payload. */
+  add(item: Uint8Array): void {
+    for (let start = 0; start < item.length; start += partBytes) {
+      const part = item.length <= partBytes ? item : toPart(item, start);
+      this.#items.push(part);
+      this.#itemsBytes += part.length;
+    }
+  }
+
+  /** Sends what the credit allows. Returns false if too much waits. */
+  send(): boolean {
+    const { stream, writer } = this;
+    if (stream === undefined) return true;
+    if (writer.length > 0) {
+      if (
+        this.#items.length === 0 &&
+        writer.length <= partBytes &&
+        stream.credit > 0 &&
+        stream.nextLent !== undefined
+      ) {
+        stream.nextLent(writer.view());
+        this.#reset();
+        return true;
+      }
+      this.cut();
+    }
+    let sent = 0;
+    while (stream.credit > 0 && sent < this.#items.length) {
+      const item = this.#items[sent] ?? emptyBytes;
+      sent += 1;
+      this.#itemsBytes -= item.length;
+      stream.next(emptyBytes, item);
+    }
+    this.#items.splice(0, sent);
+    return this.#itemsBytes <= waitingBytesMax;
+  }
+
+  #reset(): void {
+    this.writer.reset();
+    this.role = undefined;
+  }
+}
+
+function toPart(item: Uint8Array, start: number): Uint8Array {
+  const bytes = item.subarray(start, start + partBytes);
+  const part = new Uint8Array(bytes.length + 1);
+  part[0] = start + partBytes < item.length ? partTag : lastPartTag;
+  part.set(bytes, 1);
+  return part;
+}
+
+const passTag = 128;
+const passedTag = 129;
+const partTag = 130;
+const lastPartTag = 131;
+const partBytes = 262_144;
+const detourTurnMs = 1000;
+/** Items that may be on their way to a node. */
+const creditWindow = 32;
+/** An item of this size is sent as it is, and the next message begins another one. */
+const itemBytes = 65_536;
+/** Most bytes that wait for a slow node. */
+const waitingBytesMax = 64 * 1024 * 1024;
+const reopenMs = 250;

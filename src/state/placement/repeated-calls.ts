@@ -1,0 +1,119 @@
+import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { ClusterError } from '../../core/errors.js';
+import type { RoleMachine } from './machine/role-machine.js';
+import { AnswersChange, answersKey, AnswerSweep } from './answer-memory.js';
+import type { ArrivedCall, CallId } from './arrived-call.js';
+import type { SlotChanges } from './slot-changes.js';
+
+/** Calls that may be sent again: each of them runs once at a time, and a call that has changed its record does not run again. */
+export class RepeatedCalls {
+  readonly sweep: AnswerSweep;
+  readonly #clock: Clock;
+  readonly #machine: RoleMachine;
+  readonly #changes: SlotChanges;
+  readonly #running = new Map<string, JoinedCall>();
+
+  constructor(machine: RoleMachine, changes: SlotChanges, clock: Clock) {
+    this.sweep = new AnswerSweep(machine, clock);
+    this.#clock = clock;
+    this.#machine = machine;
+    this.#changes = changes;
+  }
+
+  /** Returns the call that must run now; `undefined` if the same one runs already, or has its answer. */
+  begin(slot: number, id: CallId, call: ArrivedCall): ArrivedCall | undefined {
+    const name = `${id.caller} ${id.number}`;
+    const running = this.#running.get(name);
+    if (running !== undefined) {
+      running.callers.push(call);
+      return undefined;
+    }
+    const answer = this.#answers(slot, answersKey(call.key)).find(id);
+    if (answer === undefined) {
+      const joined = new JoinedCall(call, () => this.#running.delete(name));
+      this.#running.set(name, joined);
+      return joined;
+    }
+    // The first run may not be confirmed yet. If the slot is lost before, the caller asks the next owner.
+    this.#changes.whenConfirmed(slot, (copies) => {
+      if (copies === undefined) call.moved(undefined);
+      else call.answer(answer);
+    });
+    return undefined;
+  }
+
+  /** Keeps the answer of a call together with its change. */
+  keep(slot: number, call: ArrivedCall, answer: Uint8Array): void {
+    const { id } = call;
+    if (id === undefined) return;
+    const key = answersKey(call.key);
+    const answers = this.#answers(slot, key);
+    answers.add(id, answer, Math.max(0, call.deadlineAt - this.#clock.now()));
+    this.#changes.add(slot, key, answers, () => undefined);
+    this.sweep.written(slot, key);
+  }
+
+  #answers(slot: number, key: string): AnswersChange {
+    const pending = this.#changes.findPending(slot, key);
+    if (pending instanceof AnswersChange) return pending;
+    return new AnswersChange(this.#machine.context.slots[slot]?.contents.records.get(key)?.value, this.#clock.wallMs());
+  }
+}
+
+/** One run for all callers of the same call. */
+class JoinedCall implements ArrivedCall {
+  readonly callers: ArrivedCall[];
+  readonly #first: ArrivedCall;
+  readonly #ended: () => void;
+
+  constructor(first: ArrivedCall, ended: () => void) {
+    this.#first = first;
+    this.callers = [first];
+    this.#ended = ended;
+  }
+
+  get key(): string {
+    return this.#first.key;
+  }
+
+  get body(): Uint8Array {
+    return this.#first.body;
+  }
+
+  get from(): string {
+    return this.#first.from;
+  }
+
+  get id(): CallId | undefined {
+    return this.#first.id;
+  }
+
+  get deadlineAt(): MonotonicMs {
+    return this.#first.deadlineAt;
+  }
+
+  get isOver(): boolean {
+    return this.callers.every(({ isOver }) => isOver);
+  }
+
+  entered(): void {
+    this.#first.entered?.();
+  }
+
+  answer(answer: Uint8Array): void {
+    this.#end((call) => call.answer(answer));
+  }
+
+  moved(owner: string | undefined): void {
+    this.#end((call) => call.moved(owner));
+  }
+
+  fail(error: ClusterError, ran: boolean): void {
+    this.#end((call) => call.fail(error, ran));
+  }
+
+  #end(tell: (call: ArrivedCall) => void): void {
+    this.#ended();
+    for (const call of this.callers) if (!call.isOver) tell(call);
+  }
+}

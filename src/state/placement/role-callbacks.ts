@@ -1,0 +1,48 @@
+import type { Logger } from '../../core/logger.js';
+import type { PlacementRole, RecordSide } from './api.js';
+import { mergeAnswers, ownKeyMark } from './answer-memory.js';
+import { checkValue } from './slot-changes.js';
+
+/** Calls the functions of a module. An error in them is logged, and never reaches the state machine. */
+export class RoleCallbacks {
+  readonly #role: PlacementRole;
+  readonly #logger: Logger;
+
+  constructor(role: PlacementRole, logger: Logger) {
+    this.#role = role;
+    this.#logger = logger;
+  }
+
+  loaded(slot: number): void {
+    try {
+      this.#role.loaded?.(slot);
+    } catch (error) {
+      this.#logger.error('a role failed to load a slot', { role: this.#role.name, slot, error });
+    }
+  }
+
+  released(slot: number, reason: 'handed-over' | 'lost'): void {
+    try {
+      this.#role.released?.(slot, reason);
+    } catch (error) {
+      this.#logger.error('a role failed to release a slot', { role: this.#role.name, slot, error });
+    }
+  }
+
+  merge(key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
+    if (key.startsWith(ownKeyMark)) return mergeAnswers(sides);
+    if (this.#role.merge === undefined) return sides[0]?.value;
+    try {
+      const value = this.#role.merge(key, sides);
+      checkValue(key, value);
+      return value;
+    } catch (error) {
+      this.#logger.error('a role failed to merge a record, so the newest side stays', {
+        role: this.#role.name,
+        key,
+        error,
+      });
+      return sides[0]?.value;
+    }
+  }
+}

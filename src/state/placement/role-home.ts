@@ -1,0 +1,382 @@
+import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { findCopy, isComplete } from './machine/confirmations.js';
+import { keyToSlot } from './machine/key-slot.js';
+import type { PlacementMachine } from './machine/placement-machine.js';
+import type { KeyChange } from './machine/placement-messages.js';
+import { valueBytesMax } from './machine/placement-wire.js';
+import type { Candidate } from './machine/ranking.js';
+import type { PlacementEvent, RoleSettings } from './machine/role-context.js';
+import type { RoleMachine } from './machine/role-machine.js';
+import type { SlotState } from './machine/slot-state.js';
+import type { PlacedRole, PlacementRole, RoleInfo, WriteReceipt } from './api.js';
+import type { SharedTable } from '../../cluster/table/api.js';
+import type { SlotContents } from './machine/slot-contents.js';
+import type { Registry } from '../registry/api.js';
+import type { StateStore } from '../../io/storage/state-store.js';
+import { ownKeyMark } from './answer-memory.js';
+import { checkKey } from './check-role.js';
+import { RegistryLedger } from './registry-ledger.js';
+import { RoleCallbacks } from './role-callbacks.js';
+import { RolePhases } from './role-phases.js';
+import { RoleStore } from './stored/role-store.js';
+import { OwnRows } from './own-rows.js';
+import type { RoleView } from './role-view.js';
+import type { ArrivedCall } from './arrived-call.js';
+import { SlotCalls } from './slot-calls.js';
+import { checkValue, SlotChanges } from './slot-changes.js';
+
+/** What a role needs of its node. */
+export interface RoleHomeDeps {
+  readonly self: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly table: SharedTable;
+  readonly machine: PlacementMachine;
+  readonly view: RoleView;
+  readonly state: StateStore | undefined;
+  readonly registry: () => Registry;
+  /** Where a node runs: copies are kept on other hosts. */
+  readonly hostOf: (node: string) => string;
+  readonly count: (event: PlacementEvent) => void;
+  /** This node owns more slots. */
+  readonly moved: () => void;
+  /** The role is left. */
+  readonly ended: () => void;
+  /** The role is erased, so a later one of its name lacks no records. */
+  readonly erased: () => void;
+}
+
+/** One role on a node that joined it. */
+export class RoleHome implements PlacedRole {
+  readonly name: string;
+  readonly slots: number;
+  /** Resolves when each slot has an owner and those of this node have their copies, or when the role is left. */
+  readonly ready: Promise<void>;
+  #whenReady: (() => void) | undefined;
+  readonly #definition: PlacementRole;
+  readonly #deps: RoleHomeDeps;
+  readonly #machine: RoleMachine;
+  readonly #rows: OwnRows;
+  readonly #changes: SlotChanges;
+  readonly #calls: SlotCalls;
+  readonly #callbacks: RoleCallbacks;
+  readonly #phases: RolePhases;
+  readonly #store: RoleStore | undefined;
+  readonly #ledger: RegistryLedger | undefined;
+  /** What stays in the data folder of a node that leaves. When it returns, it needs only what changed. */
+  readonly #leftOnDisk = new Map<number, SlotContents>();
+  #flushedAt = 0;
+  #leaving: { readonly left: Promise<void>; readonly untilMs: MonotonicMs } | undefined;
+  #whenLeft: (() => void) | undefined;
+
+  constructor(definition: PlacementRole, deps: RoleHomeDeps) {
+    const { clock, machine, view, table, logger, state } = deps;
+    this.#definition = definition;
+    this.#deps = deps;
+    this.name = definition.name;
+    this.slots = view.slots;
+    this.ready = new Promise((resolve) => {
+      this.#whenReady = resolve;
+    });
+    const { copies = 2, format = 1, strict = false, stored = true } = definition;
+    this.#callbacks = new RoleCallbacks(definition, logger);
+    if (stored && state !== undefined) this.#store = new RoleStore(definition, this.slots, { state, clock, logger });
+    if (strict) this.#ledger = new RegistryLedger(this.name, { registry: deps.registry(), clock, logger });
+    this.#machine = machine.createRole(
+      this.name,
+      { settings: this.#settings(), effects: this.#effects(), directory: view.directory, ledger: this.#ledger },
+      clock.now(),
+    );
+    const { context } = this.#machine;
+    this.#store?.load(context);
+    machine.roles.set(this.name, this.#machine);
+    this.#phases = new RolePhases(context, view, this.#store?.members ?? [], logger);
+    const row = { slots: this.slots, copies, format, strict, phase: 'new' } as const;
+    this.#rows = new OwnRows(this.name, row, { table, clock, slots: context.slots });
+    this.#changes = new SlotChanges(this.#machine, clock);
+    this.#calls = new SlotCalls({ role: definition, machine: this.#machine, changes: this.#changes, clock });
+  }
+
+  get format(): number {
+    const { format = 1 } = this.#definition;
+    return Math.min(format, ...Array.from(this.#deps.view.nodes.values(), (row) => row.format));
+  }
+
+  slotOf(key: string): number {
+    return keyToSlot(key, this.slots);
+  }
+
+  *owned(): Iterable<number> {
+    for (const { index, ownership } of this.#machine.context.slots) if (ownership !== undefined) yield index;
+  }
+
+  owns(key: string): boolean {
+    return this.#state(this.slotOf(key)).ownership !== undefined;
+  }
+
+  isServing(slot: number): boolean {
+    return this.#state(slot).ownership?.handover === undefined && this.#machine.isServing(slot, this.#deps.clock.now());
+  }
+
+  tokenOf(slot: number): number {
+    return this.#owned(slot).ownership?.term.counter ?? 0;
+  }
+
+  isPartial(slot: number): boolean {
+    return this.#state(slot).ownership?.isPartial === true;
+  }
+
+  read(key: string): Uint8Array | undefined {
+    const { index, contents } = this.#owned(this.slotOf(key));
+    this.#changes.apply(index);
+    return (this.#changes.findPending(index, key) ?? contents.records.get(key))?.value;
+  }
+
+  write(key: string, value: Uint8Array | undefined): Promise<WriteReceipt> {
+    return this.writeSlot(this.slotOf(key), [{ key, value }]);
+  }
+
+  writeSlot(slot: number, changes: readonly KeyChange[]): Promise<WriteReceipt> {
+    return new Promise((resolve, reject) => {
+      const waiting = this.#owned(slot).ownership?.waiting.length ?? 0;
+      if (waiting >= this.#machine.context.limits.waitingMax) {
+        throw new ClusterError('overloaded', `${waiting} changes of slot ${slot} wait for their confirmation`);
+      }
+      checkChanges(changes);
+      const done = (copies?: number): void => {
+        if (copies !== undefined) resolve({ copies });
+        else {
+          reject(new ClusterError('link-lost', `a change of ${this.name} was not confirmed; it may or may not stay`));
+        }
+      };
+      this.#changes.flush(slot);
+      if (changes.length > 0) this.#machine.write(slot, changes, done, this.#deps.clock.now());
+      else if (this.#machine.whenConfirmed(slot, done)) done(this.copyOf(slot) === undefined ? 1 : 2);
+    });
+  }
+
+  writeUnconfirmed(key: string, value: Uint8Array | undefined): void {
+    const { index, ownership } = this.#owned(this.slotOf(key));
+    checkKey(key);
+    checkValue(key, value);
+    this.#changes.addUnconfirmed(index, { key, value: value === undefined ? undefined : new Uint8Array(value) });
+    if (ownership?.handover !== undefined) this.#changes.flush(index);
+  }
+
+  records(slot: number): Iterable<readonly [key: string, value: Uint8Array]> {
+    const state = this.#owned(slot);
+    this.#changes.flush(slot);
+    return recordsOf(state);
+  }
+
+  leave(): Promise<void> {
+    if (this.#leaving !== undefined) return this.#leaving.left;
+    const untilMs = after(this.#deps.clock.now(), leaveMsMax);
+    const left = new Promise<void>((done) => {
+      this.#whenLeft = done;
+    });
+    this.#leaving = { left, untilMs };
+    this.#rows.setPhase('leaving');
+    this.nodesChanged();
+    this.#checkLeft();
+    return left;
+  }
+
+  async erase(): Promise<void> {
+    this.#leaving ??= { left: Promise.resolve(), untilMs: this.#deps.clock.now() };
+    if (this.#deps.machine.roles.get(this.name) === this.#machine) this.end();
+    this.#deps.erased();
+    await this.#store?.erase();
+  }
+
+  serve(call: ArrivedCall): void {
+    this.#calls.serve(this.slotOf(call.key), call);
+  }
+
+  /** Other nodes joined or left the role, or are in another phase. */
+  nodesChanged(): void {
+    const { self, view, hostOf, clock, machine } = this.#deps;
+    const candidates: Candidate[] = [];
+    for (const [name, { phase }] of [[self, { phase: this.#rows.phase }] as const, ...view.nodes]) {
+      const isPresent = name === self || machine.view.present.has(name);
+      if (!isPresent || phase === 'leaving') continue;
+      candidates.push({ name, host: hostOf(name), isSettled: phase === 'settled' });
+    }
+    this.#store?.setFacts(this.#phases.members('new'), 1);
+    this.#machine.setCandidates(candidates, clock.now());
+  }
+
+  /** Called regularly. */
+  tick(now: MonotonicMs): void {
+    this.#ledger?.tick(now);
+    const phase = this.#phases.next(this.#rows.phase, now);
+    if (phase !== this.#rows.phase) {
+      this.#rows.setPhase(phase);
+      this.nodesChanged();
+    }
+    if (now - this.#flushedAt >= unconfirmedMs) {
+      this.#flushedAt = now;
+      this.#changes.flushUnconfirmed();
+      this.#store?.setFacts(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
+    }
+    if (this.#whenReady !== undefined && this.#phases.isReady) this.#markReady();
+    this.#calls.checkAll();
+    this.#checkLeft();
+  }
+
+  info(): RoleInfo {
+    let records = 0;
+    for (const { ownership, contents } of this.#machine.context.slots) {
+      if (ownership === undefined) continue;
+      for (const key of contents.records.keys()) if (!key.startsWith(ownKeyMark)) records += 1;
+    }
+    return { ...this.countSlots(), records };
+  }
+
+  /** Like `info`, without the records: for metrics. */
+  countSlots(): Omit<RoleInfo, 'records'> {
+    const { context } = this.#machine;
+    const counts = { owned: 0, incomplete: 0, partial: 0, copies: 0, moving: 0 };
+    for (const { index, ownership, following } of context.slots) {
+      if (following?.isLive === true) counts.copies += 1;
+      if (ownership === undefined) continue;
+      counts.owned += 1;
+      if (ownership.isPartial) counts.partial += 1;
+      if (!isComplete(context, ownership)) counts.incomplete += 1;
+      if (context.ranking.firstOf(index) !== context.self) counts.moving += 1;
+    }
+    return { role: this.name, slots: this.slots, ...counts };
+  }
+
+  /** The node that has the copy of a slot which this node owns. */
+  copyOf(slot: number): string | undefined {
+    const { ownership } = this.#state(slot);
+    return ownership === undefined ? undefined : findCopy(ownership)?.node;
+  }
+
+  rankedFor(slot: number): readonly string[] {
+    return this.#machine.context.ranking.orderOf(slot).map(({ name }) => name);
+  }
+
+  /** The node stops, or has left the role: nobody gets an answer from here any more. */
+  end(): void {
+    const { machine, ended } = this.#deps;
+    machine.roles.delete(this.name);
+    this.#rows.remove();
+    ended();
+    for (const state of this.#machine.context.slots) {
+      state.failCarried();
+      state.question = undefined;
+      if (state.ownership === undefined) continue;
+      const { waiting } = state.ownership;
+      state.ownership = undefined;
+      this.#callbacks.released(state.index, 'lost');
+      for (const { done } of waiting) done(undefined);
+    }
+    this.#store?.close();
+    this.#ledger?.close();
+    this.#calls.end();
+    this.#markReady();
+    this.#whenLeft?.();
+  }
+
+  #markReady(): void {
+    this.#whenReady?.();
+    this.#whenReady = undefined;
+  }
+
+  #settings(): RoleSettings {
+    const { copies = 2, lease = true, confirmAlone = true, strict = false } = this.#definition;
+    return {
+      slots: this.slots,
+      copies,
+      lease: lease && !strict,
+      confirmAlone: confirmAlone && !strict,
+      isShared: this.#definition.isShared?.bind(this.#definition),
+      merge: (key, sides) => {
+        this.#deps.count('merged-records');
+        return this.#callbacks.merge(key, sides);
+      },
+    };
+  }
+
+  #effects(): Parameters<PlacementMachine['createRole']>[1]['effects'] {
+    const { clock, count, machine, moved } = this.#deps;
+    return {
+      paused: () => void clock.setTimer(after(clock.now(), 0.5), () => machine.proceed(this.name, clock.now())),
+      loaded: (slot) => {
+        this.#rows.slotChanged(slot);
+        this.#callbacks.loaded(slot);
+        this.#calls.resume(slot);
+        moved();
+      },
+      released: (slot, reason) => {
+        this.#rows.slotChanged(slot);
+        this.#changes.drop(slot);
+        this.#callbacks.released(slot, reason);
+        this.#calls.resume(slot);
+      },
+      drain: (slot) => this.#calls.drain(slot),
+      resume: (slot) => this.#calls.resume(slot),
+      changed: (slot, key) => {
+        this.#store?.changed(slot, key);
+      },
+      replaced: (slot, old) => {
+        const onDisk = this.#leftOnDisk.get(slot.index) ?? old;
+        this.#leftOnDisk.delete(slot.index);
+        if (this.#leaving !== undefined && slot.contents.isEmpty) this.#leftOnDisk.set(slot.index, onDisk);
+        else this.#store?.replaced(slot, onDisk);
+      },
+      whenStored: (run) => (this.#store === undefined ? run() : this.#store.whenStored(run)),
+      count,
+    };
+  }
+
+  #state(slot: number): SlotState {
+    const state = this.#machine.context.slots[slot];
+    if (state !== undefined) return state;
+    throw new ClusterError('not-found', `role ${this.name} has ${this.slots} slots, and no slot ${slot}`);
+  }
+
+  /** The state of a slot that this node owns. */
+  #owned(slot: number): SlotState {
+    const state = this.#state(slot);
+    if (state.ownership === undefined) {
+      throw new ClusterError('unavailable', `this node does not own slot ${slot} of ${this.name}`, { ran: false });
+    }
+    return state;
+  }
+
+  #checkLeft(): void {
+    if (this.#leaving === undefined) return;
+    const { slots, isClosing } = this.#machine.context;
+    const isFree = slots.every(({ ownership, contents }) => ownership === undefined && (isClosing || contents.isEmpty));
+    if (!isFree || this.#store?.isIdle === false) {
+      if (this.#deps.clock.now() < this.#leaving.untilMs) return;
+      this.#deps.logger.warn('a node left a role before the others had all of its records', { role: this.name });
+    }
+    this.end();
+  }
+}
+
+function* recordsOf({ contents }: SlotState): Iterable<readonly [key: string, value: Uint8Array]> {
+  for (const [key, { value }] of contents.records) if (!key.startsWith(ownKeyMark)) yield [key, value];
+}
+
+function checkChanges(changes: readonly KeyChange[]): void {
+  let bytes = 0;
+  for (const { key, value } of changes) {
+    checkKey(key);
+    bytes += value?.length ?? 0;
+  }
+  if (bytes > valueBytesMax) {
+    throw new ClusterError('too-large', `a write has at most ${valueBytesMax} bytes, not ${bytes}`);
+  }
+}
+
+/** Unconfirmed changes are sent at every second tick. */
+const unconfirmedMs = 150;
+/** Longest wait for the other nodes. */
+const leaveMsMax = 12_000;

@@ -1,0 +1,86 @@
+import type { MonotonicMs } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import { isComplete } from './machine/confirmations.js';
+import type { RoleContext } from './machine/role-context.js';
+import type { RolePhase } from './placement-rows.js';
+import type { RoleView } from './role-view.js';
+
+/** Decides when a node that joined a role is given slots, and which nodes it must wait for after a restart. */
+export class RolePhases {
+  readonly #context: RoleContext;
+  readonly #view: RoleView;
+  readonly #logger: Logger;
+  readonly #joinedAt: MonotonicMs;
+  /** No node served the role when this one joined. */
+  #isFirst: boolean;
+  readonly #members: Set<string>;
+  /** Since when this node could own slots. */
+  #servingSince: MonotonicMs | undefined;
+
+  /** `members` are the nodes that the data folder names. */
+  constructor(context: RoleContext, view: RoleView, members: readonly string[], logger: Logger) {
+    this.#context = context;
+    this.#view = view;
+    this.#logger = logger;
+    this.#joinedAt = context.now;
+    this.#members = new Set(members);
+    this.#isFirst = !this.#areOthersSettled;
+    context.isRestoring = members.length > 0;
+  }
+
+  /** A new node gets slots when it has served for a while, so that a node which fails at once moves nothing. The first nodes need not wait. */
+  next(phase: RolePhase, now: MonotonicMs): RolePhase {
+    const { ledger, limits } = this.#context;
+    if (this.#context.isRestoring) this.#checkRestored(now);
+    if (phase === 'leaving') return phase;
+    if (phase === 'settled') this.#isFirst = false;
+    if (ledger !== undefined && ledger.session === undefined) {
+      this.#servingSince = undefined;
+      return 'new';
+    }
+    if (phase === 'settled' || !this.#context.mayOwn) return phase;
+    this.#servingSince ??= now;
+    return !this.#isFirst && this.#areOthersSettled && now - this.#servingSince < limits.settledMs ? 'new' : 'settled';
+  }
+
+  /** The nodes to wait for after a restart. A node that is gone stays among them until the others have replaced it. */
+  members(phase: RolePhase): readonly string[] {
+    const { nodes } = this.#view;
+    for (const node of nodes.keys()) this.#members.add(node);
+    if (this.#members.size > nodes.size && phase === 'settled' && this.#isWhole) {
+      for (const node of this.#members) if (!nodes.has(node)) this.#members.delete(node);
+    }
+    if (this.#members.size === nodes.size) this.#context.missesMembers = false;
+    return [...this.#members];
+  }
+
+  /** True if each slot has an owner, and those of this node have their copies. */
+  get isReady(): boolean {
+    const context = this.#context;
+    return context.slots.every(({ index, ownership }) =>
+      ownership === undefined ? context.directory.ownerOf(index) !== undefined : isComplete(context, ownership),
+    );
+  }
+
+  get #areOthersSettled(): boolean {
+    return [...this.#view.nodes.values()].some(({ phase }) => phase === 'settled');
+  }
+
+  get #isWhole(): boolean {
+    const { slots, missesMembers } = this.#context;
+    // Nodes that did not come after a restart are not awaited a second time.
+    return this.isReady && (missesMembers || !slots.some(({ ownership }) => ownership?.isPartial === true));
+  }
+
+  #checkRestored(now: MonotonicMs): void {
+    const context = this.#context;
+    const missing = [...this.#members].filter((node) => !this.#view.nodes.has(node));
+    if (missing.length > 0 && !this.#areOthersSettled) {
+      if (now - this.#joinedAt < context.limits.restoreMs) return;
+      context.missesMembers = true;
+      const text = 'nodes that had records before the restart are missing: start them, and their records are merged';
+      this.#logger.warn(text, { role: this.#view.name, missing });
+    }
+    context.isRestoring = false;
+  }
+}

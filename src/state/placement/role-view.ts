@@ -1,0 +1,74 @@
+import type { NodeId } from '../../core/ids.js';
+import { OwnerDirectory } from './machine/owner-directory.js';
+import { Ranking } from './machine/ranking.js';
+import type { SharedTable } from '../../cluster/table/api.js';
+import { ownedKey, readCounters, readRoleRow, roleKey, type RoleRow, slotsPerRow } from './placement-rows.js';
+
+/** What the tables of the other nodes say about one role. */
+export class RoleView {
+  readonly name: string;
+  readonly slots: number;
+  readonly directory: OwnerDirectory;
+  /** The other nodes that have joined the role with the same number of slots. */
+  readonly nodes: Map<string, RoleRow> = new Map();
+  /** Nodes that define the role in another way. They joined at the same moment as this one, or in a partition. */
+  readonly misfits: Set<string> = new Set();
+  /** Known once this node has joined. */
+  strict: boolean | undefined;
+
+  constructor(name: string, slots: number) {
+    this.name = name;
+    this.slots = slots;
+    this.directory = new OwnerDirectory(slots);
+  }
+
+  /** Takes all rows of a node. */
+  load(node: NodeId, table: SharedTable): void {
+    const rows = table.rowsOf(node);
+    this.setNode(node.name, rows.get(roleKey(this.name)));
+    for (let part = 0; part * slotsPerRow < this.slots; part += 1) {
+      const value = rows.get(ownedKey(this.name, part));
+      if (value !== undefined) this.setOwned(node.name, part, value);
+    }
+  }
+
+  setNode(node: string, value: Uint8Array | undefined): void {
+    const row = value === undefined ? undefined : readRoleRow(value);
+    if (row?.slots === this.slots && row.strict === (this.strict ?? row.strict)) {
+      this.nodes.set(node, row);
+      this.misfits.delete(node);
+      return;
+    }
+    this.remove(node);
+    if (value !== undefined) this.misfits.add(node);
+  }
+
+  setOwned(node: string, part: number, value: Uint8Array | undefined): void {
+    if (!this.misfits.has(node)) this.directory.set(node, part * slotsPerRow, readCounters(value));
+  }
+
+  /** The order in which the other nodes should own a slot. */
+  rankedFor(slot: number): readonly string[] {
+    const staying = [...this.nodes].filter(([, { phase }]) => phase !== 'leaving');
+    const ranking = new Ranking(
+      staying.map(([name, { phase }]) => ({ name, host: '', isSettled: phase === 'settled' })),
+    );
+    return ranking.orderOf(slot).map(({ name }) => name);
+  }
+
+  remove(node: string): void {
+    this.nodes.delete(node);
+    this.misfits.delete(node);
+    this.directory.remove(node);
+  }
+}
+
+/** The number of slots that a role has on the nodes that have joined it; `undefined` if there is none. */
+export function findSlots(role: string, table: SharedTable): number | undefined {
+  for (const node of table.nodes()) {
+    const value = table.rowsOf(node).get(roleKey(role));
+    const row = value === undefined ? undefined : readRoleRow(value);
+    if (row !== undefined) return row.slots;
+  }
+  return undefined;
+}

@@ -1,0 +1,94 @@
+import { after } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { findRandom } from '../../../core/random.js';
+import { textToBytes } from '../../../core/text.js';
+import { bytesToList, type PlacedCluster, type PlacedNode, roleName } from './placed-cluster.js';
+
+/** Programs on all nodes that read, change and delete records, and tell the checker what they get. */
+export class PlacementClients {
+  readonly #cluster: PlacedCluster;
+  /** Keys with one confirmed change. Nothing but a deletion follows. */
+  readonly #deletable: string[] = [];
+  #lastNumber = 0;
+  #isOver = false;
+
+  constructor(cluster: PlacedCluster) {
+    this.#cluster = cluster;
+  }
+
+  /** Makes calls until `readAll`. */
+  work(): void {
+    if (this.#isOver) return;
+    const { random, sim } = this.#cluster;
+    this.call(1);
+    sim.simulator.setTimer(after(sim.simulator.now(), random.below(600)), () => this.work());
+  }
+
+  /** Begins calls on random nodes. A paused node makes its calls when it resumes. */
+  call(count: number): void {
+    const { random, sim, nodes, names } = this.#cluster;
+    for (let index = 0; index < count; index += 1) {
+      const name = findRandom(random, names) ?? '';
+      const node = nodes.get(name);
+      if (node === undefined) return;
+      const { clock } = sim.network.machine(name);
+      clock.setTimer(clock.now(), () => {
+        if (!node.isStopping && !this.#isOver) void this.#act(node);
+      });
+    }
+  }
+
+  /** Reads every key that the checker knows. */
+  async readAll(): Promise<void> {
+    const cluster = this.#cluster;
+    const [node] = cluster.nodes.values();
+    this.#isOver = true;
+    cluster.isGentle = true;
+    if (node === undefined) return;
+    await cluster.sim.settle(Promise.all(cluster.checker.keys.map((key) => this.#use(node, key, 'read', true))));
+  }
+
+  async #act(node: PlacedNode): Promise<void> {
+    const { random, checker } = this.#cluster;
+    this.#lastNumber += 1;
+    const number = this.#lastNumber;
+    const choice = random.below(10);
+    if (choice < 7) {
+      await this.#use(node, `key ${random.below(6)}`, choice < 3 ? 'read' : number, random.below(2) === 0);
+    } else if (this.#deletable.length < 4) {
+      if (await this.#use(node, `once ${number}`, number, false)) this.#deletable.push(`once ${number}`);
+    } else {
+      const key = this.#deletable.shift() ?? '';
+      const deleted = checker.beginDeletion(key);
+      if ((await this.#send(node, key, 'delete', false))?.length === 1) deleted();
+    }
+  }
+
+  async #use(node: PlacedNode, key: string, order: 'read' | number, repeat: boolean): Promise<boolean> {
+    const judge = this.#cluster.checker.begin(key);
+    const numbers = await this.#send(node, key, order, repeat);
+    if (numbers !== undefined) judge(numbers);
+    return numbers !== undefined;
+  }
+
+  async #send(
+    node: PlacedNode,
+    key: string,
+    order: string | number,
+    repeat: boolean,
+  ): Promise<readonly number[] | undefined> {
+    const cluster = this.#cluster;
+    const wasGentle = cluster.isGentle;
+    try {
+      const answer = await node.placement.call({ role: roleName, key, body: textToBytes(String(order)), repeat });
+      cluster.count('answered');
+      return bytesToList(answer);
+    } catch (cause) {
+      const error = ClusterError.from(cause, 'internal');
+      cluster.count(error.code);
+      if (error.ran === false && typeof order === 'number') cluster.checker.refused(order);
+      if (wasGentle && cluster.isGentle) cluster.checker.fail(`a call for ${key} failed: ${error.message}`);
+      return undefined;
+    }
+  }
+}

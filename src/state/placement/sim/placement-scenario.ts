@@ -1,0 +1,49 @@
+import { findRandom } from '../../../core/random.js';
+import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
+import { PlacedCluster } from './placed-cluster.js';
+import { PlacementClients } from './placement-clients.js';
+import { schedules } from './placement-schedules.js';
+
+/** Whole nodes with one role. The seeds go through all schedules with all kinds of clusters; in a third of them another schedule follows. */
+export const placementScenario: SimScenario = {
+  name: 'placement',
+  summary:
+    'keys under kills, pauses, partitions, restarts and slow disks: one owner, no confirmed change lost, no old state',
+  run,
+};
+
+async function run(seed: number): Promise<SimOutcome> {
+  const names = Object.keys(schedules);
+  const first = names[seed % names.length] ?? '';
+  const round = Math.floor(seed / names.length);
+  const kind = {
+    isStrict: round % 3 === 1 || first === 'sessionLost',
+    isStored: round % 4 === 2 || first === 'powerFailure',
+    isThrottled: round % 5 === 3,
+  };
+  const cluster = new PlacedCluster(seed, kind);
+  const { checker, random } = cluster;
+  const clients = new PlacementClients(cluster);
+  const story = [JSON.stringify(kind)];
+  try {
+    for (const name of ['a', 'b', 'c', 'd'].slice(0, findRandom(random, [2, 3, 3, 4]))) await cluster.start(name);
+    await cluster.calm();
+    clients.work();
+    for (const name of random.below(3) === 0 ? [first, findRandom(random, names) ?? first] : [first]) {
+      clients.call(8);
+      await cluster.pass(300);
+      clients.call(8);
+      await cluster.pass(3);
+      story.push(`${name} of ${cluster.names.join('')} at ${cluster.sim.simulator.now().toFixed(0)} ms`);
+      cluster.count(name);
+      await schedules[name]?.(cluster, clients);
+      await cluster.calm();
+    }
+    await clients.readAll();
+  } catch (error) {
+    checker.fail(String(error));
+  }
+  const ok = checker.faults.length === 0;
+  const faults = ok ? [] : [story.join(', '), ...checker.faults];
+  return { ok, faults, fingerprint: cluster.sim.simulator.fingerprint, counts: cluster.counts };
+}

@@ -1,0 +1,150 @@
+import type { Clock, MonotonicMs } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { KeyChange } from './machine/placement-messages.js';
+import { valueBytesMax } from './machine/placement-wire.js';
+import type { RoleMachine } from './machine/role-machine.js';
+import type { RecordChange } from './api.js';
+
+/** Called with the number of copies when changes are confirmed; without it when the slot was lost before, or with the reason why nothing changed. */
+export type Confirmed = (copies: number | undefined, fault?: unknown) => void;
+
+interface PendingRecord {
+  readonly key: string;
+  change: RecordChange;
+  readonly waiting: Confirmed[];
+}
+
+/** The changes of one slot in this turn. Most slots have one, so the index is made only for more. */
+interface PendingSlot {
+  readonly records: PendingRecord[];
+  index: Map<string, PendingRecord> | undefined;
+  /** Answers that show the records. */
+  readers: Confirmed[] | undefined;
+}
+
+/**
+ * Changes that calls have made in this turn of the event loop. They are applied together at its end: a record that ten calls changed is written and
+ * sent once, with its newest value.
+ */
+export class SlotChanges {
+  readonly #machine: RoleMachine;
+  readonly #clock: Clock;
+  readonly #pending: (PendingSlot | undefined)[];
+  #slots: number[] = [];
+  readonly #unconfirmed = new Map<number, Map<string, KeyChange>>();
+
+  constructor(machine: RoleMachine, clock: Clock) {
+    this.#machine = machine;
+    this.#clock = clock;
+    this.#pending = machine.context.slots.map(() => undefined);
+  }
+
+  add(slot: number, key: string, change: RecordChange, done: Confirmed): void {
+    if (this.#unconfirmed.size > 0) this.#unconfirmed.get(slot)?.delete(key);
+    const pending = this.#pending[slot];
+    if (pending === undefined) {
+      if (this.#slots.push(slot) === 1) this.#clock.afterTurn(() => this.#applyAll());
+      this.#pending[slot] = { records: [{ key, change, waiting: [done] }], index: undefined, readers: undefined };
+      return;
+    }
+    const known = findRecord(pending, key);
+    if (known !== undefined) {
+      known.change = change;
+      known.waiting.push(done);
+      return;
+    }
+    const record = { key, change, waiting: [done] };
+    pending.records.push(record);
+    pending.index ??= new Map(pending.records.map((one) => [one.key, one]));
+    pending.index.set(key, record);
+  }
+
+  /** Adds a change that waits for `flush` or `flushUnconfirmed`. */
+  addUnconfirmed(slot: number, change: KeyChange): void {
+    const changes = this.#unconfirmed.get(slot) ?? new Map<string, KeyChange>();
+    this.#unconfirmed.set(slot, changes.set(change.key, change));
+  }
+
+  /** A change that was not applied yet. */
+  findPending(slot: number, key: string): RecordChange | undefined {
+    const pending = this.#pending[slot];
+    const unconfirmed = this.#unconfirmed.size > 0 ? this.#unconfirmed.get(slot)?.get(key) : undefined;
+    return unconfirmed ?? (pending === undefined ? undefined : findRecord(pending, key)?.change);
+  }
+
+  /** True if everything that can be read of the slot is confirmed. */
+  isConfirmed(slot: number): boolean {
+    return this.#pending[slot] === undefined && this.#machine.isConfirmed(slot);
+  }
+
+  /** Calls `done` when everything that can be read of the slot now is confirmed. */
+  whenConfirmed(slot: number, done: Confirmed): void {
+    const pending = this.#pending[slot];
+    if (pending !== undefined) (pending.readers ??= []).push(done);
+    else if (this.#machine.whenConfirmed(slot, done)) done(1);
+  }
+
+  /** Applies all changes of a slot now. */
+  flush(slot: number): void {
+    this.apply(slot);
+    const changes = this.#unconfirmed.get(slot);
+    if (changes === undefined) return;
+    this.#unconfirmed.delete(slot);
+    if (changes.size > 0) this.#machine.write(slot, [...changes.values()], () => undefined, this.#clock.now());
+  }
+
+  flushUnconfirmed(): void {
+    for (const slot of this.#unconfirmed.keys()) this.flush(slot);
+  }
+
+  /** Applies the changes that calls have made to a slot. */
+  apply(slot: number, now?: MonotonicMs): void {
+    const pending = this.#pending[slot];
+    if (pending === undefined) return;
+    this.#pending[slot] = undefined;
+    const changes: KeyChange[] = [];
+    for (const { key, change, waiting } of pending.records) {
+      try {
+        // Read as late as possible, because the module may have changed it again.
+        const { value } = change;
+        checkValue(key, value);
+        changes.push({ key, value });
+      } catch (error) {
+        for (const done of waiting.splice(0)) done(undefined, error);
+      }
+    }
+    const done = (copies?: number): void => answer(pending, copies);
+    if (changes.length > 0) this.#machine.write(slot, changes, done, now ?? this.#clock.now());
+    else if (this.#machine.whenConfirmed(slot, done)) done(1);
+  }
+
+  /** The slot is lost. Its changes must not reach a later term. */
+  drop(slot: number): void {
+    const pending = this.#pending[slot];
+    this.#pending[slot] = undefined;
+    this.#unconfirmed.delete(slot);
+    if (pending !== undefined) answer(pending, undefined);
+  }
+
+  #applyAll(): void {
+    const slots = this.#slots;
+    this.#slots = [];
+    const now = this.#clock.now();
+    for (const slot of slots) this.apply(slot, now);
+  }
+}
+
+/** Throws `too-large`. */
+export function checkValue(key: string, value: Uint8Array | undefined): void {
+  if (value === undefined || value.length <= valueBytesMax) return;
+  throw new ClusterError('too-large', `a record has at most ${valueBytesMax} bytes, but ${key} has ${value.length}`);
+}
+
+function findRecord({ records, index }: PendingSlot, key: string): PendingRecord | undefined {
+  return records[0]?.key === key ? records[0] : index?.get(key);
+}
+
+function answer({ records, readers }: PendingSlot, copies: number | undefined): void {
+  for (const { waiting } of records) for (const done of waiting) done(copies);
+  if (readers !== undefined) for (const done of readers) done(copies);
+}

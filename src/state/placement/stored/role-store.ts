@@ -1,0 +1,188 @@
+import { after, type Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Logger } from '../../../core/logger.js';
+import type { RoleContext } from '../machine/role-context.js';
+import type { SlotContents } from '../machine/slot-contents.js';
+import type { SlotState } from '../machine/slot-state.js';
+import type { PlacementRole } from '../api.js';
+import type { StateStore } from '../../../io/storage/state-store.js';
+import { SlotTables, type UnstoredSlot, WritePlan } from './slot-tables.js';
+import { factsKey, type RoleFacts, StoredFormat } from './stored-format.js';
+
+/** What the store of a role needs. */
+export interface RoleStoreDeps {
+  readonly state: StateStore;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Keeps the slots of a role in the data folder. The changes of one turn share one sync. While the disk fails, nothing is confirmed. */
+export class RoleStore {
+  readonly #role: string;
+  readonly #deps: RoleStoreDeps;
+  readonly #format: StoredFormat;
+  readonly #tables: SlotTables;
+  readonly #unstored = new Map<number, UnstoredSlot>();
+  #facts: RoleFacts;
+  #areFactsStored = false;
+  #waiting: (() => void)[] = [];
+  #isWriting = false;
+  #isFailing = false;
+  #isClosed = false;
+
+  /** Throws `invalid-options` or `incompatible` if the folder does not fit the role. */
+  constructor(role: PlacementRole, slots: number, deps: RoleStoreDeps) {
+    const { name, format = 1 } = role;
+    this.#role = name;
+    this.#deps = deps;
+    this.#format = new StoredFormat(name);
+    this.#tables = new SlotTables(deps.state, this.#format, (key) => role.isShared?.(key) === true);
+    const bytes = deps.state.table(this.#format.headTable).get(factsKey);
+    this.#facts = bytes === undefined ? { slots, format: 1, members: [] } : this.#format.readFacts(bytes);
+    if (this.#facts.slots !== slots) {
+      const text = `role ${name} has ${this.#facts.slots} slots in the data folder, and ${slots} here: the number can never change`;
+      throw new ClusterError('invalid-options', text);
+    }
+    if (this.#facts.format > format) {
+      const text = `role ${name} has format ${this.#facts.format} in the data folder, but this program reads only ${format}: use the newer program`;
+      throw new ClusterError('incompatible', text);
+    }
+  }
+
+  /** The other nodes that may have records of the role. */
+  get members(): readonly string[] {
+    return this.#facts.members;
+  }
+
+  /** True if the state store has all changes. */
+  get isIdle(): boolean {
+    return !this.#isWriting;
+  }
+
+  load({ slots, memory }: RoleContext): void {
+    const plan = new WritePlan();
+    this.#tables.load(slots, memory, plan);
+    this.#isWriting = true;
+    void this.#write(plan, []);
+  }
+
+  setFacts(members: readonly string[], format: number): void {
+    const known = this.#facts;
+    if (format <= known.format && members.join() === known.members.join()) return;
+    this.#facts = { slots: known.slots, format: Math.max(format, known.format), members };
+    this.#areFactsStored = false;
+    this.#plan();
+  }
+
+  changed(slot: SlotState, key: string): void {
+    this.#unstoredOf(slot).keys.add(key);
+  }
+
+  replaced(slot: SlotState, old: SlotContents): void {
+    const unstored = this.#unstoredOf(slot);
+    const { records } = slot.contents;
+    unstored.contents = slot.contents;
+    unstored.hasNewHistory = true;
+    if (records === old.records) return;
+    for (const key of old.records.keys()) if (!records.has(key)) unstored.keys.add(key);
+    for (const [key, record] of records) if (old.records.get(key) !== record) unstored.keys.add(key);
+  }
+
+  /** Runs a function when all changes so far survive a power failure. */
+  whenStored(run: () => void): void {
+    this.#waiting.push(run);
+    this.#plan();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** Deletes the tables of a closed store. */
+  async erase(): Promise<void> {
+    const { state } = this.#deps;
+    const tables: string[] = [];
+    for (let slot = 0; slot < this.#facts.slots; slot += 1) {
+      tables.push(this.#format.recordTable(slot, 0), this.#format.recordTable(slot, 1));
+    }
+    tables.push(this.#format.sharedTable, this.#format.headTable);
+    // A write that waits for the store comes first.
+    await state.ready();
+    const filled = new Set(state.tables());
+    const plan = new WritePlan();
+    for (const table of tables.filter((name) => filled.has(name))) {
+      for (const [key] of state.table(table).entries()) plan.add([{ table, key }]);
+    }
+    for (const changes of plan.writes) {
+      await state.ready();
+      state.write(changes);
+    }
+    await state.stored();
+  }
+
+  #unstoredOf({ index, contents }: SlotState): UnstoredSlot {
+    let unstored = this.#unstored.get(index);
+    if (unstored === undefined) {
+      unstored = { contents, keys: new Set(), hasNewHistory: false };
+      this.#unstored.set(index, unstored);
+      this.#plan();
+    }
+    return unstored;
+  }
+
+  #plan(): void {
+    if (this.#isWriting || this.#isClosed) return;
+    this.#isWriting = true;
+    this.#deps.clock.afterTurn(() => this.#flush());
+  }
+
+  #flush(): void {
+    if (this.#isClosed) return;
+    const plan = new WritePlan();
+    if (!this.#areFactsStored) {
+      plan.add([{ table: this.#format.headTable, key: factsKey, value: this.#format.writeFacts(this.#facts) }]);
+      this.#areFactsStored = true;
+    }
+    for (const [slot, unstored] of this.#unstored) this.#tables.save(slot, unstored, plan);
+    this.#unstored.clear();
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    void this.#write(plan, waiting);
+  }
+
+  async #write({ writes }: WritePlan, waiting: readonly (() => void)[]): Promise<void> {
+    const { state } = this.#deps;
+    for (const changes of writes) {
+      await this.#repeat(async () => {
+        await state.ready();
+        state.write(changes);
+      });
+    }
+    this.#isWriting = false;
+    if (this.#unstored.size > 0 || this.#waiting.length > 0 || !this.#areFactsStored) this.#plan();
+    if (waiting.length === 0) return;
+    await this.#repeat(() => state.stored());
+    this.#isFailing = false;
+    if (!this.#isClosed) for (const run of waiting) run();
+  }
+
+  /** Tries a step until it succeeds or the role is left. */
+  async #repeat(step: () => Promise<void>): Promise<void> {
+    const { clock, logger } = this.#deps;
+    while (!this.#isClosed) {
+      try {
+        await step();
+        return;
+      } catch (error) {
+        const isBusy = error instanceof ClusterError && error.code === 'overloaded';
+        if (!this.#isFailing && !isBusy) {
+          logger.error('records cannot be stored, so their changes wait: check the disk', { role: this.#role, error });
+          this.#isFailing = true;
+        }
+        await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), retryMs), resolve));
+      }
+    }
+  }
+}
+
+const retryMs = 100;

@@ -1,0 +1,146 @@
+import type { PackedRecord, RecordMemory } from '../machine/record-memory.js';
+import { SlotContents } from '../machine/slot-contents.js';
+import type { SlotState } from '../machine/slot-state.js';
+import type { Term } from '../machine/term.js';
+import type { StateChange, StateStore } from '../../../io/storage/state-store.js';
+import type { StoredFormat } from './stored-format.js';
+
+/** What is to be written of a slot. */
+export interface UnstoredSlot {
+  contents: SlotContents;
+  readonly keys: Set<string>;
+  hasNewHistory: boolean;
+}
+
+/** Writes to the state store, in order. A crash may come between two of them, but not inside one. */
+export class WritePlan {
+  readonly writes: StateChange[][] = [];
+  #bytes = 0;
+
+  /** Adds changes that belong together. */
+  add(changes: readonly StateChange[]): void {
+    let bytes = 0;
+    for (const { key, value } of changes) bytes += changeBytes(key, value?.length);
+    const last = this.writes.at(-1);
+    if (last === undefined || this.#bytes + bytes > writeBytes) {
+      this.writes.push([...changes]);
+      this.#bytes = bytes;
+      return;
+    }
+    for (const change of changes) last.push(change);
+    this.#bytes += bytes;
+  }
+}
+
+/**
+ * Converts between slots and tables of the state store. After a crash the records of a slot must match its history. So they change in one write
+ * with it. If they are too many for that, all records go to the slot's second table, and the history then points there.
+ */
+export class SlotTables {
+  readonly #state: StateStore;
+  readonly #format: StoredFormat;
+  readonly #isShared: (key: string) => boolean;
+  readonly #sides = new Map<number, number>();
+  /** How many tables refer to each shared value. */
+  readonly #references = new Map<string, number>();
+
+  constructor(state: StateStore, format: StoredFormat, isShared: (key: string) => boolean) {
+    this.#state = state;
+    this.#format = format;
+    this.#isShared = isShared;
+  }
+
+  /** Fills the slots. The plan gets the deletion of what a crash left behind. */
+  load(slots: readonly SlotState[], memory: RecordMemory, plan: WritePlan): void {
+    const heads = this.#state.table(this.#format.headTable);
+    const filled = new Set(this.#state.tables());
+    for (const slot of slots) {
+      const bytes = heads.get(`h${slot.index}`);
+      const head = bytes === undefined ? undefined : this.#format.readHead(bytes, heads.get(`n${slot.index}`));
+      const side = head?.side ?? 0;
+      if (side !== 0) this.#sides.set(slot.index, side);
+      const unused = this.#format.recordTable(slot.index, 1 - side);
+      if (filled.has(unused)) {
+        for (const [key] of this.#state.table(unused).entries()) plan.add([{ table: unused, key }]);
+      }
+      if (head === undefined) continue;
+      const table = this.#format.recordTable(slot.index, side);
+      slot.contents = new SlotContents(filled.has(table) ? this.#read(table, memory) : new Map(), head.history);
+      slot.promised = head.history.newest?.term;
+    }
+    const table = this.#format.sharedTable;
+    for (const [key] of this.#state.table(table).entries()) if (!this.#references.has(key)) plan.add([{ table, key }]);
+  }
+
+  /** Plans the writes for a slot. All earlier plans MUST have been written. */
+  save(slot: number, { contents, keys, hasNewHistory }: UnstoredSlot, plan: WritePlan): void {
+    const { records } = contents;
+    const side = this.#sides.get(slot) ?? 0;
+    const table = this.#format.recordTable(slot, side);
+    let bytes = 0;
+    for (const key of keys) bytes += changeBytes(key, records.get(key)?.length);
+    if (bytes <= togetherBytesMax || keys.size === 1) {
+      const changes = hasNewHistory ? this.#head(slot, side, contents) : [this.#number(slot, contents)];
+      for (const key of keys) this.#change(table, key, records.get(key), changes);
+      plan.add(changes);
+      return;
+    }
+    const other = this.#format.recordTable(slot, 1 - side);
+    for (const [key, record] of records) plan.add(this.#change(other, key, record, []));
+    plan.add(this.#head(slot, 1 - side, contents));
+    for (const [key] of this.#state.table(table).entries()) plan.add(this.#change(table, key, undefined, []));
+    this.#sides.set(slot, 1 - side);
+  }
+
+  #read(table: string, memory: RecordMemory): Map<string, PackedRecord> {
+    const records = new Map<string, PackedRecord>();
+    const shared = this.#state.table(this.#format.sharedTable);
+    // Records of one term share one object for it.
+    const terms = new Map<string, Term>();
+    for (const [key, bytes] of this.#state.table(table).entries()) {
+      const isShared = this.#format.isShared(bytes);
+      if (isShared) this.#refer(key, 1);
+      const { term, number, value } = this.#format.readRecord(bytes, isShared ? shared.get(key) : undefined);
+      const name = `${term.counter} ${term.epoch} ${term.node}`;
+      if (!terms.has(name)) terms.set(name, term);
+      records.set(key, memory.keep(key, terms.get(name) ?? term, number, value));
+    }
+    return records;
+  }
+
+  #head(slot: number, side: number, contents: SlotContents): StateChange[] {
+    const value = this.#format.writeHead({ side, history: contents.history });
+    return [{ table: this.#format.headTable, key: `h${slot}`, value }, this.#number(slot, contents)];
+  }
+
+  #number(slot: number, { number }: SlotContents): StateChange {
+    return { table: this.#format.headTable, key: `n${slot}`, value: this.#format.writeNumber(number) };
+  }
+
+  #change(table: string, key: string, record: PackedRecord | undefined, changes: StateChange[]): StateChange[] {
+    const { sharedTable } = this.#format;
+    const isShared = record !== undefined && this.#isShared(key);
+    const wasShared = this.#references.has(key) && this.#format.isShared(this.#state.table(table).get(key));
+    changes.push(
+      record === undefined ? { table, key } : { table, key, value: this.#format.writeRecord(record, isShared) },
+    );
+    if (isShared && this.#refer(key, 1) === 1) changes.push({ table: sharedTable, key, value: record.value });
+    if (wasShared && this.#refer(key, -1) === 0) changes.push({ table: sharedTable, key });
+    return changes;
+  }
+
+  #refer(key: string, step: number): number {
+    const count = (this.#references.get(key) ?? 0) + step;
+    if (count === 0) this.#references.delete(key);
+    else this.#references.set(key, count);
+    return count;
+  }
+}
+
+/** At least what a change takes in the log, with the longest names of table and node. */
+function changeBytes(key: string, valueBytes = 0): number {
+  return 256 + 3 * key.length + valueBytes;
+}
+
+const writeBytes = 1024 * 1024;
+const togetherBytesMax = 4 * 1024 * 1024;

@@ -1,0 +1,115 @@
+/** How a role lies in the state store. `docs/reference/formats.md` describes the tables. */
+import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { ClusterError } from '../../../core/errors.js';
+import { nodeNameBytesMax } from '../../../core/limits.js';
+import type { History } from '../machine/history.js';
+import { readHistory, readTerm, writeHistory, writeTerm } from '../machine/placement-wire.js';
+import type { StoredRecord } from '../machine/record-memory.js';
+
+/** What is stored about a role as a whole. */
+export interface RoleFacts {
+  readonly slots: number;
+  /** The format of the module in which records were written. */
+  readonly format: number;
+  /** The other nodes that may have records. */
+  readonly members: readonly string[];
+}
+
+/** Which of the two tables of a slot is in use, and the changes that it contains. */
+export interface SlotHead {
+  readonly side: number;
+  readonly history: History;
+}
+
+/** The key of `RoleFacts`. */
+export const factsKey = 'role';
+
+/** Names and values of the tables of one role. Reading throws `incompatible`. */
+export class StoredFormat {
+  /** Has the facts, and for each slot the keys `hSLOT` (head) and `nSLOT` (last number). */
+  readonly headTable: string;
+  readonly sharedTable: string;
+  readonly #role: string;
+  readonly #writer = new ByteWriter(256);
+
+  constructor(role: string) {
+    this.#role = role;
+    this.headTable = `placement/heads/${role}`;
+    this.sharedTable = `placement/shared/${role}`;
+  }
+
+  recordTable(slot: number, side: number): string {
+    return `placement/${slot}.${side}/${this.#role}`;
+  }
+
+  writeFacts({ slots, format, members }: RoleFacts): Uint8Array {
+    const writer = this.#begin();
+    writer.u8(storedVersion);
+    writer.varint(slots);
+    writer.varint(format);
+    for (const member of members) writer.text(member);
+    return writer.take();
+  }
+
+  readFacts(bytes: Uint8Array): RoleFacts {
+    const reader = new ByteReader(bytes);
+    if (reader.u8() !== storedVersion) reader.fail();
+    const facts = { slots: reader.varint(), format: reader.varint(), members: [] as string[] };
+    while (reader.ok && reader.remaining > 0) facts.members.push(reader.text(nodeNameBytesMax));
+    return this.#checked(reader, facts);
+  }
+
+  writeHead({ side, history }: SlotHead): Uint8Array {
+    const writer = this.#begin();
+    writer.u8(side);
+    writeHistory(writer, history);
+    return writer.take();
+  }
+
+  writeNumber(number: number): Uint8Array {
+    const writer = this.#begin();
+    writer.varint(number);
+    return writer.take();
+  }
+
+  readHead(bytes: Uint8Array, numberBytes: Uint8Array | undefined): SlotHead {
+    const reader = new ByteReader(bytes);
+    const { side, history } = this.#checked(reader, { side: reader.u8(), history: readHistory(reader) });
+    if (numberBytes === undefined || history.newest === undefined) return { side, history };
+    const numberReader = new ByteReader(numberBytes);
+    return { side, history: history.with(history.newest.term, this.#checked(numberReader, numberReader.varint())) };
+  }
+
+  /** The value of a shared record is not part of it. */
+  writeRecord(record: StoredRecord, isShared: boolean): Uint8Array {
+    const writer = this.#begin();
+    writer.u8(isShared ? 1 : 0);
+    writeTerm(writer, record.term);
+    writer.varint(record.number);
+    if (!isShared) writer.bytes(record.value);
+    return writer.take();
+  }
+
+  isShared(record: Uint8Array | undefined): boolean {
+    return record?.[0] === 1;
+  }
+
+  readRecord(bytes: Uint8Array, shared: Uint8Array | undefined): StoredRecord {
+    const reader = new ByteReader(bytes);
+    if (reader.u8() !== (shared === undefined ? 0 : 1)) reader.fail();
+    return this.#checked(reader, { term: readTerm(reader), number: reader.varint(), value: shared ?? reader.rest() });
+  }
+
+  #begin(): ByteWriter {
+    this.#writer.reset();
+    return this.#writer;
+  }
+
+  #checked<T>(reader: ByteReader, value: T): T {
+    if (reader.ok) return value;
+    const text = `this release cannot read role ${this.#role} in the data folder: use the release that wrote it, or an empty folder`;
+    throw new ClusterError('incompatible', text);
+  }
+}
+
+const storedVersion = 1;

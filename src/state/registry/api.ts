@@ -1,0 +1,161 @@
+import type { Observable } from 'rxjs';
+import type {
+  CommitResult,
+  RegistryChange,
+  RegistryCommit,
+  RegistryCondition,
+  RegistryEntry,
+  RegistryListing,
+} from './api/registry-backend.js';
+
+/**
+ * `connecting`: no session yet. `suspended`: the registry does not answer, but the session is still valid. `lost`: the session has ended, with
+ * its locks and ephemeral keys. `reconnected`: the registry answers again, and the ephemeral keys are restored.
+ */
+export type RegistryState = 'connecting' | 'connected' | 'suspended' | 'lost' | 'reconnected';
+
+/** Options of a read. */
+export interface RegistryReadOptions {
+  /** Accepts an old answer, which needs no majority. @defaultValue false */
+  readonly stale?: boolean;
+}
+
+/** Conditions of a write. If one does not hold, the write rejects with `conflict`. */
+export interface RegistryWriteOptions {
+  /** Compare-and-set: the revision that the key must have, or 0 if it must not exist. */
+  readonly ifRevision?: number;
+  /** The registry refuses the write unless this lock is still held. */
+  readonly lock?: Pick<RegistryLock, 'condition'>;
+}
+
+/** Options of `put`. */
+export interface RegistryPutOptions extends RegistryWriteOptions {
+  /** The key goes when the session of this node ends. The next session restores it, unless the key exists again. @defaultValue false */
+  readonly ephemeral?: boolean;
+}
+
+/** A `snapshot` is complete and replaces all that came before. `changes` are those of one commit. */
+export type RegistryEvent =
+  | ({ readonly type: 'snapshot' } & RegistryListing)
+  | { readonly type: 'changes'; readonly revision: number; readonly changes: readonly RegistryChange[] };
+
+/** Options of `watch`. */
+export interface RegistryWatchOptions {
+  /** Sends no snapshot, but every change after this revision. The watch fails with `compacted` if they are no longer known. */
+  readonly afterRevision?: number;
+}
+
+/** The proof that this node is alive. Locks and ephemeral keys belong to it. */
+export interface RegistrySession {
+  readonly id: string;
+  /** Reads the clock. It turns false before the registry can end the session, and stays false. */
+  readonly isValid: boolean;
+  readonly lost: AbortSignal;
+}
+
+/** Options of `lock` and `elect`. A wait that ends without the lock leaves the queue. */
+export interface LockOptions {
+  /** Ends the wait with `cancelled`. It has no effect on a lock that is held. */
+  readonly signal?: AbortSignal;
+  /** Ends the wait with `deadline-exceeded`. 0 tries once. @defaultValue no limit: the wait also outlasts a lost connection */
+  readonly waitMs?: number;
+}
+
+/** A lock that was granted. */
+export interface RegistryLock {
+  readonly name: string;
+  /** The fencing token. Each later holder of the lock has a higher one. */
+  readonly token: number;
+  /** Reads the clock, so it is right also directly after a pause of the process. Once false, it stays false. */
+  readonly isHeld: boolean;
+  /** Aborted when the lock is lost or released. */
+  readonly lost: AbortSignal;
+  /** Holds as long as the registry has not given the lock to another holder. For `commit`. */
+  readonly condition: RegistryCondition;
+  /** Never rejects: if the registry cannot be reached, the release is repeated in the background. Idempotent. */
+  release(): Promise<void>;
+}
+
+/** The winner of an election. */
+export interface Leader {
+  readonly value: string;
+  readonly token: number;
+}
+
+/** What a program says about its entry in the directory. It must be JSON. */
+export type DirectoryFacts = Readonly<Record<string, unknown>>;
+
+/** What the directory fills in about a process. */
+export interface ProcessFacts {
+  readonly hostName: string;
+  /** IP addresses of the machine. */
+  readonly addresses: readonly string[];
+  /** Empty if the machine has no network card. */
+  readonly mac: string;
+  readonly pid: number;
+  readonly platform: string;
+  readonly nodeVersion: string;
+  readonly startedAtMs: number;
+}
+
+/** One instance of a service in the directory. */
+export interface DirectoryEntry extends ProcessFacts {
+  readonly service: string;
+  readonly id: string;
+  readonly node: string;
+  /** Where the node listens. */
+  readonly host: string;
+  readonly port: number;
+  readonly facts: DirectoryFacts;
+}
+
+/** A change of the directory. `remove` has the last known entry. */
+export interface DirectoryEvent {
+  readonly type: 'add' | 'update' | 'remove';
+  readonly entry: DirectoryEntry;
+}
+
+/** An entry of this node in the directory. */
+export interface DirectoryHandle {
+  readonly id: string;
+  /** Replaces the facts. */
+  update(facts: DirectoryFacts): Promise<void>;
+  leave(): Promise<void>;
+}
+
+/**
+ * Keys that all nodes agree on, with locks, elections and a directory. Calls are linearizable. They reject with `quorum-lost` or `unavailable`
+ * if they had no effect, and with `deadline-exceeded` or `link-lost` if the result is unknown. Observables outlast a lost connection, and
+ * complete when the node stops.
+ */
+export interface Registry {
+  readonly state: RegistryState;
+  /** The state first, then each change. */
+  readonly state$: Observable<RegistryState>;
+  get(path: string, options?: RegistryReadOptions): Promise<RegistryEntry | undefined>;
+  /** The path and all keys below it, sorted by path. */
+  list(path: string, options?: RegistryReadOptions): Promise<RegistryListing>;
+  /** The names directly below a path, sorted. */
+  children(path: string, options?: RegistryReadOptions): Promise<readonly string[]>;
+  /** Resolves with the new revision of the key. */
+  put(path: string, value: string, options?: RegistryPutOptions): Promise<number>;
+  /** Deletes one key, not the keys below it. */
+  delete(path: string, options?: RegistryWriteOptions): Promise<void>;
+  /** Changes several keys at once. Keys that it binds to a session are not restored. */
+  commit(commit: RegistryCommit): Promise<CommitResult>;
+  /** A snapshot of the path and all below it, then each change. If changes are no longer known after an outage, a new snapshot follows. */
+  watch(path: string, options?: RegistryWatchOptions): Observable<RegistryEvent>;
+  /** The current session. It opens one if there is none. */
+  session(): Promise<RegistrySession>;
+  /** Waits for a lock. Waiters get it in the order of their arrival. It is not reentrant. */
+  lock(name: string, options?: LockOptions): Promise<RegistryLock>;
+  /** Waits until this candidate leads. `release()` resigns. */
+  elect(name: string, value: string, options?: LockOptions): Promise<RegistryLock>;
+  /** The leader first, then each change. `undefined`: there is no candidate. */
+  leader$(name: string): Observable<Leader | undefined>;
+  /** Lists this node in the directory until it leaves, stops or dies. */
+  register(service: string, facts?: DirectoryFacts): Promise<DirectoryHandle>;
+  instances(service: string): Promise<readonly DirectoryEntry[]>;
+  /** An `add` for each instance first, then each change. */
+  instances$(service: string): Observable<DirectoryEvent>;
+}

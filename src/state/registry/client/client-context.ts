@@ -1,0 +1,12 @@
+import type { Clock } from '../../../core/clock.js';
+import type { Logger } from '../../../core/logger.js';
+import type { RegistryBackend } from '../api/registry-backend.js';
+
+/** What the parts of a `RegistryClient` share. */
+export interface ClientContext {
+  readonly backend: RegistryBackend;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Aborted with the error `stopped`. */
+  readonly stopped: AbortSignal;
+}

@@ -1,0 +1,92 @@
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { RegistryListing, RegistryWrite } from '../api/registry-backend.js';
+import type { Registry } from '../api.js';
+import { pause } from './waiting.js';
+
+/** How a registry is copied. */
+export interface CopyOptions {
+  readonly clock: Clock;
+  /** Allows a target that has keys. Those that the source lacks are deleted. */
+  readonly overwrite: boolean;
+  /** Leaves the revision of the target as it is, so its fencing tokens may be lower than old ones. */
+  readonly resetTokens: boolean;
+  /** Copies later changes too, until the signal is aborted. */
+  readonly until?: AbortSignal;
+  readonly report: (line: string) => void;
+}
+
+/** Every store accepts a commit of this size at its defaults. */
+const writesMax = 100;
+const charactersMax = 50_000;
+const followPauseMs = 1000;
+const counterPath = '/registry-copy';
+
+/** Makes the lasting keys of the target equal to those of the source. Ephemeral keys come back with their owners. */
+export async function copyRegistry(source: Registry, target: Registry, options: CopyOptions): Promise<void> {
+  const { clock, until, report } = options;
+  let copied = lastingValues(await target.list('/'));
+  if (copied.size > 0 && !options.overwrite) {
+    throw new ClusterError('conflict', `the target has ${copied.size} keys; add --overwrite to replace all of them`);
+  }
+  let revision = -1;
+  for (let isLast = false; !isLast;) {
+    isLast = until?.aborted ?? true;
+    if ((await revisionOf(source)) !== revision) {
+      const listing = await source.list('/');
+      const values = lastingValues(listing);
+      const writes = difference(copied, values);
+      if (!options.resetTokens) await raiseRevision(target, listing.revision, report);
+      for (const part of split(writes)) await target.commit({ writes: part });
+      if (revision < 0 || writes.length > 0) {
+        report(`${values.size} keys are equal, up to revision ${listing.revision}`);
+      }
+      [copied, revision] = [values, listing.revision];
+    }
+    if (!isLast) await pause(clock, followPauseMs);
+  }
+}
+
+async function revisionOf(registry: Registry): Promise<number> {
+  return (await registry.list(counterPath)).revision;
+}
+
+function lastingValues({ entries }: RegistryListing): Map<string, string> {
+  return new Map(entries.filter(({ session }) => session === undefined).map(({ path, value }) => [path, value]));
+}
+
+function difference(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): RegistryWrite[] {
+  const writes: RegistryWrite[] = [];
+  for (const path of before.keys()) if (!after.has(path)) writes.push({ type: 'delete', path });
+  for (const [path, value] of after) if (before.get(path) !== value) writes.push({ type: 'put', path, value });
+  return writes;
+}
+
+function split(writes: readonly RegistryWrite[]): RegistryWrite[][] {
+  const parts: RegistryWrite[][] = [];
+  let characters = Infinity;
+  for (const write of writes) {
+    const size = write.path.length + (write.type === 'put' ? write.value.length : 0);
+    characters += size;
+    if (characters > charactersMax || parts.at(-1)?.length === writesMax) {
+      parts.push([]);
+      characters = size;
+    }
+    parts.at(-1)?.push(write);
+  }
+  return parts;
+}
+
+/** Tokens are revisions. A database that has seen an old token would refuse all lower ones. Only a write raises the revision of etcd. */
+async function raiseRevision(target: Registry, least: number, report: CopyOptions['report']): Promise<void> {
+  let revision = await revisionOf(target);
+  if (revision >= least) return;
+  if (least - revision > 10_000) {
+    report(`${least - revision} writes keep the fencing tokens growing; --reset-tokens skips them`);
+  }
+  while (revision < least) {
+    const length = Math.min(500, least - revision);
+    revision = Math.max(...(await Promise.all(Array.from({ length }, () => target.put(counterPath, '')))));
+  }
+  await target.delete(counterPath);
+}

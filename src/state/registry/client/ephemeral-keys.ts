@@ -1,0 +1,65 @@
+import type { RegistrySession } from '../api.js';
+import type { ClientContext } from './client-context.js';
+import { repeat } from './waiting.js';
+
+const restoredAtOnce = 64;
+
+interface EphemeralKey {
+  /** The last value that the registry has confirmed. */
+  value?: string;
+  restoring?: Promise<unknown>;
+}
+
+/** The ephemeral keys of this node, to write them again with the next session. */
+export class EphemeralKeys {
+  readonly #context: ClientContext;
+  readonly #keys = new Map<string, EphemeralKey>();
+
+  constructor(context: ClientContext) {
+    this.#context = context;
+  }
+
+  has(path: string): boolean {
+    return this.#keys.has(path);
+  }
+
+  /** Runs the write of a key, and remembers the key unless it was forgotten meanwhile. */
+  async remember(path: string, value: string, write: () => Promise<number>): Promise<number> {
+    const key = this.#keys.get(path) ?? {};
+    this.#keys.set(path, key);
+    const revision = await write();
+    key.value = value;
+    return revision;
+  }
+
+  /** Resolves when no write of `restore` is on its way for the key. The function takes the forgetting back. */
+  async forget(path: string): Promise<() => void> {
+    const key = this.#keys.get(path);
+    this.#keys.delete(path);
+    await Promise.allSettled([key?.restoring]);
+    return () => {
+      if (key !== undefined && !this.#keys.has(path)) this.#keys.set(path, key);
+    };
+  }
+
+  async restore(session: RegistrySession): Promise<void> {
+    const paths = [...this.#keys.keys()];
+    const restore = (path: string): Promise<void> =>
+      repeat(this.#context.clock, session.lost, () => this.#restoreKey(path, session));
+    while (paths.length > 0) await Promise.all(paths.splice(-restoredAtOnce).map(restore));
+  }
+
+  async #restoreKey(path: string, { id: session }: RegistrySession): Promise<void> {
+    const { backend, logger } = this.#context;
+    const key = this.#keys.get(path);
+    if (key?.value === undefined) return;
+    const writes = [{ type: 'put', path, value: key.value, session }] as const;
+    const restoring = backend.commit({ conditions: [{ path, revision: 0 }], writes });
+    key.restoring = restoring;
+    if ((await restoring).committed) return;
+    const entry = await backend.get(path, false);
+    if (entry === undefined || entry.session === session) return;
+    this.#keys.delete(path);
+    logger.warn('an ephemeral key is not restored, because another node has written it', { path });
+  }
+}

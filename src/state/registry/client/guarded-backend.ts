@@ -1,0 +1,45 @@
+import { after } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { RegistryBackend, RegistryContext } from '../api/registry-backend.js';
+import { checkCommit, checkPath, checkRoot } from './registry-checks.js';
+
+/** Checks the input of each call, gives it a deadline, and refuses calls after `close`. So no back end has to do that. */
+export function guardBackend(backend: RegistryBackend, { clock, timeoutMs }: RegistryContext): RegistryBackend {
+  let isClosed = false;
+  const call = <T>(run: () => Promise<T>): Promise<T> =>
+    new Promise((resolve, reject) => {
+      if (isClosed) throw new ClusterError('stopped', 'the node has stopped', { ran: false });
+      const running = run();
+      const cancel = clock.setTimer(after(clock.now(), timeoutMs), () => {
+        reject(new ClusterError('deadline-exceeded', `the registry did not answer within ${timeoutMs} ms`));
+      });
+      running.then(resolve, reject).then(cancel, cancel);
+    });
+  return {
+    get: (path, stale) =>
+      call(() => {
+        checkPath(path);
+        return backend.get(path, stale);
+      }),
+    list: (path, stale) =>
+      call(async () => {
+        checkRoot(path);
+        const { revision, entries } = await backend.list(path, stale);
+        return { revision, entries: entries.toSorted((left, right) => (left.path < right.path ? -1 : 1)) };
+      }),
+    commit: (commit, listPath) =>
+      call(() => {
+        checkCommit(commit);
+        return backend.commit(commit, listPath);
+      }),
+    follow: (path, afterRevision, follower) => backend.follow(path, afterRevision, follower),
+    openSession: (sessionMs) => call(() => backend.openSession(sessionMs)),
+    renewSession: (id) => call(() => backend.renewSession(id)),
+    closeSession: (id) => call(() => backend.closeSession(id)),
+    close: () => {
+      const closing = call(() => backend.close());
+      isClosed = true;
+      return closing;
+    },
+  };
+}

@@ -1,0 +1,74 @@
+import { Subscription } from 'rxjs/internal/Subscription';
+import { after } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { RegistryCondition } from '../api/registry-backend.js';
+import type { RegistryLock } from '../api.js';
+import type { ClientContext } from './client-context.js';
+import type { QueuePlace } from './queue-place.js';
+import { onAbort } from './waiting.js';
+import { watchPath } from './watch-path.js';
+
+/** An operator may delete the key of a lock. A lock that is held longer than this watches for it. */
+const unwatchedMs = 250;
+
+/** The first place in the queue of a lock. */
+export class HeldLock implements RegistryLock {
+  readonly name: string;
+  readonly token: number;
+  readonly condition: RegistryCondition;
+  readonly #place: QueuePlace;
+  readonly #listeners = new Subscription();
+  /** Made at the first use: many holders never ask for it. */
+  #lost: AbortController | undefined;
+  #reason: unknown;
+  #releasing: Promise<void> | undefined;
+
+  constructor(context: ClientContext, place: QueuePlace, name: string, token: number) {
+    const { clock } = context;
+    this.name = name;
+    this.token = token;
+    this.condition = { path: place.path, revision: token };
+    this.#place = place;
+    this.#listeners.add(onAbort(place.session.lost, (reason) => this.#end(reason)));
+    this.#listeners.add(clock.setTimer(after(clock.now(), unwatchedMs), () => this.#watch(context)));
+  }
+
+  get isHeld(): boolean {
+    return !this.#listeners.closed && this.#place.session.isValid;
+  }
+
+  get lost(): AbortSignal {
+    this.#lost ??= new AbortController();
+    if (this.#listeners.closed) this.#lost.abort(this.#reason);
+    return this.#lost.signal;
+  }
+
+  release(): Promise<void> {
+    this.#releasing ??= this.#place.leave();
+    this.#end(released);
+    return this.#releasing;
+  }
+
+  #watch(context: ClientContext): void {
+    const lose = (reason: unknown): void => {
+      this.#end(reason);
+      void this.release();
+    };
+    const watching = watchPath(context, this.#place.path).subscribe({
+      next: (event) => {
+        if (event.type === 'snapshot' && event.entries[0]?.revision === this.token) return;
+        lose(new ClusterError('conflict', `the key of lock ${this.name} was deleted`));
+      },
+      error: lose,
+    });
+    this.#listeners.add(watching);
+  }
+
+  #end(reason: unknown): void {
+    this.#listeners.unsubscribe();
+    this.#reason ??= reason;
+    this.#lost?.abort(reason);
+  }
+}
+
+const released = new ClusterError('cancelled', 'the lock was released');

@@ -1,0 +1,106 @@
+import type { Observable } from 'rxjs/internal/Observable';
+import { defer } from 'rxjs/internal/observable/defer';
+import { distinctUntilChanged } from 'rxjs/internal/operators/distinctUntilChanged';
+import { map } from 'rxjs/internal/operators/map';
+import { after } from '../../../core/clock.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { checkNumber, checkOptionNames, optionError } from '../../../core/option-checks.js';
+import type { RegistryEntry } from '../api/registry-backend.js';
+import type { Leader, LockOptions, RegistryLock, RegistrySession } from '../api.js';
+import type { ClientContext } from './client-context.js';
+import { HeldLock } from './held-lock.js';
+import { QueuePlace } from './queue-place.js';
+import { nameToPath } from './registry-checks.js';
+import { onAbort, pause, repeat, retryMs, unlessAborted } from './waiting.js';
+import { applyEvent, watchPath } from './watch-path.js';
+
+const optionNames = new Set(['signal', 'waitMs']);
+
+interface LockRequest {
+  readonly name: string;
+  readonly queue: string;
+  readonly value: string;
+  readonly mayWait: boolean;
+  readonly signal: AbortSignal;
+}
+
+/** Fair locks. An election is a lock with a value. */
+export class Locks {
+  readonly #context: ClientContext;
+  readonly #session: () => Promise<RegistrySession>;
+  #serial = 0;
+
+  constructor(context: ClientContext, session: () => Promise<RegistrySession>) {
+    this.#context = context;
+    this.#session = session;
+  }
+
+  async acquire(root: string, name: string, value: string, options: LockOptions): Promise<RegistryLock> {
+    const { clock, stopped } = this.#context;
+    checkOptionNames(options, optionNames, 'a lock');
+    const { signal, waitMs = Infinity } = options;
+    if (signal !== undefined && readField(signal, 'aborted') === undefined) {
+      throw optionError('option signal', 'give an AbortSignal', signal);
+    }
+    if (waitMs !== Infinity) checkNumber('option waitMs', waitMs, 0, 0x7fff_ffff);
+    const ended = new AbortController();
+    const request = { name, queue: nameToPath(root, name), value, mayWait: waitMs > 0, signal: ended.signal };
+    const end = (reason: ClusterError): void => ended.abort(reason);
+    const cancel = (cause: unknown): void =>
+      end(new ClusterError('cancelled', `the wait for lock ${name} was cancelled`, { cause, ran: false }));
+    const listeners = [signal && onAbort(signal, cancel), onAbort(stopped, end)];
+    if (waitMs > 0 && waitMs < Infinity) {
+      listeners.push(clock.setTimer(after(clock.now(), waitMs), () => end(notGranted(name, waitMs))));
+    }
+    try {
+      const attempt = (): Promise<RegistryLock> => this.#attempt(request);
+      return await (request.mayWait ? repeat(clock, ended.signal, attempt) : attempt());
+    } finally {
+      for (const unlisten of listeners) unlisten?.();
+    }
+  }
+
+  holder$(root: string, name: string): Observable<Leader | undefined> {
+    return defer(() => {
+      const queue = new Map<string, RegistryEntry>();
+      return watchPath(this.#context, nameToPath(root, name)).pipe(
+        map((event) => {
+          applyEvent(queue, event);
+          return findHolder(queue.values());
+        }),
+        distinctUntilChanged((left, right) => left?.token === right?.token),
+      );
+    });
+  }
+
+  async #attempt({ name, queue, value, mayWait, signal }: LockRequest): Promise<RegistryLock> {
+    const session = await unlessAborted(this.#session(), signal);
+    this.#serial += 1;
+    const place = new QueuePlace(this.#context, queue, session, this.#serial);
+    try {
+      let listing = await unlessAborted(place.enter(value), signal);
+      for (;;) {
+        const { own, before } = place.locate(listing);
+        if (before === undefined) return new HeldLock(this.#context, place, name, own.created);
+        if (!mayWait) throw notGranted(name, 0);
+        listing = await place.waitBehind(before.path, listing.revision, signal);
+      }
+    } catch (error) {
+      // Usually the place is gone when the caller continues. A registry that does not answer must not delay the caller.
+      await Promise.race([place.leave(), pause(this.#context.clock, retryMs)]);
+      throw signal.aborted ? signal.reason : error;
+    }
+  }
+}
+
+function findHolder(queue: Iterable<RegistryEntry>): Leader | undefined {
+  let holder: Leader | undefined;
+  for (const { value, created, session } of queue) {
+    if (session !== undefined && created < (holder?.token ?? Infinity)) holder = { value, token: created };
+  }
+  return holder;
+}
+
+function notGranted(name: string, waitMs: number): ClusterError {
+  return new ClusterError('deadline-exceeded', `lock ${name} was not granted within ${waitMs} ms`, { ran: false });
+}

@@ -1,0 +1,96 @@
+import { ClusterError, mayHaveRun } from '../../../core/errors.js';
+import type { RegistryEntry, RegistryListing, RegistryWrite } from '../api/registry-backend.js';
+import type { RegistrySession } from '../api.js';
+import type { ClientContext } from './client-context.js';
+import { onAbort, pause, repeat, retryMs, unlessAborted } from './waiting.js';
+
+/** One place in the queue of a lock: an ephemeral key. The oldest key of the queue holds the lock, and its revision is the token. */
+export class QueuePlace {
+  readonly path: string;
+  readonly session: RegistrySession;
+  readonly #context: ClientContext;
+  readonly #queue: string;
+  /** A write without an answer may still arrive after the place was left. This key makes the registry refuse it. */
+  readonly #cancelPath: string;
+  #entered: Promise<'yes' | 'no' | 'unknown'> = Promise.resolve('no');
+
+  constructor(context: ClientContext, queue: string, session: RegistrySession, serial: number) {
+    const id = `${encodeURIComponent(session.id)}-${serial}`;
+    this.#context = context;
+    this.#queue = queue;
+    this.session = session;
+    this.path = `${queue}/${id}`;
+    this.#cancelPath = `/cancelled/${id}`;
+  }
+
+  /** Takes the place. Resolves with the queue. */
+  async enter(value: string): Promise<RegistryListing> {
+    const { backend } = this.#context;
+    const conditions = [{ path: this.#cancelPath, revision: 0 }];
+    const writes = [{ type: 'put', path: this.path, value, session: this.session.id }] as const;
+    const committing = backend.commit({ conditions, writes }, this.#queue);
+    this.#entered = committing.then(
+      ({ committed }) => (committed ? 'yes' : 'no'),
+      (error: unknown) => (mayHaveRun(ClusterError.from(error, 'internal')) ? 'unknown' : 'no'),
+    );
+    const result = await committing;
+    if (!result.committed) throw placeLost();
+    return result.listing ?? backend.list(this.#queue, false);
+  }
+
+  /** The key of this place, and the key directly before it. */
+  locate({ entries }: RegistryListing): { readonly own: RegistryEntry; readonly before: RegistryEntry | undefined } {
+    const own = entries.find(({ path }) => path === this.path);
+    if (own === undefined || !this.session.isValid) throw placeLost();
+    let before: RegistryEntry | undefined;
+    for (const entry of entries) {
+      const isEarlier = entry.session !== undefined && entry.created < own.created;
+      if (isEarlier && entry.created > (before?.created ?? 0)) before = entry;
+    }
+    return { own, before };
+  }
+
+  /** Waits for a change of one key, so that a release wakes only one waiter. Resolves with the queue. */
+  async waitBehind(path: string, revision: number, signal: AbortSignal): Promise<RegistryListing> {
+    const ended = new AbortController();
+    const listeners = [signal, this.session.lost].map((source) => onAbort(source, (reason) => ended.abort(reason)));
+    try {
+      return await this.#listAfterChange(path, revision, ended.signal);
+    } finally {
+      for (const unlisten of listeners) unlisten();
+    }
+  }
+
+  async #listAfterChange(path: string, revision: number, signal: AbortSignal): Promise<RegistryListing> {
+    const { backend, clock } = this.#context;
+    let unfollow: (() => void) | undefined;
+    const changed = new Promise<void>((resolve) => {
+      unfollow = backend.follow(path, revision, {
+        changed: (_revision, changes) => (changes.length > 0 ? resolve() : undefined),
+        failed: () => resolve(pause(clock, retryMs)),
+      });
+    });
+    await unlessAborted(changed, signal).finally(unfollow);
+    return repeat(clock, signal, () => unlessAborted(backend.list(this.#queue, false), signal));
+  }
+
+  /** Resolves after the first attempt. Further attempts follow as long as the session lives. */
+  async leave(): Promise<void> {
+    const { backend, clock, logger } = this.#context;
+    const { path, session } = this;
+    const entered = await this.#entered;
+    if (entered === 'no' || session.lost.aborted) return;
+    const writes: RegistryWrite[] = [{ type: 'delete', path }];
+    if (entered === 'unknown') writes.push({ type: 'put', path: this.#cancelPath, value: '', session: session.id });
+    const remove = (): Promise<unknown> => backend.commit({ writes });
+    await remove().catch(() => {
+      repeat(clock, session.lost, remove).catch((error: unknown) => {
+        if (session.isValid) logger.warn('a lock stays taken until the session of this node ends', { path, error });
+      });
+    });
+  }
+}
+
+function placeLost(): ClusterError {
+  return new ClusterError('unavailable', 'the place in the queue of the lock was lost; try again');
+}

@@ -1,0 +1,190 @@
+import { BehaviorSubject } from 'rxjs/internal/BehaviorSubject';
+import type { Observable } from 'rxjs/internal/Observable';
+import { defer } from 'rxjs/internal/observable/defer';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { checkInteger, checkObject, checkOptionNames } from '../../../core/option-checks.js';
+import type {
+  CommitResult,
+  RegistryBackend,
+  RegistryCommit,
+  RegistryContext,
+  RegistryEntry,
+  RegistryListing,
+  RegistryWrite,
+} from '../api/registry-backend.js';
+import type {
+  DirectoryEntry,
+  DirectoryEvent,
+  DirectoryFacts,
+  DirectoryHandle,
+  Leader,
+  LockOptions,
+  Registry,
+  RegistryEvent,
+  RegistryLock,
+  RegistryPutOptions,
+  RegistryReadOptions,
+  RegistrySession,
+  RegistryState,
+  RegistryWatchOptions,
+  RegistryWriteOptions,
+} from '../api.js';
+import type { ClientContext } from './client-context.js';
+import { EphemeralKeys } from './ephemeral-keys.js';
+import { guardBackend } from './guarded-backend.js';
+import { Locks } from './locks.js';
+import { type OwnFacts, ServiceDirectory } from './service-directory.js';
+import { SessionKeeper } from './session-keeper.js';
+import { watchPath } from './watch-path.js';
+
+/** What a `RegistryClient` needs beside its back end. */
+export interface RegistryClientOptions extends RegistryContext {
+  readonly sessionMs: number;
+  readonly heartbeatMs: number;
+  readonly describe: () => OwnFacts;
+}
+
+// A misspelt condition would make a write unconditional.
+const deleteNames = new Set(['ifRevision', 'lock']);
+const putNames = new Set([...deleteNames, 'ephemeral']);
+const watchNames = new Set(['afterRevision']);
+
+/** The `Registry` of one process, on any back end. It opens a session at once. */
+export class RegistryClient implements Registry {
+  readonly #context: ClientContext;
+  readonly #nodeName: string;
+  readonly #stopped = new AbortController();
+  readonly #state = new BehaviorSubject<RegistryState>('connecting');
+  readonly #ephemeral: EphemeralKeys;
+  readonly #sessions: SessionKeeper;
+  readonly #locks: Locks;
+  readonly #directory: ServiceDirectory;
+  #closing: Promise<void> | undefined;
+
+  constructor(backend: RegistryBackend, options: RegistryClientOptions) {
+    const { clock, logger, sessionMs, heartbeatMs } = options;
+    const context = { backend: guardBackend(backend, options), clock, logger, stopped: this.#stopped.signal };
+    this.#context = context;
+    this.#nodeName = options.nodeName;
+    this.#ephemeral = new EphemeralKeys(context);
+    this.#sessions = new SessionKeeper(context, {
+      sessionMs,
+      heartbeatMs,
+      restore: (session) => this.#ephemeral.restore(session),
+      onState: (state) => this.#state.next(state),
+    });
+    this.#locks = new Locks(context, () => this.session());
+    this.#directory = new ServiceDirectory(context, this, options.describe);
+  }
+
+  get state(): RegistryState {
+    return this.#state.value;
+  }
+
+  get state$(): Observable<RegistryState> {
+    return this.#state.asObservable();
+  }
+
+  get(path: string, options?: RegistryReadOptions): Promise<RegistryEntry | undefined> {
+    return this.#context.backend.get(path, options?.stale === true);
+  }
+
+  list(path: string, options?: RegistryReadOptions): Promise<RegistryListing> {
+    return this.#context.backend.list(path, options?.stale === true);
+  }
+
+  async children(path: string, options?: RegistryReadOptions): Promise<readonly string[]> {
+    const { entries } = await this.list(path, options);
+    const level = path === '/' ? 1 : path.split('/').length;
+    return [...new Set(entries.flatMap((entry) => entry.path.split('/')[level] ?? []))].toSorted();
+  }
+
+  async put(path: string, value: string, options: RegistryPutOptions = {}): Promise<number> {
+    checkOptionNames(options, putNames, 'put');
+    if (options.ephemeral !== true) return this.#write({ type: 'put', path, value }, options);
+    const write = async (): Promise<number> =>
+      this.#write({ type: 'put', path, value, session: (await this.session()).id }, options);
+    // A lock ends with the session, so what was written under it must not come back.
+    return options.lock === undefined ? this.#ephemeral.remember(path, value, write) : write();
+  }
+
+  async delete(path: string, options: RegistryWriteOptions = {}): Promise<void> {
+    checkOptionNames(options, deleteNames, 'delete');
+    await this.#write({ type: 'delete', path }, options);
+  }
+
+  async commit(commit: RegistryCommit): Promise<CommitResult> {
+    const result = await this.#context.backend.commit(commit);
+    for (const { path } of result.committed ? commit.writes : []) {
+      if (this.#ephemeral.has(path)) await this.#ephemeral.forget(path);
+    }
+    return result;
+  }
+
+  watch(path: string, options: RegistryWatchOptions = {}): Observable<RegistryEvent> {
+    return defer(() => {
+      checkOptionNames(options, watchNames, 'watch');
+      checkInteger('option afterRevision', options.afterRevision ?? 0, 0, Number.MAX_SAFE_INTEGER);
+      return watchPath(this.#context, path, options.afterRevision);
+    });
+  }
+
+  session(): Promise<RegistrySession> {
+    return this.#sessions.session();
+  }
+
+  lock(name: string, options: LockOptions = {}): Promise<RegistryLock> {
+    return this.#locks.acquire('/locks', name, this.#nodeName, options);
+  }
+
+  elect(name: string, value: string, options: LockOptions = {}): Promise<RegistryLock> {
+    return this.#locks.acquire('/elections', name, value, options);
+  }
+
+  leader$(name: string): Observable<Leader | undefined> {
+    return this.#locks.holder$('/elections', name);
+  }
+
+  register(service: string, facts: DirectoryFacts = {}): Promise<DirectoryHandle> {
+    return this.#directory.register(service, facts);
+  }
+
+  instances(service: string): Promise<readonly DirectoryEntry[]> {
+    return this.#directory.instances(service);
+  }
+
+  instances$(service: string): Observable<DirectoryEvent> {
+    return this.#directory.instances$(service);
+  }
+
+  /** Ends waits, watches and the session, and closes the back end. Idempotent. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    this.#stopped.abort(new ClusterError('stopped', `node ${this.#nodeName} has stopped`));
+    this.#state.complete();
+    await this.#sessions.close();
+    await this.#context.backend.close();
+  }
+
+  async #write(write: RegistryWrite, { ifRevision, lock, ephemeral }: RegistryPutOptions): Promise<number> {
+    const { path } = write;
+    const conditions = ifRevision === undefined ? [] : [{ path, revision: ifRevision }];
+    if (lock !== undefined) {
+      checkObject('option lock', 'give the lock itself, with its condition', readField(lock, 'condition'));
+      conditions.push(lock.condition);
+    }
+    const endsRestoring = (ephemeral !== true || lock !== undefined) && this.#ephemeral.has(path);
+    const undo = endsRestoring ? await this.#ephemeral.forget(path) : undefined;
+    const result = await this.#context.backend.commit({ conditions, writes: [write] });
+    if (result.committed) return result.revision;
+    undo?.();
+    if (conditions.length === 0) throw new ClusterError('unavailable', 'the session has ended; try again');
+    const reasons = lock === undefined ? [] : ['the lock is no longer held'];
+    if (ifRevision !== undefined) reasons.push(ifRevision === 0 ? 'it exists' : `its revision is not ${ifRevision}`);
+    throw new ClusterError('conflict', `${path} was not changed: ${reasons.join(', or ')}`);
+  }
+}

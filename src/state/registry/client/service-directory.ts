@@ -1,0 +1,103 @@
+import type { Observable } from 'rxjs/internal/Observable';
+import { defer } from 'rxjs/internal/observable/defer';
+import { mergeMap } from 'rxjs/internal/operators/mergeMap';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { checkObject } from '../../../core/option-checks.js';
+import type { RegistryEntry } from '../api/registry-backend.js';
+import type { DirectoryEntry, DirectoryEvent, DirectoryFacts, DirectoryHandle, Registry } from '../api.js';
+import type { ClientContext } from './client-context.js';
+import { nameToPath } from './registry-checks.js';
+import { applyEvent, type KeyDifference, watchPath } from './watch-path.js';
+
+/** What the directory fills in for each entry of this node. */
+export type OwnFacts = Omit<DirectoryEntry, 'service' | 'id' | 'facts'>;
+
+const root = '/services';
+
+/** Instances of services, as ephemeral keys `/services/SERVICE/ID` with JSON values. */
+export class ServiceDirectory {
+  readonly #context: ClientContext;
+  readonly #keys: Pick<Registry, 'put' | 'delete'>;
+  readonly #describe: () => OwnFacts;
+  readonly #counts = new Map<string, number>();
+
+  constructor(context: ClientContext, keys: Pick<Registry, 'put' | 'delete'>, describe: () => OwnFacts) {
+    this.#context = context;
+    this.#keys = keys;
+    this.#describe = describe;
+  }
+
+  async register(service: string, first: DirectoryFacts): Promise<DirectoryHandle> {
+    const own = this.#describe();
+    const count = (this.#counts.get(service) ?? 0) + 1;
+    // A node that restarts replaces its old entry.
+    const id = count === 1 ? own.node : `${own.node}~${count}`;
+    const path = `${nameToPath(root, service)}/${id}`;
+    this.#counts.set(service, count);
+    let hasLeft = false;
+    let last: Promise<unknown> = Promise.resolve();
+    const inOrder = async (write: () => Promise<unknown>): Promise<void> => {
+      last = last.then(write, write);
+      await last;
+    };
+    const update = async (facts: DirectoryFacts): Promise<void> => {
+      if (hasLeft) throw new ClusterError('not-found', `${id} has left service ${service}; register again`);
+      checkObject('facts', "give an object, such as { queue: 'mail' }", facts);
+      const value = JSON.stringify({ service, id, ...own, facts });
+      await inOrder(() => this.#keys.put(path, value, { ephemeral: true }));
+    };
+    const leave = (): Promise<void> => {
+      hasLeft = true;
+      return inOrder(() => this.#keys.delete(path));
+    };
+    await update(first).catch((error: unknown) => {
+      // The write may have happened. The next attempt takes the same id, so that the node is not listed twice.
+      if (this.#counts.get(service) === count) this.#counts.set(service, count - 1);
+      throw error;
+    });
+    return { id, update, leave };
+  }
+
+  async instances(service: string): Promise<readonly DirectoryEntry[]> {
+    const { entries } = await this.#context.backend.list(nameToPath(root, service), false);
+    return entries.flatMap((entry) => this.#read(entry) ?? []);
+  }
+
+  instances$(service: string): Observable<DirectoryEvent> {
+    return defer(() => {
+      const copy = new Map<string, RegistryEntry>();
+      return watchPath(this.#context, nameToPath(root, service)).pipe(
+        mergeMap((event) => applyEvent(copy, event).flatMap((difference) => this.#toEvents(difference))),
+      );
+    });
+  }
+
+  #toEvents(difference: KeyDifference): readonly DirectoryEvent[] {
+    const [before, entry] = difference.map((key) => key && this.#read(key));
+    if (entry !== undefined) return [{ type: before === undefined ? 'add' : 'update', entry }];
+    return before === undefined ? [] : [{ type: 'remove', entry: before }];
+  }
+
+  #read({ path, value }: RegistryEntry): DirectoryEntry | undefined {
+    try {
+      const entry: unknown = JSON.parse(value);
+      if (isDirectoryEntry(entry)) return entry;
+      throw new ClusterError('invalid-value', 'a field is missing');
+    } catch (error) {
+      this.#context.logger.warn('a key in the service directory is no instance and is ignored', { path, error });
+      return undefined;
+    }
+  }
+}
+
+const fieldsByType = {
+  string: ['service', 'id', 'node', 'host', 'hostName', 'mac', 'platform', 'nodeVersion'],
+  number: ['port', 'pid', 'startedAtMs'],
+  object: ['addresses', 'facts'],
+};
+
+function isDirectoryEntry(value: unknown): value is DirectoryEntry {
+  return Object.entries(fieldsByType).every(([type, fields]) =>
+    fields.every((field) => typeof (readField(value, field) ?? undefined) === type),
+  );
+}

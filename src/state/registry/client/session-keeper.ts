@@ -1,0 +1,131 @@
+import { after } from '../../../core/clock.js';
+import { ClusterError, notRun } from '../../../core/errors.js';
+import type { RegistrySession, RegistryState } from '../api.js';
+import type { ClientContext } from './client-context.js';
+import { TimedSession } from './timed-session.js';
+import { pause, retryMs, unlessAborted } from './waiting.js';
+
+/** Times of the sessions, and what their keeper reports. */
+export interface SessionKeeperOptions {
+  readonly sessionMs: number;
+  readonly heartbeatMs: number;
+  /** Runs for each new session before others get it. */
+  readonly restore: (session: RegistrySession) => Promise<void>;
+  readonly onState: (state: RegistryState) => void;
+}
+
+/** Keeps one session alive, and opens the next one when it is lost. */
+export class SessionKeeper {
+  readonly #context: ClientContext;
+  readonly #options: SessionKeeperOptions;
+  #state: RegistryState = 'connecting';
+  /** The newest session, until the registry has confirmed its end. */
+  #session: TimedSession | undefined;
+  #opening: Promise<TimedSession> | undefined;
+
+  constructor(context: ClientContext, options: SessionKeeperOptions) {
+    this.#context = context;
+    this.#options = options;
+    void this.#run();
+  }
+
+  /** Rejects if this attempt to open a session fails. */
+  session(): Promise<TimedSession> {
+    if (this.#opening === undefined && this.#session?.isValid === true) return Promise.resolve(this.#session);
+    this.#opening ??= this.#open().finally(() => {
+      this.#opening = undefined;
+    });
+    return this.#opening;
+  }
+
+  /** Ends the session, so that others get its locks at once. Call it after `stopped` is aborted. */
+  async close(): Promise<void> {
+    const { backend, logger, stopped } = this.#context;
+    const session = this.#session;
+    if (session === undefined) return;
+    session.end(stopped.reason);
+    await backend.closeSession(session.id).catch((error: unknown) => {
+      logger.info('the session with the registry could not be closed and ends by its time limit', { error });
+    });
+  }
+
+  async #run(): Promise<void> {
+    const { clock, logger, stopped } = this.#context;
+    while (!stopped.aborted) {
+      try {
+        const { lost } = await this.session();
+        await unlessAborted(new Promise(() => undefined), lost);
+      } catch (error) {
+        logger.debug('no session with the registry', { error });
+      }
+      await pause(clock, retryMs);
+    }
+  }
+
+  async #open(): Promise<TimedSession> {
+    const { backend, clock, stopped } = this.#context;
+    // Listeners of the old session may ask for the next one. They must find this attempt.
+    await Promise.resolve();
+    try {
+      await this.#closeOld();
+      const sentAt = clock.now();
+      const granted = await backend.openSession(this.#options.sessionMs);
+      stopped.throwIfAborted();
+      const session = new TimedSession(clock, granted, sentAt);
+      this.#session = session;
+      session.lost.addEventListener('abort', () => this.#change(['connected', 'suspended', 'reconnected'], 'lost'));
+      void this.#keepAlive(session);
+      await this.#options.restore(session);
+      if (!session.isValid) throw new ClusterError('unavailable', 'the registry is too slow for the session time');
+      this.#change(['connecting'], 'connected');
+      this.#change(['lost'], 'reconnected');
+      return session;
+    } catch (error) {
+      this.#session?.end();
+      throw notRun(ClusterError.from(error, 'unavailable'));
+    }
+  }
+
+  /** The registry may still have the old session. Its holders get the whole margin before their locks go to others. */
+  async #closeOld(): Promise<void> {
+    const { backend, clock, stopped } = this.#context;
+    stopped.throwIfAborted();
+    const old = this.#session;
+    if (old === undefined) return;
+    old.end();
+    const marginMs = Math.min(old.remainingMs, old.sessionMs / 5);
+    if (marginMs > 0) await unlessAborted(pause(clock, marginMs), stopped);
+    await backend.closeSession(old.id);
+    this.#session = undefined;
+  }
+
+  async #keepAlive(session: TimedSession): Promise<void> {
+    const { backend, clock, logger } = this.#context;
+    const heartbeatMs = Math.min(this.#options.heartbeatMs, session.sessionMs / 3);
+    const change = (from: readonly RegistryState[], to: RegistryState): void => {
+      if (session.isValid) this.#change(from, to);
+    };
+    const suspend = (): void => change(['connected', 'reconnected'], 'suspended');
+    await pause(clock, heartbeatMs);
+    while (session.isValid) {
+      const sentAt = clock.now();
+      const cancel = clock.setTimer(after(sentAt, heartbeatMs), suspend);
+      try {
+        if (await backend.renewSession(session.id).finally(cancel)) session.renewed(sentAt);
+        else session.end();
+        change(['suspended'], 'reconnected');
+        await pause(clock, Math.max(0, sentAt + heartbeatMs - clock.now()));
+      } catch (error) {
+        logger.debug('the session with the registry was not renewed', { error });
+        suspend();
+        await pause(clock, Math.min(retryMs, heartbeatMs));
+      }
+    }
+  }
+
+  #change(from: readonly RegistryState[], to: RegistryState): void {
+    if (!from.includes(this.#state) || this.#context.stopped.aborted) return;
+    this.#state = to;
+    this.#options.onState(to);
+  }
+}

@@ -1,0 +1,57 @@
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { RegistrySession } from '../api.js';
+
+/** The rest of the session time is a margin for clocks of different speed, and for the holder of a lock to stop its work. */
+const validShare = 0.8;
+
+/** A session as its owner sees it. Its time counts from the moment when the last confirmed renewal was sent. */
+export class TimedSession implements RegistrySession {
+  readonly id: string;
+  readonly sessionMs: number;
+  readonly #clock: Clock;
+  readonly #lost = new AbortController();
+  #sentAt: MonotonicMs;
+  #cancelTimer: CancelTimer;
+
+  constructor(clock: Clock, granted: { readonly id: string; readonly sessionMs: number }, sentAt: MonotonicMs) {
+    this.id = granted.id;
+    this.sessionMs = granted.sessionMs;
+    this.#clock = clock;
+    this.#sentAt = sentAt;
+    this.#cancelTimer = this.#setTimer();
+  }
+
+  get lost(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  get isValid(): boolean {
+    return !this.lost.aborted && this.#clock.now() < this.#sentAt + this.sessionMs * validShare;
+  }
+
+  /** The time until the registry may end the session. */
+  get remainingMs(): number {
+    return this.#sentAt + this.sessionMs - this.#clock.now();
+  }
+
+  /** An answer that comes too late does not make the session valid again. */
+  renewed(sentAt: MonotonicMs): void {
+    if (!this.isValid) {
+      this.end();
+      return;
+    }
+    this.#sentAt = sentAt;
+    this.#cancelTimer();
+    this.#cancelTimer = this.#setTimer();
+  }
+
+  end(reason: unknown = new ClusterError('unavailable', 'the session with the registry has ended')): void {
+    this.#cancelTimer();
+    this.#lost.abort(reason);
+  }
+
+  #setTimer(): CancelTimer {
+    return this.#clock.setTimer(after(this.#sentAt, this.sessionMs * validShare), () => this.end());
+  }
+}

@@ -1,0 +1,64 @@
+import { Observable } from 'rxjs/internal/Observable';
+import { after } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { ChangeFollower, RegistryEntry } from '../api/registry-backend.js';
+import type { RegistryEvent } from '../api.js';
+import type { ClientContext } from './client-context.js';
+import { checkRoot } from './registry-checks.js';
+import { isOutage, onAbort, retryMs } from './waiting.js';
+
+/** See `Registry.watch`. */
+export function watchPath(context: ClientContext, path: string, afterRevision?: number): Observable<RegistryEvent> {
+  const { backend, clock, stopped } = context;
+  return new Observable((subscriber) => {
+    checkRoot(path);
+    let known = afterRevision;
+    let unfollow: (() => void) | undefined;
+    const follower: ChangeFollower = {
+      changed: (revision, changes) => {
+        known = revision;
+        if (changes.length > 0) subscriber.next({ type: 'changes', revision, changes });
+      },
+      failed: (error) => {
+        const needsSnapshot = error.code === 'compacted' && afterRevision === undefined;
+        if (needsSnapshot) known = undefined;
+        if (needsSnapshot || isOutage(error)) clock.setTimer(after(clock.now(), retryMs), start);
+        else subscriber.error(error);
+      },
+    };
+    const follow = async (): Promise<void> => {
+      if (known === undefined) {
+        const listing = await backend.list(path, false);
+        known = listing.revision;
+        subscriber.next({ type: 'snapshot', ...listing });
+      }
+      if (!subscriber.closed) unfollow = backend.follow(path, known, follower);
+    };
+    const start = (): void => {
+      if (!subscriber.closed) follow().catch((error: unknown) => follower.failed(ClusterError.from(error, 'internal')));
+    };
+    subscriber.add(onAbort(stopped, () => subscriber.complete()));
+    start();
+    return () => unfollow?.();
+  });
+}
+
+/** One key before and after an event. */
+export type KeyDifference = readonly [before: RegistryEntry | undefined, after: RegistryEntry | undefined];
+
+/** Applies an event to a copy of the watched keys, and returns what has changed. */
+export function applyEvent(copy: Map<string, RegistryEntry>, event: RegistryEvent): readonly KeyDifference[] {
+  const next = new Map<string, RegistryEntry | undefined>();
+  if (event.type === 'snapshot') {
+    for (const path of copy.keys()) next.set(path, undefined);
+    for (const entry of event.entries) next.set(entry.path, entry);
+  } else for (const change of event.changes) next.set(change.path, change.type === 'put' ? change : undefined);
+  const differences: KeyDifference[] = [];
+  for (const [path, entry] of next) {
+    const before = copy.get(path);
+    if (before?.revision !== entry?.revision) differences.push([before, entry]);
+    if (entry === undefined) copy.delete(path);
+    else copy.set(path, entry);
+  }
+  return differences;
+}

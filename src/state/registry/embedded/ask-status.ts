@@ -1,0 +1,60 @@
+import { after, type Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { decodeAnswers, type VoterStatus } from '../machine/answers.js';
+import { encodeQueries } from '../machine/requests.js';
+import type { DialChannel } from './channel.js';
+
+const answerMs = 3000;
+const redialMs = 100;
+
+/** Asks the node at an address one question, over a channel of its own. Resolves with the status, or with the reason why there is none. */
+export function askStatus(
+  { clock, dial }: { readonly clock: Clock; readonly dial: DialChannel },
+  address: string,
+  type: 'status' | 'enlist' = 'status',
+): Promise<VoterStatus | ClusterError> {
+  return new Promise((resolve) => {
+    let endAttempt: (() => void) | undefined;
+    const end = (result: VoterStatus | ClusterError): void => {
+      cancel();
+      endAttempt?.();
+      resolve(result);
+    };
+    const cancel = clock.setTimer(after(clock.now(), answerMs), () => {
+      end(new ClusterError('unavailable', `the node at ${address} does not answer questions about the registry`));
+    });
+    const attempt = (): void => {
+      const channel = dial(address, {
+        message: (bytes) => {
+          const [answer] = decodeAnswers(bytes) ?? [];
+          if (answer?.type === 'status') end(answer.status);
+          else if (answer?.type === 'error') end(new ClusterError(answer.code, answer.message));
+        },
+        closed: (error) => {
+          // A node closes channels until it has loaded the module of the registry.
+          if (error === undefined) endAttempt = clock.setTimer(after(clock.now(), redialMs), attempt);
+          else end(error);
+        },
+      });
+      endAttempt = () => channel.close();
+      channel.send(encodeQueries([{ type, id: 0, subject: '', revision: 0 }]));
+    };
+    attempt();
+  });
+}
+
+/** Asks all voters. The list of the voter with the longest log counts. */
+export async function askVoters(
+  links: Parameters<typeof askStatus>[0],
+  known: readonly string[],
+): Promise<ReadonlyMap<string, VoterStatus | ClusterError>> {
+  const answers = new Map<string, VoterStatus | ClusterError>();
+  const ask = async (address: string): Promise<readonly [string, VoterStatus | ClusterError]> => {
+    const answer = answers.get(address) ?? (await askStatus(links, address));
+    answers.set(address, answer);
+    return [address, answer];
+  };
+  const statuses = (await Promise.all(known.map(ask))).flatMap(([, one]) => (one instanceof ClusterError ? [] : one));
+  const [newest] = statuses.toSorted((left, right) => right.index - left.index);
+  return new Map(await Promise.all((newest?.voters ?? known).toSorted().map(ask)));
+}

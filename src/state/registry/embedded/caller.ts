@@ -1,0 +1,105 @@
+import { ByteWriter } from '../../../core/bytes.js';
+import type { Clock } from '../../../core/clock.js';
+import { type ClusterError, withoutCode } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { type Answer, writeAnswer } from '../machine/answers.js';
+import type { KeyStore } from '../machine/key-store.js';
+import type { Query } from '../machine/requests.js';
+import type { RegistryListing } from '../api/registry-backend.js';
+import type { Channel } from './channel.js';
+
+const messageBytes = 0x4_0000;
+const followsMax = 100_000;
+/** A follower of a quiet path hears of the revision this often, so that it can continue at the next leader. */
+const progressRevisions = 1000;
+
+/** A client as a voter sees it. The answers of one turn are sent together. */
+export class Caller {
+  readonly #channel: Channel;
+  readonly #clock: Clock;
+  readonly #follows = new Map<number, Unlisten>();
+  #writer: ByteWriter | undefined;
+  #progress = 0;
+  #isClosed = false;
+
+  constructor(channel: Channel, clock: Clock) {
+    this.#channel = channel;
+    this.#clock = clock;
+  }
+
+  answer(answer: Answer): void {
+    if (this.#isClosed) return;
+    if (this.#writer === undefined) this.#clock.afterTurn(() => this.flush());
+    this.#writer ??= new ByteWriter();
+    writeAnswer(this.#writer, answer);
+    if (this.#writer.length >= messageBytes) this.flush();
+  }
+
+  result(id: number, value: number, listing?: RegistryListing): void {
+    this.answer({ type: 'result', id, value, listing });
+  }
+
+  fail(id: number, { code, message }: Pick<ClusterError, 'code' | 'message'>): void {
+    this.answer({ type: 'error', id, code, message: withoutCode(message) });
+  }
+
+  /** Answers a `get` or a `list`. */
+  read({ type, id, subject }: Query, store: KeyStore): void {
+    if (type === 'list' || type === 'stale-list') {
+      this.result(id, 1, store.list(subject));
+      return;
+    }
+    const entry = store.get(subject);
+    this.result(id, 1, { revision: store.revision, entries: entry === undefined ? [] : [entry] });
+  }
+
+  follow({ id, subject, revision: from }: Query, store: KeyStore): void {
+    this.unfollow(id);
+    if (this.#isClosed || this.#follows.size >= followsMax) {
+      this.fail(id, { code: 'too-large', message: `a node may have at most ${followsMax} watches` });
+      return;
+    }
+    const unfollow =
+      from > store.revision
+        ? undefined
+        : store.feed.follow(subject, from, (revision, changes) =>
+            this.answer({ type: 'changes', id, revision, changes }),
+          );
+    if (unfollow === undefined) {
+      this.fail(id, {
+        code: 'compacted',
+        message: `the changes after revision ${from} are not known; watch without a revision`,
+      });
+      return;
+    }
+    this.#follows.set(id, unfollow);
+    this.result(id, 1);
+  }
+
+  unfollow(id: number): void {
+    this.#follows.get(id)?.();
+    this.#follows.delete(id);
+  }
+
+  unfollowAll(): void {
+    for (const id of this.#follows.keys()) this.unfollow(id);
+  }
+
+  reportProgress(revision: number): void {
+    if (revision - this.#progress < progressRevisions) return;
+    this.#progress = revision;
+    for (const id of this.#follows.keys()) this.answer({ type: 'changes', id, revision, changes: [] });
+  }
+
+  flush(): void {
+    if (this.#writer !== undefined) this.#channel.send(this.#writer.view());
+    this.#writer = undefined;
+  }
+
+  close(): void {
+    this.flush();
+    this.#isClosed = true;
+    this.unfollowAll();
+    this.#channel.close();
+  }
+}

@@ -1,0 +1,90 @@
+import type { RaftMachine } from '../machine/raft/raft-machine.js';
+import { type Outcome, type ReplicatedState, stateLimits } from '../machine/replicated-state.js';
+import { type Command, type CommandBatch, encodeCommands, type Query } from '../machine/requests.js';
+import { SessionDeadlines } from '../machine/session-deadlines.js';
+import type { Caller } from './caller.js';
+import { VoterChanges } from './voter-changes.js';
+import type { VoterDeps } from './voter-deps.js';
+
+const refusals = {
+  overloaded: { code: 'overloaded', message: 'too many writes wait for the disks of the voters' },
+  full: { code: 'disk-full', message: `the registry has reached ${stateLimits.bytesMax / 0x10_0000} MiB: delete keys` },
+  forgotten: { code: 'link-lost', message: 'the registry no longer knows whether this write has happened' },
+} as const;
+
+/** Serves the clients during one leadership, from the moment when the leader knows all that is committed. */
+export class LeaderService {
+  readonly changes: VoterChanges;
+  readonly #deps: VoterDeps;
+  readonly #machine: RaftMachine;
+  readonly #state: ReplicatedState;
+  readonly #deadlines: SessionDeadlines;
+  /** By index in the log. */
+  readonly #proposed = new Map<number, readonly [Caller, CommandBatch]>();
+  readonly #reads = new Map<number, readonly [Caller, readonly Query[]]>();
+
+  constructor(deps: VoterDeps, machine: RaftMachine, state: ReplicatedState, group: string) {
+    this.#deps = deps;
+    this.#machine = machine;
+    this.#state = state;
+    this.#deadlines = new SessionDeadlines(state.store.sessions, deps.clock.now());
+    this.changes = new VoterChanges(deps, machine, group);
+  }
+
+  propose(caller: Caller, batch: CommandBatch, bytes: Uint8Array): void {
+    const index = this.#machine.propose(bytes);
+    if (typeof index === 'number') this.#proposed.set(index, [caller, batch]);
+    else for (const { id } of batch.commands) caller.fail(id, refusals.overloaded);
+  }
+
+  /** Applies an entry that a client waits for. Returns false for any other entry. */
+  apply(index: number): boolean {
+    const proposed = this.#proposed.get(index);
+    if (proposed === undefined) return false;
+    const [caller, batch] = proposed;
+    this.#proposed.delete(index);
+    this.#state.apply(index, batch, (command, outcome) => this.#report(caller, command, outcome));
+    caller.flush();
+    return true;
+  }
+
+  /** Answers when a majority has confirmed this leader. A voter never uses a `readId` twice. */
+  read(readId: number, caller: Caller, queries: readonly Query[]): void {
+    this.#reads.set(readId, [caller, queries]);
+    this.#machine.read(readId);
+  }
+
+  readReady(readId: number): void {
+    const read = this.#reads.get(readId);
+    if (read === undefined) return;
+    const [caller, queries] = read;
+    this.#reads.delete(readId);
+    for (const query of queries) this.#answer(caller, query);
+    caller.flush();
+  }
+
+  tick(): void {
+    const ended = this.#deadlines.check(this.#deps.clock.now());
+    const commands = ended.map((session): Command => ({ type: 'close', id: 0, session }));
+    // If the log takes nothing now, the next tick tries again.
+    for (const bytes of encodeCommands({ client: '', lowestId: 0, sinceIndex: 0, commands })) {
+      this.#machine.propose(bytes);
+    }
+    this.changes.tick();
+  }
+
+  #answer(caller: Caller, query: Query): void {
+    const { type, id, subject } = query;
+    if (type === 'get' || type === 'list') caller.read(query, this.#state.store);
+    else if (type === 'renew') caller.result(id, this.#deadlines.renew(subject, this.#deps.clock.now()) ? 1 : 0);
+    else if (type === 'follow') caller.follow(query, this.#state.store);
+    else if (type === 'unfollow') caller.unfollow(id);
+    else if (type === 'add' || type === 'remove') this.changes.request(caller, query);
+  }
+
+  #report(caller: Caller, command: Command, outcome: Outcome): void {
+    const listPath = command.type === 'commit' ? command.listPath : undefined;
+    if (typeof outcome === 'string') caller.fail(command.id, refusals[outcome]);
+    else caller.result(command.id, outcome, listPath === undefined ? undefined : this.#state.store.list(listPath));
+  }
+}

@@ -1,0 +1,125 @@
+import { ByteWriter, emptyBytes } from '../../../core/bytes.js';
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { PayloadView } from '../../../core/payload-view.js';
+import type { IncomingStream, Link, Stream, StreamSink } from '../../../cluster/link/api.js';
+import type { AcceptChannel, Channel, ChannelListener, DialChannel } from './channel.js';
+
+const partBytes = 0x10_0000;
+/** The metadata of each part but the last. */
+const moreFollows = Uint8Array.of(1);
+const creditWindow = 1024;
+/** Enough for a listing of a full registry. A channel with a longer message, or a longer queue, is closed. */
+const bytesMax = 0x1000_0000;
+
+/** Dials channels with a function that makes a link for the caller alone. */
+export function dialOverLinks(clock: Clock, dialLink: (address: string) => Promise<Link>): DialChannel {
+  return (address, listener) => {
+    const channel = new LinkChannel(clock, () => listener);
+    dialLink(address).then(
+      (link) => channel.open(link),
+      (error: unknown) => channel.fail(ClusterError.from(error, 'unavailable')),
+    );
+    return channel;
+  };
+}
+
+/** Takes a stream of the kind `registry`. */
+export function acceptOverLink(clock: Clock, { stream }: IncomingStream, accept: AcceptChannel): StreamSink {
+  stream.request(creditWindow);
+  return new LinkChannel(clock, accept, stream);
+}
+
+class LinkChannel implements Channel, StreamSink {
+  readonly #clock: Clock;
+  #listener: ChannelListener | undefined;
+  #stream: Stream | undefined;
+  /** The link, if this side has dialed it. */
+  #ownLink: Link | undefined;
+  #isOpen = true;
+  #queue: (readonly [metadata: Uint8Array, part: Uint8Array])[] = [];
+  #queuedBytes = 0;
+  #parts: ByteWriter | undefined;
+  #received = 0;
+
+  constructor(clock: Clock, accept: AcceptChannel, stream?: Stream) {
+    this.#clock = clock;
+    this.#stream = stream;
+    this.#listener = accept(this);
+  }
+
+  open(link: Link): void {
+    this.#ownLink = link;
+    const request = { kind: 'registry', interaction: 'channel', metadata: emptyBytes, data: emptyBytes } as const;
+    const stream = this.#isOpen ? link.open({ ...request, credit: creditWindow }, this) : 'down';
+    if (typeof stream === 'string') this.fail();
+    else this.#stream = stream;
+  }
+
+  send(message: Uint8Array): void {
+    if (!this.#isOpen) return;
+    for (let at = 0; at < message.length; at += partBytes) {
+      const part = message.length <= partBytes ? message : message.subarray(at, at + partBytes);
+      this.#queue.push([at + partBytes < message.length ? moreFollows : emptyBytes, part]);
+    }
+    this.#queuedBytes += message.length;
+    this.onCredit();
+    if (this.#queuedBytes > bytesMax) this.fail();
+  }
+
+  close(): void {
+    this.#listener = undefined;
+    this.fail();
+  }
+
+  fail(error?: ClusterError): void {
+    const stream = this.#stream;
+    this.#isOpen = false;
+    this.#stream = undefined;
+    this.#queue = [];
+    stream?.complete();
+    stream?.cancel();
+    this.#clock.afterTurn(() => {
+      const listener = this.#listener;
+      this.#listener = undefined;
+      this.#ownLink?.close('closed');
+      listener?.closed(error);
+    });
+  }
+
+  onNext(payload: PayloadView): void {
+    this.#received += 1;
+    if (this.#received % (creditWindow / 2) === 0) this.#stream?.request(creditWindow / 2);
+    const isLast = payload.metadataLength === 0;
+    if (isLast && this.#parts === undefined) {
+      this.#listener?.message(new Uint8Array(payload.data()));
+      return;
+    }
+    const parts = this.#parts ?? new ByteWriter();
+    parts.bytes(payload.data());
+    this.#parts = isLast ? undefined : parts;
+    if (parts.length > bytesMax) this.fail();
+    else if (isLast) this.#listener?.message(parts.take());
+  }
+
+  onCredit(): void {
+    while (this.#stream !== undefined && this.#stream.credit > 0) {
+      const next = this.#queue.shift();
+      if (next === undefined) return;
+      this.#queuedBytes -= next[1].length;
+      this.#stream.next(...next);
+    }
+  }
+
+  onComplete(): void {
+    this.fail();
+  }
+
+  onFail(): void {
+    this.fail();
+  }
+
+  onCancel(): void {
+    this.fail();
+  }
+}

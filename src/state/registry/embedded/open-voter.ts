@@ -1,0 +1,157 @@
+import { ClusterError, withoutCode } from '../../../core/errors.js';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
+import { RaftLog } from '../machine/raft/raft-log.js';
+import { KeyStore } from '../machine/key-store.js';
+import { ReplicatedState } from '../machine/replicated-state.js';
+import { decodeCommands } from '../machine/requests.js';
+import type { Log } from '../../../io/storage/log.js';
+import type { NodeStorage } from '../../../io/storage/api.js';
+import type { VoterDeps } from './voter-deps.js';
+import { LogDisk, type LogMark, noDisk, readMark, type VoterDisk } from './voter-disk.js';
+import { type VoterData, VoterReplay } from './voter-records.js';
+
+/** What a voter starts with. */
+export interface OpenedVoter {
+  readonly data: VoterData;
+  readonly disk: VoterDisk;
+}
+
+/** Reads the data of a voter, or makes a new voter. Rejects with `damaged` if no other voter can replace what is damaged. */
+export async function openVoter(deps: VoterDeps): Promise<OpenedVoter> {
+  const { storage } = deps;
+  if (storage === undefined) return { data: continueAfterLoss(deps, newVoter(deps)), disk: noDisk };
+  const mark = readMark(storage.state);
+  try {
+    return await reopen(deps, storage, mark);
+  } catch (cause) {
+    const error = ClusterError.from(cause, 'disk-failed');
+    if (error.code !== 'damaged') throw error;
+    const data = await recover(deps, storage, mark, error);
+    const generation = mark.generation + 1;
+    // A crash may have ended an earlier attempt.
+    if ((await storage.logs.list()).includes(logName(generation))) await storage.logs.remove(logName(generation));
+    return begin(data, new LogDisk(await openLog(storage, generation, 'refuse'), storage.state, generation));
+  }
+}
+
+async function reopen(deps: VoterDeps, storage: NodeStorage, { generation, end }: LogMark): Promise<OpenedVoter> {
+  const log = await openLog(storage, generation, 'refuse');
+  try {
+    if (log.next < end) {
+      throw new ClusterError('damaged', `log ${log.name}: records ${log.next} to ${end - 1} are missing`);
+    }
+    const found = await replay(log, 'refuse');
+    if (found === undefined && end > 0) throw new ClusterError('damaged', `log ${log.name}: its beginning is missing`);
+    const data = found === undefined ? newVoter(deps) : withOwnAddress(deps, found);
+    return await begin(data, new LogDisk(log, storage.state, generation));
+  } catch (error) {
+    await Promise.allSettled([log.close()]);
+    throw error;
+  }
+}
+
+/** What a killed process has written may not be on the disk yet. So each start stores everything again before the voter says anything. */
+async function begin(data: VoterData, disk: VoterDisk): Promise<OpenedVoter> {
+  await disk.checkpoint(data);
+  await disk.mark(logOf(data).voters.length);
+  return { data, disk };
+}
+
+async function recover(deps: VoterDeps, storage: NodeStorage, mark: LogMark, error: ClusterError): Promise<VoterData> {
+  const { logger, firstVoters, acceptDamage } = deps;
+  const damage = withoutCode(error.message);
+  const isAlone = mark.voters === 0 ? firstVoters === 'self' || firstVoters.length === 1 : mark.voters === 1;
+  if (!isAlone) {
+    logger.error('the data of this voter is damaged, so it joins as a new voter: check the disk', { damage });
+    return newVoter(deps);
+  }
+  if (!acceptDamage) {
+    const todo =
+      'Restore the data folder from a copy, or continue with what is readable: --registry-accept-damage (in a program: registry.acceptDamage)';
+    throw new ClusterError('damaged', `the data of the only voter is damaged: ${damage}. ${todo}`, { cause: error });
+  }
+  logger.error('the registry continues with the readable part of its data: confirmed writes may be gone', { damage });
+  const log = await openLog(storage, mark.generation, 'skip');
+  try {
+    return continueAfterLoss(deps, (await replay(log, 'skip')) ?? newVoter(deps));
+  } finally {
+    await log.close();
+  }
+}
+
+function logName(generation: number): string {
+  return `registry-${generation}`;
+}
+
+function openLog({ logs }: NodeStorage, generation: number, damage: 'refuse' | 'skip'): Promise<Log> {
+  return logs.open(logName(generation), { damage, durability: 'synced', priority: 'high', fileBytes: 0x100_0000 });
+}
+
+async function replay(log: Log, damage: 'refuse' | 'skip'): Promise<VoterData | undefined> {
+  const records = new VoterReplay();
+  const cursor = new RecordCursor();
+  const reader = log.read(log.first);
+  // Records of a killed process become readable when they are synced.
+  await log.stored();
+  while (reader.position < log.end) {
+    for (const batch of await reader.next(0x40_0000)) {
+      if (batch.kind === 'records') {
+        cursor.open(batch);
+        while (cursor.move()) records.take(cursor);
+      } else if (damage === 'skip') records.gap();
+      else {
+        throw new ClusterError(
+          'damaged',
+          `log ${log.name}: records ${batch.first} to ${batch.next - 1} cannot be read`,
+        );
+      }
+    }
+  }
+  reader.close();
+  return records.data;
+}
+
+function newVoter({ createId }: VoterDeps): VoterData {
+  return { id: createId(), group: '', vote: { term: 0, vote: '' }, snapshot: undefined, entries: [], commit: 0 };
+}
+
+function logOf({ snapshot, entries }: VoterData): RaftLog {
+  return new RaftLog(snapshot ?? { index: 0, term: 0, voters: [] }, entries);
+}
+
+/** A node with `registry: true` may get another port at each start. */
+function withOwnAddress(deps: VoterDeps, data: VoterData): VoterData {
+  const [only, ...others] = logOf(data).voters;
+  const hasMoved =
+    deps.firstVoters === 'self' && others.length === 0 && only?.id === data.id && only.address !== deps.address;
+  return hasMoved ? restartAlone(deps, data, applyAll(data)) : data;
+}
+
+/** Revisions jump to the time in milliseconds, and far beyond the readable ones. So tokens still grow, and watches begin with a snapshot. */
+function continueAfterLoss(deps: VoterDeps, data: VoterData): VoterData {
+  const { revision, entries } = applyAll(data).store.content();
+  const store = new KeyStore({
+    revision: Math.max(revision + 1e9, Math.floor(deps.clock.wallMs())),
+    entries: entries.filter(({ session }) => session === undefined),
+    sessions: [],
+  });
+  const fresh = newVoter(deps);
+  return restartAlone(deps, { ...fresh, group: fresh.id }, new ReplicatedState(store));
+}
+
+/** The only voter would commit its whole log as soon as it leads. */
+function applyAll({ snapshot, entries }: VoterData): ReplicatedState {
+  const state = snapshot === undefined ? new ReplicatedState() : ReplicatedState.fromSnapshot(snapshot.data);
+  for (const [place, { kind, data }] of entries.entries()) {
+    const batch = kind === 'command' ? decodeCommands(data) : undefined;
+    if (batch !== undefined) state.apply((snapshot?.index ?? 0) + place + 1, batch);
+  }
+  return state;
+}
+
+function restartAlone({ address }: VoterDeps, data: VoterData, state: ReplicatedState): VoterData {
+  const index = logOf(data).last + 1;
+  const term = data.vote.term + 1;
+  const snapshot = { index, term, voters: [{ id: data.id, address }], data: state.toSnapshot() };
+  return { ...data, vote: { term, vote: data.id }, snapshot, entries: [], commit: index };
+}

@@ -1,0 +1,241 @@
+import { after, type CancelTimer } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { entryBytesMax } from '../machine/raft/raft-entry.js';
+import type { VoterStatus } from '../machine/answers.js';
+import { decodeCommands, decodeQueries, messageKinds, type Query } from '../machine/requests.js';
+import { askStatus } from './ask-status.js';
+import { Caller } from './caller.js';
+import { type Channel, type ChannelListener, openLocalChannel } from './channel.js';
+import { openVoter } from './open-voter.js';
+import type { VoterDeps } from './voter-deps.js';
+import { readMark } from './voter-disk.js';
+import { VoterDriver } from './voter-driver.js';
+
+const foundingMs = 200;
+/** It is normal that the other voters start a little later. */
+const foundingQuietMs = 10_000;
+
+/** The part of a node in the embedded registry. Every node says where the voters are, and some nodes are voters. */
+export class RegistryServer {
+  /** Messages that no correct node sends. Each one closes its channel. */
+  malformed = 0;
+  readonly #deps: VoterDeps;
+  readonly #onChange: (status: VoterStatus) => void;
+  readonly #firstVoters: readonly string[];
+  /** The options may name this node by a host name. A dial of such an address shows that it is this node. */
+  readonly #ownAddresses: Set<string>;
+  /** With true for clients that have asked for the status. They hear of each change. */
+  readonly #callers = new Map<Caller, boolean>();
+  #voter: VoterDriver | undefined;
+  #opening: Promise<VoterDriver> | undefined;
+  #cancelFounding: CancelTimer | undefined;
+  #isStopped = false;
+
+  readonly dial: VoterDeps['dial'];
+
+  constructor(deps: VoterDeps, onChange: (status: VoterStatus) => void) {
+    this.#onChange = onChange;
+    this.#firstVoters = deps.firstVoters === 'self' ? [deps.address] : deps.firstVoters;
+    this.#ownAddresses = new Set([deps.address]);
+    this.dial = (address, listener) => {
+      if (this.#ownAddresses.has(address)) {
+        return openLocalChannel(deps.clock, (channel) => this.accept(channel), listener);
+      }
+      return deps.dial(address, {
+        message: (bytes) => listener.message(bytes),
+        closed: (error) => {
+          if (error?.code === 'name-taken') this.#onOwnAddress(address);
+          listener.closed(error);
+        },
+      });
+    };
+    this.#deps = { ...deps, dial: this.dial };
+  }
+
+  get voter(): VoterDriver | undefined {
+    return this.#voter;
+  }
+
+  get status(): VoterStatus {
+    const { nodeName: node, announced } = this.#deps;
+    const status = this.#voter?.status ?? {
+      role: 'client',
+      node,
+      voter: '',
+      group: '',
+      term: 0,
+      index: 0,
+      isolatedMs: 0,
+      voters: [],
+    };
+    if (status.role === 'leader' || status.role === 'follower') return status;
+    const known = [...status.voters, ...announced()];
+    return { ...status, voters: known.length > 0 ? [...new Set(known)] : this.#firstVoters };
+  }
+
+  /** Starts the voter if the options or the data folder say that this node is one. */
+  async start(): Promise<void> {
+    const { storage, address } = this.#deps;
+    const wasVoter = storage !== undefined && readMark(storage.state).end > 0;
+    if (wasVoter) await this.#open();
+    if (this.#firstVoters.includes(address)) await this.#beFirstVoter();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#cancelFounding?.();
+    await Promise.allSettled([this.#opening]);
+    try {
+      await this.#voter?.stop();
+    } finally {
+      for (const caller of this.#callers.keys()) caller.close();
+      this.#callers.clear();
+    }
+  }
+
+  accept(channel: Channel): ChannelListener {
+    const caller = new Caller(channel, this.#deps.clock);
+    this.#callers.set(caller, false);
+    const closed = (): void => {
+      this.#callers.delete(caller);
+      caller.close();
+    };
+    const message = (bytes: Uint8Array): void => {
+      if (
+        bytes[0] === messageKinds.raft ? (this.#voter?.receive(bytes, channel) ?? true) : this.#serve(caller, bytes)
+      ) {
+        return;
+      }
+      this.malformed += 1;
+      closed();
+    };
+    return { message, closed };
+  }
+
+  /** Returns false for a malformed message. A node that does not lead answers with its status. */
+  #serve(caller: Caller, bytes: Uint8Array): boolean {
+    const batch = bytes.length <= entryBytesMax ? decodeCommands(bytes) : undefined;
+    if (batch !== undefined) {
+      if (this.#voter?.propose(caller, batch, bytes) !== true) this.#sendStatus(caller);
+      return true;
+    }
+    const queries = decodeQueries(bytes)?.filter((query) => !this.#answerHere(caller, query));
+    if (queries === undefined) return false;
+    if (queries.length > 0 && this.#voter?.read(caller, queries) !== true) this.#sendStatus(caller);
+    return true;
+  }
+
+  /** Returns false for a query that needs the leader. */
+  #answerHere(caller: Caller, query: Query): boolean {
+    const store = this.#voter?.state.store;
+    if (query.type === 'status') {
+      this.#callers.set(caller, true);
+      caller.reportProgress(store?.revision ?? 0);
+      this.#sendStatus(caller);
+    } else if (query.type === 'enlist') void this.#enlist(caller, query.id);
+    else if ((query.type === 'stale-get' || query.type === 'stale-list') && store !== undefined) {
+      caller.read(query, store);
+    } else return false;
+    return true;
+  }
+
+  #sendStatus(caller: Caller): void {
+    caller.answer({ type: 'status', id: 0, status: this.status });
+  }
+
+  async #enlist(caller: Caller, id: number): Promise<void> {
+    try {
+      this.#checkStorage();
+      await this.#open();
+      this.#sendStatus(caller);
+    } catch (error) {
+      caller.fail(id, ClusterError.from(error, 'disk-failed'));
+    }
+  }
+
+  #checkStorage(): void {
+    const { storage, nodeName } = this.#deps;
+    if (storage !== undefined) return;
+    throw new ClusterError(
+      'invalid-options',
+      `node ${nodeName} needs a data folder to be a voter: add --data (in a program: data)`,
+    );
+  }
+
+  #open(): Promise<VoterDriver> {
+    if (this.#isStopped) {
+      return Promise.reject(new ClusterError('unavailable', `node ${this.#deps.nodeName} is stopping`));
+    }
+    this.#opening ??= openVoter(this.#deps).then((opened) => {
+      this.#voter = new VoterDriver(this.#deps, opened, () => this.#changed());
+      this.#changed();
+      return this.#voter;
+    });
+    return this.#opening;
+  }
+
+  #changed(): void {
+    const { status } = this;
+    for (const [caller, isClient] of this.#callers) {
+      if (status.role !== 'leader') caller.unfollowAll();
+      if (isClient) this.#sendStatus(caller);
+    }
+    this.#onChange(this.#voter?.status ?? status);
+  }
+
+  #onOwnAddress(address: string): void {
+    if (this.#ownAddresses.has(address)) return;
+    this.#ownAddresses.add(address);
+    if (!this.#firstVoters.includes(address)) return;
+    this.#beFirstVoter().catch((error: unknown) => {
+      if (!this.#isStopped) {
+        this.#deps.logger.error('this node is named as a voter, but cannot be one', { address, error });
+      }
+    });
+  }
+
+  async #beFirstVoter(): Promise<void> {
+    const { announced, logger, storage } = this.#deps;
+    if (this.#firstVoters.length > 1) this.#checkStorage();
+    else if (this.#voter === undefined && announced().length > 0) {
+      logger.warn('the cluster has a registry already, so this node uses it and starts no second one', {
+        voters: announced(),
+      });
+      return;
+    }
+    const voter = await this.#open();
+    // A voter that began alone and is empty after damage had other voters. They still have the registry.
+    if (this.#firstVoters.length === 1 && storage !== undefined && readMark(storage.state).generation > 0) return;
+    if (this.#ownAddresses.has(this.#firstVoters[0] ?? '')) {
+      void this.#found(voter, this.#deps.clock.now() + foundingQuietMs);
+    }
+  }
+
+  /** The first of the first voters begins the registry when all of them answer and are empty. So a lost disk never begins a second one. */
+  async #found(voter: VoterDriver, warnAt: number): Promise<void> {
+    const { clock, announced, logger } = this.#deps;
+    if (voter.machine.log.last > 0) return;
+    const ask = async (address: string): Promise<{ readonly id: string; readonly address: string }> => {
+      const status = await askStatus(this.#deps, address);
+      if (status instanceof ClusterError) return { id: '', address };
+      const isEmpty = status.group === '' || status.group === voter.machine.self;
+      return { id: isEmpty && status.voters.join() === this.#firstVoters.join() ? status.voter : '', address };
+    };
+    const voters = await Promise.all(this.#firstVoters.map(ask));
+    if (this.#isStopped) return;
+    const ids = new Set(voters.map(({ id }) => id));
+    if (!ids.has('') && ids.size === voters.length && announced().length === 0) {
+      voter.found(voters);
+      return;
+    }
+    const isLate = clock.now() >= warnAt;
+    const missing = voters.flatMap(({ id, address }) => (id === '' ? address : []));
+    if (isLate) {
+      logger.warn('this voter has no data and waits for the others: all need the same list of voters', { missing });
+    }
+    this.#cancelFounding = clock.setTimer(
+      after(clock.now(), foundingMs),
+      () => void this.#found(voter, isLate ? Infinity : warnAt),
+    );
+  }
+}

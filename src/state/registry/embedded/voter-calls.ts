@@ -1,0 +1,194 @@
+import { after, type CancelTimer } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { Answer, Result } from '../machine/answers.js';
+import { type Command, encodeCommands, encodeQueries, type Query } from '../machine/requests.js';
+import type { ChangeFollower } from '../api/registry-backend.js';
+import type { Channel } from './channel.js';
+import { type FinderDeps, LeaderFinder } from './leader-finder.js';
+
+/** What a client of the voters needs. */
+export interface VoterCallsDeps extends FinderDeps {
+  /** Random, and new for each client. */
+  readonly client: string;
+  readonly timeoutMs: number;
+}
+
+interface Call {
+  readonly request: Command | Query;
+  readonly deadline: number;
+  readonly resolve: (result: Result) => void;
+  readonly reject: (error: ClusterError) => void;
+  /** How often it was sent to a leader. */
+  sent: number;
+  sinceIndex: number;
+  /** Where a stale read was sent while there was no leader. */
+  readAt?: Channel;
+}
+
+const callsMax = 100_000;
+const searchTickMs = 50;
+const calmTickMs = 250;
+
+/** The error of a cluster without voters. */
+export function noRegistryError(): ClusterError {
+  const todo =
+    'start one node with --registry (in a program: registry: true), or name three voters with --registry A,B,C; for another server, give --registry-config FILE';
+  return new ClusterError('not-found', `this cluster has no registry: ${todo}`);
+}
+
+/** Sends the requests of one turn together to the leader, and repeats those without an answer at the next leader. */
+export class VoterCalls {
+  readonly #deps: VoterCallsDeps;
+  readonly #finder: LeaderFinder;
+  /** In the order of their ids. */
+  readonly #calls = new Map<number, Call>();
+  readonly #followers = new Map<number, ChangeFollower>();
+  #unsent: Call[] = [];
+  #cancelTick: CancelTimer | undefined;
+  #isClosed = false;
+
+  constructor(deps: VoterCallsDeps) {
+    this.#deps = deps;
+    this.#finder = new LeaderFinder(deps, {
+      answered: (answer) => this.#onAnswer(answer),
+      leaderChanged: () => this.#onLeader(),
+    });
+    this.#tickIn(0);
+  }
+
+  /** Each request MUST have a higher id than the one before. */
+  call(request: Command | Query): Promise<Result> {
+    const { clock, timeoutMs } = this.#deps;
+    return new Promise((resolve, reject) => {
+      if (this.#isClosed) throw new ClusterError('stopped', 'the node has stopped', { ran: false });
+      if (this.#calls.size >= callsMax) throw new ClusterError('overloaded', `${callsMax} calls wait for the registry`);
+      const call = { request, deadline: clock.now() + timeoutMs, resolve, reject, sent: 0, sinceIndex: 0 };
+      this.#calls.set(request.id, call);
+      if (this.#unsent.push(call) === 1) clock.afterTurn(() => this.#flush());
+    });
+  }
+
+  follow(query: Query, follower: ChangeFollower): Unlisten {
+    this.#followers.set(query.id, follower);
+    this.call(query).catch((error: unknown) => {
+      if (stop()) follower.failed(ClusterError.from(error, 'internal'));
+    });
+    const stop = (): boolean => {
+      if (!this.#followers.delete(query.id)) return false;
+      this.#calls.delete(query.id);
+      this.#finder.leader?.send(encodeQueries([{ ...query, type: 'unfollow' }]));
+      return true;
+    };
+    return stop;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelTick?.();
+    this.#finder.close();
+    for (const call of this.#calls.values()) this.#fail(call, new ClusterError('stopped', 'the node has stopped'));
+  }
+
+  #flush(): void {
+    const calls = this.#unsent.filter(({ request }) => this.#calls.has(request.id));
+    this.#unsent = [];
+    const { leader, isOutage, index } = this.#finder;
+    if (leader === undefined || isOutage) {
+      this.#withoutLeader(calls);
+      return;
+    }
+    const commands: Command[] = [];
+    const queries: Query[] = [];
+    let sinceIndex = index;
+    for (const call of calls) {
+      if (call.sent === 0) call.sinceIndex = index;
+      call.sent += 1;
+      sinceIndex = Math.min(sinceIndex, call.sinceIndex);
+      if ('subject' in call.request) queries.push(call.request);
+      else commands.push(call.request);
+    }
+    if (queries.length > 0) leader.send(encodeQueries(queries));
+    if (commands.length === 0) return;
+    const [lowestId = 0] = this.#calls.keys();
+    for (const message of encodeCommands({ client: this.#deps.client, lowestId, sinceIndex, commands })) {
+      leader.send(message);
+    }
+  }
+
+  /** Stale reads go to any voter. Other calls wait for the election, and fail at once when it takes too long. */
+  #withoutLeader(calls: Iterable<Call>): void {
+    const { addresses, isOutage } = this.#finder;
+    const readable = this.#finder.findReadable();
+    for (const call of calls) {
+      const { request } = call;
+      const isStale = request.type === 'stale-get' || request.type === 'stale-list';
+      if (isStale && readable !== undefined) {
+        if (call.readAt !== readable) readable.send(encodeQueries([request]));
+        call.readAt = readable;
+      } else if (addresses.length === 0) this.#fail(call, noRegistryError());
+      else if (isOutage) this.#fail(call, outageError(this.#finder, isWrite(request) && call.sent > 0));
+    }
+  }
+
+  #onLeader(): void {
+    for (const [id, follower] of this.#followers) {
+      // A follower that was never sent has received nothing, so it can wait for the next leader.
+      if (this.#calls.get(id)?.sent === 0) continue;
+      this.#followers.delete(id);
+      this.#calls.delete(id);
+      follower.failed(new ClusterError('link-lost', 'the leader of the registry has changed'));
+    }
+    this.#unsent = [...this.#calls.values()];
+    this.#flush();
+    this.#tickIn(searchTickMs);
+  }
+
+  #onAnswer(answer: Exclude<Answer, { type: 'status' }>): void {
+    if (answer.type === 'changes') {
+      this.#followers.get(answer.id)?.changed(answer.revision, answer.changes);
+      return;
+    }
+    const call = this.#calls.get(answer.id);
+    if (call === undefined) return;
+    this.#calls.delete(answer.id);
+    if (answer.type === 'result') call.resolve(answer);
+    // This leader has not taken the command, but an earlier one may have.
+    else if (answer.code === 'overloaded' && call.sent > 1) call.reject(new ClusterError('link-lost', answer.message));
+    else call.reject(new ClusterError(answer.code, answer.message));
+  }
+
+  #tickIn(delayMs: number): void {
+    const { clock, timeoutMs } = this.#deps;
+    const at = after(clock.now(), delayMs);
+    this.#cancelTick?.();
+    if (this.#isClosed) return;
+    this.#cancelTick = clock.setTimer(at, () => {
+      const finder = this.#finder;
+      const now = clock.now();
+      finder.tick(now - at);
+      if (finder.isSearching) this.#withoutLeader(this.#calls.values());
+      for (const call of this.#calls.values()) {
+        if (call.deadline > now) break;
+        this.#fail(call, new ClusterError('deadline-exceeded', `the registry did not answer within ${timeoutMs} ms`));
+      }
+      this.#tickIn(finder.isSearching && !finder.isOutage ? searchTickMs : calmTickMs);
+    });
+  }
+
+  #fail(call: Call, error: ClusterError): void {
+    this.#calls.delete(call.request.id);
+    call.reject(error);
+  }
+}
+
+function isWrite(request: Command | Query): boolean {
+  return !('subject' in request) || request.type === 'add' || request.type === 'remove';
+}
+
+function outageError({ addresses, index }: LeaderFinder, mayHaveRun: boolean): ClusterError {
+  const todo = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
+  const text = `no majority of the voters answers (asked: ${addresses.join(', ')}); ${todo}`;
+  if (mayHaveRun) return new ClusterError('link-lost', `the result of the write is unknown: ${text}`);
+  return new ClusterError('quorum-lost', text);
+}

@@ -1,0 +1,137 @@
+import { ClusterError } from '../../../core/errors.js';
+import { type Voter, votersMax } from '../machine/raft/raft-entry.js';
+import type { RaftMachine } from '../machine/raft/raft-machine.js';
+import type { Query } from '../machine/requests.js';
+import { askStatus } from './ask-status.js';
+import type { Caller } from './caller.js';
+import type { VoterDeps } from './voter-deps.js';
+
+/** A voter that has not answered for this long counts as down. */
+const silentMs = 1000;
+const changeMsMax = 60_000;
+
+/** A change that is tried at each tick. It returns true when it is committed, and throws if it is refused. */
+type Step = () => boolean;
+
+/** What a leader does about the list of voters: it adds and removes them on request, and replaces a voter that has lost its disk. */
+export class VoterChanges {
+  /** The addresses of voters that get the log before they vote, by id. */
+  readonly newcomers: Map<string, string> = new Map();
+  readonly #deps: VoterDeps;
+  readonly #machine: RaftMachine;
+  readonly #group: string;
+  /** They are dropped with the leadership: the client repeats its request at the next leader. */
+  readonly #steps = new Set<() => void>();
+  readonly #askedAt = new Map<string, number>();
+
+  constructor(deps: VoterDeps, machine: RaftMachine, group: string) {
+    this.#deps = deps;
+    this.#machine = machine;
+    this.#group = group;
+  }
+
+  request(caller: Caller, { type, id, subject: address }: Query): void {
+    const changing = type === 'add' ? this.#add(address) : this.#repeat(() => this.#remove(address));
+    changing.then(
+      () => caller.result(id, 1),
+      (error: unknown) => caller.fail(id, ClusterError.from(error, 'internal')),
+    );
+  }
+
+  tick(): void {
+    for (const step of this.#steps) step();
+    for (const voter of this.#machine.log.voters) {
+      const isDue = this.#deps.clock.now() - (this.#askedAt.get(voter.address) ?? -Infinity) >= silentMs;
+      if (isDue && !this.#isAlive(voter)) void this.#replace(voter);
+    }
+  }
+
+  /** The new voter is added before the old one is removed, so the next leader can finish what this one has begun. */
+  async #replace({ id: oldId, address }: Voter): Promise<void> {
+    const { clock, logger } = this.#deps;
+    const isListed = (): boolean => this.#machine.log.voters.some((voter) => voter.id === oldId);
+    this.#askedAt.set(address, Infinity);
+    try {
+      const id = await this.#enlist(address);
+      if (id === oldId) return;
+      await this.#repeat(() => !isListed() || this.#admit({ id, address }));
+      await this.#repeat(() => this.#remove(address, oldId));
+      logger.warn('a voter had lost its data and has joined as a new voter', { address });
+    } catch (error) {
+      logger.debug('a voter does not answer', { address, error });
+    } finally {
+      this.#askedAt.set(address, clock.now());
+    }
+  }
+
+  async #add(address: string): Promise<void> {
+    if (this.#deps.storage === undefined) {
+      throw refusal('the only voter has no data folder: start it with --data first');
+    }
+    const id = await this.#enlist(address);
+    await this.#repeat(() => this.#admit({ id, address }));
+  }
+
+  async #enlist(address: string): Promise<string> {
+    const status = await askStatus(this.#deps, address, 'enlist');
+    if (status instanceof ClusterError) throw status;
+    if (status.group === '' || status.group === this.#group) return status.voter;
+    throw refusal(`the node at ${address} is a voter of another registry: give it an empty data folder`);
+  }
+
+  #admit(voter: Voter): boolean {
+    const machine = this.#machine;
+    const known = machine.log.voters.find(({ id }) => id === voter.id);
+    if (known?.address === voter.address) return machine.log.votersIndex <= machine.commit;
+    if (known !== undefined) throw refusal(`the node at ${voter.address} is already the voter ${known.address}`);
+    this.newcomers.set(voter.id, voter.address);
+    if (machine.addVoter(voter, this.#deps.clock.now()) === 'full') {
+      throw refusal(`there are ${votersMax} voters already`);
+    }
+    return false;
+  }
+
+  #remove(address: string, id?: string): boolean {
+    const machine = this.#machine;
+    const { voters, votersIndex } = machine.log;
+    const voter = voters.find((one) => one.address === address && one.id === (id ?? one.id));
+    if (voter === undefined) return votersIndex <= machine.commit;
+    if (voters.length === 1) throw refusal(`${address} is the last voter: add another one first`);
+    if (voters.filter((one) => one !== voter && this.#isAlive(one)).length <= (voters.length - 1) / 2) {
+      throw refusal(`without ${address} there would be no majority: first remove the voters that are down`);
+    }
+    // The next leader removes this one, so no election interrupts the clients.
+    if (voter.id === machine.self) machine.transfer(this.#deps.clock.now());
+    else machine.removeVoter(voter.id, this.#deps.clock.now());
+    return false;
+  }
+
+  #isAlive({ id }: Voter): boolean {
+    const peer = this.#machine.progress?.get(id);
+    return peer === undefined || (peer.match > 0 && this.#deps.clock.now() - peer.heardAt < silentMs);
+  }
+
+  #repeat(step: Step): Promise<void> {
+    const { clock } = this.#deps;
+    const deadline = clock.now() + changeMsMax;
+    return new Promise((resolve, reject) => {
+      const run = (): void => {
+        try {
+          if (clock.now() > deadline) {
+            throw new ClusterError('deadline-exceeded', 'the change of the voters takes too long');
+          }
+          if (!step()) return;
+          resolve();
+        } catch (error) {
+          reject(ClusterError.from(error, 'internal'));
+        }
+        this.#steps.delete(run);
+      };
+      this.#steps.add(run);
+    });
+  }
+}
+
+function refusal(message: string): ClusterError {
+  return new ClusterError('rejected', message);
+}

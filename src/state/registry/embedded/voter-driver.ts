@@ -1,0 +1,290 @@
+import { must } from '../../../core/assert.js';
+import { after, type CancelTimer } from '../../../core/clock.js';
+import { defaultRaftRules, type RaftEffects, type RaftSnapshot } from '../machine/raft/raft-effects.js';
+import { type RaftEntry, type Voter, votersToBytes } from '../machine/raft/raft-entry.js';
+import { RaftMachine } from '../machine/raft/raft-machine.js';
+import type { VoterStatus } from '../machine/answers.js';
+import { ReplicatedState } from '../machine/replicated-state.js';
+import { type CommandBatch, decodeCommands, type Query } from '../machine/requests.js';
+import type { Caller } from './caller.js';
+import type { Channel } from './channel.js';
+import { LeaderService } from './leader-service.js';
+import type { OpenedVoter } from './open-voter.js';
+import type { VoterDeps } from './voter-deps.js';
+import type { VoterDisk } from './voter-disk.js';
+import { decodePeerMessage, VoterPeers } from './voter-peers.js';
+import { commitRecord, entryRecord, type VoterData, voteRecord } from './voter-records.js';
+
+const markMs = 1000;
+/** What an entry costs in memory beside its data. */
+const entryOverheadBytes = 256;
+/** With this many snapshots on their way to the disk, a voter ignores the others. Otherwise a disk that hangs would fill the memory. */
+const openCheckpointsMax = 3;
+const { heartbeatMs, electionMs } = defaultRaftRules;
+
+/** Runs Raft and the replicated state of one voter, with its disk, timers and channels. */
+export class VoterDriver {
+  readonly machine: RaftMachine;
+  state: ReplicatedState;
+  readonly #deps: VoterDeps;
+  readonly #disk: VoterDisk;
+  readonly #peers: VoterPeers;
+  /** Called when this voter begins or ends to serve clients, and when the voters change. */
+  readonly #onChange: () => void;
+  readonly #own: Pick<VoterData, 'id' | 'group' | 'vote'>;
+  #service: LeaderService | undefined;
+  #readId = 0;
+  #majorityAt = 0;
+  #grownBytes = 0;
+  #openCheckpoints = 0;
+  #marked = { commit: 0, voters: 0, at: -Infinity };
+  #voters: readonly Voter[] = [];
+  #cancelTimer: CancelTimer | undefined;
+  #isFlushDue = false;
+  #isStopped = false;
+
+  constructor(deps: VoterDeps, { data, disk }: OpenedVoter, onChange: () => void) {
+    const { id, group, vote, snapshot } = data;
+    const { random, clock } = deps;
+    this.#deps = deps;
+    this.#disk = disk;
+    this.#onChange = onChange;
+    this.#own = { id, group, vote };
+    this.#peers = new VoterPeers(deps, (bytes, channel) => void this.receive(bytes, channel));
+    this.state = snapshot === undefined ? new ReplicatedState() : ReplicatedState.fromSnapshot(snapshot.data);
+    this.machine = new RaftMachine(
+      { self: id, rules: defaultRaftRules, random, effects: this.#effects() },
+      data,
+      clock.now(),
+    );
+    this.machine.resume(data.commit, clock.now());
+    this.#setTimer();
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  get status(): VoterStatus {
+    const { term, commit: index, log } = this.machine;
+    const { id: voter, group } = this.#own;
+    const voters = [...new Set(log.voters.map(({ address }) => address))];
+    const isolatedMs = Math.max(0, Math.round(this.#deps.clock.now() - this.#majorityAt - heartbeatMs));
+    return { role: this.#role(), node: this.#deps.nodeName, voter, group, term, index, isolatedMs, voters };
+  }
+
+  /** Begins a new registry. All voters MUST be empty. */
+  found(voters: readonly Voter[]): void {
+    if (this.#isStopped || this.machine.log.last > 0) return;
+    this.#own.group = this.#own.id;
+    this.machine.found(votersToBytes(voters), this.#deps.clock.now());
+    this.#flushLater();
+  }
+
+  /** Takes a message of another voter. Returns false if it is malformed. */
+  receive(bytes: Uint8Array, channel: Channel): boolean {
+    const decoded = decodePeerMessage(bytes);
+    if (decoded === undefined) return false;
+    const { group, envelope } = decoded;
+    if (this.#isStopped || envelope.to !== this.#own.id || this.#openCheckpoints >= openCheckpointsMax) return true;
+    if (this.machine.log.last === 0 && envelope.message.term > this.machine.term) this.#own.group = group;
+    if (group !== this.#own.group) return true;
+    this.#peers.heard(envelope, channel);
+    this.#guard(() => this.machine.receive(envelope.from, envelope.message, this.#deps.clock.now()));
+    return true;
+  }
+
+  /** Returns false if this voter does not lead. */
+  propose(caller: Caller, batch: CommandBatch, bytes: Uint8Array): boolean {
+    this.#service?.propose(caller, batch, bytes);
+    this.#flushLater();
+    return this.#service !== undefined;
+  }
+
+  /** Returns false if this voter does not lead. */
+  read(caller: Caller, queries: readonly Query[]): boolean {
+    this.#readId += 1;
+    this.#service?.read(this.#readId, caller, queries);
+    this.#flushLater();
+    return this.#service !== undefined;
+  }
+
+  /** Hands the leadership over first, so that a planned stop costs no election timeout. */
+  async stop(): Promise<void> {
+    const { clock } = this.#deps;
+    const { machine } = this;
+    const deadline = clock.now() + electionMs;
+    if (!this.#isStopped && machine.transfer(clock.now())) {
+      this.#flush();
+      // The successor may need the vote of this voter.
+      while ((machine.leader ?? machine.self) === machine.self && clock.now() < deadline) {
+        await new Promise<void>((resolve) => {
+          clock.setTimer(after(clock.now(), 5), resolve);
+        });
+      }
+    }
+    const marking = this.#isStopped ? undefined : this.#mark();
+    this.#halt();
+    await marking;
+    await this.#disk.close();
+  }
+
+  #role(): VoterStatus['role'] {
+    const { log, self, leader } = this.machine;
+    if (this.#service !== undefined) return 'leader';
+    if (this.#isStopped || !log.voters.some(({ id }) => id === self)) return 'standby';
+    return (leader ?? self) === self ? 'candidate' : 'follower';
+  }
+
+  #effects(): RaftEffects {
+    const { clock } = this.#deps;
+    const written = (): void => this.machine.written(clock.now());
+    return {
+      saveVote: (vote) => {
+        this.#own.vote = vote;
+        this.#whenStored(this.#disk.append([voteRecord(this.#own)]), () => this.machine.voteSaved(clock.now()));
+      },
+      write: (from, entries) => {
+        this.#whenStored(this.#disk.append(entries.map((entry, place) => entryRecord(from + place, entry))), written);
+      },
+      install: (snapshot) => {
+        this.state = ReplicatedState.fromSnapshot(snapshot.data);
+        this.#checkpoint(snapshot, [], written);
+      },
+      send: (to, message) => {
+        const voter = this.machine.log.voters.find(({ id }) => id === to);
+        const address = voter?.address ?? this.#service?.changes.newcomers.get(to);
+        this.#peers.send(address, { group: this.#own.group, envelope: { from: this.#own.id, to, message } });
+      },
+      apply: (index, { kind, data }) => {
+        this.#grownBytes += data.length + entryOverheadBytes;
+        if (kind !== 'command' || this.#service?.apply(index) === true) return;
+        this.state.apply(index, must(decodeCommands(data), 'a command that the leader has checked'));
+      },
+      readReady: (id) => this.#service?.readReady(id),
+      changed: () => this.#endService(),
+    };
+  }
+
+  #whenStored(storing: Promise<void>, step?: () => void): void {
+    storing.then(
+      () => this.#guard(step),
+      (error: unknown) => this.#fail(error),
+    );
+  }
+
+  /** A voter whose step has failed half-way must say nothing more. */
+  #guard(step: (() => void) | undefined): void {
+    if (this.#isStopped) return;
+    try {
+      step?.();
+      // Only a leader collects work until the end of the turn.
+      if (this.machine.role === 'leader') this.#flushLater();
+      else this.#flush();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #flushLater(): void {
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    this.#deps.clock.afterTurn(() => {
+      this.#guard(() => this.#flush());
+      this.#isFlushDue = false;
+    });
+  }
+
+  #flush(): void {
+    const { clock, logger, snapshotBytes } = this.#deps;
+    const { machine, state } = this;
+    machine.flush(clock.now());
+    if (!machine.isReady || machine.isTransferring) this.#endService();
+    else if (this.#service === undefined && machine.commit === machine.log.last) {
+      // After a failed handover, the end of a session may still have been in the log. It must not be renewed.
+      this.#service = new LeaderService(this.#deps, machine, state, this.#own.group);
+      this.#majorityAt = clock.now();
+      logger.info('this node leads the registry', { term: machine.term });
+      this.#onChange();
+    }
+    if (machine.log.voters !== this.#voters) {
+      this.#voters = machine.log.voters;
+      this.#onChange();
+    }
+    // A larger state gets fewer snapshots, so their cost for each write stays the same.
+    if (this.#grownBytes > Math.max(snapshotBytes, state.store.bytes)) this.#compact();
+  }
+
+  #setTimer(): void {
+    const { clock } = this.#deps;
+    const delayMs = Math.min(heartbeatMs, Math.max(1, this.machine.wakeAt - clock.now()));
+    this.#cancelTimer = clock.setTimer(after(clock.now(), delayMs), () => this.#guard(() => this.#tick()));
+  }
+
+  #tick(): void {
+    const now = this.#deps.clock.now();
+    const { machine } = this;
+    this.#majorityAt = machine.findMajorityHeardAt(now) ?? this.#majorityAt;
+    machine.tick(now);
+    this.#service?.tick();
+    if (machine.isTransferring) this.#endService();
+    const { commit, voters, at } = this.#marked;
+    if (voters !== machine.log.voters.length || (commit < machine.commit && now - at >= markMs)) void this.#mark();
+    this.#setTimer();
+  }
+
+  async #mark(): Promise<void> {
+    const { commit, log } = this.machine;
+    const { clock, logger } = this.#deps;
+    const voters = log.voters.length;
+    this.#marked = { commit, voters, at: clock.now() };
+    const appending = this.#disk.append([commitRecord(commit)]);
+    this.#whenStored(appending);
+    // An old mark is still true, and the next one follows soon.
+    await appending
+      .then(() => this.#disk.mark(voters))
+      .catch((error: unknown) => logger.debug('the length of the log of the registry was not noted', { error }));
+  }
+
+  #compact(): void {
+    const { commit: index, log } = this.machine;
+    const term = must(log.termAt(index), 'the term of a committed entry');
+    const snapshot = { index, term, voters: log.votersAt(index), data: this.state.toSnapshot() };
+    const entries = Array.from({ length: log.last - index }, (_, place) => log.entryAt(index + 1 + place));
+    this.#checkpoint(snapshot, entries);
+    // A quarter stays for voters that are a little behind.
+    this.machine.compact(snapshot, Math.floor((index - log.start) / 4));
+  }
+
+  #checkpoint(snapshot: RaftSnapshot, entries: RaftEntry[], step?: () => void): void {
+    this.#grownBytes = 0;
+    this.#openCheckpoints += 1;
+    if (this.#openCheckpoints === openCheckpointsMax) {
+      this.#deps.logger.warn('this node does not vote in the registry until its disk has caught up: check the disk');
+    }
+    const storing = this.#disk.checkpoint({ ...this.#own, snapshot, entries, commit: snapshot.index });
+    this.#whenStored(storing, () => {
+      this.#openCheckpoints -= 1;
+      step?.();
+    });
+  }
+
+  #endService(): void {
+    if (this.#service === undefined) return;
+    this.#service = undefined;
+    this.#onChange();
+  }
+
+  #fail(error: unknown): void {
+    if (this.#isStopped) return;
+    this.#deps.logger.error('this node no longer votes in the registry: check its disk, and restart it', { error });
+    this.#halt();
+  }
+
+  #halt(): void {
+    this.#isStopped = true;
+    this.#cancelTimer?.();
+    this.#peers.close();
+    this.#endService();
+  }
+}

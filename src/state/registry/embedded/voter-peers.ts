@@ -1,0 +1,82 @@
+import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import {
+  decodeRaftMessage,
+  encodeRaftMessage,
+  type RaftEnvelope,
+  voterIdBytesMax,
+} from '../machine/raft/raft-message.js';
+import { messageKinds } from '../machine/requests.js';
+import type { Channel } from './channel.js';
+import type { VoterDeps } from './voter-deps.js';
+
+/** A message of Raft, with the registry that it belongs to. */
+export interface PeerMessage {
+  readonly group: string;
+  readonly envelope: RaftEnvelope;
+}
+
+const redialMs = 100;
+
+/** Returns `undefined` for a malformed message. */
+export function decodePeerMessage(bytes: Uint8Array): PeerMessage | undefined {
+  const reader = new ByteReader(bytes, 1);
+  const group = reader.text(voterIdBytesMax);
+  const envelope = decodeRaftMessage(reader.rest());
+  return envelope && { group, envelope };
+}
+
+/** The channels of a voter to the other voters. A request goes to an address, and its answer takes the same channel back. */
+export class VoterPeers {
+  readonly #deps: VoterDeps;
+  readonly #receive: (bytes: Uint8Array, channel: Channel) => void;
+  readonly #dialed = new Map<string, Channel>();
+  readonly #closedAt = new Map<string, number>();
+  /** By the id of the voter. */
+  readonly #askedOn = new Map<string, Channel>();
+  readonly #writer = new ByteWriter();
+
+  constructor(deps: VoterDeps, receive: (bytes: Uint8Array, channel: Channel) => void) {
+    this.#deps = deps;
+    this.#receive = receive;
+  }
+
+  heard(envelope: RaftEnvelope, channel: Channel): void {
+    if (!isAnswer(envelope)) this.#askedOn.set(envelope.from, channel);
+  }
+
+  /** Without a channel the message is dropped: Raft repeats it. */
+  send(address: string | undefined, { group, envelope }: PeerMessage): void {
+    const channel = isAnswer(envelope) ? this.#askedOn.get(envelope.to) : this.#findChannel(address);
+    if (channel === undefined) return;
+    const writer = this.#writer;
+    writer.reset();
+    writer.u8(messageKinds.raft);
+    writer.text(group);
+    channel.send(encodeRaftMessage(envelope, writer));
+  }
+
+  close(): void {
+    for (const channel of this.#dialed.values()) channel.close();
+    this.#dialed.clear();
+  }
+
+  #findChannel(address: string | undefined): Channel | undefined {
+    if (address === undefined) return undefined;
+    const { clock, dial } = this.#deps;
+    const known = this.#dialed.get(address);
+    if (known !== undefined || clock.now() - (this.#closedAt.get(address) ?? -Infinity) < redialMs) return known;
+    const channel = dial(address, {
+      message: (bytes) => this.#receive(bytes, channel),
+      closed: () => {
+        this.#dialed.delete(address);
+        this.#closedAt.set(address, clock.now());
+      },
+    });
+    this.#dialed.set(address, channel);
+    return channel;
+  }
+}
+
+function isAnswer({ message: { kind } }: RaftEnvelope): boolean {
+  return kind === 'append-answer' || kind === 'vote-answer' || kind === 'snapshot-answer';
+}

@@ -1,0 +1,77 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { Revision } from '../machine/commit-plan.js';
+import { isWithin } from '../machine/key-tree.js';
+import type { ChangeFollower } from '../api/registry-backend.js';
+
+/** A part of a store's history. */
+export interface HistoryPage {
+  /** The store has all changes after this revision. */
+  readonly start: number;
+  /** The page is complete up to this revision. */
+  readonly end: number;
+  readonly hasMore: boolean;
+  readonly history: readonly Revision[];
+}
+
+interface Cursor {
+  readonly path: string;
+  readonly follower: ChangeFollower;
+  revision: number;
+}
+
+/** Serves all watches of a node from one reader of the history. */
+export class Followers {
+  readonly #read: (afterRevision: number) => Promise<HistoryPage>;
+  readonly #cursors = new Set<Cursor>();
+  #isReading = false;
+  #isWanted = false;
+
+  constructor(read: (afterRevision: number) => Promise<HistoryPage>) {
+    this.#read = read;
+  }
+
+  add(path: string, revision: number, follower: ChangeFollower): Unlisten {
+    const cursor = { path, revision, follower };
+    this.#cursors.add(cursor);
+    void this.poll();
+    return () => void this.#cursors.delete(cursor);
+  }
+
+  /** Reports new changes. Never rejects: the followers get the error. */
+  async poll(): Promise<void> {
+    this.#isWanted = true;
+    if (this.#isReading) return;
+    this.#isReading = true;
+    while (this.#isWanted && this.#cursors.size > 0) {
+      const cursors = [...this.#cursors];
+      this.#isWanted = false;
+      try {
+        const page = await this.#read(cursors.reduce((least, { revision }) => Math.min(least, revision), Infinity));
+        if (page.hasMore) this.#isWanted = true;
+        for (const cursor of cursors) this.#advance(cursor, page);
+      } catch (error) {
+        for (const cursor of cursors) this.#fail(cursor, ClusterError.from(error, 'unavailable'));
+      }
+    }
+    this.#isReading = false;
+  }
+
+  #advance(cursor: Cursor, { start, end, history }: HistoryPage): void {
+    if (cursor.revision < start) {
+      return this.#fail(
+        cursor,
+        new ClusterError('compacted', `the changes after revision ${cursor.revision} are gone`),
+      );
+    }
+    for (const { revision, changes } of history) {
+      const wanted = revision > cursor.revision ? changes.filter(({ path }) => isWithin(path, cursor.path)) : [];
+      if (wanted.length > 0 && this.#cursors.has(cursor)) cursor.follower.changed(revision, wanted);
+    }
+    cursor.revision = Math.max(cursor.revision, end);
+  }
+
+  #fail(cursor: Cursor, error: ClusterError): void {
+    if (this.#cursors.delete(cursor)) cursor.follower.failed(error);
+  }
+}

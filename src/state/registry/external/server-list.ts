@@ -1,0 +1,57 @@
+import { type Address, addressToText, findAddress } from '../../../core/address.js';
+import { must } from '../../../core/assert.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { StoreTls } from './store-calls.js';
+
+/** Where the servers of ZooKeeper or etcd are. */
+export interface ServerListOptions {
+  /** `host:port` of each server, as a list or with commas. A path at the end, as in `a:2181,b:2181/apps`, comes before the namespace. */
+  readonly servers: string | readonly string[];
+  /** All keys are stored below this path. @defaultValue 'scalebus' */
+  readonly namespace?: string;
+  /** @defaultValue no login */
+  readonly username?: string;
+  /** A number counts as its digits. */
+  readonly password?: string | number;
+  /** @defaultValue no TLS, unless the servers begin with `https://` */
+  readonly tls?: StoreTls;
+}
+
+/** The servers of a store. One is used until it fails, then the next one. */
+export class ServerList {
+  /** The path of the namespace, such as `/apps/scalebus`. */
+  readonly root: string;
+  readonly tls: StoreTls | undefined;
+  readonly #addresses: readonly Address[];
+  #index = 0;
+
+  /** Throws `invalid-options`. */
+  constructor({ servers, namespace = 'scalebus', tls }: ServerListOptions, defaultPort: number) {
+    const text = [servers].flat().join(',');
+    const [hosts = '', ...chroot] = text.replaceAll(/https?:\/\/|\/(?=\s*,)/g, '').split('/');
+    this.root = `/${[...chroot, ...namespace.split('/')].filter((name) => name !== '').join('/')}`;
+    this.tls = tls ?? (text.includes('https://') ? {} : undefined);
+    this.#addresses = hosts.split(',').map((host) => {
+      const address = findAddress(/:\d+\s*$/.test(host) ? host.trim() : `${host.trim()}:${defaultPort}`);
+      if (address !== undefined) return address;
+      throw new ClusterError(
+        'invalid-options',
+        `give the servers of the registry as one:${defaultPort},two:${defaultPort}`,
+      );
+    });
+  }
+
+  get count(): number {
+    return this.#addresses.length;
+  }
+
+  get current(): Address {
+    return must(this.#addresses[this.#index], 'a server');
+  }
+
+  /** Moves on, unless another call has done that already. Returns the address as text. */
+  failed(address: Address): string {
+    if (address === this.current) this.#index = (this.#index + 1) % this.count;
+    return addressToText(address);
+  }
+}

@@ -1,0 +1,96 @@
+import type { Socket } from 'node:net';
+import { ClusterError, readField } from '../../../../core/errors.js';
+import type { DatabaseAddress } from '../../../../io/sql/database-url.js';
+
+/** A parameter of a statement. */
+export type SqlValue = string | number | Uint8Array | null;
+
+/** The rows of a query as lists of columns, and the number of rows that a statement matched. */
+export interface SqlResult {
+  readonly rows: readonly (readonly unknown[])[];
+  readonly count: number;
+}
+
+/** Runs one statement with `?` for each parameter. */
+export type SqlQuery = (sql: string, values?: readonly SqlValue[]) => Promise<SqlResult>;
+
+/** What differs between the databases. */
+export interface SqlDialect {
+  readonly name: string;
+  /** A column type that compares byte by byte. */
+  readonly textType: string;
+  readonly bytesType: string;
+  readonly tableOptions: string;
+  /** The database's clock, in milliseconds since 1970. */
+  readonly now: string;
+  /** The caller closes the connection by destroying the socket. */
+  connect(address: DatabaseAddress, socket: Socket): Promise<SqlQuery>;
+}
+
+/** The server ends the transaction of a client that is silent for this time. Otherwise a paused node would block all writers. */
+const idleSeconds = 2;
+
+/** Loads `mysql2`. Throws `invalid-options` if it is not installed. */
+export async function loadMysql(): Promise<SqlDialect> {
+  const { createConnection } = await import('mysql2/promise').catch(notInstalled('mysql2@3'));
+  return {
+    name: 'MySQL',
+    textType: 'VARBINARY(700)',
+    bytesType: 'MEDIUMBLOB',
+    tableOptions: 'ENGINE=InnoDB',
+    now: "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000)",
+    async connect({ host, port = 3306, database, user, password, ssl }, socket) {
+      const secure = ssl === undefined ? {} : { ssl: { ...ssl, verifyIdentity: ssl.rejectUnauthorized } };
+      const stream = socket.connect(port, host);
+      const client = await createConnection({ host, database, user, password, stream, rowsAsArray: true, ...secure });
+      client.on('error', () => socket.destroy());
+      await client.query(
+        `SET SESSION wait_timeout = ${idleSeconds}, net_read_timeout = ${idleSeconds}, autocommit = 1`,
+      );
+      await client.query('SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED');
+      return async (sql, values = []) => {
+        // Bytes are sent as hexadecimal digits, which no SQL mode or character set can misread.
+        const safe = values.map((value) => (value === null || typeof value === 'number' ? value : Buffer.from(value)));
+        const [result]: unknown[] = await client.query(sql, safe);
+        return { rows: Array.isArray(result) ? result : [], count: Number(readField(result, 'affectedRows') ?? 0) };
+      };
+    },
+  };
+}
+
+/** Loads `pg`. Throws `invalid-options` if it is not installed. */
+export async function loadPostgresql(): Promise<SqlDialect> {
+  const { default: pg } = await import('pg').catch(notInstalled('pg@8'));
+  return {
+    name: 'PostgreSQL',
+    textType: 'TEXT COLLATE "C"',
+    bytesType: 'BYTEA',
+    tableOptions: '',
+    now: '(EXTRACT(EPOCH FROM clock_timestamp()) * 1000)::BIGINT',
+    async connect({ schema, ...address }, socket) {
+      const client = new pg.Client({ port: 5432, ...address, stream: () => socket });
+      client.on('error', () => socket.destroy());
+      await client.connect();
+      await client.query(`SET idle_in_transaction_session_timeout = '${idleSeconds}s'`);
+      await client.query("SET default_transaction_isolation = 'read committed'");
+      if (schema !== undefined) await client.query("SELECT set_config('search_path', $1, false)", [schema]);
+      const toLiteral = (value: SqlValue = null): string => {
+        if (value instanceof Uint8Array) return `decode('${Buffer.from(value).toString('hex')}', 'hex')`;
+        return typeof value === 'string' ? client.escapeLiteral(value) : String(value);
+      };
+      return async (sql, values = []) => {
+        // With parameters, a statement is several messages, and the idle timeout does not run between them.
+        const remaining = values.values();
+        const text = sql.replaceAll('?', () => toLiteral(remaining.next().value));
+        const { rows, rowCount } = await client.query({ text, rowMode: 'array' });
+        return { rows, count: rowCount ?? 0 };
+      };
+    },
+  };
+}
+
+function notInstalled(name: string): (cause: unknown) => never {
+  return (cause) => {
+    throw new ClusterError('invalid-options', `this registry needs a client library: npm install ${name}`, { cause });
+  };
+}

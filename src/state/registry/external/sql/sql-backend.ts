@@ -1,0 +1,164 @@
+import type { Socket } from 'node:net';
+import type { Unlisten } from '../../../../core/listeners.js';
+import { deletionOf, planCommits, sessionsOf } from '../../machine/commit-plan.js';
+import type {
+  ChangeFollower,
+  CommitResult,
+  RegistryBackend,
+  RegistryCommit,
+  RegistryContext,
+  RegistryEntry,
+  RegistryListing,
+} from '../../api/registry-backend.js';
+import { Batches } from '../batches.js';
+import { Followers } from '../followers.js';
+import { commitSize, repeatEvery } from '../store-calls.js';
+import { type DatabaseOptions, readDatabaseUrl } from '../../../../io/sql/database-url.js';
+import { loadMysql, loadPostgresql, type SqlDialect, type SqlQuery } from './dialects.js';
+import { SqlConnection } from './sql-connection.js';
+import { columnToText, SqlTables } from './sql-tables.js';
+
+const sweepPauseMs = 500;
+
+/** Throws `invalid-options` for a wrong URL, or if the client library is not installed. */
+export async function connectSql(
+  context: RegistryContext,
+  type: 'mysql' | 'postgresql',
+  options: DatabaseOptions,
+): Promise<RegistryBackend> {
+  return new SqlBackend(context, await (type === 'mysql' ? loadMysql() : loadPostgresql()), options);
+}
+
+/** The registry in four tables. Only the clock of the database decides when a session ends. */
+class SqlBackend implements RegistryBackend {
+  readonly #nodeName: string;
+  readonly #prefix: string;
+  readonly #now: string;
+  readonly #tables: SqlTables;
+  /** Renewals wait neither for the lock of the writers nor for a large read. */
+  readonly #renewer: SqlConnection;
+  readonly #reader: SqlConnection;
+  readonly #writer: SqlConnection;
+  readonly #reads: Batches<string, RegistryEntry | undefined>;
+  readonly #commits: Batches<RegistryCommit, CommitResult>;
+  readonly #followers = new Followers((after) => this.#reader.run((query) => this.#tables.history(query, after)));
+  readonly #stops: readonly (() => void)[];
+
+  constructor(context: RegistryContext, dialect: SqlDialect, options: DatabaseOptions) {
+    const { namespace = 'scalebus', pollMs = 100 } = options;
+    const address = readDatabaseUrl(options);
+    const connect = async (socket: Socket): Promise<SqlQuery> => {
+      const query = await dialect.connect(address, socket);
+      await this.#tables.prepare(query);
+      return query;
+    };
+    this.#nodeName = context.nodeName;
+    this.#prefix = namespace;
+    this.#now = dialect.now;
+    this.#tables = new SqlTables(namespace, dialect);
+    this.#reader = new SqlConnection(context, `${dialect.name} at ${address.host}`, connect);
+    this.#renewer = new SqlConnection(context, `${dialect.name} at ${address.host}`, connect);
+    this.#writer = new SqlConnection(context, `${dialect.name} at ${address.host}`, connect);
+    this.#reads = new Batches(context, 500, async (paths) => {
+      const found = await this.#reader.run((query) => this.#tables.read(query, paths, 'value'));
+      return paths.map((path) => found.get(path));
+    });
+    this.#commits = new Batches(context, 200_000, (commits) => this.#change(() => Promise.resolve(commits)));
+    this.#stops = [
+      repeatEvery(context, pollMs, () => this.#followers.poll()),
+      repeatEvery(context, sweepPauseMs, () => this.#sweep()),
+      // MySQL closes our idle connections. The sweep keeps the writer busy.
+      ...[this.#renewer, this.#reader].map((connection) =>
+        repeatEvery(context, sweepPauseMs, async () => void (await connection.run((query) => query('SELECT 1')))),
+      ),
+    ];
+  }
+
+  get(path: string): Promise<RegistryEntry | undefined> {
+    return this.#reads.add(path);
+  }
+
+  list(path: string): Promise<RegistryListing> {
+    return this.#reader.run((query) => this.#tables.list(query, path));
+  }
+
+  commit(commit: RegistryCommit): Promise<CommitResult> {
+    return this.#commits.add(commit, commitSize(commit));
+  }
+
+  follow(path: string, afterRevision: number, follower: ChangeFollower): Unlisten {
+    return this.#followers.add(path, afterRevision, follower);
+  }
+
+  /** The id is the revision of an empty commit, so it is never used twice. */
+  async openSession(sessionMs: number): Promise<{ id: string; sessionMs: number }> {
+    // If all nodes were away, their keys must go before this node reads them.
+    await this.#sweep();
+    let id = '';
+    await this.#change(async (query, revision) => {
+      id = String(revision + 1);
+      const sql = `INSERT INTO ${this.#prefix}_sessions VALUES (?, ?, ?, ${this.#now} + ?)`;
+      await query(sql, [id, this.#nodeName, sessionMs, sessionMs]);
+      return [{ writes: [] }];
+    });
+    return { id, sessionMs };
+  }
+
+  async renewSession(id: string): Promise<boolean> {
+    const sql = `UPDATE ${this.#prefix}_sessions SET expires_ms = ${this.#now} + session_ms WHERE id = ? AND expires_ms > ${this.#now}`;
+    return (await this.#renewer.run((query) => query(sql, [id]))).count > 0;
+  }
+
+  closeSession(id: string): Promise<void> {
+    return this.#endSession(id, 'TRUE');
+  }
+
+  async close(): Promise<void> {
+    for (const stop of this.#stops) stop();
+    for (const connection of [this.#renewer, this.#reader, this.#writer]) connection.close();
+  }
+
+  /** Every node ends expired sessions. Their keys are deleted by an ordinary commit, which all watches see. */
+  async #sweep(): Promise<void> {
+    const isExpired = `expires_ms <= ${this.#now}`;
+    const { rows } = await this.#writer.run((query) =>
+      query(`SELECT id FROM ${this.#prefix}_sessions WHERE ${isExpired}`),
+    );
+    // The condition is checked again, because a renewal may have been in flight.
+    for (const [id] of rows) await this.#endSession(columnToText(id), isExpired);
+  }
+
+  async #endSession(id: string, condition: string): Promise<void> {
+    await this.#change(async (query) => {
+      const { count } = await query(`DELETE FROM ${this.#prefix}_sessions WHERE id = ? AND ${condition}`, [id]);
+      if (count === 0) return [];
+      const { rows } = await query(`SELECT path FROM ${this.#prefix}_keys WHERE session_id = ?`, [id]);
+      return [deletionOf(rows.map(([path]) => columnToText(path)))];
+    });
+  }
+
+  /** Runs `prepare` with the lock of the writers, and then the commits that it returns. */
+  async #change(
+    prepare: (query: SqlQuery, revision: number) => Promise<readonly RegistryCommit[]>,
+  ): Promise<readonly CommitResult[]> {
+    const results = await this.#writer.transaction(async (query) => {
+      const revision = await this.#tables.lockRevision(query);
+      const commits = await prepare(query, revision);
+      const paths = commits.flatMap(({ conditions = [], writes }) =>
+        [...conditions, ...writes].map(({ path }) => path),
+      );
+      const entries = await this.#tables.read(query, paths, 'NULL');
+      const sessions =
+        sessionsOf(commits).length === 0 ? [] : (await query(`SELECT id FROM ${this.#prefix}_sessions`)).rows;
+      const ids = new Set(sessions.map(([id]) => columnToText(id)));
+      const plan = planCommits(
+        { revision, get: (path) => entries.get(path), hasSession: (id) => ids.has(id) },
+        commits,
+      );
+      await this.#tables.write(query, plan);
+      return plan.results;
+    });
+    void this.#followers.poll();
+    return results;
+  }
+}

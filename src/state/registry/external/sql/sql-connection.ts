@@ -1,0 +1,60 @@
+import { Socket } from 'node:net';
+import { ClusterError } from '../../../../core/errors.js';
+import type { RegistryContext } from '../../api/registry-backend.js';
+import { createSerializer, resultUnknown, unavailable, within } from '../store-calls.js';
+import type { SqlQuery } from './dialects.js';
+
+/** One connection to a database, used by one task at a time. After any error, the next task gets a new connection. */
+export class SqlConnection {
+  readonly #context: RegistryContext;
+  readonly #name: string;
+  readonly #connect: (socket: Socket) => Promise<SqlQuery>;
+  readonly #inOrder = createSerializer();
+  #open: { readonly socket: Socket; readonly query: Promise<SqlQuery> } | undefined;
+  #isClosed = false;
+
+  constructor(context: RegistryContext, name: string, connect: (socket: Socket) => Promise<SqlQuery>) {
+    this.#context = context;
+    this.#name = name;
+    this.#connect = connect;
+  }
+
+  /** Rejects with `unavailable`, so the task must not change keys. */
+  run<T>(task: (query: SqlQuery) => Promise<T>): Promise<T> {
+    const { clock, timeoutMs } = this.#context;
+    const deadline = clock.now() + timeoutMs;
+    return this.#inOrder(async () => {
+      if (this.#isClosed) throw new ClusterError('stopped', 'the node has stopped', { ran: false });
+      if (clock.now() >= deadline) throw unavailable(this.#name, 'the call waited too long');
+      if (this.#open?.socket.destroyed !== false) {
+        const socket = new Socket().setNoDelay();
+        this.#open = { socket, query: this.#connect(socket) };
+      }
+      try {
+        const query = await within(clock, timeoutMs, this.#open.query);
+        return await task((sql, values) => within(clock, timeoutMs, query(sql, values)));
+      } catch (error) {
+        // This also rolls an open transaction back.
+        this.#open.socket.destroy();
+        throw error instanceof ClusterError ? error : unavailable(this.#name, error);
+      }
+    });
+  }
+
+  /** Rejects with `link-lost` if the answer to COMMIT is missing. */
+  transaction<T>(task: (query: SqlQuery) => Promise<T>): Promise<T> {
+    return this.run(async (query) => {
+      await query('BEGIN');
+      const result = await task(query);
+      await query('COMMIT').catch((error: unknown) => {
+        throw resultUnknown(this.#name, error);
+      });
+      return result;
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#open?.socket.destroy();
+  }
+}

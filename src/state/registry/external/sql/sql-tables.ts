@@ -1,0 +1,183 @@
+import { ClusterError, readField } from '../../../../core/errors.js';
+import { textToBytes } from '../../../../core/text.js';
+import type { CommitPlan } from '../../machine/commit-plan.js';
+import type { RegistryChange, RegistryEntry, RegistryListing } from '../../api/registry-backend.js';
+import type { HistoryPage } from '../followers.js';
+import type { SqlDialect, SqlQuery, SqlValue } from './dialects.js';
+
+const format = 1;
+const revisionsKept = 10_000;
+const pageRevisionsMax = 128;
+const columns = 'revision, path, value, created, session_id';
+
+/** The statements for the keys and their history. docs/reference/formats.md describes the tables. */
+export class SqlTables {
+  readonly #prefix: string;
+  readonly #dialect: SqlDialect;
+  #pageRevisions = pageRevisionsMax;
+
+  /** The prefix MUST be a checked name, because it becomes part of statements. */
+  constructor(prefix: string, dialect: SqlDialect) {
+    this.#prefix = prefix;
+    this.#dialect = dialect;
+  }
+
+  /** Creates the tables if they are missing. Existing tables need no right to create any. */
+  async prepare(query: SqlQuery): Promise<void> {
+    for (let attempt = 1; ; attempt += 1) {
+      const found = await this.#findFormat(query);
+      if (found === format) return;
+      if (found !== undefined) {
+        throw new ClusterError('incompatible', `the tables ${this.#prefix}_* have format ${found}; update scalebus`);
+      }
+      // Nodes that start together can collide once at each statement.
+      await this.#create(query).catch((error: unknown) => {
+        if (attempt > 6) throw error;
+      });
+    }
+  }
+
+  /** Locks the one row that every writer needs. So commits become visible in the order of their revisions, and no reader can skip one. */
+  async lockRevision(query: SqlQuery): Promise<number> {
+    return Number((await query(`SELECT revision FROM ${this.#prefix}_head WHERE id = 1 FOR UPDATE`)).rows[0]?.[0]);
+  }
+
+  /** A writer reads no values: a large answer to a paused node would keep the server waiting with the lock. */
+  async read(query: SqlQuery, paths: readonly string[], values: 'value' | 'NULL'): Promise<Map<string, RegistryEntry>> {
+    const select = `SELECT ${columns.replace('value', values)} FROM ${this.#prefix}_keys WHERE path IN`;
+    const found = new Map<string, RegistryEntry>();
+    for (const part of split(paths.map((path) => [path]))) {
+      const { rows } = await query(`${select} ${marks(part)}`, part.flat());
+      for (const entry of rows.map(rowToEntry)) found.set(entry.path, entry);
+    }
+    return found;
+  }
+
+  async list(query: SqlQuery, path: string): Promise<RegistryListing> {
+    const stem = path === '/' ? '' : path;
+    // 0 is the character after the slash.
+    const where = 'keys WHERE path = ? OR (path >= ? AND path < ?)';
+    const { revision, rows } = await this.#select(query, where, [path, `${stem}/`, `${stem}0`]);
+    return { revision, entries: rows.map(rowToEntry) };
+  }
+
+  async history(query: SqlQuery, after: number): Promise<HistoryPage> {
+    const count = this.#pageRevisions;
+    const last = after + count;
+    // If this page is too large for the deadline, the next attempt reads one revision.
+    this.#pageRevisions = 1;
+    const { revision, rows } = await this.#select(query, 'changes WHERE revision > ? AND revision <= ?', [after, last]);
+    this.#pageRevisions = Math.min(pageRevisionsMax, 2 * count);
+    const end = Math.min(revision, last);
+    const history = Array.from({ length: end - after }, (_, index) => ({
+      revision: after + index + 1,
+      changes: new Array<RegistryChange>(),
+    }));
+    for (const row of rows) {
+      const entry = rowToEntry(row);
+      const change: RegistryChange = row[2] === null ? { type: 'delete', path: entry.path } : { type: 'put', ...entry };
+      history[entry.revision - after - 1]?.changes.push(change);
+    }
+    return { start: revision - revisionsKept, end, hasMore: end < revision, history };
+  }
+
+  async write(query: SqlQuery, { revision, history, keys }: CommitPlan): Promise<void> {
+    if (history.length === 0) return;
+    const prefix = this.#prefix;
+    for (const part of split([...keys.keys()].map((path) => [path]))) {
+      await query(`DELETE FROM ${prefix}_keys WHERE path IN ${marks(part)}`, part.flat());
+    }
+    const changes = history.flatMap((commit) =>
+      commit.changes.map((change) =>
+        change.type === 'put' ? entryToRow(change) : [commit.revision, change.path, null, null, null],
+      ),
+    );
+    const entries = [...keys.values()].filter((entry) => entry !== undefined).map(entryToRow);
+    for (const [table, rows] of Object.entries({ keys: entries, changes })) {
+      for (const part of split(rows)) {
+        await query(`INSERT INTO ${prefix}_${table} (${columns}) VALUES ${part.map(marks).join()}`, part.flat());
+      }
+    }
+    await query(`UPDATE ${prefix}_head SET revision = ? WHERE id = 1`, [revision]);
+    if (revision % 1000 < history.length) {
+      await query(`DELETE FROM ${prefix}_changes WHERE revision <= ?`, [revision - revisionsKept]);
+    }
+  }
+
+  /** One statement sees one state of the database, so the revision belongs to the rows. */
+  async #select(
+    query: SqlQuery,
+    from: string,
+    values: SqlValue[],
+  ): Promise<{ revision: number; rows: (readonly unknown[])[] }> {
+    const head = `SELECT revision, NULL, NULL, NULL, NULL FROM ${this.#prefix}_head`;
+    const { rows } = await query(`SELECT ${columns} FROM ${this.#prefix}_${from} UNION ALL ${head}`, values);
+    return {
+      revision: Number(rows.find(([, path]) => path === null)?.[0]),
+      rows: rows.filter(([, path]) => path !== null),
+    };
+  }
+
+  async #findFormat(query: SqlQuery): Promise<number | undefined> {
+    try {
+      const [row] = (await query(`SELECT format FROM ${this.#prefix}_head`)).rows;
+      return row === undefined ? undefined : Number(row[0]);
+    } catch (error) {
+      if (missingTableCodes.has(readField(error, 'code'))) return undefined;
+      throw error;
+    }
+  }
+
+  async #create(query: SqlQuery): Promise<void> {
+    const { textType: text, bytesType, tableOptions } = this.#dialect;
+    const entry = `revision BIGINT NOT NULL, path ${text} NOT NULL, value ${bytesType}, created BIGINT, session_id ${text}`;
+    const tables = {
+      keys: `${entry}, PRIMARY KEY (path), UNIQUE (session_id, path)`,
+      changes: `${entry}, PRIMARY KEY (revision, path)`,
+      sessions: `id ${text} PRIMARY KEY, node ${text} NOT NULL, session_ms INT NOT NULL, expires_ms BIGINT NOT NULL`,
+      head: 'id INT PRIMARY KEY, format INT NOT NULL, revision BIGINT NOT NULL',
+    };
+    for (const [name, definition] of Object.entries(tables)) {
+      await query(`CREATE TABLE IF NOT EXISTS ${this.#prefix}_${name} (${definition}) ${tableOptions}`);
+    }
+    await query(`INSERT INTO ${this.#prefix}_head VALUES (1, ${format}, 0)`);
+  }
+}
+
+const missingTableCodes = new Set<unknown>(['ER_NO_SUCH_TABLE', '42P01']);
+
+/** Reads a column of text or UTF-8 bytes. NULL is the empty text. */
+export function columnToText(column: unknown): string {
+  return typeof column === 'string' || Buffer.isBuffer(column) ? column.toString() : '';
+}
+
+function rowToEntry([revision, path, value, created, session]: readonly unknown[]): RegistryEntry {
+  const entry = {
+    path: columnToText(path),
+    value: columnToText(value),
+    revision: Number(revision),
+    created: Number(created),
+  };
+  return session === null ? entry : { ...entry, session: columnToText(session) };
+}
+
+function entryToRow({ revision, path, value, created, session }: RegistryEntry): SqlValue[] {
+  return [revision, path, textToBytes(value), created, session ?? null];
+}
+
+function marks(values: readonly unknown[]): string {
+  return `(${values.map(() => '?').join()})`;
+}
+
+/** Keeps each statement below the limits of the servers for parameters and packets. */
+function* split(rows: readonly SqlValue[][]): Generator<SqlValue[][]> {
+  let part: SqlValue[][] = [];
+  let bytes = 0;
+  for (const row of rows) {
+    for (const value of row) bytes += value === null || typeof value === 'number' ? 8 : value.length;
+    if (part.push(row) < 500 && bytes < 300_000) continue;
+    yield part;
+    [part, bytes] = [[], 0];
+  }
+  if (part.length > 0) yield part;
+}

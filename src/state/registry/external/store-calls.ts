@@ -1,0 +1,62 @@
+import { after, type Clock } from '../../../core/clock.js';
+import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
+import type { RegistryCommit, RegistryContext } from '../api/registry-backend.js';
+
+/** Certificates for the connection to a store, as PEM texts. `{}` uses the authorities of the system. */
+export interface StoreTls {
+  readonly ca?: string;
+  readonly cert?: string;
+  readonly key?: string;
+}
+
+/** The error of a call that surely had no effect. */
+export function unavailable(store: string, cause: unknown): ClusterError {
+  return new ClusterError('unavailable', `${store}: ${withoutCode(errorText(cause))}`, { cause });
+}
+
+/** The error of a call whose result is unknown. */
+export function resultUnknown(store: string, cause: unknown): ClusterError {
+  return new ClusterError('link-lost', `${store}: ${withoutCode(errorText(cause))}`, { cause });
+}
+
+/** Rejects if the promise does not settle in time. A server that hangs closes no connection. */
+export function within<T>(clock: Clock, timeoutMs: number, promise: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const late = (): void => reject(new Error(`no answer within ${timeoutMs} ms`));
+    promise.finally(clock.setTimer(after(clock.now(), timeoutMs), late)).then(resolve, reject);
+  });
+}
+
+/** Repeats background work with pauses between. Returns a function that stops it. */
+export function repeatEvery(
+  { clock, logger }: RegistryContext,
+  pauseMs: number,
+  work: () => Promise<void>,
+): () => void {
+  let isStopped = false;
+  const run = (): void => {
+    if (isStopped) return;
+    void work()
+      // The state of the session reports an outage.
+      .catch((error: unknown) => logger.debug('the registry was not reached', { error }))
+      .then(() => clock.setTimer(after(clock.now(), pauseMs), run));
+  };
+  clock.afterTurn(run);
+  return () => void (isStopped = true);
+}
+
+/** An estimate of the bytes of a commit. */
+export function commitSize({ writes, conditions = [] }: RegistryCommit): number {
+  const sizes = [...writes, ...conditions].map((item) => item.path.length + ('value' in item ? item.value.length : 0));
+  return sizes.reduce((sum, size) => sum + size + 100, 100);
+}
+
+/** Returns a function that runs tasks one after the other. */
+export function createSerializer(): <T>(task: () => Promise<T>) => Promise<T> {
+  let last: Promise<unknown> = Promise.resolve();
+  return (task) => {
+    const result = last.then(task);
+    last = Promise.allSettled([result]);
+    return result;
+  };
+}

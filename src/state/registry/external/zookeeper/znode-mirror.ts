@@ -1,0 +1,78 @@
+import type { CommitPlan, Revision } from '../../machine/commit-plan.js';
+import { findParent, KeyTree } from '../../machine/key-tree.js';
+import type { RegistryEntry } from '../../api/registry-backend.js';
+import type { HistoryPage } from '../followers.js';
+import { toEntry } from './znode-records.js';
+
+/** ZooKeeper and each mirror keep the changes of this many transactions. */
+export const transactionsKept = 500;
+
+/** What must happen to the znode of a path. A znode without an entry is only the parent of others. */
+export interface ZnodeChange {
+  readonly type: 'create' | 'update' | 'delete';
+  readonly path: string;
+  readonly entry: RegistryEntry | undefined;
+}
+
+/** The keys of the registry in the memory of one node. ZooKeeper itself has no history, and cannot read a tree at one moment. */
+export class ZnodeMirror {
+  readonly keys: KeyTree = new KeyTree();
+  /** The session of each ephemeral key. */
+  readonly sessions: Map<string, string> = new Map();
+  transactions = 0;
+  revision = 0;
+  /** The number of keys at or below each path. A path has a znode if it is in here. */
+  readonly #counts = new Map<string, number>();
+  readonly #records: (readonly Revision[])[] = [];
+
+  set(path: string, entry: RegistryEntry | undefined): void {
+    this.#count(this.#counts, path, entry);
+    for (const above of pathsUpFrom(path)) if (this.#counts.get(above) === 0) this.#counts.delete(above);
+    if (entry === undefined) this.keys.delete(path);
+    else this.keys.set(entry);
+    if (entry?.session === undefined) this.sessions.delete(path);
+    else this.sessions.set(path, entry.session);
+  }
+
+  /** Applies the next transaction. Changes contain whole entries, so it does no harm if the keys have some of them already. */
+  apply(history: readonly Revision[]): void {
+    for (const { revision, changes } of history) {
+      for (const change of changes) this.set(change.path, change.type === 'put' ? toEntry(change) : undefined);
+      this.revision = revision;
+    }
+    this.transactions += 1;
+    if (this.#records.push(history) > transactionsKept) this.#records.shift();
+  }
+
+  history(after: number): HistoryPage {
+    const first = this.#records.findLastIndex(([commit]) => (commit?.revision ?? 0) <= after);
+    const start = (this.#records[0]?.[0]?.revision ?? this.revision + 1) - 1;
+    return { start, end: this.revision, hasMore: false, history: this.#records.slice(Math.max(0, first)).flat() };
+  }
+
+  /** The changes of znodes for a plan: parents are created before their children, and deleted after them. */
+  changesFor({ keys }: CommitPlan): ZnodeChange[] {
+    const counts = new Map<string, number>();
+    for (const [path, entry] of keys) this.#count(counts, path, entry);
+    const writes: ZnodeChange[] = [];
+    const deletions: ZnodeChange[] = [];
+    for (const path of [...counts.keys()].toSorted()) {
+      const [exists, isNeeded, entry] = [this.#counts.has(path), counts.get(path) !== 0, keys.get(path)];
+      if (exists && !isNeeded) deletions.push({ type: 'delete', path, entry });
+      else if (exists ? keys.has(path) : isNeeded) writes.push({ type: exists ? 'update' : 'create', path, entry });
+    }
+    return [...writes, ...deletions.toReversed()];
+  }
+
+  #count(counts: Map<string, number>, path: string, entry: RegistryEntry | undefined): void {
+    const difference = Number(entry !== undefined) - Number(this.keys.get(path) !== undefined);
+    for (const above of pathsUpFrom(path)) {
+      counts.set(above, (counts.get(above) ?? this.#counts.get(above) ?? 0) + difference);
+    }
+  }
+}
+
+/** A path and its parents, without `/`. */
+export function* pathsUpFrom(path: string): Generator<string> {
+  for (let above = path; above !== '/'; above = findParent(above) ?? '/') yield above;
+}

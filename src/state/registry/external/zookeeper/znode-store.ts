@@ -1,0 +1,122 @@
+import { ClusterError } from '../../../../core/errors.js';
+import type { CommitPlan } from '../../machine/commit-plan.js';
+import { unavailable } from '../store-calls.js';
+import { pathsUpFrom, transactionsKept, ZnodeMirror } from './znode-mirror.js';
+import { escapePath, type Head, readEntry, readHead, readHistory, writeHead } from './znode-records.js';
+import type { ZookeeperClient } from './zookeeper-client.js';
+import { anyVersion, multi, type Operation, operations, results, writePacket } from './zookeeper-wire.js';
+
+const readsAtOnce = 64;
+
+/** Reads and writes the znodes that docs/reference/formats.md describes. Call one method at a time. */
+export class ZnodeStore {
+  readonly #client: ZookeeperClient;
+  readonly #root: string;
+  readonly #requestBytesMax: number;
+  #mirror: ZnodeMirror | undefined;
+  #headVersion = 0;
+
+  constructor(client: ZookeeperClient, root: string, requestBytesMax: number) {
+    this.#client = client;
+    this.#root = root;
+    this.#requestBytesMax = requestBytesMax;
+  }
+
+  /** The keys as last seen; `undefined` before the first `refresh`. */
+  get mirror(): ZnodeMirror | undefined {
+    return this.#mirror;
+  }
+
+  /** A check passes the leader like a write. After it, the server has every write that was confirmed before. */
+  async barrier(): Promise<void> {
+    await this.#client.call(multi([[operations.check, `${this.#root}/head`, anyVersion]]), results.noNode);
+  }
+
+  /** Brings the mirror to the state of the connected server, and watches for the next change. */
+  async refresh(): Promise<ZnodeMirror> {
+    const head = await this.#readHead();
+    if (this.#mirror === undefined || !(await this.#replay(this.#mirror, head))) this.#mirror = await this.#load(head);
+    return this.#mirror;
+  }
+
+  /** Writes a plan that was made after `refresh`. Returns false if another node wrote first, or if one of the sessions has ended. */
+  async write(mirror: ZnodeMirror, plan: CommitPlan, sessions: readonly string[]): Promise<boolean> {
+    const root = this.#root;
+    const transactions = mirror.transactions + 1;
+    const parts: Operation[] = [
+      [operations.setData, `${root}/head`, writeHead({ transactions, revision: plan.revision }), this.#headVersion],
+      ...sessions.map((id): Operation => [operations.check, `${root}/sessions/${id}`, anyVersion]),
+      this.#client.creation(`${root}/changes/${transactions}`, JSON.stringify(plan.history)),
+    ];
+    if (transactions > transactionsKept) {
+      parts.push([operations.delete, `${root}/changes/${transactions - transactionsKept}`, anyVersion]);
+    }
+    for (const { type, path, entry } of mirror.changesFor(plan)) {
+      const [znode, text] = [`${root}/keys${escapePath(path)}`, entry === undefined ? '' : JSON.stringify(entry)];
+      if (type === 'create') parts.push(this.#client.creation(znode, text));
+      else if (type === 'update') parts.push([operations.setData, znode, text, anyVersion]);
+      else parts.push([operations.delete, znode, anyVersion]);
+    }
+    const transaction = multi(parts);
+    const { length } = writePacket(transaction);
+    if (length > this.#requestBytesMax) {
+      const todo = 'raise jute.maxbuffer of all servers, and then the option requestBytesMax';
+      throw new ClusterError('too-large', `this commit needs a request of ${length} bytes to ZooKeeper; ${todo}`);
+    }
+    if ((await this.#client.call(transaction, results.badVersion, results.noNode)) === undefined) return false;
+    mirror.apply(plan.history);
+    return true;
+  }
+
+  async #readHead(): Promise<Head> {
+    const client = this.#client;
+    const found = await client.read(`${this.#root}/head`, true);
+    if (found !== undefined) {
+      this.#headVersion = found.version;
+      return readHead(found.text);
+    }
+    const missing = ['keys', 'changes', 'sessions'].map((name) => `${this.#root}/${name}`);
+    // Creating a parent that exists would need rights outside the namespace.
+    for (const path of pathsUpFrom(this.#root)) {
+      if ((await client.read(path)) !== undefined) break;
+      missing.unshift(path);
+    }
+    for (const path of missing) await client.call(client.creation(path, ''), results.nodeExists);
+    await client.call(
+      client.creation(`${this.#root}/head`, writeHead({ transactions: 0, revision: 0 })),
+      results.nodeExists,
+    );
+    return this.#readHead();
+  }
+
+  /** Returns false if the needed changes are gone. */
+  async #replay(mirror: ZnodeMirror, head: Head): Promise<boolean> {
+    while (mirror.transactions < head.transactions) {
+      const length = Math.min(readsAtOnce, head.transactions - mirror.transactions);
+      const paths = Array.from({ length }, (_, index) => `${this.#root}/changes/${mirror.transactions + index + 1}`);
+      for (const record of await Promise.all(paths.map((path) => this.#client.read(path)))) {
+        if (record === undefined) return false;
+        mirror.apply(readHistory(record.text));
+      }
+    }
+    return mirror.transactions === head.transactions;
+  }
+
+  /** Other nodes write while the keys are read. Replaying their changes makes the copy exact. */
+  async #load(before: Head): Promise<ZnodeMirror> {
+    const mirror = new ZnodeMirror();
+    const paths = [`${this.#root}/keys`];
+    const visit = async (path: string): Promise<void> => {
+      const { text = '', hasChildren = false } = (await this.#client.read(path)) ?? {};
+      const entry = text === '' ? undefined : readEntry(text);
+      if (entry !== undefined) mirror.set(entry.path, entry);
+      if (hasChildren) for (const name of await this.#client.children(path)) paths.push(`${path}/${name}`);
+    };
+    while (paths.length > 0) await Promise.all(paths.splice(-readsAtOnce).map(visit));
+    const head = await this.#readHead();
+    // Some earlier changes are read too, for watches that begin in the past.
+    mirror.transactions = Math.max(0, Math.min(before.transactions, head.transactions - transactionsKept / 2));
+    if (await this.#replay(mirror, head)) return mirror;
+    throw unavailable('ZooKeeper', 'the keys changed too often while this node read them');
+  }
+}

@@ -1,0 +1,164 @@
+import { must } from '../../../../core/assert.js';
+import type { Unlisten } from '../../../../core/listeners.js';
+import { bytesToText } from '../../../../core/text.js';
+import { deletionOf, planCommits, sessionsOf } from '../../machine/commit-plan.js';
+import type {
+  ChangeFollower,
+  CommitResult,
+  RegistryBackend,
+  RegistryCommit,
+  RegistryContext,
+  RegistryEntry,
+  RegistryListing,
+} from '../../api/registry-backend.js';
+import { Batches } from '../batches.js';
+import { Followers } from '../followers.js';
+import { ServerList, type ServerListOptions } from '../server-list.js';
+import { commitSize, createSerializer, repeatEvery, unavailable } from '../store-calls.js';
+import type { ZnodeMirror } from './znode-mirror.js';
+import { ZnodeStore } from './znode-store.js';
+import { ZookeeperClient, type ZookeeperClientDeps } from './zookeeper-client.js';
+import { anyVersion, operations, readBytes, results } from './zookeeper-wire.js';
+
+/** Where ZooKeeper is. */
+export interface ZookeeperOptions extends ServerListOptions {
+  /** The largest request. Keep it 10 % below `jute.maxbuffer` of the servers. @defaultValue 950000 */
+  readonly requestBytesMax?: number;
+}
+
+const sweepPauseMs = 500;
+
+/** The registry in ZooKeeper. A session is an ephemeral znode. Any node deletes the keys of an ended session, so that all watches see it. */
+export class ZookeeperBackend implements RegistryBackend {
+  readonly #context: RegistryContext;
+  readonly #deps: ZookeeperClientDeps;
+  readonly #sessionsPath: string;
+  readonly #client: ZookeeperClient;
+  readonly #store: ZnodeStore;
+  readonly #inOrder = createSerializer();
+  /** Each session has its own connection, so only its renewals keep it alive. */
+  readonly #sessions = new Map<string, ZookeeperClient>();
+  readonly #reads: Batches<undefined, ZnodeMirror>;
+  readonly #commits: Batches<RegistryCommit, CommitResult>;
+  readonly #followers = new Followers(async (after) =>
+    (await this.#inOrder(() => this.#store.refresh())).history(after),
+  );
+  readonly #stop: () => void;
+  #isClosed = false;
+
+  constructor(context: RegistryContext, options: ZookeeperOptions) {
+    const { username, password = '', requestBytesMax = 950_000 } = options;
+    const servers = new ServerList(options, 2181);
+    const login = username === undefined ? undefined : `${username}:${password}`;
+    const onWatch = (): void => void this.#followers.poll();
+    this.#context = context;
+    this.#deps = { clock: context.clock, servers, login, sessionMs: context.timeoutMs * 2, onWatch };
+    this.#sessionsPath = `${servers.root}/sessions`;
+    this.#client = new ZookeeperClient(this.#deps);
+    this.#store = new ZnodeStore(this.#client, servers.root, requestBytesMax);
+    this.#reads = new Batches(context, Infinity, async (reads) => {
+      const mirror = await this.#inOrder(() => this.#readCurrent());
+      return reads.map(() => mirror);
+    });
+    // A value is written twice, and JSON can make it six times as long.
+    this.#commits = new Batches(context, requestBytesMax / 16, (commits) => this.#inOrder(() => this.#write(commits)));
+    this.#stop = repeatEvery(context, sweepPauseMs, () => this.#sweep());
+  }
+
+  async get(path: string, stale: boolean): Promise<RegistryEntry | undefined> {
+    return (await this.#read(stale)).keys.get(path);
+  }
+
+  async list(path: string, stale: boolean): Promise<RegistryListing> {
+    const { revision, keys } = await this.#read(stale);
+    return { revision, entries: keys.list(path) };
+  }
+
+  commit(commit: RegistryCommit): Promise<CommitResult> {
+    return this.#commits.add(commit, commitSize(commit));
+  }
+
+  follow(path: string, afterRevision: number, follower: ChangeFollower): Unlisten {
+    return this.#followers.add(path, afterRevision, follower);
+  }
+
+  async openSession(sessionMs: number): Promise<{ id: string; sessionMs: number }> {
+    await this.#sweep();
+    const client = new ZookeeperClient({ ...this.#deps, sessionMs });
+    try {
+      const answer = await client.call(
+        client.creation(`${this.#sessionsPath}/s`, this.#context.nodeName, 'ephemeral-sequential'),
+      );
+      if (this.#isClosed) throw unavailable('ZooKeeper', 'the client is closed');
+      const id = bytesToText(readBytes(must(answer, 'the name of the znode'))).slice(this.#sessionsPath.length + 1);
+      this.#sessions.set(id, client);
+      return { id, sessionMs: client.sessionMs };
+    } catch (error) {
+      client.close();
+      throw error;
+    }
+  }
+
+  /** A write, because a server that has lost its majority would still answer a ping. */
+  async renewSession(id: string): Promise<boolean> {
+    const renewal = [operations.setData, `${this.#sessionsPath}/${id}`, this.#context.nodeName, anyVersion] as const;
+    return (await this.#sessions.get(id)?.call(renewal, results.noNode, results.expired)) !== undefined;
+  }
+
+  async closeSession(id: string): Promise<void> {
+    this.#sessions.get(id)?.close();
+    this.#sessions.delete(id);
+    await this.#client.call([operations.delete, `${this.#sessionsPath}/${id}`, anyVersion], results.noNode);
+    await this.#sweep();
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#stop();
+    for (const client of [this.#client, ...this.#sessions.values()]) client.close();
+  }
+
+  async #read(stale: boolean): Promise<ZnodeMirror> {
+    return (stale ? this.#store.mirror : undefined) ?? this.#reads.add(undefined);
+  }
+
+  async #readCurrent(): Promise<ZnodeMirror> {
+    await this.#store.barrier();
+    return this.#store.refresh();
+  }
+
+  /** Decides the commits on the mirror. If the mirror was old, ZooKeeper refuses the write, and they are decided again. */
+  async #write(commits: readonly RegistryCommit[]): Promise<readonly CommitResult[]> {
+    const { clock, timeoutMs } = this.#context;
+    const deadline = clock.now() + timeoutMs;
+    let sessions = sessionsOf(commits).filter((id) => /^s-?\d+$/.test(id));
+    for (let isCurrent = false; clock.now() < deadline; isCurrent = true) {
+      // A writer that has just won reads too. Otherwise it would always be ahead of the others.
+      const mirror = await this.#store.refresh();
+      const { revision, keys } = mirror;
+      const open = new Set(sessions);
+      const plan = planCommits({ revision, get: (path) => keys.get(path), hasSession: (id) => open.has(id) }, commits);
+      if (plan.history.length > 0 ? await this.#store.write(mirror, plan, sessions) : isCurrent) return plan.results;
+      // A refused write has passed the leader already.
+      if (plan.history.length === 0) await this.#store.barrier();
+      if (open.size > 0) sessions = (await this.#client.children(this.#sessionsPath)).filter((id) => open.has(id));
+    }
+    throw unavailable('ZooKeeper', 'other nodes always wrote first; try again');
+  }
+
+  async #sweep(): Promise<void> {
+    const orphans = await this.#inOrder(async () => {
+      const { sessions, keys } = await this.#store.refresh();
+      // The sessions are read after the keys, so a missing session has ended and is not just new.
+      const open = new Set(await this.#client.children(this.#sessionsPath));
+      return [...sessions].flatMap(([path, id]) => (open.has(id) ? [] : (keys.get(path) ?? [])));
+    });
+    // The youngest keys go first, so that a waiter of the ended session never appears as the holder of a lock.
+    const ordered = orphans.toSorted((left, right) => right.created - left.created);
+    await Promise.all(
+      ordered.map(({ path, revision }) => this.commit({ ...deletionOf([path]), conditions: [{ path, revision }] })),
+    );
+    // A watch ends with its connection.
+    await this.#followers.poll();
+  }
+}

@@ -1,0 +1,60 @@
+import { connect, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import type { ByteReader } from '../../../../core/bytes.js';
+import type { Clock } from '../../../../core/clock.js';
+import type { ServerList } from '../server-list.js';
+import { resultUnknown, unavailable, within } from '../store-calls.js';
+import { type Field, PacketSplitter, readInt, writePacket } from './zookeeper-wire.js';
+
+/** The request number of a packet that reports a watch. */
+const notification = -1;
+
+/** One connection to the current server. ZooKeeper answers in the order of the requests. */
+export class ZookeeperSocket {
+  readonly #clock: Clock;
+  readonly #socket: Socket;
+  readonly #waiting: { resolve(packet: ByteReader): void; reject(error: unknown): void }[] = [];
+
+  constructor(clock: Clock, servers: ServerList, onWatch: () => void) {
+    const { current: server, tls } = servers;
+    const splitter = new PacketSplitter();
+    const socket = (tls === undefined ? connect(server) : connectTls({ ...server, ...tls })).setNoDelay();
+    let cause: unknown = 'the server closed the connection';
+    socket.on('error', (error) => (cause = error));
+    socket.on('close', () => {
+      for (const call of this.#waiting.splice(0)) {
+        call.reject(resultUnknown(`ZooKeeper at ${servers.failed(server)}`, cause));
+      }
+    });
+    socket.on('data', (bytes: Buffer) => {
+      try {
+        for (const packet of splitter.add(bytes)) {
+          if (readInt(packet) === notification) onWatch();
+          else this.#waiting.shift()?.resolve(packet);
+        }
+      } catch (error) {
+        cause = error;
+        socket.destroy();
+      }
+    });
+    this.#clock = clock;
+    this.#socket = socket;
+  }
+
+  get isOpen(): boolean {
+    return !this.#socket.destroyed;
+  }
+
+  /** Resolves with the answer after its first number. A missing answer closes the connection. */
+  async ask(fields: readonly Field[], timeoutMs: number): Promise<ByteReader> {
+    if (!this.isOpen) throw unavailable('ZooKeeper', 'the connection is closed');
+    const answer = new Promise<ByteReader>((resolve, reject) => void this.#waiting.push({ resolve, reject }));
+    this.#socket.write(writePacket(fields));
+    within(this.#clock, timeoutMs, answer).catch((error: Error) => this.#socket.destroy(error));
+    return answer;
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+}

@@ -1,0 +1,39 @@
+import type { CancelToken } from '../../core/cancel.js';
+import { after, type Clock } from '../../core/clock.js';
+import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import type { Registry } from './api.js';
+import type { ResolvedRegistryOptions } from './options.js';
+
+const retryMs = 250;
+
+/** Does what `onUnreachable` says while a node starts. Returns early if the node is stopped. */
+export async function awaitFirstSession(
+  registry: Registry,
+  { onUnreachable, timeoutMs, backend }: ResolvedRegistryOptions,
+  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+  stopAsked: CancelToken,
+): Promise<void> {
+  const warn = (error: unknown): void => {
+    const effect = onUnreachable === 'wait' ? 'waits for it' : 'runs without it until it answers';
+    if (!stopAsked.cancelled) {
+      logger.warn(`the registry cannot be used, so this node ${effect}`, { why: errorText(error) });
+    }
+  };
+  if (onUnreachable === 'continue') {
+    // It is normal that the other voters start later.
+    if (backend !== undefined) registry.session().catch(warn);
+    return;
+  }
+  const deadline = clock.now() + timeoutMs;
+  for (let attempt = 1; !stopAsked.cancelled; attempt += 1) {
+    const [opened] = await Promise.allSettled([registry.session()]);
+    if (opened.status === 'fulfilled') return;
+    const cause: unknown = opened.reason;
+    if (onUnreachable === 'wait' && attempt === 1) warn(cause);
+    if (onUnreachable === 'fail' && clock.now() >= deadline) {
+      throw new ClusterError('unavailable', `the registry cannot be used: ${withoutCode(errorText(cause))}`, { cause });
+    }
+    await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), retryMs), resolve));
+  }
+}

@@ -1,0 +1,118 @@
+import { ByteReader, type ByteWriter } from '../../../core/bytes.js';
+import { type ErrorCode, isErrorCode } from '../../../core/errors.js';
+import type { RegistryChange, RegistryListing } from '../api/registry-backend.js';
+import { nameBytesMax, readChange, readKey, readList, writeChange, writeKey, writeList } from './key-format.js';
+import { messageKinds } from './requests.js';
+
+const roles = ['client', 'standby', 'candidate', 'follower', 'leader'] as const;
+
+/** What a node says about its part in the registry. */
+export interface VoterStatus {
+  /** `client`: it has no log. `standby`: it has one, but does not vote. `candidate`: it knows no leader that is ready. */
+  readonly role: (typeof roles)[number];
+  readonly node: string;
+  /** The id of the voter. */
+  readonly voter: string;
+  /** The id of the registry that the voter belongs to. Empty before it has heard of one. */
+  readonly group: string;
+  readonly term: number;
+  /** The last entry of the log that is applied. */
+  readonly index: number;
+  /** How long a leader had not heard a majority when it stepped down. */
+  readonly isolatedMs: number;
+  /** The addresses of the voters. */
+  readonly voters: readonly string[];
+}
+
+/** The result of a request. `value` is the revision of a commit, or 1 for success; 0 means refused. */
+export interface Result {
+  readonly type: 'result';
+  readonly id: number;
+  readonly value: number;
+  readonly listing: RegistryListing | undefined;
+}
+
+/** What a voter sends to a client. */
+export type Answer =
+  | Result
+  | {
+      readonly type: 'changes';
+      readonly id: number;
+      readonly revision: number;
+      readonly changes: readonly RegistryChange[];
+    }
+  | { readonly type: 'error'; readonly id: number; readonly code: ErrorCode; readonly message: string }
+  | { readonly type: 'status'; readonly id: number; readonly status: VoterStatus };
+
+const answerTypes = ['result', 'changes', 'error', 'status'] as const;
+
+/** Adds an answer to a message. */
+export function writeAnswer(writer: ByteWriter, answer: Answer): void {
+  if (writer.length === 0) writer.u8(messageKinds.answers);
+  writer.u8(answerTypes.indexOf(answer.type));
+  writer.varint(answer.id);
+  switch (answer.type) {
+    case 'result':
+      writer.varint(answer.value);
+      writer.u8(answer.listing === undefined ? 0 : 1);
+      if (answer.listing === undefined) return;
+      writer.varint(answer.listing.revision);
+      writeList(writer, answer.listing.entries, (entry) => writeKey(writer, entry));
+      return;
+    case 'changes':
+      writer.varint(answer.revision);
+      writeList(writer, answer.changes, (change) => writeChange(writer, change));
+      return;
+    case 'error':
+      writer.text(answer.code);
+      writer.text(answer.message);
+      return;
+    case 'status':
+      writeStatus(writer, answer.status);
+  }
+}
+
+/** Returns `undefined` for a malformed message. */
+export function decodeAnswers(bytes: Uint8Array): readonly Answer[] | undefined {
+  const reader = new ByteReader(bytes);
+  if (reader.u8() !== messageKinds.answers) return undefined;
+  const answers: Answer[] = [];
+  while (reader.ok && reader.remaining > 0) answers.push(readAnswer(reader));
+  return reader.ok ? answers : undefined;
+}
+
+function readAnswer(reader: ByteReader): Answer {
+  const type = answerTypes[reader.u8()];
+  const id = reader.varint();
+  if (type === 'result') {
+    const value = reader.varint();
+    const listing = reader.u8() === 0 ? undefined : { revision: reader.varint(), entries: readList(reader, readKey) };
+    return { type, id, value, listing };
+  }
+  if (type === 'changes') return { type, id, revision: reader.varint(), changes: readList(reader, readChange) };
+  if (type === 'status') return { type, id, status: readStatus(reader) };
+  if (type === undefined) reader.fail();
+  const code = reader.text(nameBytesMax);
+  return { type: 'error', id, code: isErrorCode(code) ? code : 'remote', message: reader.text(8 * nameBytesMax) };
+}
+
+function writeStatus(writer: ByteWriter, status: VoterStatus): void {
+  writer.u8(roles.indexOf(status.role));
+  for (const text of [status.node, status.voter, status.group]) writer.text(text);
+  for (const count of [status.term, status.index, status.isolatedMs]) writer.varint(count);
+  writeList(writer, status.voters, (address) => writer.text(address));
+}
+
+function readStatus(reader: ByteReader): VoterStatus {
+  const text = (): string => reader.text(nameBytesMax);
+  return {
+    role: roles[reader.u8()] ?? 'client',
+    node: text(),
+    voter: text(),
+    group: text(),
+    term: reader.varint(),
+    index: reader.varint(),
+    isolatedMs: reader.varint(),
+    voters: readList(reader, text),
+  };
+}

@@ -1,0 +1,75 @@
+import type { Unlisten } from '../../../core/listeners.js';
+import type { RegistryChange } from '../api/registry-backend.js';
+import { findParent, isWithin } from './key-tree.js';
+
+/** Gets the changes of one revision. */
+export type ChangeListener = (revision: number, changes: readonly RegistryChange[]) => void;
+
+interface Revision {
+  readonly revision: number;
+  readonly changes: readonly RegistryChange[];
+}
+
+/** The history has two halves. When the newer half reaches one of these limits, the older half is dropped. */
+const halfRevisionsMax = 5000;
+const halfCharactersMax = 0x0100_0000;
+
+/** The latest changes, and who follows which path. */
+export class ChangeFeed {
+  readonly #listeners = new Map<string, Set<ChangeListener>>();
+  #older: readonly Revision[] = [];
+  #newer: Revision[] = [];
+  #characters = 0;
+  /** All changes after this revision are known. */
+  #start: number;
+
+  constructor(revision: number) {
+    this.#start = revision;
+  }
+
+  add(revision: number, changes: readonly RegistryChange[]): void {
+    if (this.#newer.length >= halfRevisionsMax || this.#characters >= halfCharactersMax) {
+      this.#start = this.#older.at(-1)?.revision ?? this.#start;
+      this.#older = this.#newer;
+      this.#newer = [];
+      this.#characters = 0;
+    }
+    this.#newer.push({ revision, changes });
+    for (const change of changes) {
+      this.#characters += change.path.length + ('value' in change ? change.value.length : 0);
+    }
+    if (this.#listeners.size > 0) this.#notify(revision, changes);
+  }
+
+  /** Reports the changes after a revision inside this call, and later ones as they come. Returns `undefined` if some are no longer known. */
+  follow(root: string, afterRevision: number, listener: ChangeListener): Unlisten | undefined {
+    if (afterRevision < this.#start) return undefined;
+    for (const half of [this.#older, this.#newer]) {
+      const first = half.findLastIndex(({ revision }) => revision <= afterRevision) + 1;
+      for (const { revision, changes } of half.slice(first)) {
+        const wanted = changes.filter(({ path }) => isWithin(path, root));
+        if (wanted.length > 0) listener(revision, wanted);
+      }
+    }
+    const own: ChangeListener = (revision, changes) => {
+      if (revision > afterRevision) listener(revision, changes);
+    };
+    const listeners = this.#listeners.get(root) ?? new Set();
+    this.#listeners.set(root, listeners.add(own));
+    return () => {
+      if (listeners.delete(own) && listeners.size === 0) this.#listeners.delete(root);
+    };
+  }
+
+  #notify(revision: number, changes: readonly RegistryChange[]): void {
+    const byRoot = new Map<string, RegistryChange[]>();
+    for (const change of changes) {
+      for (let root: string | undefined = change.path; root !== undefined; root = findParent(root)) {
+        if (this.#listeners.has(root) && byRoot.get(root)?.push(change) === undefined) byRoot.set(root, [change]);
+      }
+    }
+    for (const [root, wanted] of byRoot) {
+      for (const listener of this.#listeners.get(root) ?? []) listener(revision, wanted);
+    }
+  }
+}

@@ -1,0 +1,64 @@
+import type { CommitResult, RegistryChange, RegistryCommit, RegistryEntry } from '../api/registry-backend.js';
+
+/** The changes of one commit. */
+export interface Revision {
+  readonly revision: number;
+  readonly changes: readonly RegistryChange[];
+}
+
+/** What a store has before some commits. It must know all keys and sessions that they name. */
+export interface StoreView {
+  readonly revision: number;
+  get(path: string): RegistryEntry | undefined;
+  hasSession(id: string): boolean;
+}
+
+/** What a store must write in one transaction. */
+export interface CommitPlan {
+  readonly revision: number;
+  readonly results: readonly CommitResult[];
+  readonly history: readonly Revision[];
+  /** The last state of each changed key; `undefined` if it is deleted. */
+  readonly keys: ReadonlyMap<string, RegistryEntry | undefined>;
+}
+
+/** Decides several commits in order, without changing the store. Each accepted commit gets its own revision. */
+export function planCommits(view: StoreView, commits: readonly RegistryCommit[]): CommitPlan {
+  const keys = new Map<string, RegistryEntry | undefined>();
+  const get = (path: string): RegistryEntry | undefined => (keys.has(path) ? keys.get(path) : view.get(path));
+  const history: Revision[] = [];
+  const results = commits.map((commit): CommitResult => {
+    const holds = (commit.conditions ?? []).every(({ path, revision }) => (get(path)?.revision ?? 0) === revision);
+    if (!holds || !sessionsOf([commit]).every((id) => view.hasSession(id))) return { committed: false };
+    const revision = view.revision + history.length + 1;
+    const changes: RegistryChange[] = [];
+    for (const write of commit.writes) {
+      const { path } = write;
+      if (write.type === 'put') {
+        const lasting = { path, value: write.value, revision, created: get(path)?.created ?? revision };
+        const entry = write.session === undefined ? lasting : { ...lasting, session: write.session };
+        keys.set(path, entry);
+        changes.push({ type: 'put', ...entry });
+      } else if (get(path) !== undefined) {
+        keys.set(path, undefined);
+        changes.push({ type: 'delete', path });
+      }
+    }
+    history.push({ revision, changes });
+    return { committed: true, revision };
+  });
+  return { revision: view.revision + history.length, results, history, keys };
+}
+
+/** The sessions that some commits need, each once. */
+export function sessionsOf(commits: readonly RegistryCommit[]): string[] {
+  const ids = commits.flatMap(({ writes }) =>
+    writes.flatMap((write) => (write.type === 'put' ? (write.session ?? []) : [])),
+  );
+  return [...new Set(ids)];
+}
+
+/** Makes a commit that deletes keys. */
+export function deletionOf(paths: readonly string[]): RegistryCommit {
+  return { writes: paths.map((path) => ({ type: 'delete', path })) };
+}

@@ -1,0 +1,114 @@
+import { utf8Length } from '../../../core/text.js';
+import type { RegistryChange, RegistryCommit, RegistryEntry, RegistryListing } from '../api/registry-backend.js';
+import { ChangeFeed } from './change-feed.js';
+import { KeyTree } from './key-tree.js';
+
+/** Everything in a `KeyStore`, except its history. */
+export interface KeyStoreContent extends RegistryListing {
+  readonly sessions: readonly (readonly [id: string, sessionMs: number])[];
+}
+
+/** Keys, revisions and sessions. The same calls in the same order give the same state. It knows no time: its owner ends sessions. */
+export class KeyStore {
+  readonly feed: ChangeFeed;
+  readonly #tree = new KeyTree();
+  readonly #sessions = new Map<string, { readonly sessionMs: number; readonly paths: Set<string> }>();
+  #revision: number;
+  #bytes = 0;
+
+  constructor(content?: KeyStoreContent) {
+    this.#revision = content?.revision ?? 0;
+    this.feed = new ChangeFeed(this.#revision);
+    for (const [id, sessionMs] of content?.sessions ?? []) this.openSession(id, sessionMs);
+    for (const entry of content?.entries ?? []) this.#set(entry);
+  }
+
+  get revision(): number {
+    return this.#revision;
+  }
+
+  get keys(): number {
+    return this.#tree.size;
+  }
+
+  /** The size of all entries. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get sessions(): ReadonlyMap<string, { readonly sessionMs: number }> {
+    return this.#sessions;
+  }
+
+  content(): KeyStoreContent {
+    return { ...this.list('/'), sessions: Array.from(this.#sessions, ([id, { sessionMs }]) => [id, sessionMs]) };
+  }
+
+  get(path: string): RegistryEntry | undefined {
+    return this.#tree.get(path);
+  }
+
+  list(path: string): RegistryListing {
+    return { revision: this.#revision, entries: this.#tree.list(path) };
+  }
+
+  /** Returns the revision of the commit, or 0 if it is refused. */
+  commit(commit: RegistryCommit): number {
+    if (!this.#allows(commit)) return 0;
+    this.#revision += 1;
+    const revision = this.#revision;
+    const changes: RegistryChange[] = [];
+    for (const write of commit.writes) {
+      const { path } = write;
+      const old = this.#tree.get(path);
+      if (old !== undefined) this.#forget(old);
+      if (write.type === 'put') {
+        const { value, session } = write;
+        const lasting = { path, value, revision, created: old?.created ?? revision };
+        const entry = session === undefined ? lasting : { ...lasting, session };
+        this.#set(entry);
+        changes.push({ type: 'put', ...entry });
+      } else if (old !== undefined) {
+        this.#tree.delete(path);
+        changes.push(write);
+      }
+    }
+    if (changes.length > 0) this.feed.add(revision, changes);
+    return revision;
+  }
+
+  openSession(id: string, sessionMs: number): void {
+    if (!this.#sessions.has(id)) this.#sessions.set(id, { sessionMs, paths: new Set() });
+  }
+
+  closeSession(id: string): void {
+    const paths = [...(this.#sessions.get(id)?.paths ?? [])].toSorted();
+    this.#sessions.delete(id);
+    if (paths.length > 0) this.commit({ writes: paths.map((path) => ({ type: 'delete', path })) });
+  }
+
+  #allows({ conditions, writes }: RegistryCommit): boolean {
+    for (const { path, revision } of conditions ?? []) {
+      if ((this.#tree.get(path)?.revision ?? 0) !== revision) return false;
+    }
+    for (const write of writes) {
+      if (write.type === 'put' && write.session !== undefined && !this.#sessions.has(write.session)) return false;
+    }
+    return true;
+  }
+
+  #set(entry: RegistryEntry): void {
+    this.#tree.set(entry);
+    this.#bytes += entryBytes(entry);
+    if (entry.session !== undefined) this.#sessions.get(entry.session)?.paths.add(entry.path);
+  }
+
+  #forget(entry: RegistryEntry): void {
+    this.#bytes -= entryBytes(entry);
+    if (entry.session !== undefined) this.#sessions.get(entry.session)?.paths.delete(entry.path);
+  }
+}
+
+function entryBytes({ path, value }: RegistryEntry): number {
+  return utf8Length(path) + utf8Length(value) + 64;
+}

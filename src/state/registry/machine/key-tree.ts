@@ -1,0 +1,64 @@
+import type { RegistryEntry } from '../api/registry-backend.js';
+
+/** The path directly above a path; `undefined` for `/`. */
+export function findParent(path: string): string | undefined {
+  return path.length <= 1 ? undefined : path.slice(0, Math.max(1, path.lastIndexOf('/')));
+}
+
+/** Says whether a path is `root` or lies below it. */
+export function isWithin(path: string, root: string): boolean {
+  return root === '/' || (path.startsWith(root) && (path.length === root.length || path[root.length] === '/'));
+}
+
+/** Entries by path. Listing a path costs as much as there are keys below it. */
+export class KeyTree {
+  readonly #entries = new Map<string, RegistryEntry>();
+  readonly #children = new Map<string, Set<string>>();
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  get(path: string): RegistryEntry | undefined {
+    return this.#entries.get(path);
+  }
+
+  set(entry: RegistryEntry): void {
+    const { size } = this.#entries;
+    this.#entries.set(entry.path, entry);
+    if (this.#entries.size > size) this.#link(entry.path);
+  }
+
+  delete(path: string): void {
+    if (this.#entries.delete(path)) this.#unlink(path);
+  }
+
+  list(root: string): RegistryEntry[] {
+    if (root === '/') return [...this.#entries.values()];
+    const found: RegistryEntry[] = [];
+    const paths = [root];
+    for (const path of paths) {
+      const entry = this.#entries.get(path);
+      if (entry !== undefined) found.push(entry);
+      for (const child of this.#children.get(path) ?? []) paths.push(child);
+    }
+    return found;
+  }
+
+  #link(path: string): void {
+    const parent = findParent(path);
+    if (parent === undefined || this.#children.get(parent)?.add(path) !== undefined) return;
+    this.#children.set(parent, new Set([path]));
+    this.#link(parent);
+  }
+
+  #unlink(path: string): void {
+    const parent = findParent(path);
+    if (parent === undefined || this.#entries.has(path) || this.#children.has(path)) return;
+    const siblings = this.#children.get(parent);
+    siblings?.delete(path);
+    if (siblings?.size !== 0) return;
+    this.#children.delete(parent);
+    this.#unlink(parent);
+  }
+}

@@ -1,0 +1,306 @@
+import { after, type MonotonicMs } from '../../../../core/clock.js';
+import { FollowerProgress } from './follower-progress.js';
+import type { RaftEffects, RaftRules, RaftSnapshot } from './raft-effects.js';
+import { type Voter, votersMax, votersToBytes } from './raft-entry.js';
+import type { RaftJournal } from './raft-journal.js';
+import type { RaftLog } from './raft-log.js';
+import type { AppendAnswer, SnapshotAnswer } from './raft-message.js';
+
+/** What the leader uses of its voter. */
+export interface LeaderContext {
+  readonly self: string;
+  readonly term: number;
+  readonly log: RaftLog;
+  readonly rules: RaftRules;
+  readonly effects: RaftEffects;
+  readonly journal: RaftJournal;
+  readonly snapshot: RaftSnapshot | undefined;
+  send(to: string, message: Parameters<RaftEffects['send']>[1]): void;
+  /** Appends an entry of this term and stores it. */
+  append(kind: 'command' | 'empty' | 'voters', data: Uint8Array): number;
+  stepDown(now: MonotonicMs): void;
+}
+
+/** Why a change of the voters was not begun. `busy`: another one is not committed yet. */
+export type VoterChangeRefusal = 'not-leader' | 'busy' | 'known' | 'unknown' | 'last' | 'full';
+
+/** What a voter does while it leads: copies its log, finds out what is committed, confirms reads, and changes who votes. */
+export class RaftLeader {
+  readonly #context: LeaderContext;
+  readonly #peers = new Map<string, FollowerProgress>();
+  /** The first entry of this leadership. Nothing is known to be committed before it is. */
+  readonly #firstIndex: number;
+  #heartbeatAt: MonotonicMs;
+  #quorumAt: MonotonicMs;
+  #round = 0;
+  #reads: { readonly id: number; readonly round: number }[] = [];
+  /** A voter that gets the log before it may vote. */
+  #newcomer: { readonly voter: Voter; readonly untilMs: MonotonicMs } | undefined;
+  #transfer: { readonly to: string; readonly untilMs: MonotonicMs } | undefined;
+
+  constructor(context: LeaderContext, emptyEntry: Uint8Array, now: MonotonicMs) {
+    this.#context = context;
+    this.#heartbeatAt = now;
+    this.#quorumAt = after(now, context.rules.electionMs);
+    this.#firstIndex = context.append('empty', emptyEntry);
+    this.#refreshPeers(now);
+  }
+
+  /** When `tick` has something to do. */
+  get wakeAt(): MonotonicMs {
+    return this.#heartbeatAt < this.#quorumAt ? this.#heartbeatAt : this.#quorumAt;
+  }
+
+  /** This leadership has committed an entry: it knows everything that is committed. */
+  get isReady(): boolean {
+    return this.#context.journal.commit >= this.#firstIndex;
+  }
+
+  get isTransferring(): boolean {
+    return this.#transfer !== undefined;
+  }
+
+  /** The last entry that each other voter has stored. */
+  get progress(): ReadonlyMap<string, { readonly match: number; readonly heardAt: MonotonicMs }> {
+    return this.#peers;
+  }
+
+  tick(now: MonotonicMs): void {
+    if (now >= this.#quorumAt) {
+      this.#quorumAt = after(now, this.#context.rules.electionMs);
+      if (this.majorityHeardAt(now) < now - this.#context.rules.electionMs) {
+        this.#context.stepDown(now);
+        return;
+      }
+    }
+    if (this.#transfer !== undefined && now >= this.#transfer.untilMs) this.#transfer = undefined;
+    if (this.#newcomer !== undefined && now >= this.#newcomer.untilMs) this.#endNewcomer(now);
+    if (now >= this.#heartbeatAt) this.#beat(now);
+  }
+
+  /** After a pause of this process, what others sent meanwhile is read before the quorum is judged. */
+  grant(now: MonotonicMs): void {
+    const later = after(now, this.#context.rules.heartbeatMs);
+    if (this.#quorumAt < later) this.#quorumAt = later;
+  }
+
+  /** Sends what was appended or asked since the last call. The driver calls it once for all work of a turn. */
+  flush(now: MonotonicMs): void {
+    const wantsRound = this.#reads.some(({ round }) => round > this.#round);
+    if (wantsRound && this.#confirmedRound() >= this.#round) this.#beat(now);
+    for (const peer of this.#peers.values()) this.#replicate(peer);
+  }
+
+  read(id: number): void {
+    this.#reads.push({ id, round: this.#round + 1 });
+  }
+
+  /** Hands the leadership to the voter that has most of the log. Returns false if there is no other voter. */
+  transfer(now: MonotonicMs): boolean {
+    const voters = this.#context.log.voters.flatMap(({ id }) => this.#peers.get(id) ?? []);
+    const best = voters.toSorted((left, right) => right.match - left.match || right.round - left.round)[0];
+    if (best === undefined) return false;
+    this.#transfer = { to: best.id, untilMs: after(now, this.#context.rules.electionMs) };
+    this.#finishTransfer(best);
+    return true;
+  }
+
+  addVoter(voter: Voter, now: MonotonicMs): VoterChangeRefusal | undefined {
+    const { voters } = this.#context.log;
+    if (voters.some(({ id }) => id === voter.id)) return 'known';
+    if (voters.length >= votersMax) return 'full';
+    if (this.#newcomer !== undefined || !this.#mayChange()) return 'busy';
+    this.#newcomer = { voter, untilMs: after(now, newcomerMs) };
+    this.#refreshPeers(now);
+    return undefined;
+  }
+
+  removeVoter(id: string, now: MonotonicMs): VoterChangeRefusal | undefined {
+    const { voters } = this.#context.log;
+    const rest = voters.filter((voter) => voter.id !== id);
+    if (rest.length === voters.length) return 'unknown';
+    if (rest.length === 0) return 'last';
+    if (!this.#mayChange()) return 'busy';
+    this.#context.append('voters', votersToBytes(rest));
+    this.#refreshPeers(now);
+    return undefined;
+  }
+
+  onAppendAnswer(from: string, answer: AppendAnswer, now: MonotonicMs): void {
+    const peer = this.#hear(from, answer.round, now);
+    if (peer === undefined || answer.index > this.#context.log.last) return;
+    if (!answer.isMatch) {
+      if (peer.differed(answer.previousIndex, answer.index)) this.#replicate(peer);
+      return;
+    }
+    const isNews = peer.matched(answer.index);
+    if (isNews) this.advance();
+    this.#admitNewcomer(peer, now);
+    this.#finishTransfer(peer);
+    this.#replicate(peer);
+  }
+
+  onSnapshotAnswer(from: string, answer: SnapshotAnswer, now: MonotonicMs): void {
+    const peer = this.#hear(from, answer.round, now);
+    if (peer?.mode !== 'snapshot' || peer.snapshotIndex !== answer.lastIndex) return;
+    // If the answer to a later heartbeat still asks for the same part, that part was lost.
+    if (answer.offset === peer.offset && answer.round <= peer.partRound) return;
+    peer.offset = answer.offset;
+    this.#sendSnapshotPart(peer);
+  }
+
+  /** Commits what a majority has stored. Entries of earlier terms are committed only by one of this term behind them. */
+  advance(): void {
+    const { log, term, journal } = this.#context;
+    const index = this.#majority((peer) => peer.match, journal.stored);
+    if (index > journal.commit && log.termAt(index) === term) journal.commitTo(index);
+    this.#confirmReads();
+  }
+
+  /** The highest value that a majority of the voters has reached. */
+  #majority(valueOf: (peer: FollowerProgress) => number, own: number): number {
+    const { log, self } = this.#context;
+    const values = log.voters.map(({ id }) => {
+      if (id === self) return own;
+      const peer = this.#peers.get(id);
+      return peer === undefined ? 0 : valueOf(peer);
+    });
+    values.sort((left, right) => right - left);
+    return values[Math.floor(values.length / 2)] ?? 0;
+  }
+
+  #confirmedRound(): number {
+    return this.#majority((peer) => peer.round, this.#round);
+  }
+
+  #confirmReads(): void {
+    if (this.#reads.length === 0 || !this.isReady) return;
+    const confirmed = this.#confirmedRound();
+    const ready = this.#reads.filter(({ round }) => round <= confirmed);
+    if (ready.length === 0) return;
+    this.#reads = this.#reads.filter(({ round }) => round > confirmed);
+    for (const { id } of ready) this.#context.effects.readReady(id);
+  }
+
+  #hear(from: string, round: number, now: MonotonicMs): FollowerProgress | undefined {
+    const peer = this.#peers.get(from);
+    if (peer === undefined || round > this.#round) return undefined;
+    peer.heardAt = now;
+    if (round > peer.round) {
+      peer.round = round;
+      this.#confirmReads();
+    }
+    return peer;
+  }
+
+  /** When a majority last answered. */
+  majorityHeardAt(now: MonotonicMs): number {
+    return this.#majority((peer) => peer.heardAt, now);
+  }
+
+  #beat(now: MonotonicMs): void {
+    this.#heartbeatAt = after(now, this.#context.rules.heartbeatMs);
+    this.#round += 1;
+    for (const peer of this.#peers.values()) {
+      if (peer.mode === 'snapshot') this.#sendSnapshotPart(peer, 'heartbeat');
+      else this.#sendEntries(peer, 0);
+    }
+    this.#confirmReads();
+  }
+
+  #replicate(peer: FollowerProgress): void {
+    const { log, rules } = this.#context;
+    if (!peer.canSend(rules.messagesMax)) return;
+    if (log.termAt(peer.next - 1) === undefined) {
+      this.#beginSnapshot(peer);
+      return;
+    }
+    while (peer.next <= log.last && peer.canSend(rules.messagesMax)) this.#sendEntries(peer, rules.messageBytes);
+  }
+
+  /** Sends entries from `next` on; with 0 bytes a heartbeat, which finds out whether earlier messages were lost. */
+  #sendEntries(peer: FollowerProgress, bytesMax: number): void {
+    const { log, term, journal } = this.#context;
+    const { commit } = journal;
+    const previousIndex = peer.next - 1;
+    const previousTerm = log.termAt(previousIndex);
+    if (previousTerm === undefined) {
+      this.#beginSnapshot(peer);
+      return;
+    }
+    const entries = bytesMax === 0 ? [] : log.slice(peer.next, bytesMax);
+    const round = this.#round;
+    this.#context.send(peer.id, { kind: 'append', term, previousIndex, previousTerm, commit, round, entries });
+    if (peer.mode === 'probe') peer.isWaiting = true;
+    if (peer.mode !== 'stream' || entries.length === 0) return;
+    peer.next += entries.length;
+    peer.flights.push(peer.next - 1);
+  }
+
+  #beginSnapshot(peer: FollowerProgress): void {
+    const { snapshot } = this.#context;
+    if (snapshot === undefined) return;
+    peer.probe(snapshot.index + 1);
+    peer.mode = 'snapshot';
+    peer.snapshotIndex = snapshot.index;
+    peer.offset = 0;
+    this.#sendSnapshotPart(peer);
+  }
+
+  /** A heartbeat is the empty part at the end: the voter answers with the part that it needs. Repeated parts would pile up on a slow line. */
+  #sendSnapshotPart(peer: FollowerProgress, what: 'next' | 'heartbeat' = 'next'): void {
+    const { snapshot, term, rules } = this.#context;
+    if (snapshot === undefined) return;
+    if (snapshot.index !== peer.snapshotIndex) {
+      this.#beginSnapshot(peer);
+      return;
+    }
+    const { index: lastIndex, term: lastTerm, voters, data } = snapshot;
+    if (what === 'next') peer.partRound = this.#round;
+    const offset = what === 'next' ? peer.offset : data.length;
+    const bytes = data.subarray(offset, offset + rules.messageBytes);
+    const shared = { lastIndex, lastTerm, voters, offset, totalBytes: data.length, round: this.#round };
+    this.#context.send(peer.id, { kind: 'snapshot', term, ...shared, bytes });
+  }
+
+  /** One change at a time, and only by a leader that has committed something: otherwise two majorities could decide apart from each other. */
+  #mayChange(): boolean {
+    const { log, journal } = this.#context;
+    return this.isReady && log.votersIndex <= journal.commit && this.#transfer === undefined;
+  }
+
+  #admitNewcomer(peer: FollowerProgress, now: MonotonicMs): void {
+    const voter = this.#newcomer?.voter;
+    const { log, journal } = this.#context;
+    if (voter === undefined || voter.id !== peer.id || peer.match < journal.commit || !this.#mayChange()) return;
+    this.#newcomer = undefined;
+    this.#context.append('voters', votersToBytes([...log.voters, voter]));
+    this.#refreshPeers(now);
+  }
+
+  #endNewcomer(now: MonotonicMs): void {
+    this.#newcomer = undefined;
+    this.#refreshPeers(now);
+  }
+
+  #finishTransfer(peer: FollowerProgress): void {
+    const { log, term } = this.#context;
+    if (this.#transfer?.to === peer.id && peer.match === log.last) {
+      this.#context.send(peer.id, { kind: 'campaign', term });
+    }
+  }
+
+  #refreshPeers(now: MonotonicMs): void {
+    const { log, self } = this.#context;
+    const newcomer = this.#newcomer?.voter;
+    const wanted = new Set([...log.voters, ...(newcomer === undefined ? [] : [newcomer])].map(({ id }) => id));
+    wanted.delete(self);
+    for (const id of this.#peers.keys()) if (!wanted.has(id)) this.#peers.delete(id);
+    for (const id of wanted) {
+      if (!this.#peers.has(id)) this.#peers.set(id, new FollowerProgress(id, log.last + 1, now));
+    }
+  }
+}
+
+/** Time that a new voter has to receive the log. */
+const newcomerMs = 60_000;

@@ -1,0 +1,138 @@
+import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { RegistryCommit } from '../api/registry-backend.js';
+import { nameBytesMax, readKey, readList, writeKey, writeList } from './key-format.js';
+import { KeyStore } from './key-store.js';
+import type { Command, CommandBatch } from './requests.js';
+
+/** A number as in `Result.value`. `full`: refused for lack of space. `forgotten`: not run now, but it may have run before. */
+export type Outcome = number | 'full' | 'forgotten';
+
+/** All voters MUST have the same limits: they decide what a command does. */
+export const stateLimits = { bytesMax: 0x0800_0000, clientsMax: 10_000 } as const;
+
+interface ClientMemory {
+  lowestId: number;
+  lastIndex: number;
+  /** Results from before this index may be missing. */
+  readonly sinceIndex: number;
+  readonly results: Map<number, number | 'full'>;
+}
+
+/** The id of the session that a command opens. */
+export function sessionId(client: string, commandId: number): string {
+  return `${client}.${commandId}`;
+}
+
+/** What the voters build from their log: the keys, and the results that clients may ask for again. So each command runs once. */
+export class ReplicatedState {
+  readonly store: KeyStore;
+  /** The client that was silent longest comes first. */
+  readonly #clients = new Map<string, ClientMemory>();
+  /** The last entry of any client that was dropped. */
+  #forgottenIndex = 0;
+
+  constructor(store: KeyStore = new KeyStore()) {
+    this.store = store;
+  }
+
+  /** Throws `damaged`. */
+  static fromSnapshot(bytes: Uint8Array): ReplicatedState {
+    const reader = new ByteReader(bytes);
+    const revision = reader.varint();
+    const sessions = readList(reader, () => [reader.text(nameBytesMax), reader.varint()] as const);
+    const state = new ReplicatedState(new KeyStore({ revision, sessions, entries: readList(reader, readKey) }));
+    state.#forgottenIndex = reader.varint();
+    readList(reader, () => state.#clients.set(reader.text(nameBytesMax), readMemory(reader)));
+    if (reader.ok && reader.remaining === 0) return state;
+    throw new ClusterError('damaged', 'a snapshot of the registry cannot be read');
+  }
+
+  toSnapshot(): Uint8Array {
+    const writer = new ByteWriter(this.store.bytes + 1024);
+    const { revision, sessions, entries } = this.store.content();
+    writer.varint(revision);
+    writeList(writer, sessions, ([id, sessionMs]) => {
+      writer.text(id);
+      writer.varint(sessionMs);
+    });
+    writeList(writer, entries, (entry) => writeKey(writer, entry));
+    writer.varint(this.#forgottenIndex);
+    writeList(writer, [...this.#clients], ([client, memory]) => {
+      writer.text(client);
+      writeMemory(writer, memory);
+    });
+    return writer.view();
+  }
+
+  apply(index: number, batch: CommandBatch, report?: (command: Command, outcome: Outcome) => void): void {
+    const { client, commands } = batch;
+    if (client === '') {
+      for (const command of commands) this.#run(client, command);
+      return;
+    }
+    const { results, lowestId, sinceIndex } = this.#remember(index, batch);
+    for (const command of commands) {
+      const mayBeForgotten = command.id < lowestId || batch.sinceIndex < sinceIndex;
+      const outcome = results.get(command.id) ?? (mayBeForgotten ? 'forgotten' : this.#run(client, command));
+      if (outcome !== 'forgotten') results.set(command.id, outcome);
+      report?.(command, outcome);
+    }
+  }
+
+  #remember(index: number, { client, lowestId }: CommandBatch): ClientMemory {
+    const clients = this.#clients;
+    const memory: ClientMemory = clients.get(client) ?? {
+      lowestId,
+      lastIndex: index,
+      sinceIndex: this.#forgottenIndex,
+      results: new Map(),
+    };
+    clients.delete(client);
+    clients.set(client, memory);
+    memory.lastIndex = index;
+    memory.lowestId = Math.max(memory.lowestId, lowestId);
+    for (const id of memory.results.keys()) {
+      if (id >= memory.lowestId) break;
+      memory.results.delete(id);
+    }
+    for (const [oldest, { lastIndex }] of clients) {
+      if (clients.size <= stateLimits.clientsMax) break;
+      clients.delete(oldest);
+      this.#forgottenIndex = lastIndex;
+    }
+    return memory;
+  }
+
+  #run(client: string, command: Command): number | 'full' {
+    if (command.type === 'commit') return this.#hasSpace(command.commit) ? this.store.commit(command.commit) : 'full';
+    if (command.type === 'open') this.store.openSession(sessionId(client, command.id), command.sessionMs);
+    else this.store.closeSession(command.session);
+    return 1;
+  }
+
+  /** Deleting always works. Ephemeral keys have a reserve, so that locks work in a full registry. */
+  #hasSpace({ writes }: RegistryCommit): boolean {
+    const share = this.store.bytes / stateLimits.bytesMax;
+    return (
+      share < 1 || writes.every((write) => write.type === 'delete' || (write.session !== undefined && share < 1.25))
+    );
+  }
+}
+
+function writeMemory(writer: ByteWriter, { lowestId, lastIndex, sinceIndex, results }: ClientMemory): void {
+  for (const count of [lowestId, lastIndex, sinceIndex]) writer.varint(count);
+  writeList(writer, [...results], ([id, result]) => {
+    writer.varint(id);
+    writer.varint(result === 'full' ? 0 : result + 1);
+  });
+}
+
+function readMemory(reader: ByteReader): ClientMemory {
+  const head = { lowestId: reader.varint(), lastIndex: reader.varint(), sinceIndex: reader.varint() };
+  const results = readList(reader, () => {
+    const [id, result] = [reader.varint(), reader.varint()];
+    return [id, result === 0 ? 'full' : result - 1] as const;
+  });
+  return { ...head, results: new Map(results) };
+}

@@ -1,0 +1,161 @@
+import type { LinkManager } from '../../cluster/link/link-manager.js';
+import type { Clock } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import type { Random } from '../../core/random.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import { votersMax } from './machine/raft/raft-entry.js';
+import type { VoterStatus } from './machine/answers.js';
+import { askVoters } from './embedded/ask-status.js';
+import { EmbeddedBackend } from './embedded/embedded-backend.js';
+import { acceptOverLink, dialOverLinks } from './embedded/link-channel.js';
+import { RegistryServer } from './embedded/registry-server.js';
+import type { StreamAcceptor } from '../../cluster/link/api.js';
+import type { Metrics } from '../../io/metrics/api.js';
+import type { RegistryProvider } from './api/registry-backend.js';
+import type { Secrets } from '../../core/secrets.js';
+import type { NodeStorage } from '../../io/storage/api.js';
+import type { SharedTable } from '../../cluster/table/api.js';
+import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
+import type { ResolvedNodeOptions } from '../../node/options/node-options.js';
+import type { Voters } from './lazy-registry.js';
+
+/** What the embedded registry takes from its node. */
+export interface EmbeddedDeps {
+  readonly parts: { readonly address: string; readonly links: LinkManager; readonly registryTable: SharedTable };
+  readonly options: ResolvedNodeOptions;
+  readonly storage: NodeStorage | undefined;
+  readonly environment: {
+    readonly clock: Clock;
+    readonly logger: Logger;
+    readonly metrics: Metrics;
+    readonly random: Random;
+    readonly secrets: Secrets;
+  };
+}
+
+/** The embedded registry on a running node. */
+export interface RunningEmbedded extends RegistryProvider {
+  readonly admin: Voters;
+  readonly accept: StreamAcceptor;
+  /** See `RunningRegistry.voters`. */
+  readonly voters: () => readonly string[];
+  stop(): Promise<void>;
+}
+
+/** An id for a voter or a client. */
+export function createRegistryId(secrets: Secrets): string {
+  return Array.from(secrets.randomBytes(8), (byte) => byte.toString(16).padStart(2, '0')).join('');
+}
+
+/** Lets a node find the voters, and be one if its options or its data say so. */
+export async function startEmbedded({ parts, options, storage, environment }: EmbeddedDeps): Promise<RunningEmbedded> {
+  const { clock, logger, random, secrets } = environment;
+  const { voters: firstVoters, acceptDamage } = options.registry;
+  const rows = new VoterRows(parts.registryTable, logger);
+  const createId = (): string => createRegistryId(secrets);
+  const server = new RegistryServer(
+    {
+      nodeName: options.name,
+      address: parts.address,
+      clock,
+      logger,
+      storage,
+      firstVoters,
+      acceptDamage,
+      createId,
+      random: random.fork('registry'),
+      dial: dialOverLinks(clock, (address) => parts.links.direct.dial(address)),
+      announced: () => rows.addresses(),
+      snapshotBytes: 0x80_0000,
+    },
+    (status) => rows.announce(status),
+  );
+  await server.start();
+  const metrics = new CounterMetrics(environment, () => readMetrics(server));
+  const voters = (): readonly string[] => server.status.voters;
+  const connect = ({ timeoutMs }: { readonly timeoutMs: number }): EmbeddedBackend =>
+    new EmbeddedBackend({ clock, dial: server.dial, voters, client: createId(), timeoutMs });
+  return {
+    connect,
+    admin: {
+      voters: () => askVoters({ clock, dial: server.dial }, voters()),
+      changeVoters: async (change, address) => {
+        // A new voter first copies the whole log.
+        const backend = connect({ timeoutMs: 25_000 });
+        try {
+          await backend.changeVoters(change, address);
+        } finally {
+          await backend.close();
+        }
+      },
+    },
+    accept: (incoming) => acceptOverLink(clock, incoming, (channel) => server.accept(channel)),
+    voters: () => {
+      const status = server.voter?.status;
+      return status === undefined || status.role === 'standby' ? [] : status.voters;
+    },
+    stop: () => server.stop().finally(() => metrics.stop()),
+  };
+}
+
+/** Each voter has one row in a shared table: the id of its registry, and the addresses of the voters. So other nodes need no option. */
+class VoterRows {
+  readonly #table: SharedTable;
+  readonly #logger: Logger;
+  #group = '';
+  #hasWarned = false;
+
+  constructor(table: SharedTable, logger: Logger) {
+    this.#table = table;
+    this.#logger = logger;
+    table.listen(() => this.#checkGroups());
+  }
+
+  announce({ group, voters }: VoterStatus): void {
+    if (voters.length === 0) return;
+    this.#group = group;
+    this.#table.set(group, textToBytes(voters.join(' ')));
+    this.#checkGroups();
+  }
+
+  addresses(): readonly string[] {
+    const rows = this.#rows();
+    // With two registries, all nodes without a voter choose the same one.
+    const chosen = this.#group || rows.map(([group]) => group).toSorted()[0];
+    return [
+      ...new Set(rows.flatMap(([group, row]) => (group === chosen ? bytesToText(row).split(' ', votersMax) : []))),
+    ];
+  }
+
+  #rows(): readonly (readonly [group: string, row: Uint8Array])[] {
+    return this.#table.nodes().flatMap((node) => Array.from(this.#table.rowsOf(node)));
+  }
+
+  #checkGroups(): void {
+    const other =
+      this.#group === '' || this.#hasWarned ? undefined : this.#rows().find(([group]) => group !== this.#group);
+    if (other === undefined) return;
+    this.#hasWarned = true;
+    const text = 'this cluster has two registries, whose locks do not exclude each other: stop the voters of one';
+    this.#logger.error(text, { otherVoters: bytesToText(other[1]) });
+  }
+}
+
+function readMetrics({ voter, malformed }: RegistryServer): readonly CounterReading[] {
+  if (voter === undefined) return [];
+  const { machine, state, status } = voter;
+  const labels = {};
+  const events = { entry: machine.commit, term: machine.term, malformed: malformed + machine.refused };
+  return [
+    { name: 'scalebus_registry_events_total', help: 'What this voter has seen, by event', labels, events },
+    {
+      name: 'scalebus_registry_leader',
+      help: '1 if this voter leads',
+      labels,
+      value: status.role === 'leader' ? 1 : 0,
+    },
+    { name: 'scalebus_registry_keys', help: 'Keys in the registry', labels, value: state.store.keys },
+    { name: 'scalebus_registry_bytes', help: 'Size of all keys and values', labels, value: state.store.bytes },
+    { name: 'scalebus_registry_sessions', help: 'Open sessions', labels, value: state.store.sessions.size },
+  ];
+}

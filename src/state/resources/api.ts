@@ -1,0 +1,105 @@
+import type { Unlisten } from '../../core/listeners.js';
+import type { ResourceFile, ResourceKind } from '../../host/resource-kind.js';
+import type { StartupPart } from '../../host/startup.js';
+
+/** YAML with one or more documents. */
+export interface ResourceSource {
+  /** The name that errors and the history show. */
+  readonly file: string;
+  readonly text: string;
+  /** The files that the text names with `!file`. */
+  readonly files?: Readonly<Record<string, ResourceFile>>;
+}
+
+/** A mistake in a document. Lines and columns begin at 1. */
+export interface ResourceFault {
+  readonly file: string;
+  readonly line: number;
+  readonly column: number;
+  readonly message: string;
+}
+
+/** Nodes by name, or the nodes that have all of these tags. No tags select every node. */
+export type NodeSelection = { readonly names: readonly string[] } | { readonly tags: Readonly<Record<string, string>> };
+
+/** A document of the cluster. */
+export interface ResourceInfo {
+  /** `kind/name`. */
+  readonly id: string;
+  /** The revision of its last change. */
+  readonly revision: number;
+  readonly nodes: NodeSelection;
+  /** Its YAML, without keys and passwords. */
+  readonly text: string;
+}
+
+/** What a commit does to one resource. */
+export interface ResourceChange {
+  readonly id: string;
+  readonly action: 'created' | 'changed' | 'deleted';
+}
+
+/** A change with the YAML before and after it, without keys and passwords. */
+export interface ResourceDifference extends ResourceChange {
+  readonly before: string;
+  readonly after: string;
+}
+
+/** The result of a command. Without changes nothing was committed, and the revision is the current one. */
+export interface ResourceCommit {
+  readonly revision: number;
+  readonly changes: readonly ResourceChange[];
+}
+
+/** A commit in the history. */
+export interface ResourceRevision extends ResourceCommit {
+  readonly atMs: number;
+  /** The command, such as `apply plant.yaml`. */
+  readonly note: string;
+}
+
+/** One resource on one node. `unused`: the node does not have its kind, or does not watch this config. */
+export interface ResourceState {
+  readonly id: string;
+  readonly state: 'starting' | 'ready' | 'failed' | 'unused';
+  /** The error, what it waits for, or a note about its last change. */
+  readonly reason?: string;
+}
+
+/** What a node reports. `unused`: it has no registry, or is of an older release. */
+export interface NodeReport {
+  readonly node: string;
+  readonly state: ResourceState['state'] | 'unreachable';
+  /** The last revision of which the node has tried every document. */
+  readonly revision: number;
+  readonly parts: readonly StartupPart[];
+  readonly resources: readonly ResourceState[];
+}
+
+/**
+ * Documents that change a running cluster. A source that is a text is the path of a file or folder. Mistakes reject with `invalid-options`
+ * before anything is written; its `details` are a list of `ResourceFault`.
+ */
+export interface Resources {
+  /** Writes all documents as one commit. Other resources stay. */
+  apply(sources: readonly (string | ResourceSource)[]): Promise<ResourceCommit>;
+  /** Checks the documents and says what `apply` would change. */
+  diff(sources: readonly (string | ResourceSource)[]): Promise<readonly ResourceDifference[]>;
+  /** All resources, or those of `kind` or `kind/name`. Without a majority, the copy of this node answers. */
+  get(filter?: string): Promise<readonly ResourceInfo[]>;
+  /** The commits that are kept, the oldest first. */
+  history(filter?: string): Promise<readonly ResourceRevision[]>;
+  /** Restores the resources of a revision by a new commit. Default: the revision before their last change. Rejects with `not-found`. */
+  rollback(revision?: number, filter?: string): Promise<ResourceCommit>;
+  /** Deletes resources, given as `kind/name`, in one commit. Rejects with `not-found`. */
+  delete(ids: readonly string[]): Promise<ResourceCommit>;
+  /** The report of each member. It needs no registry. */
+  status(): Promise<readonly NodeReport[]>;
+  /**
+   * Waits until each member has applied the revision or failed, at most `timeoutMs` (default 10000). The reports list only the resources that
+   * are starting, have failed or have a note.
+   */
+  wait(revision: number, timeoutMs?: number): Promise<readonly NodeReport[]>;
+  /** Adds a kind on this node. The returned function removes it and stops its resources. */
+  define(name: string, kind: ResourceKind): Unlisten;
+}

@@ -1,0 +1,70 @@
+import { ClusterError } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
+import { findConfigFault } from './resource-checker.js';
+
+/** One call of `config.watch`. */
+export interface ConfigWatcher {
+  /** Throws if the schema refuses the value. */
+  readonly decode: (value: unknown) => unknown;
+  apply(value: unknown): unknown;
+}
+
+/** Watchers, with the last version that each has taken. */
+type Watchers = Map<ConfigWatcher, string | undefined>;
+
+/** The programs of one node that watch settings. Each watched name is a kind of its own, because it has its own schemas. */
+export class ConfigWatchers {
+  readonly #watchers = new Map<string, Watchers>();
+  readonly #setKind: (id: string, kind: ResourceKind | undefined) => void;
+
+  constructor(setKind: (id: string, kind: ResourceKind | undefined) => void) {
+    this.#setKind = setKind;
+  }
+
+  add(name: string, watcher: ConfigWatcher): Unlisten {
+    const id = `config/${name}`;
+    const watchers: Watchers = this.#watchers.get(id) ?? new Map();
+    this.#watchers.set(id, watchers.set(watcher, undefined));
+    // A new object makes the runner apply the document again.
+    this.#setKind(id, this.#createKind(id));
+    return () => {
+      if (!watchers.delete(watcher)) return;
+      if (watchers.size === 0) this.#watchers.delete(id);
+      this.#setKind(id, watchers.size === 0 ? undefined : this.#createKind(id));
+    };
+  }
+
+  #createKind(id: string): ResourceKind {
+    const update = (document: ResourceDocument): Promise<void> => this.#deliver(id, document);
+    return {
+      stage: 'settings',
+      check: ({ fields }) => {
+        const fault = findConfigFault(fields);
+        if (fault !== undefined) throw new ClusterError('invalid-options', fault);
+        for (const { decode } of this.#watchers.get(id)?.keys() ?? []) decode(fields['value']);
+      },
+      start: async (document) => {
+        await update(document);
+        return { update, stop: (reason) => (reason === 'removed' ? this.#deliver(id, undefined) : undefined) };
+      },
+    };
+  }
+
+  /** A watcher that throws does not keep the value from the others. */
+  async #deliver(id: string, document: ResourceDocument | undefined): Promise<void> {
+    const watchers: Watchers = this.#watchers.get(id) ?? new Map();
+    const version = document === undefined ? undefined : JSON.stringify([document.fields, document.texts]);
+    const errors: unknown[] = [];
+    for (const [watcher, taken] of watchers) {
+      if (taken === version) continue;
+      try {
+        await watcher.apply(document === undefined ? undefined : watcher.decode(document.fields['value']));
+        if (watchers.has(watcher)) watchers.set(watcher, version);
+      } catch (error) {
+        errors.push(error);
+      }
+    }
+    if (errors.length > 0) throw ClusterError.from(errors[0], 'handler-failed');
+  }
+}

@@ -1,0 +1,139 @@
+import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { errorText, readField, withoutCode } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import type { ResourceKind, RunningResource } from '../../host/resource-kind.js';
+import type { ResourceState } from './api.js';
+import { openDocument } from './open-document.js';
+import type { StoredResource } from './stored-resource.js';
+import { endsInTime } from './waiting.js';
+
+/** What a resource needs from its runner. */
+export interface LocalDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** A call of the kind has ended after its deadline. */
+  readonly onLate: () => void;
+}
+
+/** The time that a kind has for a call. After it, the other resources go on. */
+export const kindCallMs = 10_000;
+const retryMinMs = 50;
+const retryMaxMs = 30_000;
+/** A start that waits for something counts as failed after this number of tries, which take three seconds. */
+const waitingTriesMax = 6;
+
+/** One resource on this node: what should run, what runs, and why they differ. */
+export class LocalResource {
+  readonly #deps: LocalDeps;
+  #wanted: StoredResource;
+  #kind: ResourceKind | undefined;
+  #running: RunningResource | undefined;
+  #runningKind: ResourceKind | undefined;
+  #state: ResourceState;
+  #tries = 0;
+  #dueAt: MonotonicMs | undefined;
+  /** The call of the kind that has not ended. */
+  #call: Promise<void> | undefined;
+
+  constructor(deps: LocalDeps, wanted: StoredResource) {
+    this.#deps = deps;
+    this.#wanted = wanted;
+    this.#state = { id: wanted.id, state: 'unused' };
+  }
+
+  get state(): ResourceState {
+    return this.#state;
+  }
+
+  get needs(): readonly string[] {
+    return this.#wanted.needs;
+  }
+
+  get kind(): ResourceKind | undefined {
+    return this.#kind;
+  }
+
+  /** When `apply` should be called; `undefined` if there is nothing to do. */
+  get dueAt(): MonotonicMs | undefined {
+    return this.#call === undefined ? this.#dueAt : undefined;
+  }
+
+  /** Nothing runs, and nothing is starting or stopping. */
+  get isIdle(): boolean {
+    return this.#running === undefined && this.#call === undefined;
+  }
+
+  /** Sets what should run. Without a kind, nothing should. */
+  want(kind: ResourceKind | undefined, wanted: StoredResource = this.#wanted): void {
+    const isSame = kind === this.#kind && wanted.digest === this.#wanted.digest;
+    this.#wanted = wanted;
+    if (isSame) return;
+    this.#kind = kind;
+    this.#tries = 0;
+    this.#dueAt = this.#deps.clock.now();
+    this.report(kind === undefined ? 'unused' : 'starting');
+  }
+
+  report(state: ResourceState['state'], reason?: string): void {
+    const { id } = this.#wanted;
+    if (state === 'failed' && (this.#state.state !== state || this.#state.reason !== reason)) {
+      this.#deps.logger.error('a resource failed on this node', { resource: id, reason });
+    }
+    this.#state = reason === undefined ? { id, state } : { id, state, reason };
+  }
+
+  /** Starts, updates or stops it. Never rejects. */
+  async apply(): Promise<void> {
+    this.#dueAt = undefined;
+    const call = this.#try().finally(() => {
+      this.#call = undefined;
+    });
+    this.#call = call;
+    if (await endsInTime(this.#deps.clock, call, kindCallMs)) return;
+    this.report('failed', `its kind has not answered for ${kindCallMs} ms`);
+    void call.then(this.#deps.onLate);
+  }
+
+  /** For the stop of the node. A start that ends later is stopped then. */
+  async stop(): Promise<void> {
+    const stopped = Promise.resolve(this.#call).then(() => this.#stopRunning('node-stops'));
+    await endsInTime(this.#deps.clock, stopped, kindCallMs);
+  }
+
+  async #try(): Promise<void> {
+    const kind = this.#kind;
+    try {
+      await (kind === undefined ? this.#stopRunning('removed') : this.#start(kind));
+      // `want` sets a time if another version came during the call.
+      if (this.#dueAt === undefined) this.report(kind === undefined ? 'unused' : 'ready', this.#running?.note?.());
+    } catch (error) {
+      if (this.#dueAt !== undefined) return;
+      const isWaiting = readField(error, 'code') === 'unavailable' && this.#tries < waitingTriesMax;
+      this.report(isWaiting ? 'starting' : 'failed', withoutCode(errorText(error)));
+      this.#dueAt = after(this.#deps.clock.now(), Math.min(retryMaxMs, retryMinMs * 2 ** this.#tries));
+      this.#tries += 1;
+    }
+  }
+
+  async #start(kind: ResourceKind): Promise<void> {
+    const document = openDocument(this.#wanted);
+    await kind.check(document);
+    if (this.#running?.update !== undefined && this.#runningKind === kind) {
+      await this.#running.update(document);
+      return;
+    }
+    await this.#stopRunning('replaced');
+    this.#running = await kind.start(document);
+    this.#runningKind = kind;
+  }
+
+  async #stopRunning(reason: Parameters<RunningResource['stop']>[0]): Promise<void> {
+    const running = this.#running;
+    this.#running = undefined;
+    try {
+      await running?.stop(reason);
+    } catch (error) {
+      this.#deps.logger.error('a resource stopped with an error', { resource: this.#wanted.id, error });
+    }
+  }
+}

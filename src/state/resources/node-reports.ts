@@ -1,0 +1,81 @@
+import { after } from '../../core/clock.js';
+import { errorText, withoutCode } from '../../core/errors.js';
+import type { ResourceMirror } from './resource-mirror.js';
+import type { ResourceRunner } from './resource-runner.js';
+import { waitUntil } from './waiting.js';
+import type { NodeReport } from './api.js';
+import type { ClusterNode } from '../../node/cluster-node.js';
+import { type ReportQuery, resourceContract } from './resource-contract.js';
+
+/** Where the report of a node comes from. */
+export interface ReportSources {
+  readonly node: ClusterNode;
+  readonly runner: ResourceRunner;
+  readonly mirror: ResourceMirror;
+}
+
+/** The time for the way of a report. */
+const answerMs = 1500;
+/** A member that has just joined offers its service within this time, if it has a registry. */
+const offerMs = 2000;
+const askAgainMs = 100;
+
+/** The report of this node. */
+export async function reportHere(sources: ReportSources, { revision, waitMs = 0 }: ReportQuery): Promise<NodeReport> {
+  const { node, runner, mirror } = sources;
+  if (revision === undefined) return readReport(sources, mirror.log.revision);
+  await waitUntil(node.parts.clock, runner.changes, () => readReport(sources, revision).state !== 'starting', waitMs);
+  const report = readReport(sources, revision);
+  return {
+    ...report,
+    resources: report.resources.filter(({ state, reason }) =>
+      state === 'ready' ? reason !== undefined : state !== 'unused',
+    ),
+  };
+}
+
+function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: number): NodeReport {
+  const parts = [...node.startup.parts()];
+  if (fault !== undefined) parts.push({ name: 'registry', state: 'failed', reason: withoutCode(fault.message) });
+  const resources = runner.states();
+  const states = new Set([...parts, ...resources].map(({ state }) => state));
+  if (runner.revision < wanted && fault === undefined) states.add('starting');
+  const state = (['starting', 'failed'] as const).find((one) => states.has(one)) ?? 'ready';
+  return { node: node.name, state, revision: runner.revision, parts, resources };
+}
+
+/** Asks all members at the same time. */
+export function collectReports(node: ClusterNode, query: ReportQuery): Promise<readonly NodeReport[]> {
+  const names = node.members().map(({ name }) => name);
+  return Promise.all(names.toSorted().map((name) => askMember(node, name, query)));
+}
+
+/** A member that restarts during the wait is asked again. */
+async function askMember(node: ClusterNode, name: string, query: ReportQuery): Promise<NodeReport> {
+  const {
+    rpc,
+    parts: { clock },
+  } = node;
+  const offers = (service: string): boolean => rpc.instances(service).some((instance) => instance.node === name);
+  const start = clock.now();
+  const restMs = (): number => Math.max(0, Math.floor(start + (query.waitMs ?? 0) - clock.now()));
+  const empty = { node: name, revision: 0, parts: [], resources: [] };
+  for (;;) {
+    try {
+      const waitMs = restMs();
+      return await rpc
+        .client(resourceContract)
+        .report({ ...query, waitMs }, { node: name, timeoutMs: waitMs + answerMs });
+    } catch (error) {
+      const status = node.members().find((member) => member.name === name)?.status;
+      const isUnused = status === 'alive' && offers('scalebus.node') && !offers(resourceContract.name);
+      const isOver = restMs() === 0 || status === undefined || node.state !== 'running';
+      if (isUnused && (isOver || clock.now() - start >= offerMs)) return { ...empty, state: 'unused' };
+      const link = { name: 'link', state: 'failed', reason: withoutCode(errorText(error)) } as const;
+      if (isOver) return { ...empty, state: 'unreachable', parts: [link] };
+    }
+    await new Promise<void>((resolve) => {
+      clock.setTimer(after(clock.now(), askAgainMs), resolve);
+    });
+  }
+}

@@ -1,0 +1,104 @@
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { Listeners } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import type { ResourceKind } from '../../host/resource-kind.js';
+import { kindCallMs } from './local-resource.js';
+import { type DocumentFault, locateError, openDocument } from './open-document.js';
+import { isSelected, kindOf, type SelectableNode, type StoredResource } from './stored-resource.js';
+import { createYield, endsInTime, waitUntil } from './waiting.js';
+
+/** What a kind says about a document. */
+export interface Verdict {
+  readonly id: string;
+  readonly faults: readonly DocumentFault[];
+  readonly needs: readonly string[];
+}
+
+/** What checking documents needs. */
+export interface CheckerDeps {
+  readonly self: SelectableNode;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly findKind: (id: string) => ResourceKind | undefined;
+  readonly kindNames: () => readonly string[];
+  /** The other nodes that run resources and seem alive. */
+  readonly others: () => readonly SelectableNode[];
+  /** Calls `checkHere` on another node. */
+  readonly ask: (node: string, resources: readonly StoredResource[], timeoutMs: number) => Promise<readonly Verdict[]>;
+}
+
+/** Checks the documents whose kind this node has. */
+export async function checkHere(
+  { clock, findKind }: CheckerDeps,
+  resources: readonly StoredResource[],
+): Promise<Verdict[]> {
+  const verdicts: Verdict[] = [];
+  const pause = createYield(clock);
+  for (const resource of resources) {
+    const { id, source } = resource;
+    const kind = findKind(id);
+    if (kind === undefined) continue;
+    try {
+      const document = openDocument(resource);
+      const isDone = await endsInTime(clock, Promise.resolve(kind.check(document)), kindCallMs);
+      if (!isDone) throw new ClusterError('deadline-exceeded', `the check took more than ${kindCallMs} ms`);
+      verdicts.push({ id, faults: [], needs: kind.needs?.(document) ?? [] });
+    } catch (error) {
+      verdicts.push({ id, faults: locateError(source, error), needs: [] });
+    }
+    await pause();
+  }
+  return verdicts;
+}
+
+/**
+ * Lets one selected node check each document, because schemas, rule steps and kinds may exist only there. This node checks the documents for
+ * which no selected node answers.
+ */
+export async function checkInCluster(
+  deps: CheckerDeps,
+  resources: readonly StoredResource[],
+): Promise<ReadonlyMap<string, Verdict>> {
+  const { self, clock, logger } = deps;
+  const open = new Map(resources.map((resource) => [resource.id, resource]));
+  const verdicts = new Map<string, Verdict>();
+  const openAt = (node: SelectableNode): StoredResource[] => [...open.values()].filter((one) => isSelected(one, node));
+  const take = (answer: readonly Verdict[]): void => {
+    for (const verdict of answer) if (open.delete(verdict.id)) verdicts.set(verdict.id, verdict);
+  };
+  take(await checkHere(deps, openAt(self)));
+  const asked = new Set(deps.others().filter((node) => openAt(node).length > 0));
+  const answers = new Listeners<void>();
+  const waitMs = 1000 + 2 * open.size;
+  for (const node of asked) {
+    void deps
+      .ask(node.name, openAt(node), waitMs)
+      .then(take, (error: unknown) => logger.debug('a node did not check documents', { node: node.name, error }))
+      .finally(() => {
+        asked.delete(node);
+        answers.tell();
+      });
+  }
+  await waitUntil(clock, answers, () => open.size === 0 || asked.size === 0, waitMs);
+  take(await checkHere(deps, [...open.values()]));
+  take(Array.from(open.values(), (resource) => ({ id: resource.id, needs: [], faults: checkUnused(deps, resource) })));
+  return verdicts;
+}
+
+/** Settings may be stored before a program watches them. */
+function checkUnused({ kindNames }: CheckerDeps, resource: StoredResource): readonly DocumentFault[] {
+  const kind = kindOf(resource.id);
+  const fault =
+    kind === 'config'
+      ? findConfigFault(openDocument(resource).fields)
+      : `kind: no selected node has the kind ${kind}; this node has ${kindNames().join(', ')}`;
+  return fault === undefined ? [] : locateError(resource.source, fault);
+}
+
+/** A config has the field `value` and no other. */
+export function findConfigFault(fields: object): string | undefined {
+  const other = Object.keys(fields).find((name) => name !== 'value');
+  if (other !== undefined) return `${other}: write the settings of a config below the field "value"`;
+  return 'value' in fields ? undefined : 'a config needs the field "value"';
+}

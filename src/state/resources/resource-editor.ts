@@ -1,0 +1,228 @@
+import { ClusterError } from '../../core/errors.js';
+import type { Registry } from '../registry/api.js';
+import type {
+  ResourceChange,
+  ResourceCommit,
+  ResourceDifference,
+  ResourceFault,
+  ResourceInfo,
+  ResourceRevision,
+  ResourceSource,
+} from './api.js';
+import { locateError, showResource } from './open-document.js';
+import { type Digest, type Draft, placeFaults, readSources, refuseFaults } from './read-sources.js';
+import { type CheckerDeps, checkInCluster } from './resource-checker.js';
+import { headPath, type LogWrites, type ResourceLog } from './resource-log.js';
+import type { ResourceMirror } from './resource-mirror.js';
+import { sortByNeeds } from './sort-by-needs.js';
+import { isSameResource, matchesFilter, type ResourceSet, type StoredResource } from './stored-resource.js';
+import { createYield } from './waiting.js';
+
+/** What changing resources needs. */
+export interface EditorDeps extends CheckerDeps {
+  readonly registry: Registry;
+  readonly mirror: ResourceMirror;
+  readonly digest: Digest;
+  /** Letters and digits that no other writer draws. */
+  readonly unique: () => string;
+}
+
+/** The resources as they should be after a command. */
+type Edit = (log: ResourceLog) => { readonly note: string; readonly next: ResourceSet };
+
+const resourcesMax = 10_000;
+const lengthMax = 67_108_864;
+/** A try fails only because another node has committed. */
+const triesMax = 50;
+/** etcd takes 128 writes in one commit. */
+const deletionsMax = 100;
+
+/** The commands that read and change the resources of the cluster. See `Resources`. */
+export class ResourceEditor {
+  readonly #deps: EditorDeps;
+  /** The commits of one node follow each other. */
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(deps: EditorDeps) {
+    this.#deps = deps;
+  }
+
+  async apply(sources: readonly ResourceSource[]): Promise<ResourceCommit> {
+    return this.#commit(await this.#prepare(sources));
+  }
+
+  async diff(sources: readonly ResourceSource[]): Promise<readonly ResourceDifference[]> {
+    const edit = await this.#prepare(sources);
+    const { log } = await this.#deps.mirror.current();
+    const { next } = edit(log);
+    return compare(log.resources, next).map(({ id, action }) => ({
+      id,
+      action,
+      before: show(log.resources.get(id)),
+      after: show(next.get(id)),
+    }));
+  }
+
+  async get(filter?: string): Promise<readonly ResourceInfo[]> {
+    const { resources } = await this.#newestKnown();
+    return [...resources.values()]
+      .filter(({ id }) => matchesFilter(id, filter))
+      .map((resource) => ({
+        id: resource.id,
+        revision: resource.revision,
+        nodes: resource.nodes,
+        text: show(resource),
+      }));
+  }
+
+  async history(filter?: string): Promise<readonly ResourceRevision[]> {
+    return historyOf(await this.#newestKnown(), filter);
+  }
+
+  rollback(given?: number, filter?: string): Promise<ResourceCommit> {
+    return this.#commit((log) => {
+      const last = historyOf(log, filter).at(-1);
+      if (last === undefined) {
+        throw new ClusterError('not-found', `the history has no change of ${filter ?? 'resources'}`);
+      }
+      const revision = given ?? last.revision - 1;
+      const first = log.commits[0]?.revision ?? 1;
+      const oldest = first === 1 ? 0 : first;
+      if (!Number.isInteger(revision) || revision < oldest || revision > log.revision) {
+        throw new ClusterError(
+          'not-found',
+          `there is no revision ${revision}: the history has ${oldest} to ${log.revision}`,
+        );
+      }
+      const kept = [...log.resources].filter(([id]) => !matchesFilter(id, filter));
+      const restored = [...log.at(revision)].filter(([id]) => matchesFilter(id, filter));
+      return { note: `rollback to ${revision}`, next: checkSet(new Map([...kept, ...restored])) };
+    });
+  }
+
+  delete(ids: readonly string[]): Promise<ResourceCommit> {
+    return this.#commit((log) => {
+      const next = new Map(log.resources);
+      for (const id of new Set(ids)) {
+        if (!next.delete(id)) throw new ClusterError('not-found', `there is no resource ${id}: give kind/name`);
+      }
+      return { note: 'delete', next: checkSet(next) };
+    });
+  }
+
+  async #prepare(sources: readonly ResourceSource[]): Promise<Edit> {
+    const { drafts, faults } = await readSources(sources, this.#deps.digest, createYield(this.#deps.clock));
+    // A document that is stored already was checked before its commit.
+    const known = this.#deps.mirror.log.resources;
+    const changed = Array.from(drafts.values(), ({ resource }) => resource).filter(
+      (one) => !isSameResource(known.get(one.id), one),
+    );
+    const verdicts = await checkInCluster(this.#deps, changed);
+    const checked = new Map<string, StoredResource>();
+    for (const [id, draft] of drafts) {
+      const verdict = verdicts.get(id);
+      const needs = verdict === undefined ? (known.get(id)?.needs ?? []) : [...draft.resource.needs, ...verdict.needs];
+      faults.push(...placeFaults(draft, verdict?.faults ?? []));
+      checked.set(id, { ...draft.resource, needs });
+    }
+    if (faults.length > 0) throw refuseFaults(faults);
+    const note = `apply ${sources.map(({ file }) => file).join(' ')}`.slice(0, 200);
+    return (log) => ({ note, next: checkSet(new Map([...log.resources, ...checked]), drafts) });
+  }
+
+  async #newestKnown(): Promise<ResourceLog> {
+    const { mirror } = this.#deps;
+    try {
+      return (await mirror.current()).log;
+    } catch (error) {
+      if (mirror.log.revision === 0) throw error;
+      return mirror.log;
+    }
+  }
+
+  async #commit(edit: Edit): Promise<ResourceCommit> {
+    const commit = this.#last.then(() => this.#commitAlone(edit));
+    this.#last = Promise.allSettled([commit]);
+    return commit;
+  }
+
+  async #commitAlone(edit: Edit): Promise<ResourceCommit> {
+    const { mirror, clock, unique } = this.#deps;
+    for (let tries = 0; tries < triesMax; tries += 1) {
+      const { log, headRevision } = await mirror.current();
+      const { note, next } = edit(log);
+      const changes = compare(log.resources, next);
+      if (changes.length === 0) return { revision: log.revision, changes };
+      const revision = log.revision + 1;
+      const resources: StoredResource[] = [];
+      for (const resource of changes.flatMap(({ id }) => next.get(id) ?? [])) resources.push({ ...resource, revision });
+      const writes = log.append({ revision, atMs: clock.wallMs(), note, changes, resources }, unique());
+      if (await this.#write(writes, headRevision)) return { revision, changes };
+    }
+    throw new ClusterError('conflict', 'other nodes change the resources all the time: try again');
+  }
+
+  /** Resolves with false if another writer was faster. A small commit is one call. Each call also deletes unused keys. */
+  async #write({ parts, head }: LogWrites, revision: number): Promise<boolean> {
+    const { registry, mirror } = this.#deps;
+    const unused = mirror.findUnused();
+    for (const [index, part] of parts.entries()) {
+      const puts = index === parts.length - 1 ? [part, [headPath, head] as const] : [part];
+      const { committed } = await registry.commit({
+        conditions: [{ path: headPath, revision }],
+        writes: [
+          ...puts.map(([path, value]) => ({ type: 'put', path, value }) as const),
+          ...unused.splice(0, deletionsMax).map((path) => ({ type: 'delete', path }) as const),
+        ],
+      });
+      if (!committed) return false;
+    }
+    return true;
+  }
+}
+
+function show(resource: StoredResource | undefined): string {
+  return resource === undefined ? '' : showResource(resource);
+}
+
+function historyOf({ commits }: ResourceLog, filter: string | undefined): readonly ResourceRevision[] {
+  return commits
+    .map(({ revision, atMs, note, changes }) => ({
+      revision,
+      atMs,
+      note,
+      changes: changes.filter(({ id }) => matchesFilter(id, filter)),
+    }))
+    .filter(({ changes }) => changes.length > 0);
+}
+
+function compare(known: ResourceSet, next: ResourceSet): readonly ResourceChange[] {
+  const changes: ResourceChange[] = [];
+  for (const id of known.keys()) if (!next.has(id)) changes.push({ id, action: 'deleted' });
+  for (const [id, resource] of next) {
+    if (!isSameResource(known.get(id), resource)) changes.push({ id, action: known.has(id) ? 'changed' : 'created' });
+  }
+  return changes;
+}
+
+/** Throws unless the resources fit together and within the limits. */
+function checkSet(resources: ResourceSet, drafts: ReadonlyMap<string, Draft> = new Map()): ResourceSet {
+  const faults: ResourceFault[] = [];
+  const report = (id: string, message: string): void => {
+    const draft = drafts.get(id);
+    if (draft === undefined) throw new ClusterError('invalid-options', `nothing was changed: ${id} ${message}`);
+    faults.push(...placeFaults(draft, locateError(draft.resource.source, message)));
+  };
+  let length = 0;
+  for (const { id, needs, source, files } of resources.values()) {
+    for (const need of needs) if (!resources.has(need)) report(id, `needs ${need}, which would be missing`);
+    length += Object.values(files).reduce((sum, { base64 }) => sum + base64.length, source.length);
+  }
+  sortByNeeds(resources, (ids) =>
+    report(ids.find((id) => drafts.has(id)) ?? ids[0] ?? '', `needs itself: ${ids.join(' > ')}`),
+  );
+  if (faults.length > 0) throw refuseFaults(faults);
+  if (resources.size <= resourcesMax && length <= lengthMax) return resources;
+  const limit = `a cluster takes ${resourcesMax} resources with ${lengthMax} characters`;
+  throw new ClusterError('too-large', `${limit}; these would be ${resources.size} with ${length}`);
+}

@@ -1,0 +1,149 @@
+import { ClusterError } from '../../core/errors.js';
+import type { ResourceChange } from './api.js';
+import type { ResourceSet, StoredResource } from './stored-resource.js';
+
+/** All keys of resources are below this path. See docs/decisions/0018-resources.md. */
+export const resourceRoot = '/resources';
+/** The key that names the commits. Writing it makes a commit visible. */
+export const headPath = '/resources/head';
+
+/** One commit. The first commit of a log may be the sum of many old commits. */
+export interface LogCommit {
+  readonly revision: number;
+  readonly atMs: number;
+  readonly note: string;
+  readonly changes: readonly ResourceChange[];
+  /** The resources that it creates or changes. */
+  readonly resources: readonly StoredResource[];
+}
+
+/** Names the keys that hold the JSON of a commit. The id begins with the revision for which they were written. */
+interface CommitName {
+  readonly id: string;
+  readonly parts: number;
+}
+
+interface NamedCommit extends CommitName {
+  readonly commit: LogCommit;
+}
+
+/** The keys to write for a commit. The head is written last. */
+export interface LogWrites {
+  readonly parts: readonly (readonly [path: string, value: string])[];
+  readonly head: string;
+}
+
+const format = 1;
+/** At most 300 KB in UTF-8, which every back end takes at its default settings. */
+const partLength = 100_000;
+/** When the history has more parts, all but about half of them are merged into the first commit. */
+const historyPartsMax = 200;
+
+/** The commits that one head names, and the resources that follow from them. It never changes. */
+export class ResourceLog {
+  readonly commits: readonly LogCommit[];
+  readonly revision: number;
+  readonly resources: ResourceSet;
+  readonly #named: readonly NamedCommit[];
+
+  constructor(named: readonly NamedCommit[] = []) {
+    this.#named = named;
+    this.commits = named.map(({ commit }) => commit);
+    this.revision = this.commits.at(-1)?.revision ?? 0;
+    this.resources = this.at(this.revision);
+  }
+
+  /** The resources as they were at a revision. */
+  at(revision: number): ResourceSet {
+    const resources = new Map<string, StoredResource>();
+    for (const commit of this.commits) {
+      if (commit.revision > revision) break;
+      for (const { id, action } of commit.changes) if (action === 'deleted') resources.delete(id);
+      for (const resource of commit.resources) resources.set(resource.id, resource);
+    }
+    return resources;
+  }
+
+  /** The log that these keys hold. Only new commits are parsed. Throws `incompatible` or `damaged`. */
+  read(keys: ReadonlyMap<string, string>): ResourceLog {
+    const text = keys.get(headPath);
+    if (text === undefined) return new ResourceLog();
+    const known = new Map(this.#named.map((named) => [named.id, named]));
+    try {
+      const head: { format: number; commits: readonly CommitName[] } = JSON.parse(text);
+      if (head.format > format) {
+        throw new ClusterError(
+          'incompatible',
+          `the resources have format ${head.format}: update scalebus on this node`,
+        );
+      }
+      return new ResourceLog(head.commits.map((name) => known.get(name.id) ?? readCommit(name, keys)));
+    } catch (cause) {
+      if (cause instanceof ClusterError) throw cause;
+      const todo = `restore them, or delete ${headPath} and apply all files again`;
+      throw new ClusterError('damaged', `the keys below ${resourceRoot} cannot be read: ${todo}`, { cause });
+    }
+  }
+
+  /** The keys that append a commit. `unique` keeps them apart from those of another writer. */
+  append(commit: LogCommit, unique: string): LogWrites {
+    const parts: [string, string][] = [];
+    const store = (id: string, stored: LogCommit): CommitName => {
+      const texts = cut(JSON.stringify(stored));
+      for (const [index, text] of texts.entries()) parts.push([partPath(id, index), text]);
+      return { id, parts: texts.length };
+    };
+    const id = `${commit.revision}-${unique}`;
+    const merged = this.#countMerged();
+    const commits = this.#named.slice(merged).map((named): CommitName => ({ id: named.id, parts: named.parts }));
+    const last = this.commits[merged - 1];
+    if (last !== undefined) {
+      commits.unshift(store(`${id}-base`, { ...last, resources: [...this.at(last.revision).values()] }));
+    }
+    commits.push(store(id, commit));
+    return { parts, head: JSON.stringify({ format, commits }) };
+  }
+
+  /** The keys that no head will name again: those of merged commits, and of writers that lost or died. */
+  findUnused(paths: Iterable<string>): string[] {
+    const used = new Set(this.#named.map(({ id }) => id));
+    return [...paths].filter((path) => {
+      const [, id, revision] = /^\/resources\/commits\/((\d+)-[\w-]+)\.\d+$/.exec(path) ?? [];
+      return id !== undefined && Number(revision) <= this.revision && !used.has(id);
+    });
+  }
+
+  #countMerged(): number {
+    const sizes = this.#named.slice(1).map(({ parts }) => parts);
+    let size = sizes.reduce((sum, parts) => sum + parts, 0);
+    if (size < historyPartsMax) return 0;
+    let merged = 1;
+    for (; size > historyPartsMax / 2; merged += 1) size -= sizes[merged - 1] ?? size;
+    return merged;
+  }
+}
+
+function partPath(id: string, index: number): string {
+  return `${resourceRoot}/commits/${id}.${index}`;
+}
+
+function readCommit({ id, parts }: CommitName, keys: ReadonlyMap<string, string>): NamedCommit {
+  let text = '';
+  for (let index = 0; index < parts; index += 1) {
+    const part = keys.get(partPath(id, index));
+    if (part === undefined) throw new RangeError(`${partPath(id, index)} is missing`);
+    text += part;
+  }
+  return { id, parts, commit: JSON.parse(text) };
+}
+
+function cut(text: string): readonly string[] {
+  const parts: string[] = [];
+  for (let start = 0; start < text.length;) {
+    // The two halves of a surrogate pair stay together.
+    const end = start + partLength + ((text.codePointAt(start + partLength - 1) ?? 0) > 0xffff ? 1 : 0);
+    parts.push(text.slice(start, end));
+    start = end;
+  }
+  return parts;
+}

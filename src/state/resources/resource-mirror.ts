@@ -1,0 +1,169 @@
+import { after, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { Listeners } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import type { Registry, RegistryEvent } from '../registry/api.js';
+import type { StateStore } from '../../io/storage/state-store.js';
+import { headPath, ResourceLog, resourceRoot } from './resource-log.js';
+import { waitUntil } from './waiting.js';
+
+/** What the copy of the resources needs. */
+export interface MirrorDeps {
+  readonly registry: Registry;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Keeps the copy for a start without the registry. */
+  readonly store: StateStore | undefined;
+}
+
+const tableName = 'resources';
+/** A starting node waits this long for the registry. Then it uses the copy on its disk. */
+const firstAnswerMs = 3000;
+const catchUpMs = 10_000;
+const watchAgainMs = 1000;
+
+/** The copy of the resources on one node. It follows the registry. */
+export class ResourceMirror {
+  /** Called when `log` or `fault` may have changed. */
+  readonly changes: Listeners<void> = new Listeners();
+  readonly #deps: MirrorDeps;
+  readonly #keys = new Map<string, string>();
+  #log = new ResourceLog();
+  #fault: ClusterError | undefined;
+  /** The revision of the registry that the keys have; -1 before its first answer. */
+  #seen = -1;
+  #headRevision = 0;
+  #stopWatch: (() => void) | undefined;
+  #saving = Promise.resolve();
+  #isStopped = false;
+
+  constructor(deps: MirrorDeps) {
+    this.#deps = deps;
+  }
+
+  get log(): ResourceLog {
+    return this.#log;
+  }
+
+  /** Why the log may be old. */
+  get fault(): ClusterError | undefined {
+    return this.#fault;
+  }
+
+  /** Resolves when the registry has answered, or the stored copy is in use. */
+  async start(): Promise<void> {
+    const { clock, store, logger } = this.#deps;
+    this.#watch();
+    await waitUntil(clock, this.changes, () => this.#seen >= 0 || this.#isStopped, firstAnswerMs);
+    if (this.#seen >= 0 || this.#isStopped) return;
+    for (const [path, value] of store?.table(tableName).entries() ?? []) this.#keys.set(path, bytesToText(value));
+    this.#read();
+    logger.info('the registry does not answer yet: this node starts with the resources that it has', {
+      revision: this.#log.revision,
+    });
+  }
+
+  /** The log with every commit that was confirmed before this call, and the registry's revision of its head. */
+  async current(): Promise<{ readonly log: ResourceLog; readonly headRevision: number }> {
+    const { registry, clock } = this.#deps;
+    const head = await registry.get(headPath).catch((error: unknown) => Promise.reject(explainAbsence(error)));
+    const revision = head?.revision ?? 0;
+    const isCurrent = await waitUntil(clock, this.changes, () => this.#seen >= revision, catchUpMs);
+    if (this.#fault !== undefined) throw this.#fault;
+    if (!isCurrent) throw new ClusterError('unavailable', 'this node has not read the newest resources yet: try again');
+    return { log: this.#log, headRevision: this.#headRevision };
+  }
+
+  /** See `ResourceLog.findUnused`. */
+  findUnused(): string[] {
+    return this.#fault === undefined ? this.#log.findUnused(this.#keys.keys()) : [];
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#stopWatch?.();
+    this.changes.tell();
+    await this.#saving;
+  }
+
+  #watch(): void {
+    const { registry, clock } = this.#deps;
+    const watch = registry.watch(resourceRoot).subscribe({
+      next: (event) => this.#take(event),
+      error: (error: unknown) => {
+        this.#fail(explainAbsence(error));
+        this.#stopWatch = clock.setTimer(after(clock.now(), watchAgainMs), () => this.#watch());
+      },
+    });
+    if (!watch.closed) this.#stopWatch = () => watch.unsubscribe();
+  }
+
+  #take(event: RegistryEvent): void {
+    const isSnapshot = event.type === 'snapshot';
+    if (isSnapshot) {
+      this.#keys.clear();
+      this.#headRevision = 0;
+    }
+    const changes = isSnapshot ? event.entries : event.changes;
+    for (const change of changes) {
+      if ('value' in change) this.#keys.set(change.path, change.value);
+      else this.#keys.delete(change.path);
+      if (change.path === headPath) this.#headRevision = 'value' in change ? change.revision : 0;
+    }
+    this.#seen = event.revision;
+    if (!isSnapshot && this.#fault === undefined && !changes.some(({ path }) => path === headPath)) return;
+    this.#read();
+    const { store, logger } = this.#deps;
+    if (store === undefined || this.#fault !== undefined) return;
+    const keys = new Map(this.#keys);
+    this.#saving = this.#saving
+      .then(() => save(store, keys))
+      .catch((error: unknown) => logger.warn('the copy of the resources on the disk stays old', { error }));
+  }
+
+  #read(): void {
+    try {
+      const log = this.#log.read(this.#keys);
+      if (log.revision < this.#log.revision) {
+        this.#deps.logger.warn('the registry has older resources than before, and this node follows it', {
+          revision: log.revision,
+        });
+      }
+      this.#log = log;
+      this.#fault = undefined;
+    } catch (error) {
+      this.#fail(error);
+    }
+    this.changes.tell();
+  }
+
+  #fail(error: unknown): void {
+    if (this.#fault === undefined) this.#deps.logger.error('resources cannot be read; those that run go on', { error });
+    this.#fault = ClusterError.from(error, 'internal');
+  }
+}
+
+/** This node has known a registry. The usual advice, to start a new one, would delete all resources. */
+function explainAbsence(error: unknown): ClusterError {
+  const known = ClusterError.from(error, 'internal');
+  if (known.code !== 'not-found') return known;
+  return new ClusterError(
+    'unavailable',
+    'no member knows the registry: start its voters again, with their data folders',
+  );
+}
+
+/** New parts, then the head, then the deletions: the copy is complete after a crash at any point. A part never changes. */
+async function save(store: StateStore, keys: ReadonlyMap<string, string>): Promise<void> {
+  const table = store.table(tableName);
+  const added = [...keys.keys()].filter((path) => path !== headPath && !table.has(path));
+  const removed = Array.from(table.entries(), ([path]) => path).filter((path) => !keys.has(path));
+  for (const path of [...added, headPath, ...removed]) {
+    await store.ready();
+    const value = keys.get(path);
+    if (value === undefined) table.delete(path);
+    else table.put(path, textToBytes(value));
+  }
+  await store.stored();
+}

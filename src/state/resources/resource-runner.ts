@@ -1,0 +1,144 @@
+import type { CancelTimer, Clock, MonotonicMs } from '../../core/clock.js';
+import { Listeners } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import type { ResourceKind, ResourceStage } from '../../host/resource-kind.js';
+import type { ResourceState } from './api.js';
+import type { Startup } from '../../host/startup.js';
+import { LocalResource } from './local-resource.js';
+import { sortByNeeds } from './sort-by-needs.js';
+import { isSelected, type ResourceSet, type SelectableNode } from './stored-resource.js';
+import { createYield } from './waiting.js';
+
+/** What running resources needs. */
+export interface RunnerDeps {
+  readonly self: SelectableNode;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly startup: Pick<Startup, 'parts'>;
+  readonly findKind: (id: string) => ResourceKind | undefined;
+  readonly target: () => { readonly revision: number; readonly resources: ResourceSet };
+}
+
+const stages: readonly ResourceStage[] = ['settings', 'storage', 'work', 'listener'];
+
+/** Moves this node to the newest revision, one resource after the other. It never waits for another node. */
+export class ResourceRunner {
+  /** Called after each pass over the resources. */
+  readonly changes: Listeners<void> = new Listeners();
+  readonly #deps: RunnerDeps;
+  /** In the order of their start. */
+  #locals = new Map<string, LocalResource>();
+  #revision = 0;
+  #passes: Promise<void> | undefined;
+  #isDue = false;
+  #isStopped = false;
+  #cancelRetry: CancelTimer | undefined;
+
+  constructor(deps: RunnerDeps) {
+    this.#deps = deps;
+  }
+
+  /** The revision of the last complete pass. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  states(): readonly ResourceState[] {
+    return Array.from(this.#locals.values(), ({ state }) => state);
+  }
+
+  /** To call when resources, kinds or parts of the node have changed. Resolves when everything was tried. */
+  refresh(): Promise<void> {
+    this.#isDue = true;
+    this.#passes ??= Promise.resolve().then(() => this.#runPasses());
+    return this.#passes;
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#cancelRetry?.();
+    for (const local of [...this.#locals.values()].toReversed()) await local.stop();
+  }
+
+  async #runPasses(): Promise<void> {
+    try {
+      while (this.#isDue && !this.#isStopped) {
+        this.#isDue = false;
+        await this.#pass();
+        this.changes.tell();
+      }
+    } catch (error) {
+      this.#deps.logger.error('the resources cannot be applied', { error });
+    }
+    this.#passes = undefined;
+  }
+
+  async #pass(): Promise<void> {
+    const { clock, target } = this.#deps;
+    const { revision, resources } = target();
+    const pause = createYield(clock);
+    let retryAt: MonotonicMs | undefined;
+    let starting: ResourceState | undefined;
+    this.#cancelRetry?.();
+    for (const local of this.#plan(resources)) {
+      if (local.dueAt !== undefined) await pause();
+      if (this.#isStopped) return;
+      const dueAt = local.dueAt === undefined ? undefined : await this.#step(local, starting);
+      if (dueAt === undefined) continue;
+      if (retryAt === undefined || dueAt < retryAt) retryAt = dueAt;
+      if (local.state.state === 'starting') starting ??= local.state;
+    }
+    this.#forgetRemoved(resources);
+    this.#revision = revision;
+    if (retryAt !== undefined) this.#cancelRetry = clock.setTimer(retryAt, () => void this.refresh());
+  }
+
+  /** Returns the time of the next try. A resource that waits for another one has none. */
+  async #step(local: LocalResource, starting: ResourceState | undefined): Promise<MonotonicMs | undefined> {
+    const obstacle = this.#findObstacle(local, starting);
+    if (obstacle !== undefined) {
+      local.report(obstacle.state === 'failed' ? 'failed' : 'starting', `it waits for ${obstacle.id}`);
+      return undefined;
+    }
+    if (local.dueAt !== undefined && local.dueAt <= this.#deps.clock.now()) await local.apply();
+    return local.dueAt;
+  }
+
+  /** What stops comes first, so that its ports and names are free. */
+  #plan(resources: ResourceSet): readonly LocalResource[] {
+    const { self, clock, logger, findKind } = this.#deps;
+    const deps = { clock, logger, onLate: () => void this.refresh() };
+    const wanted: [string, LocalResource][] = [];
+    for (const [id, resource] of resources) {
+      if (!isSelected(resource, self)) continue;
+      const local = this.#locals.get(id) ?? new LocalResource(deps, resource);
+      local.want(findKind(id), resource);
+      wanted.push([id, local]);
+    }
+    const sorted = sortByNeeds(new Map(wanted.toSorted(([, left], [, right]) => stageOf(left) - stageOf(right))));
+    const removed = [...this.#locals].filter(([id]) => !sorted.has(id)).toReversed();
+    for (const [, local] of removed) local.want(undefined);
+    this.#locals = new Map([...removed, ...sorted]);
+    return [...this.#locals.values()];
+  }
+
+  #forgetRemoved(resources: ResourceSet): void {
+    for (const [id, local] of this.#locals) {
+      const resource = resources.get(id);
+      if (local.isIdle && (resource === undefined || !isSelected(resource, this.#deps.self))) this.#locals.delete(id);
+    }
+  }
+
+  /** A needed resource that does not select this node is no obstacle. */
+  #findObstacle({ kind, needs }: LocalResource, starting: ResourceState | undefined): ResourceState | undefined {
+    if (kind === undefined) return undefined;
+    const needed = needs.flatMap((id) => this.#locals.get(id)?.state ?? []).find(({ state }) => state !== 'ready');
+    if (needed !== undefined || kind.stage !== 'listener') return needed;
+    const part = this.#deps.startup.parts().find(({ state }) => state !== 'ready');
+    return part === undefined ? starting : { id: part.name, state: part.state };
+  }
+}
+
+function stageOf({ kind }: LocalResource): number {
+  return stages.indexOf(kind?.stage ?? 'work');
+}

@@ -1,0 +1,46 @@
+import type { ResourceFile } from '../../host/resource-kind.js';
+import type { NodeSelection } from './api.js';
+
+/** A document as the registry keeps it. See docs/reference/formats.md. */
+export interface StoredResource {
+  /** `kind/name`. */
+  readonly id: string;
+  /** The revision of its last change; 0 before the commit. */
+  readonly revision: number;
+  readonly nodes: NodeSelection;
+  readonly needs: readonly string[];
+  readonly source: string;
+  readonly files: Readonly<Record<string, ResourceFile>>;
+  /** A hash of fields and files. Comments, layout, `nodes` and `needs` do not count, so a change of them restarts nothing. */
+  readonly digest: string;
+}
+
+/** Resources by id, in the order of their creation. */
+export type ResourceSet = ReadonlyMap<string, StoredResource>;
+
+/** What a selection looks at. */
+export interface SelectableNode {
+  readonly name: string;
+  readonly tags?: Readonly<Record<string, string>>;
+}
+
+/** Says whether a resource belongs on a node. */
+export function isSelected({ nodes }: StoredResource, { name, tags = {} }: SelectableNode): boolean {
+  if ('names' in nodes) return nodes.names.includes(name);
+  return Object.entries(nodes.tags).every(([tag, value]) => tags[tag] === value);
+}
+
+/** The part of an id before the slash. */
+export function kindOf(id: string): string {
+  return id.slice(0, id.indexOf('/'));
+}
+
+/** A filter is a kind, its plural, or an id. */
+export function matchesFilter(id: string, filter: string | undefined): boolean {
+  return filter === undefined || [id, kindOf(id), `${kindOf(id)}s`].includes(filter);
+}
+
+/** Says whether writing `next` would change nothing. */
+export function isSameResource(known: StoredResource | undefined, next: StoredResource): boolean {
+  return known?.digest === next.digest && known.source === next.source;
+}

@@ -1,0 +1,281 @@
+import type { Observable } from 'rxjs';
+import type { BusEvent } from '../../cluster/bus/api.js';
+
+/**
+ * Streams record events, so that programs can read the past and then go on with what comes. All nodes that define the same name share one
+ * stream. One node, the stream's home, keeps the records; any node may append, read and consume.
+ */
+export interface Streams {
+  /**
+   * Defines a stream, or joins the one that has this name. Resolves when its home is known. Rejects with `incompatible` when the cluster has
+   * another definition, naming the field; with `invalid-options`, also when the stream would collect its own records; and with `unavailable` when the home must be asked and is away.
+   */
+  define(name: string, definition?: StreamDefinition): Promise<EventStream>;
+  /**
+   * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a restart of its home. Rejects
+   * with `not-found`, and with `incompatible` if `copies` or `strict` would change.
+   */
+  update(name: string, definition: StreamDefinition): Promise<EventStream>;
+  /** Uses a stream that another node defined. Rejects with `not-found`. */
+  open(name: string): Promise<EventStream>;
+  /** All streams that the cluster has, and where they live. */
+  list(): Promise<readonly StreamInfo[]>;
+  /**
+   * Publishes an event on the bus at a later time, by this node's wall clock. Resolves when it is stored: it survives a restart, and is published at once if
+   * its time has passed by then. Rejects with `unavailable` on a node without a data folder.
+   */
+  publishAt(at: Date | number, topic: string, value: unknown, options?: LaterOptions): Promise<void>;
+  /** Deletes a stream with its records and its consumers, on its home. Programs that still use it get `not-found`. */
+  remove(name: string): Promise<void>;
+}
+
+/** Options of `publishAt`. */
+export interface LaterOptions {
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+/** What a stream records and how long it keeps it. */
+export interface StreamDefinition {
+  /** Events on these patterns are recorded as the bus delivers them. @defaultValue none: only `append` writes */
+  readonly topics?: readonly string[];
+  /** Streams whose records are collected here, each once and in order. @defaultValue none */
+  readonly sources?: readonly StreamSource[];
+  readonly retention?: StreamRetention;
+  /**
+   * What happens at the limit of bytes or events, or when the disk is nearly full: `drop-oldest` deletes records, and readers get a
+   * gap; `refuse` makes `append` reject with `disk-full`. @defaultValue 'drop-oldest'
+   */
+  readonly whenFull?: 'drop-oldest' | 'refuse';
+  /**
+   * What a receipt of `append` means. `always`: the record survives a power failure. `interval`: a power failure loses at most the last
+   * second. `never`: the record survives the end of the process. @defaultValue 'always'
+   */
+  readonly sync?: 'always' | 'interval' | 'never';
+  /**
+   * Nodes that keep the records. With 2, a receipt means that both have the record, and the second one takes over when the home is lost. In a
+   * partition both halves may go on; their records are merged afterwards. @defaultValue 1
+   */
+  readonly copies?: 1 | 2;
+  /**
+   * The stream never has two homes that give receipts, and a record never changes its sequence. It has two copies and `sync: 'always'`. Home and
+   * copy change only where the registry has a majority. @defaultValue false
+   */
+  readonly strict?: boolean;
+}
+
+/** A stream that another one collects. */
+export interface StreamSource {
+  readonly stream: string;
+  /**
+   * The edge that has the stream, or `*` for every edge that has one of this name. `hub`, at an edge: its hub has it, and the account of the edge
+   * may `follow` it. @defaultValue this cluster
+   */
+  readonly edge?: string;
+  /** Only events on these patterns. @defaultValue all */
+  readonly topics?: readonly string[];
+}
+
+/** Limits of a stream. The oldest records go first; without any limit the stream grows until the disk is nearly full. */
+export interface StreamRetention {
+  readonly ageMs?: number;
+  readonly bytes?: number;
+  readonly events?: number;
+  /** Keeps the newest records of each topic: with 1, the stream is a table of latest values. */
+  readonly eventsPerTopic?: number;
+  /** Deletes what every consumer has acknowledged. Before the first consumer exists, everything is kept. @defaultValue false */
+  readonly untilAcknowledged?: boolean;
+}
+
+/** One stream, as any node uses it. */
+export interface EventStream {
+  readonly name: string;
+  /** Stores a value. Resolves when it is as safe as the stream's `sync` says. */
+  append(value: unknown, options?: AppendOptions): Promise<AppendReceipt>;
+  /** Reads the past and then what comes, without a gap or a repetition between both. */
+  read(options?: ReadOptions): StreamReading;
+  /** The consumer of this name, which keeps its position on the stream's home. */
+  consumer(name: string, options?: ConsumerOptions): StreamConsumer;
+  info(): Promise<StreamInfo>;
+}
+
+/** Options of `append`. */
+export interface AppendOptions {
+  /** @defaultValue `/stream/` and the stream's name */
+  readonly topic?: string;
+  /** Names the record. If the stream stored this id before, it stores nothing, and the receipt is that of the first time. */
+  readonly id?: string;
+  /**
+   * Rejects with `conflict` if the topic has a record after this sequence: two writers cannot overwrite each other unseen. 0: the topic must
+   * have no record.
+   */
+  readonly expect?: number;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** Events with the same key are consumed in order. @defaultValue the topic */
+  readonly key?: string;
+}
+
+/** What `append` stored. */
+export interface AppendReceipt {
+  /** Grows by one with each record of the stream, from 1. */
+  readonly sequence: number;
+  /** True when the stream had a record of this id already. */
+  readonly repeated: boolean;
+  /** For a stream with copies: the nodes that have the record. 1 if the home sees no other node with a data folder. */
+  readonly copies?: number;
+}
+
+/** Options of `read`. */
+export interface ReadOptions {
+  /** @defaultValue 'start' */
+  readonly from?: 'start' | 'new' | { readonly sequence: number } | { readonly time: Date | number };
+  /** Only events on these patterns. @defaultValue all */
+  readonly topics?: string | readonly string[];
+  /** Ends with the last record that is there when reading begins, instead of waiting for more. @defaultValue false */
+  readonly untilNow?: boolean;
+  /** Called where records are missing. Without it, each gap is a warning in the log. */
+  readonly onGap?: (gap: StreamGap) => void;
+  readonly signal?: AbortSignal;
+}
+
+/** A recorded event. */
+export interface StreamEvent<T = unknown> extends BusEvent<T> {
+  readonly sequence: number;
+  readonly timeMs: number;
+  readonly id?: string;
+  readonly key?: string;
+  /** The edge that recorded it first, when it came from one. */
+  readonly edge?: string;
+}
+
+/** Records that a reader will not get. */
+export interface StreamGap {
+  /** First sequence that is missing, and the first after it. Both are equal when events were missed before they had a sequence. */
+  readonly from: number;
+  readonly to: number;
+  /**
+   * `removed`: retention deleted them. `damaged`: the disk lost them. `not-recorded`: the home was away, or too slow, while events
+   * were published.
+   */
+  readonly reason: 'removed' | 'damaged' | 'not-recorded';
+  /** For `not-recorded`: the time that nothing was recorded in. */
+  readonly sinceMs?: number;
+  readonly untilMs?: number;
+}
+
+/**
+ * Events at the pace of the program that takes them. Each `for await` and each subscription reads again, from where `from` says. Ends with
+ * `unavailable` when the stream's home is away.
+ */
+export interface StreamReading extends AsyncIterable<StreamEvent> {
+  toObservable(): Observable<StreamEvent>;
+}
+
+/** Options of a consumer. The first user's options are stored with the consumer; others may leave them out or give the same. */
+export interface ConsumerOptions {
+  /** Where a new consumer begins. @defaultValue 'start' */
+  readonly from?: ReadOptions['from'];
+  readonly topics?: string | readonly string[];
+  /** An event that is not acknowledged within this time is delivered again. From 100 to 86,400,000. @defaultValue 30000 */
+  readonly ackWaitMs?: number;
+  /** The pause before the second delivery; it doubles with each more, up to `retryMaxMs`. @defaultValue 1000 */
+  readonly retryMs?: number;
+  /** @defaultValue 300000 */
+  readonly retryMaxMs?: number;
+  /** After this number of deliveries the event goes to the dead-letter stream. @defaultValue 10 */
+  readonly attemptsMax?: number;
+  /** Name of the dead-letter stream. @defaultValue the stream's name, `.dead.` and the consumer's name */
+  readonly deadLetter?: string;
+  /** Events that may be with handlers at the same time, over all members. @defaultValue 1000 */
+  readonly inFlightMax?: number;
+}
+
+/**
+ * A named consumer. All programs that use the name share its work; events with the same key go to one of them at a time, in order.
+ */
+export interface StreamConsumer extends AsyncIterable<Delivery> {
+  readonly name: string;
+  /**
+   * Calls `handle` for each event. The event is acknowledged when it returns or its promise resolves, and delivered again, after a growing
+   * pause, when it fails. Returns a function that stops, and resolves when the handlers are done.
+   */
+  handle(handle: (event: StreamEvent) => unknown, options?: HandleOptions): () => Promise<void>;
+  /** Acknowledges everything up to this sequence, this one included. */
+  acknowledge(upTo: number): Promise<void>;
+  info(): Promise<ConsumerInfo>;
+  /** Sets the position; what is in flight is forgotten. */
+  reset(from: NonNullable<ReadOptions['from']>): Promise<void>;
+  /** Deletes the consumer and its position. */
+  remove(): Promise<void>;
+}
+
+/** Options of `handle`. */
+export interface HandleOptions {
+  /** Events that this program works on at the same time. @defaultValue 64 */
+  readonly concurrencyMax?: number;
+}
+
+/** One event with a consumer. It must be settled once, by `done`, `later` or `never`; if it is not, it comes again after `ackWaitMs`. */
+export interface Delivery extends StreamEvent {
+  /** 1 for the first delivery. */
+  readonly attempt: number;
+  /** Acknowledges the event. Resolves when the stream's home has stored that. */
+  done(): Promise<void>;
+  /** Delivers the event again after this time. Without it, the pauses of the consumer apply. */
+  later(delayMs?: number): Promise<void>;
+  /** Gives up: the event goes to the dead-letter stream. */
+  never(reason?: string): Promise<void>;
+  /** Starts `ackWaitMs` again. */
+  stillWorking(): void;
+}
+
+/** The state of a stream. */
+export interface StreamInfo {
+  readonly name: string;
+  /** The id of the stream's records: one that is removed and defined again has another. `undefined` while the home is away. */
+  readonly id?: string;
+  /** The node that keeps the records. */
+  readonly home: string;
+  /** The second node of a stream with copies, while it has every confirmed record. */
+  readonly copy?: string;
+  readonly available: boolean;
+  readonly definition: StreamDefinition;
+  /** Sequence of the first record that can be read, and the one that the next record gets. `undefined` while the home is away. */
+  readonly first?: number;
+  readonly next?: number;
+  readonly bytes?: number;
+  readonly consumers?: readonly ConsumerInfo[];
+  /** At an edge: how far the hub has the records. */
+  readonly upstream?: readonly UpstreamInfo[];
+}
+
+/** The way of a stream from an edge to its hub. */
+export interface UpstreamInfo {
+  /** The stream of the hub; `undefined` while the hub has not said whether it collects this one. */
+  readonly target: string | undefined;
+  /** Every record before this sequence is stored at the hub. */
+  readonly position: number;
+  /** Records that are not, as far as this edge knows. */
+  readonly waiting: number;
+  /** About how many bytes they take on the disk. */
+  readonly waitingBytes: number;
+  /** Age of the oldest of them; 0 when there is none. */
+  readonly oldestMs: number;
+  /** Since when the hub could not be asked, by the wall clock; `undefined` while it is connected. */
+  readonly unknownSinceMs: number | undefined;
+}
+
+/** The state of a consumer. */
+export interface ConsumerInfo {
+  readonly name: string;
+  /** Everything before this sequence is acknowledged. */
+  readonly position: number;
+  /** Events after the position that are not acknowledged, those in flight included. */
+  readonly pending: number;
+  readonly inFlight: number;
+  /** Age of the oldest event that is not acknowledged; 0 when there is none. */
+  readonly oldestMs: number;
+  readonly redelivered: number;
+  readonly deadLettered: number;
+  /** Programs that take events now. */
+  readonly members: number;
+}

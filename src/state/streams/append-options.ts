@@ -1,0 +1,37 @@
+import { ClusterError } from '../../core/errors.js';
+import { headersBytesMax, headersMax } from '../../core/limits.js';
+import { checkInteger, checkObject, checkOptionNames, optionError } from '../../core/option-checks.js';
+import { isWellFormed, utf8Length } from '../../core/text.js';
+import { findTopicFault } from '../../core/topic.js';
+import { recordNameBytesMax } from './machine/record-head.js';
+import type { AppendOptions } from './api.js';
+
+const optionNames: ReadonlySet<string> = new Set<keyof AppendOptions>(['topic', 'id', 'expect', 'headers', 'key']);
+
+/** Refuses what could be stored but not read again. Throws `invalid-options` or `invalid-topic`. */
+export function checkAppendOptions(options: AppendOptions): void {
+  checkOptionNames(options, optionNames, 'append');
+  const { topic, id, key, expect, headers } = options;
+  if (topic !== undefined) checkTopic(topic);
+  if (id !== undefined) checkText('id', id, recordNameBytesMax);
+  if (key !== undefined) checkText('key', key, recordNameBytesMax);
+  if (expect !== undefined) checkInteger('expect', expect, 0, Number.MAX_SAFE_INTEGER);
+  if (headers === undefined) return;
+  checkObject('headers', 'give an object of texts', headers);
+  const entries = Object.entries(headers);
+  if (entries.length > headersMax) throw optionError('headers', `give at most ${headersMax}`, entries.length);
+  for (const text of entries.flat()) checkText('headers', text, headersBytesMax);
+}
+
+function checkTopic(topic: unknown): void {
+  if (typeof topic !== 'string') throw optionError('topic', 'give a text, such as /orders/new', topic);
+  const why = findTopicFault(topic);
+  if (why !== undefined) {
+    throw new ClusterError('invalid-topic', `topic ${JSON.stringify(topic.slice(0, 120))}: ${why}`);
+  }
+}
+
+function checkText(option: string, text: unknown, bytesMax: number): void {
+  if (typeof text === 'string' && utf8Length(text) <= bytesMax && isWellFormed(text)) return;
+  throw optionError(option, `give a text of at most ${bytesMax} bytes`, text);
+}

@@ -1,0 +1,58 @@
+import type { Delivery, StreamEvent } from '../api.js';
+import { checkInteger } from '../../../core/option-checks.js';
+import type { MemberSession } from './member-session.js';
+
+/** Longest pause that a program may ask for: 24 days, the longest of a timer. */
+const laterMsMax = 2_000_000_000;
+
+/** An event with the ways to settle it. */
+export class ConsumedEvent implements Delivery {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly source: string;
+  readonly captures: Readonly<Record<string, string>>;
+  readonly sequence: number;
+  readonly timeMs: number;
+  declare readonly id?: string;
+  declare readonly key?: string;
+  declare readonly edge?: string;
+  readonly attempt: number;
+  readonly #session: MemberSession;
+
+  constructor(event: StreamEvent, attempt: number, session: MemberSession) {
+    this.topic = event.topic;
+    this.value = event.value;
+    this.headers = event.headers;
+    this.source = event.source;
+    this.captures = event.captures;
+    this.sequence = event.sequence;
+    this.timeMs = event.timeMs;
+    if (event.id !== undefined) this.id = event.id;
+    if (event.key !== undefined) this.key = event.key;
+    if (event.edge !== undefined) this.edge = event.edge;
+    this.attempt = attempt;
+    this.#session = session;
+  }
+
+  done(): Promise<void> {
+    return this.#session.settle({ kind: 'done', sequence: this.sequence });
+  }
+
+  async later(delayMs?: number): Promise<void> {
+    const { sequence } = this;
+    if (delayMs !== undefined) checkInteger('delayMs', delayMs, 0, laterMsMax);
+    await this.#session.settle(
+      delayMs === undefined ? { kind: 'later', sequence } : { kind: 'later', sequence, delayMs },
+    );
+  }
+
+  never(reason = 'the program gave up'): Promise<void> {
+    return this.#session.settle({ kind: 'never', sequence: this.sequence, reason });
+  }
+
+  stillWorking(): void {
+    // If the home is away the event comes again, whatever is said now.
+    this.#session.settle({ kind: 'working', sequence: this.sequence }).catch(() => undefined);
+  }
+}

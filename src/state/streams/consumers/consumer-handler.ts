@@ -1,0 +1,120 @@
+import type { ClusterError } from '../../../core/errors.js';
+import type { Logger } from '../../../core/logger.js';
+import { isThenable } from '../../../core/thenable.js';
+import type { StreamEvent } from '../api.js';
+import { messagingAttributes } from '../../../io/metrics/tracing.js';
+import { ConsumedEvent } from './consumed-event.js';
+import { MemberSession, type SessionUser } from './member-session.js';
+import type { NodeStreamParts } from '../stream-context.js';
+import type { ConsumerRequest, Settlement } from '../stream-host.js';
+
+/** Events whose settlements go to the home together. */
+interface SettledGroup {
+  readonly stored: Promise<void>;
+  count: number;
+}
+
+/** Calls the handler of a program for each event of a consumer, and settles the event by the result. */
+export class ConsumerHandler implements SessionUser {
+  readonly #handle: (event: StreamEvent) => unknown;
+  readonly #session: MemberSession;
+  readonly #bus: NodeStreamParts['bus'];
+  readonly #logger: Logger;
+  readonly #fields: { readonly stream: string; readonly consumer: string };
+  /** Events whose settlement the home has not answered. */
+  #open = 0;
+  #group: SettledGroup | undefined;
+  #stopped: Promise<void> | undefined;
+  #onIdle: (() => void) | undefined;
+
+  constructor(
+    request: ConsumerRequest,
+    parts: NodeStreamParts,
+    handle: (event: StreamEvent) => unknown,
+    concurrencyMax: number,
+  ) {
+    this.#handle = handle;
+    this.#bus = parts.bus;
+    this.#logger = parts.logger;
+    this.#fields = { stream: request.stream, consumer: request.consumer };
+    this.#session = new MemberSession(request, parts, this);
+    this.#session.request(concurrencyMax);
+  }
+
+  event(event: StreamEvent, attempt: number): void {
+    const { sequence } = event;
+    this.#open += 1;
+    if (this.#stopped !== undefined) {
+      // For another member, or for the next start.
+      this.#settle({ kind: 'later', sequence, delayMs: 0 });
+      return;
+    }
+    try {
+      const consumed = new ConsumedEvent(event, attempt, this.#session);
+      const result = this.#bus?.tracing === undefined ? this.#handle(consumed) : this.#handleTraced(consumed);
+      if (isThenable(result)) void this.#await(sequence, result);
+      else this.#settle({ kind: 'done', sequence });
+    } catch (error) {
+      this.#fail(sequence, error);
+    }
+  }
+
+  ended(error: ClusterError): void {
+    this.#logger.error('a consumer of a stream ended', { ...this.#fields, error });
+  }
+
+  /** Resolves when the running handlers are done and their events are settled. */
+  stop(): Promise<void> {
+    this.#stopped ??= new Promise<void>((resolve) => {
+      if (this.#open === 0) resolve();
+      else this.#onIdle = resolve;
+    }).then(() => this.#session.stop());
+    return this.#stopped;
+  }
+
+  #handleTraced(event: StreamEvent): unknown {
+    const { stream, consumer } = this.#fields;
+    const { topic, headers, sequence } = event;
+    const attributes = {
+      ...messagingAttributes('process', 'process', stream),
+      'messaging.consumer.group.name': consumer,
+      'messaging.message.id': String(sequence),
+    };
+    const span = this.#bus?.tracing?.start({ name: `process ${stream}`, kind: 'consumer', topic, headers, attributes });
+    return span === undefined ? this.#handle(event) : span.run(() => this.#handle(event));
+  }
+
+  async #await(sequence: number, result: PromiseLike<unknown>): Promise<void> {
+    try {
+      await result;
+      this.#settle({ kind: 'done', sequence });
+    } catch (error) {
+      this.#fail(sequence, error);
+    }
+  }
+
+  #fail(sequence: number, error: unknown): void {
+    this.#logger.warn('a handler of a stream failed; the event comes again', { ...this.#fields, sequence, error });
+    this.#settle({ kind: 'later', sequence });
+  }
+
+  #settle(settlement: Settlement): void {
+    const stored = this.#session.settle(settlement);
+    if (this.#group?.stored !== stored) {
+      this.#group = { stored, count: 0 };
+      void this.#finish(this.#group);
+    }
+    this.#group.count += 1;
+  }
+
+  async #finish(group: SettledGroup): Promise<void> {
+    try {
+      await group.stored;
+    } catch (error) {
+      this.#logger.info('events were not acknowledged and come again', { ...this.#fields, count: group.count, error });
+    }
+    this.#open -= group.count;
+    if (this.#stopped === undefined) this.#session.request(group.count);
+    else if (this.#open === 0) this.#onIdle?.();
+  }
+}

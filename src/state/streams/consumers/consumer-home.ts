@@ -1,0 +1,322 @@
+import { after, type CancelTimer, type Clock, toMonotonicMs } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Logger } from '../../../core/logger.js';
+import { type ConsumerEffects, ConsumerMachine, type ConsumerRules } from '../machine/consumer-machine.js';
+import { bytesToConsumerState, consumerStateToBytes } from '../machine/consumer-state.js';
+import type { Log, RecordBatch } from '../../../io/storage/log.js';
+import type { StateTable } from '../../../io/storage/state-store.js';
+import type { ConsumerInfo } from '../api.js';
+import { ConsumerReader, type OpenRecord, recordsToBatch } from './consumer-reader.js';
+import type { Reading } from '../limited-series.js';
+import { findRecordTime } from '../record-time.js';
+import type { StreamState } from '../stream-context.js';
+import type { StreamCounts } from '../stream-counts.js';
+import type { MemberPort, MemberSink, Settlement } from '../stream-host.js';
+import type { TopicFilter } from '../topic-filter.js';
+
+/** Where an event goes that nobody could handle. */
+export type Bury = (record: RecordBatch, why: { readonly attempt: number; readonly reason: string }) => Promise<void>;
+
+/** What a consumer needs of its home. */
+export interface ConsumerParts {
+  readonly name: string;
+  readonly stream: string;
+  readonly log: Log;
+  readonly rules: ConsumerRules;
+  readonly filter: TopicFilter | undefined;
+  /** Where a new consumer begins. */
+  readonly start: number;
+  readonly store: StreamState;
+  /** The table with the states of this stream's consumers. */
+  readonly states: StateTable;
+  readonly bury: Bury;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly counts: StreamCounts;
+  /** Called when everything before the position is finished and stored. */
+  readonly onPosition: () => void;
+}
+
+/** Runs one consumer on the home of its stream: reads the log, hands events to members, stores what is finished. */
+export class ConsumerHome {
+  readonly name: string;
+  readonly #parts: ConsumerParts;
+  readonly #machine: ConsumerMachine;
+  readonly #reader: ConsumerReader;
+  readonly #members = new Map<number, Member>();
+  readonly #effects: ConsumerEffects = {
+    deliver: (member, sequence, attempt) => this.#deliver(member, sequence, attempt),
+    bury: (sequence, attempt, reason) => void this.#bury(sequence, attempt, reason),
+    forget: (sequence) => void this.#reader.records.delete(sequence),
+  };
+  /** When the event at a position was stored; 0 while unknown. */
+  #oldest: { readonly sequence: number; readonly timeMs: number } = { sequence: 0, timeMs: 0 };
+  #lastMember = 0;
+  #isReading = false;
+  #isTurnPlanned = false;
+  #isChanged = false;
+  #isStopped = false;
+  #timerAt = Number.POSITIVE_INFINITY;
+  #cancelTimer: CancelTimer = () => undefined;
+
+  constructor(parts: ConsumerParts) {
+    this.name = parts.name;
+    this.#parts = parts;
+    const stored = parts.states.get(parts.name);
+    const known = stored === undefined ? { position: parts.start, open: [] } : bytesToConsumerState(stored);
+    if (known === undefined) {
+      throw new ClusterError(
+        'damaged',
+        `the position of consumer ${parts.name} of stream ${parts.stream} cannot be read`,
+      );
+    }
+    // A power failure can take records that the consumer had. Others get their sequences.
+    const end = parts.log.next;
+    const isAhead = known.position > end;
+    const state = isAhead ? { position: end, open: known.open.filter(({ sequence }) => sequence < end) } : known;
+    this.#machine = new ConsumerMachine(parts.rules, state.position);
+    this.#reader = new ConsumerReader(parts.log, parts.filter, state, (gap) => {
+      const { stream, name: consumer, logger, counts } = parts;
+      const { first: from, next: to, reason } = gap;
+      counts.missed += to - from;
+      logger.warn('a consumer misses events', { stream, consumer, from, to, reason });
+    });
+    if (stored === undefined || isAhead) this.#save();
+  }
+
+  /** Everything before it is finished. */
+  get position(): number {
+    const { position, open } = this.#reader.complete(this.#machine.state());
+    return open.reduce((least, { sequence }) => Math.min(least, sequence), position);
+  }
+
+  async info(): Promise<ConsumerInfo> {
+    await this.#findOldest();
+    const { redelivered, deadLettered, inFlight } = this.#machine;
+    return {
+      name: this.name,
+      position: this.position,
+      pending: this.#pending,
+      inFlight,
+      oldestMs: this.#oldestMs,
+      redelivered,
+      deadLettered,
+      members: this.#members.size,
+    };
+  }
+
+  /** The numbers for the metrics. The age of an event that nobody has read yet follows one reading later. */
+  reading(): Reading {
+    void this.#findOldest();
+    const { delivered, redelivered, deadLettered } = this.#machine;
+    return {
+      labels: { stream: this.#parts.stream, consumer: this.name },
+      events: { delivered, redelivered, deadLettered },
+      values: { waiting: this.#pending, oldestMs: this.#oldestMs },
+    };
+  }
+
+  join(sink: MemberSink): MemberPort {
+    const id = (this.#lastMember += 1);
+    this.#members.set(id, { sink, records: [], attempts: [] });
+    return {
+      request: (count) => {
+        this.#machine.addCredit(id, count);
+        this.#planTurn();
+      },
+      settle: (settlements) => this.settle(settlements),
+      leave: () => {
+        if (!this.#members.delete(id)) return;
+        this.#machine.leave(this.#now(), id, this.#effects);
+        this.#planTurn();
+      },
+    };
+  }
+
+  /** Resolves when it is stored that the events are finished. */
+  settle(settlements: readonly Settlement[]): Promise<void> {
+    // The position may belong to a new consumer of this name.
+    if (this.#isStopped) return Promise.reject(new ClusterError('unavailable', `consumer ${this.name} was stopped`));
+    for (const settlement of settlements) this.#settleOne(settlement);
+    this.#planTurn();
+    if (!this.#isChanged) return Promise.resolve();
+    this.#save();
+    return this.#parts.store.stored().then(this.#parts.onPosition);
+  }
+
+  /** Ends the consumer at this home. `error` says why to its members. */
+  stop(error: ClusterError): void {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    this.#cancelTimer();
+    this.#reader.close();
+    if (this.#isChanged) this.#save();
+    for (const { sink } of this.#members.values()) sink.end(error);
+    this.#members.clear();
+  }
+
+  get #pending(): number {
+    return Math.max(0, this.#parts.log.next - this.#machine.readPosition) + this.#machine.open;
+  }
+
+  get #oldestMs(): number {
+    const { sequence, timeMs } = this.#oldest;
+    return sequence === this.position && timeMs > 0 ? Math.max(0, this.#parts.clock.wallMs() - timeMs) : 0;
+  }
+
+  /** Finds out when the oldest unfinished event was stored: in memory, or on the disk while no member has asked for it. */
+  async #findOldest(): Promise<void> {
+    const { position } = this;
+    const { log, logger, stream } = this.#parts;
+    const isKnown = this.#oldest.sequence === position && this.#oldest.timeMs > 0;
+    if (isKnown || position >= log.end || this.#isStopped) return;
+    const record = this.#reader.records.get(position);
+    this.#oldest = { sequence: position, timeMs: record?.batch.timeMs ?? 0 };
+    if (record !== undefined) return;
+    try {
+      const timeMs = (await findRecordTime(log, position)) ?? 0;
+      if (this.#oldest.sequence === position) this.#oldest = { sequence: position, timeMs };
+    } catch (error) {
+      logger.info('the age of an event is not known', { stream, consumer: this.name, sequence: position, error });
+    }
+  }
+
+  #settleOne(settlement: Settlement): void {
+    const { sequence } = settlement;
+    const machine = this.#machine;
+    if (settlement.kind === 'working') {
+      machine.stillWorking(this.#now(), sequence);
+      return;
+    }
+    this.#isChanged = true;
+    if (settlement.kind === 'later') machine.later(this.#now(), sequence, settlement.delayMs, this.#effects);
+    else if (settlement.kind === 'never') machine.never(sequence, settlement.reason, this.#effects);
+    else if (settlement.upTo === true) {
+      const last = Math.min(sequence, this.#parts.log.next - 1);
+      this.#reader.skipTo(last + 1);
+      machine.doneUpTo(last, this.#effects);
+    } else machine.done(sequence, this.#effects);
+  }
+
+  #save(): void {
+    this.#isChanged = false;
+    const state = this.#reader.complete(this.#machine.state());
+    this.#parts.states.put(this.name, consumerStateToBytes(state));
+  }
+
+  /** Everything that happens in one turn of the event loop leads to one round of deliveries. */
+  #planTurn(): void {
+    if (this.#isTurnPlanned || this.#isStopped) return;
+    this.#isTurnPlanned = true;
+    this.#parts.clock.afterTurn(() => {
+      this.#isTurnPlanned = false;
+      this.#run();
+    });
+  }
+
+  #run(): void {
+    if (this.#isStopped) return;
+    const now = this.#now();
+    this.#machine.tick(now, this.#effects);
+    if (this.#reader.offer(this.#machine)) void this.#load();
+    this.#machine.deliver(now, this.#effects);
+    for (const member of this.#members.values()) flush(member, this.#machine.readPosition);
+    this.#setTimer();
+  }
+
+  async #load(): Promise<void> {
+    if (this.#isReading) return;
+    this.#isReading = true;
+    try {
+      if (!(await this.#reader.load())) return;
+    } catch (error) {
+      this.#parts.logger.error('a consumer cannot read its stream', {
+        stream: this.#parts.stream,
+        consumer: this.name,
+        error,
+      });
+      this.stop(ClusterError.from(error, 'unavailable'));
+      return;
+    } finally {
+      this.#isReading = false;
+    }
+    this.#planTurn();
+  }
+
+  #deliver(id: number, sequence: number, attempt: number): void {
+    const record = this.#reader.records.get(sequence);
+    const member = this.#members.get(id);
+    if (record === undefined || member === undefined) return;
+    member.records.push(record);
+    member.attempts.push(attempt);
+  }
+
+  async #bury(sequence: number, attempt: number, reason: string): Promise<void> {
+    const record = this.#reader.records.get(sequence);
+    if (record === undefined || !this.#isRunning()) return;
+    try {
+      await this.#parts.bury(recordsToBatch(record, record), { attempt, reason });
+      if (this.#isRunning()) await this.settle([{ kind: 'done', sequence }]);
+    } catch (error) {
+      const { logger, clock, stream } = this.#parts;
+      logger.error('an event could not go to the dead-letter stream; it is tried again', {
+        stream,
+        consumer: this.name,
+        sequence,
+        error,
+      });
+      if (!this.#isRunning()) return;
+      clock.setTimer(after(clock.now(), buryAgainMs), () => void this.#bury(sequence, attempt, reason));
+    }
+  }
+
+  /** A method, because the answer can change while another one waits. */
+  #isRunning(): boolean {
+    return !this.#isStopped;
+  }
+
+  #setTimer(): void {
+    const { nextMs } = this.#machine;
+    if (nextMs >= this.#timerAt) return;
+    this.#cancelTimer();
+    this.#timerAt = nextMs;
+    this.#cancelTimer = this.#parts.clock.setTimer(toMonotonicMs(nextMs), () => {
+      this.#timerAt = Number.POSITIVE_INFINITY;
+      this.#run();
+    });
+  }
+
+  #now(): number {
+    return this.#parts.clock.now();
+  }
+}
+
+/** One program that takes events, with what it gets at the end of the turn. */
+interface Member {
+  readonly sink: MemberSink;
+  records: OpenRecord[];
+  attempts: number[];
+}
+
+function flush(member: Member, next: number): void {
+  const { records, attempts } = member;
+  if (records.length === 0) return;
+  member.records = [];
+  member.attempts = [];
+  member.sink.deliver({ chunk: { batches: joinNeighbours(records), next }, attempts });
+}
+
+function joinNeighbours(records: readonly OpenRecord[]): readonly RecordBatch[] {
+  const batches: RecordBatch[] = [];
+  let first: OpenRecord | undefined;
+  records.forEach((record, index) => {
+    first ??= record;
+    const next = records[index + 1];
+    if (next?.batch === record.batch && next.start === record.end) return;
+    batches.push(recordsToBatch(first, record));
+    first = undefined;
+  });
+  return batches;
+}
+
+const buryAgainMs = 5000;

@@ -1,0 +1,147 @@
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
+import type { ConsumerMachine, ConsumerState } from '../machine/consumer-machine.js';
+import { RecordHeadReader } from '../machine/record-head.js';
+import type { GapBatch, Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
+import type { TopicFilter } from '../topic-filter.js';
+
+/** Bytes that a consumer takes from the disk at once. */
+const readBytes = 256 * 1024;
+
+/** Reads that open records may keep in memory. Older records get their own bytes. */
+const readsKept = 8;
+
+/** Where the record of an open event lies in a batch. */
+export interface OpenRecord {
+  readonly sequence: number;
+  readonly batch: RecordBatch;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** The records from `first` to `last`, which are neighbours in one batch, without a copy. */
+export function recordsToBatch({ sequence: first, batch, start }: OpenRecord, last: OpenRecord): RecordBatch {
+  const next = last.sequence + 1;
+  const { life, timeMs } = batch;
+  return {
+    kind: 'records',
+    first,
+    next,
+    count: next - first,
+    life,
+    timeMs,
+    body: batch.body.subarray(start, last.end),
+  };
+}
+
+/**
+ * Offers the events of a log to a consumer, as many as it wants, and keeps the bytes of those that are not finished. Of the rest it holds a few
+ * reads at most.
+ */
+export class ConsumerReader {
+  /** The record of each open event, the oldest first. */
+  readonly records: Map<number, OpenRecord> = new Map();
+  readonly #log: Log;
+  readonly #filter: TopicFilter | undefined;
+  readonly #onGap: (gap: GapBatch) => void;
+  readonly #heads = new RecordHeadReader();
+  readonly #cursor = new RecordCursor();
+  /** Events before this sequence are finished, except those in `#reopened`. */
+  readonly #resumeAt: number;
+  /** Attempts of events that were open when the home stopped, until they are read again. */
+  readonly #reopened: Map<number, number>;
+  #reader: LogReader | undefined;
+  readonly #readAt: number;
+  /** Where the last reads began. */
+  readonly #readStarts: number[] = [];
+  #batches: LogBatch[] = [];
+  #batch: RecordBatch | undefined;
+
+  constructor(log: Log, filter: TopicFilter | undefined, state: ConsumerState, onGap: (gap: GapBatch) => void) {
+    this.#log = log;
+    this.#filter = filter;
+    this.#onGap = onGap;
+    this.#resumeAt = state.position;
+    this.#reopened = new Map(state.open.map(({ sequence, attempt }) => [sequence, attempt]));
+    this.#readAt = state.open[0]?.sequence ?? state.position;
+  }
+
+  /** The state with the events that were not read again yet. */
+  complete({ position, open }: ConsumerState): ConsumerState {
+    if (this.#reopened.size === 0) return { position, open };
+    const unread = Array.from(this.#reopened, ([sequence, attempt]) => ({ sequence, attempt }));
+    return { position, open: [...open, ...unread] };
+  }
+
+  /** Forgets open events up to a sequence that were not read again yet. */
+  skipTo(sequence: number): void {
+    for (const one of this.#reopened.keys()) if (one < sequence) this.#reopened.delete(one);
+  }
+
+  /** Offers what was read already. Returns true when more must be read. */
+  offer(machine: ConsumerMachine): boolean {
+    while (machine.wanted > 0) {
+      if (this.#batch === undefined && !this.#openBatch(machine)) return true;
+      const batch = this.#batch;
+      if (batch === undefined) continue;
+      const cursor = this.#cursor;
+      if (cursor.move()) this.#offerOne(machine, batch);
+      else {
+        machine.skipTo(batch.next);
+        this.#batch = undefined;
+      }
+    }
+    return false;
+  }
+
+  /** Reads more, and waits until there is more. Returns false after `close`. */
+  async load(): Promise<boolean> {
+    this.#reader ??= this.#log.read(this.#readAt);
+    if (this.#readStarts.push(this.#reader.position) > readsKept) this.#releaseRead();
+    const batches = await this.#reader.next(readBytes);
+    this.#batches = [...batches];
+    return batches.length > 0;
+  }
+
+  close(): void {
+    this.#reader?.close();
+  }
+
+  #releaseRead(): void {
+    const from = this.#readStarts.shift() ?? 0;
+    for (const [sequence, record] of this.records) {
+      if (sequence >= (this.#readStarts[0] ?? 0)) return;
+      if (sequence < from) continue;
+      const part = recordsToBatch(record, record);
+      const body = new Uint8Array(part.body);
+      this.records.set(sequence, { sequence, batch: { ...part, body }, start: 0, end: body.length });
+    }
+  }
+
+  #openBatch(machine: ConsumerMachine): boolean {
+    const batch = this.#batches.shift();
+    if (batch === undefined) return false;
+    if (batch.kind === 'gap') {
+      this.#onGap(batch);
+      this.skipTo(batch.next);
+      machine.skipTo(batch.next);
+      return true;
+    }
+    this.#batch = batch;
+    this.#cursor.open(batch);
+    return true;
+  }
+
+  #offerOne(machine: ConsumerMachine, batch: RecordBatch): void {
+    const cursor = this.#cursor;
+    const { sequence, valueEnd } = cursor;
+    const attempt = this.#reopened.get(sequence);
+    if (sequence < this.#resumeAt && attempt === undefined) return;
+    if (attempt !== undefined) this.#reopened.delete(sequence);
+    if (sequence < machine.readPosition && attempt === undefined) return;
+    if (this.#filter !== undefined && !this.#filter.matches(cursor.topic, sequence)) return;
+    const head = this.#heads.read(cursor.bytes, cursor.headersStart, cursor.valueStart);
+    if (head === undefined || head.missed !== undefined) return;
+    this.records.set(sequence, { sequence, batch, start: cursor.recordStart, end: valueEnd });
+    machine.offer(sequence, head.key ?? cursor.topic, attempt);
+  }
+}

@@ -1,0 +1,132 @@
+import { after, type CancelTimer } from '../../../core/clock.js';
+import { ClusterError, type ErrorCode } from '../../../core/errors.js';
+import type { StreamEvent } from '../api.js';
+import { EventReader } from '../reading/event-reader.js';
+import type { NodeStreamParts } from '../stream-context.js';
+import type { ConsumerRequest, Deliveries, MemberPort, Settlement } from '../stream-host.js';
+
+/** Who takes the events of a session. */
+export interface SessionUser {
+  event(event: StreamEvent, attempt: number): void;
+  /** The session ended for good. */
+  ended(error: ClusterError): void;
+}
+
+/** Pause before a member asks for its consumer again, after the home went away. */
+const rejoinMs = 500;
+
+/** Codes after which the home may come back. */
+const passing: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'unavailable',
+  'link-lost',
+  'not-executed',
+  'no-responders',
+  'overloaded',
+  'deadline-exceeded',
+  'stopped',
+]);
+
+/**
+ * The membership of one program in a consumer. It joins again whenever the home comes back; events that were with the program are then
+ * delivered again.
+ */
+export class MemberSession {
+  readonly #request: ConsumerRequest;
+  readonly #parts: NodeStreamParts;
+  readonly #user: SessionUser;
+  readonly #reader: EventReader;
+  #port: MemberPort | undefined;
+  /** Grows with each join: what an earlier home says is ignored. */
+  #round = 0;
+  #credit = 0;
+  #settlements: Settlement[] = [];
+  #stored: Promise<void> | undefined;
+  #cancelTimer: CancelTimer = () => undefined;
+  #isStopped = false;
+
+  constructor(request: ConsumerRequest, parts: NodeStreamParts, user: SessionUser) {
+    this.#request = request;
+    this.#parts = parts;
+    this.#user = user;
+    this.#reader = new EventReader(parts.decoder);
+    void this.#join();
+  }
+
+  /** The program takes more events. */
+  request(count: number): void {
+    this.#credit += count;
+    this.#port?.request(count);
+  }
+
+  /** Sends a settlement with the others of this turn. Resolves when the home has stored it. */
+  settle(settlement: Settlement): Promise<void> {
+    this.#settlements.push(settlement);
+    this.#stored ??= Promise.resolve().then(() => this.#send());
+    return this.#stored;
+  }
+
+  stop(): void {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    this.#cancelTimer();
+    this.#port?.leave();
+    this.#port = undefined;
+  }
+
+  async #send(): Promise<void> {
+    const settlements = this.#settlements;
+    this.#settlements = [];
+    this.#stored = undefined;
+    if (this.#port === undefined) {
+      throw new ClusterError('unavailable', 'the home of the stream is away; the events will be delivered again');
+    }
+    await this.#port.settle(settlements);
+  }
+
+  async #join(): Promise<void> {
+    const round = (this.#round += 1);
+    try {
+      const host = this.#parts.hostOf(this.#request.stream);
+      const port = await host.join(this.#request, {
+        deliver: (deliveries) => {
+          if (round === this.#round && !this.#isStopped) this.#deliver(deliveries);
+        },
+        end: (error) => {
+          if (round === this.#round) this.#lose(ClusterError.from(error, 'unavailable'));
+        },
+      });
+      if (this.#isStopped || round !== this.#round) {
+        port.leave();
+        return;
+      }
+      this.#port = port;
+      if (this.#credit > 0) port.request(this.#credit);
+    } catch (error) {
+      this.#lose(ClusterError.from(error, 'unavailable'));
+    }
+  }
+
+  #lose(error: ClusterError): void {
+    if (this.#isStopped) return;
+    this.#port = undefined;
+    this.#round += 1;
+    if (!passing.has(error.code)) {
+      this.#isStopped = true;
+      this.#user.ended(error);
+      return;
+    }
+    const { clock } = this.#parts;
+    this.#cancelTimer = clock.setTimer(after(clock.now(), rejoinMs), () => void this.#join());
+  }
+
+  #deliver({ chunk, attempts }: Deliveries): void {
+    let index = 0;
+    const onEvent = (event: StreamEvent): void => {
+      this.#credit -= 1;
+      index += 1;
+      this.#user.event(event, attempts[index - 1] ?? 1);
+    };
+    // The home passes only records on that it could read, so there is no gap.
+    for (const batch of chunk.batches) this.#reader.read(batch, onEvent, () => undefined);
+  }
+}

@@ -1,0 +1,87 @@
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { Listeners } from '../../../core/listeners.js';
+
+/** How long a record waits for its copy. It is less than the deadline of a call, so that other nodes get the reason too. */
+const confirmMs = 9000;
+
+interface Waiter {
+  readonly next: number;
+  readonly revision: number;
+  readonly untilMs: number;
+  readonly resolve: () => void;
+  readonly reject: (error: ClusterError) => void;
+}
+
+/** Knows how much of a stream is confirmed, and who waits for more. */
+export class Confirmations {
+  /** Records before this sequence are confirmed; 0 before the first confirmation. */
+  next = 0;
+  /** Nodes that have what was confirmed last. */
+  copies = 1;
+  readonly changes: Listeners<undefined> = new Listeners();
+  readonly #stream: string;
+  readonly #clock: Clock;
+  readonly #onWait: () => void;
+  #revision = 0;
+  #waiters: Waiter[] = [];
+  #isEnded = false;
+
+  constructor(stream: string, clock: Clock, onWait: () => void) {
+    this.#stream = stream;
+    this.#clock = clock;
+    this.#onWait = onWait;
+  }
+
+  get isEnded(): boolean {
+    return this.#isEnded;
+  }
+
+  /** Resolves when the records before `next` and the state up to `revision` are confirmed. */
+  wait(next: number, revision: number): Promise<void> {
+    if (next <= this.next && revision <= this.#revision) return Promise.resolve();
+    if (this.#isEnded) return Promise.reject(this.#endError());
+    return new Promise((resolve, reject) => {
+      this.#waiters.push({ next, revision, untilMs: this.#clock.now() + confirmMs, resolve, reject });
+      this.#onWait();
+    });
+  }
+
+  confirm(next: number, revision: number, copies: number): void {
+    if (this.#isEnded) return;
+    this.next = Math.max(this.next, next);
+    this.#revision = revision;
+    this.copies = copies;
+    for (const { resolve } of this.#take((one) => one.next <= next && one.revision <= revision)) resolve();
+    this.changes.tell(undefined);
+  }
+
+  /** Fails what has waited too long. */
+  expire(): void {
+    const nowMs = this.#clock.now();
+    for (const { reject } of this.#take(({ untilMs }) => untilMs <= nowMs)) {
+      const text = `stream ${this.#stream} has no complete copy on a second node; the change may still be stored`;
+      reject(new ClusterError('deadline-exceeded', text));
+    }
+  }
+
+  /** This node is not the home any more. */
+  end(): void {
+    this.#isEnded = true;
+    for (const { reject } of this.#take(() => true)) reject(this.#endError());
+    this.changes.tell(undefined);
+  }
+
+  #take(isDue: (waiter: Waiter) => boolean): readonly Waiter[] {
+    const due = this.#waiters.filter(isDue);
+    if (due.length > 0) this.#waiters = this.#waiters.filter((waiter) => !isDue(waiter));
+    return due;
+  }
+
+  #endError(): ClusterError {
+    return new ClusterError(
+      'link-lost',
+      `stream ${this.#stream} changed its home; the change may or may not be stored`,
+    );
+  }
+}

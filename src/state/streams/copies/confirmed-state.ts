@@ -1,0 +1,58 @@
+import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.js';
+import type { StreamState } from '../stream-context.js';
+import type { Confirmations } from './confirmations.js';
+
+/** All consumers and positions of a stream. */
+export function readStreamState(store: StateStore, stream: string): readonly StateChange[] {
+  return [`consumers/${stream}`, `positions/${stream}`, `origins/${stream}`].flatMap((table) => {
+    return Array.from(store.table(table).entries(), ([key, value]) => ({ table, key, value }));
+  });
+}
+
+/** The consumers and positions of a home with a copy. It collects their changes for the copy. */
+export class ConfirmedState implements StreamState {
+  /** Grows with each change. */
+  revision = 0;
+  readonly #store: StateStore;
+  readonly #confirmations: Confirmations;
+  readonly #changes = new Map<string, StateChange>();
+
+  constructor(store: StateStore, confirmations: Confirmations) {
+    this.#store = store;
+    this.#confirmations = confirmations;
+  }
+
+  table(name: string): StateTable {
+    const table = this.#store.table(name);
+    return {
+      name,
+      get size(): number {
+        return table.size;
+      },
+      get: (key) => table.get(key),
+      has: (key) => table.has(key),
+      entries: () => table.entries(),
+      put: (key, value) => this.#write({ table: name, key, value }),
+      delete: (key) => this.#write({ table: name, key }),
+    };
+  }
+
+  async stored(): Promise<void> {
+    await Promise.all([this.#store.stored(), this.#confirmations.wait(0, this.revision)]);
+  }
+
+  /** Returns the newest change of each key since the last call. */
+  takeChanges(): readonly StateChange[] {
+    const changes = [...this.#changes.values()];
+    this.#changes.clear();
+    return changes;
+  }
+
+  #write(change: StateChange): void {
+    this.revision += 1;
+    // The tables belong to the next home now. `stored` rejects.
+    if (this.#confirmations.isEnded) return;
+    this.#store.write([change]);
+    this.#changes.set(`${change.table} ${change.key}`, change);
+  }
+}

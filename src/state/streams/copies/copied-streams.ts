@@ -1,0 +1,165 @@
+import { emptyBytes } from '../../../core/bytes.js';
+import { after, type CancelTimer } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { StateTable } from '../../../io/storage/state-store.js';
+import type { StreamDefinition } from '../api.js';
+import { checkSameDefinition } from '../definition.js';
+import type { StreamsWithCopies } from '../stream-context.js';
+import type { CopyParts } from './copy-context.js';
+import type {
+  CopyPeer,
+  CopyRequest,
+  CopyStart,
+  CopyUpdate,
+  HolderStatus,
+  MergeOffer,
+  RecordingEnd,
+  StandbyRequest,
+  StreamFacts,
+  StreamIdentity,
+} from './copy-peer.js';
+import { bytesToHeldRow, type HeldRow, heldTable } from './held-stream.js';
+import { StreamHolder } from './stream-holder.js';
+
+/** How often failed steps are tried again. One timer serves all streams, and runs only while there are any. */
+const lookMs = 250;
+
+/** The streams with copies of which this node has records. */
+export class CopiedStreams implements CopyPeer, StreamsWithCopies {
+  readonly #parts: CopyParts;
+  readonly #holders = new Map<string, StreamHolder>();
+  /** Ids of removed streams. Without them, a node that was away would bring such a stream back. */
+  readonly #removed: StateTable;
+  #cancelTimer: CancelTimer | undefined;
+  #unlisten: Unlisten | undefined;
+  #isStopping = false;
+
+  constructor(parts: CopyParts) {
+    this.#parts = parts;
+    this.#removed = parts.store.table('removed streams');
+  }
+
+  async start(): Promise<void> {
+    const { store, directory } = this.#parts;
+    for (const [stream, bytes] of store.table(heldTable).entries()) this.#add(bytesToHeldRow(stream, bytes));
+    this.#unlisten = directory.listen((stream) => void this.#holders.get(stream)?.look());
+    directory.offerData(true);
+    // A strict stream needs the registry, whose majority may be waiting for this node to start.
+    const holders = [...this.#holders.values()].filter(({ row }) => row.definition.strict !== true);
+    await Promise.all(holders.map((holder) => holder.look()));
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    this.#unlisten?.();
+    this.#parts.directory.offerData(false);
+    const results = await Promise.allSettled(Array.from(this.#holders.values(), (holder) => holder.stop()));
+    this.#cancelTimer?.();
+    const failed = results.find((result) => result.status === 'rejected');
+    if (failed !== undefined) throw failed.reason;
+  }
+
+  has(stream: string): boolean {
+    return this.#holders.has(stream);
+  }
+
+  /** Makes this node the home of a new stream. */
+  async create(stream: string, definition: StreamDefinition): Promise<void> {
+    const known = this.#holders.get(stream);
+    if (known !== undefined) {
+      checkSameDefinition(stream, known.row.definition, definition);
+      return;
+    }
+    const { newId, clock, dataNodes } = this.#parts;
+    const holder = this.#addNew({ stream, id: newId(), definition, createdMs: clock.wallMs() });
+    await holder.create();
+    // The stream exists even if its copy does not come in time. The log and `info` say so.
+    if (dataNodes().length > 0) await Promise.allSettled([holder.home?.confirmations.wait(1, 0)]);
+  }
+
+  async redefine(stream: string, definition: StreamDefinition): Promise<void> {
+    await this.#find(stream).redefine(definition);
+  }
+
+  /** Removes a stream on all nodes. Those that do not answer learn it when they ask for its home. */
+  async remove(stream: string): Promise<void> {
+    const holder = this.#find(stream);
+    const { dataNodes, peer, store } = this.#parts;
+    await holder.remove();
+    await store.stored();
+    await Promise.allSettled(dataNodes().map(({ name }) => peer(name).drop({ stream, id: holder.row.id })));
+  }
+
+  status({ stream, id }: StreamIdentity): Promise<HolderStatus> {
+    if (this.#removed.has(id)) return Promise.resolve({ kind: 'removed' });
+    return Promise.resolve(this.#holders.get(stream)?.status() ?? { kind: 'none' });
+  }
+
+  async open(request: CopyRequest): Promise<CopyStart> {
+    const { stream, id, definition, createdMs } = request;
+    return (this.#holders.get(stream) ?? this.#addNew({ stream, id, definition, createdMs })).follow(request);
+  }
+
+  async update(update: CopyUpdate): Promise<void> {
+    await this.#find(update.stream).update(update);
+  }
+
+  async merge(offer: MergeOffer): Promise<void> {
+    const { home } = this.#find(offer.stream);
+    if (home === undefined) throw new ClusterError('unavailable', `stream ${offer.stream} has changed its home`);
+    await home.merge(offer);
+  }
+
+  async standBy(request: StandbyRequest): Promise<void> {
+    await this.#find(request.stream).standBy(request);
+  }
+
+  async endRecording(end: RecordingEnd): Promise<void> {
+    await this.#find(end.stream).endRecording(end);
+  }
+
+  async drop({ stream, id }: StreamIdentity): Promise<void> {
+    const holder = this.#holders.get(stream);
+    this.#forget(stream, id);
+    if (holder?.row.id === id) await holder.remove();
+  }
+
+  #forget(stream: string, id: string): void {
+    this.#removed.put(id, emptyBytes);
+    this.#parts.directory.forgetHome(stream);
+  }
+
+  #find(stream: string): StreamHolder {
+    const holder = this.#holders.get(stream);
+    if (holder !== undefined) return holder;
+    throw new ClusterError('unavailable', `node ${this.#parts.self} has no copy of stream ${stream}`);
+  }
+
+  #addNew(facts: StreamFacts): StreamHolder {
+    const { self, local, newId } = this.#parts;
+    if (this.#isStopping || local.usesLog(facts.stream)) {
+      throw new ClusterError('unavailable', `node ${self} cannot keep a copy of stream ${facts.stream} now`);
+    }
+    return this.#add({ format: 1, ...facts, holder: newId(), terms: [] });
+  }
+
+  #add(row: HeldRow): StreamHolder {
+    const holder = new StreamHolder(row, this.#parts, (isRemoved) => {
+      this.#holders.delete(row.stream);
+      if (isRemoved) this.#forget(row.stream, row.id);
+    });
+    this.#holders.set(row.stream, holder);
+    this.#lookLater();
+    return holder;
+  }
+
+  #lookLater(): void {
+    const { clock } = this.#parts;
+    this.#cancelTimer ??= clock.setTimer(after(clock.now(), lookMs), () => {
+      this.#cancelTimer = undefined;
+      for (const holder of this.#holders.values()) void holder.look();
+      if (this.#holders.size > 0) this.#lookLater();
+    });
+  }
+}

@@ -1,0 +1,26 @@
+import type { NodeId } from '../../../core/ids.js';
+import type { Registry } from '../../registry/api.js';
+import type { LocalStreams } from '../local-streams.js';
+import type { LocalStreamsParts } from '../stream-context.js';
+import type { CopyPeer } from './copy-peer.js';
+
+/** What streams with copies are built on. */
+export interface CopyParts extends Pick<
+  LocalStreamsParts,
+  'self' | 'bus' | 'logs' | 'store' | 'directory' | 'clock' | 'logger'
+> {
+  readonly local: LocalStreams;
+  /** The other members with a data folder, suspect ones included. */
+  readonly dataNodes: () => readonly NodeId[];
+  readonly isOnThisHost: (node: string) => boolean;
+  readonly peer: (node: string) => CopyPeer;
+  /** Lets each member publish an event on this topic. Resolves with their names. */
+  readonly publishMarkers: (topic: string) => Promise<readonly string[]>;
+  /** Only strict streams use it. */
+  readonly registry: Pick<Registry, 'get' | 'put' | 'delete'>;
+  /** Returns 32 random hexadecimal digits. */
+  readonly newId: () => string;
+}
+
+/** Bytes of records in one message to another node. */
+export const updateBytes: number = 1024 * 1024;

@@ -1,0 +1,97 @@
+import type { Term, TermHistory } from '../machine/term-history.js';
+import type { LogBatch } from '../../../io/storage/log.js';
+import type { StateChange } from '../../../io/storage/state-store.js';
+import type { StreamDefinition } from '../api.js';
+
+/** Names a stream with copies. If it is removed and defined again, it has another id. */
+export interface StreamIdentity {
+  readonly stream: string;
+  readonly id: string;
+}
+
+/** What all nodes that hold a stream know of it. */
+export interface StreamFacts extends StreamIdentity {
+  readonly definition: StreamDefinition;
+  readonly createdMs: number;
+}
+
+/** The answer of a home. `copy` is set while that node has every confirmed record. */
+export interface HomeStatus extends TermHistory {
+  readonly kind: 'home';
+  readonly copy: string | undefined;
+}
+
+/** What a node has of a stream. */
+export type HolderStatus =
+  | HomeStatus
+  | ({ readonly kind: 'holder' } & TermHistory)
+  | { readonly kind: 'none' | 'removed' };
+
+/** A home asks a node to keep the copy. */
+export interface CopyRequest extends StreamFacts {
+  readonly home: string;
+  /** Random. Updates of earlier sessions are refused. */
+  readonly session: string;
+}
+
+/** Where the copy goes on. */
+export interface CopyStart {
+  readonly next: number;
+  /** See `HeldRow.holder`. */
+  readonly holder: string;
+}
+
+/** What is new at the home. */
+export interface CopyUpdate {
+  readonly stream: string;
+  readonly session: string;
+  /** The oldest record that the home keeps. */
+  readonly first: number;
+  readonly batches: readonly LogBatch[];
+  /** Consumers and positions. The first update of a session has all of them. */
+  readonly changes: readonly StateChange[];
+  /** Set in the first update, and when a term has begun. */
+  readonly terms: readonly Term[] | undefined;
+}
+
+/** Records that the other half of a partition has written. */
+export interface MergeOffer {
+  readonly stream: string;
+  /** The newest term of the home when `fork` was computed. */
+  readonly term: string;
+  readonly fork: number;
+  /** Consumers of the sender, with their stored options. The home makes those that it lacks. */
+  readonly consumers: readonly (readonly [name: string, settings: Uint8Array])[];
+  /** The history of the sender. */
+  readonly terms: readonly Term[];
+  readonly batches: readonly LogBatch[];
+}
+
+/** A home that stops asks its copy to record the topics of the stream. */
+export interface StandbyRequest {
+  readonly stream: string;
+  /** The topic of the markers. Each handover has its own. */
+  readonly marker: string;
+}
+
+/** The members whose markers the home has seen. */
+export interface RecordingEnd extends StandbyRequest {
+  readonly members: readonly string[];
+}
+
+/** What nodes with a data folder ask of each other for streams with copies. */
+export interface CopyPeer {
+  status(identity: StreamIdentity): Promise<HolderStatus>;
+  /** The node first hands in what only it has. */
+  open(request: CopyRequest): Promise<CopyStart>;
+  /** Resolves when the update is stored. */
+  update(update: CopyUpdate): Promise<void>;
+  /** Resolves when the sender may delete the records. */
+  merge(offer: MergeOffer): Promise<void>;
+  /** Resolves when all members know the subscription of the copy. */
+  standBy(request: StandbyRequest): Promise<void>;
+  /** The copy has all events before the markers as records. */
+  endRecording(end: RecordingEnd): Promise<void>;
+  /** The stream was removed. */
+  drop(identity: StreamIdentity): Promise<void>;
+}

@@ -1,0 +1,69 @@
+import type { NodeId } from '../../../core/ids.js';
+import type { Term } from '../machine/term-history.js';
+import type { LogReader } from '../../../io/storage/log.js';
+import { type ConfirmedState, readStreamState } from './confirmed-state.js';
+import { type CopyParts, updateBytes } from './copy-context.js';
+import type { HeldStream } from './held-stream.js';
+
+/** One session in which a home sends its stream to another node. After an error it is not used again. */
+export class CopySender {
+  readonly node: NodeId;
+  /** The node has stored the records before `next`, and the state up to `revision`. */
+  next = 0;
+  revision = -1;
+  readonly #held: HeldStream;
+  readonly #state: ConfirmedState;
+  readonly #parts: CopyParts;
+  readonly #session: string;
+  #reader: LogReader | undefined;
+  #terms: readonly Term[] | undefined;
+  #first = 0;
+
+  constructor(node: NodeId, held: HeldStream, state: ConfirmedState, parts: CopyParts) {
+    this.node = node;
+    this.#held = held;
+    this.#state = state;
+    this.#parts = parts;
+    this.#session = parts.newId();
+  }
+
+  get isBehind(): boolean {
+    const { log } = this.#held;
+    return this.next < log.end || this.revision < this.#state.revision || this.#first < log.first;
+  }
+
+  /** Resolves with the id of the other holder. */
+  async open(): Promise<string> {
+    const { stream, id, definition, createdMs } = this.#held.row;
+    const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
+    const { next, holder } = await this.#parts.peer(this.node.name).open(request);
+    this.next = next;
+    return holder;
+  }
+
+  /** Sends one update. What comes meanwhile goes together in the next one. */
+  async send(): Promise<void> {
+    const { log } = this.#held;
+    const batches = this.next < log.end ? await (this.#reader ??= log.read(this.next)).next(updateBytes) : [];
+    const { stream, terms } = this.#held.row;
+    const { revision } = this.#state;
+    const { first } = log;
+    const changes = this.#state.takeChanges();
+    await this.#parts.peer(this.node.name).update({
+      stream,
+      session: this.#session,
+      first,
+      batches,
+      changes: this.#terms === undefined ? readStreamState(this.#parts.store, stream) : changes,
+      terms: terms === this.#terms ? undefined : terms,
+    });
+    this.next = batches.at(-1)?.next ?? this.next;
+    this.revision = revision;
+    this.#terms = terms;
+    this.#first = first;
+  }
+
+  close(): void {
+    this.#reader?.close();
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * A home that stops hands the recording of topics to its copy. Both subscribe, and then each member publishes a marker. Events of one member keep
+ * their order, so both see the same events before its marker. The home records these, and the copy the rest.
+ */
+import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { BusEvent } from '../../../cluster/bus/api.js';
+import { type EarlyFeed, type FeedSink, RecorderFeed } from '../recorder-feed.js';
+import type { HostedStream } from '../hosted-stream.js';
+import type { CopyParts } from './copy-context.js';
+import type { RecordingEnd, StandbyRequest } from './copy-peer.js';
+
+/** Time for each step in which all members take part. */
+export const markerWaitMs = 2000;
+/** A copy that has not become the home by then drops its events. */
+const standbyMaxMs = 60_000;
+
+/** The part of the home. It records nothing afterwards. If this rejects, the next home writes a gap. */
+export async function handOverRecording(
+  { home, recorder }: HostedStream,
+  copy: string,
+  parts: CopyParts,
+): Promise<void> {
+  if (recorder === undefined) return;
+  const { feed } = recorder;
+  const { name: stream, definition } = home;
+  // As a log line, a marker does not reach subscriptions to all topics.
+  const marker = `/logging/debug/handover-${parts.newId()}`;
+  const markers = new Markers(marker, parts.clock);
+  const { sink, subscription } = feed;
+  feed.sink = {
+    record: (event) => (markers.take(event) || markers.has(event.source) ? undefined : sink.record(event)),
+    miss: sink.miss,
+  };
+  subscription.update([...(definition.topics ?? []), marker]);
+  await Promise.all([
+    subscription.ready({ scope: 'cluster', timeoutMs: markerWaitMs }),
+    parts.peer(copy).standBy({ stream, marker }),
+  ]);
+  const members = await parts.publishMarkers(marker);
+  await markers.waitFor(members);
+  await recorder.finish();
+  await parts.peer(copy).endRecording({ stream, marker, members });
+}
+
+/** The part of the copy: holds events until this node is the home. */
+export class Standby implements EarlyFeed {
+  isComplete = false;
+  /** It has expired, or a recorder has its subscription. */
+  isEnded = false;
+  readonly #topics: readonly string[];
+  readonly #feed: RecorderFeed;
+  readonly #markers: Markers;
+  readonly #cancelTimer: CancelTimer;
+  readonly #sinceMs: number;
+  /** The subscription limits their number. */
+  readonly #waiting: ((sink: FeedSink) => void)[] = [];
+  /** Members that have sent events, but no marker yet. */
+  readonly #unmarked = new Set<string>();
+  #hasMissed = false;
+
+  constructor({ stream, marker }: StandbyRequest, topics: readonly string[], { bus, clock }: CopyParts) {
+    this.#topics = topics;
+    this.#sinceMs = clock.wallMs();
+    this.#markers = new Markers(marker, clock);
+    this.#feed = new RecorderFeed(bus, stream, [...topics, marker], {
+      record: (event) => this.#hold(event),
+      miss: () => void (this.#hasMissed = true),
+    });
+    this.#cancelTimer = clock.setTimer(after(clock.now(), standbyMaxMs), () => this.stop());
+  }
+
+  ready(): Promise<void> {
+    return this.#feed.subscription.ready({ scope: 'cluster', timeoutMs: markerWaitMs });
+  }
+
+  /** See `CopyPeer.endRecording`. */
+  async complete({ marker, members }: RecordingEnd): Promise<void> {
+    if (marker !== this.#markers.topic) throw new ClusterError('unavailable', 'another handover has begun');
+    await this.#markers.waitFor(members);
+    this.isComplete = true;
+  }
+
+  attach(sink: FeedSink): RecorderFeed {
+    if (this.#hasMissed || this.#unmarked.size > 0) sink.miss(this.#sinceMs);
+    this.#end(sink);
+    this.#feed.subscription.update(this.#topics);
+    return this.#feed;
+  }
+
+  /** Publishers that wait for their events get a failure. */
+  stop(): void {
+    if (this.isEnded) return;
+    this.#feed.subscription.stop();
+    const error = new ClusterError('unavailable', 'this node has not become the home of the stream');
+    this.#end({ record: () => Promise.reject(error), miss: () => undefined });
+  }
+
+  #end(sink: FeedSink): void {
+    this.isEnded = true;
+    this.#cancelTimer();
+    this.#feed.sink = sink;
+    for (const pass of this.#waiting.splice(0)) pass(sink);
+  }
+
+  #hold(event: BusEvent): Promise<void> | undefined {
+    if (this.#markers.take(event)) return void this.#unmarked.delete(event.source);
+    // The home records what comes before a marker. But it may be gone, if this member never sends one.
+    const isEarly = !this.#markers.has(event.source);
+    if (isEarly) this.#unmarked.add(event.source);
+    const pass = async (sink: FeedSink): Promise<void> => {
+      if (!isEarly) await sink.record(event);
+      else if (!this.#markers.has(event.source)) {
+        throw new ClusterError('unavailable', 'the stream changed its home, and may lack this event');
+      }
+    };
+    return new Promise((resolve) => void this.#waiting.push((sink) => resolve(pass(sink))));
+  }
+}
+
+/** The members whose marker has arrived. */
+class Markers {
+  readonly topic: string;
+  readonly #clock: Clock;
+  readonly #sources = new Set<string>();
+  #onMarker: (() => void) | undefined;
+
+  constructor(topic: string, clock: Clock) {
+    this.topic = topic;
+    this.#clock = clock;
+  }
+
+  has(member: string): boolean {
+    return this.#sources.has(member);
+  }
+
+  /** Returns false for an event that is no marker. */
+  take({ topic, source }: BusEvent): boolean {
+    if (topic !== this.topic) return false;
+    this.#sources.add(source);
+    this.#onMarker?.();
+    return true;
+  }
+
+  waitFor(members: readonly string[]): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const missing = (): readonly string[] => members.filter((member) => !this.has(member));
+      const cancel = this.#clock.setTimer(after(this.#clock.now(), markerWaitMs), () =>
+        reject(new ClusterError('deadline-exceeded', `the last events of ${missing().join(', ')} have not arrived`)),
+      );
+      this.#onMarker = () => {
+        if (missing().length > 0) return;
+        cancel();
+        resolve();
+      };
+      this.#onMarker();
+    });
+  }
+}

@@ -1,0 +1,362 @@
+import { ClusterError } from '../../../core/errors.js';
+import { addTerm, findFork, hasHomeLostTail, isBetterHome, isTailUnconfirmed } from '../machine/term-history.js';
+import type { StreamDefinition } from '../api.js';
+import { textOf } from '../definition.js';
+import { CopiedHome } from './copied-home.js';
+import { type CopyParts, updateBytes } from './copy-context.js';
+import type {
+  CopyRequest,
+  CopyStart,
+  CopyUpdate,
+  HolderStatus,
+  HomeStatus,
+  RecordingEnd,
+  StandbyRequest,
+} from './copy-peer.js';
+import { type HeldRow, HeldStream } from './held-stream.js';
+import { Standby } from './recording-handover.js';
+import { StrictEntry } from './strict-entry.js';
+
+/** How long a node that may lack records waits for the other node of its last term, before it takes over. */
+const partnerWaitMs = 10_000;
+
+const tailTexts = {
+  unconfirmed: 'records that never got a receipt were taken back',
+  forked: 'a stream had two homes; the records of this node were added with new sequences',
+  lost: 'the disk of the home of a stream had lost records; they were added again from this copy',
+} as const;
+
+/** The home whose updates this node takes. */
+interface Session {
+  readonly id: string;
+  readonly home: string;
+  isNew: boolean;
+}
+
+/**
+ * One stream with copies on this node, which is its home, keeps its copy, or has records left from earlier. Steps that change the role or the files
+ * run one after the other.
+ */
+export class StreamHolder {
+  readonly #held: HeldStream;
+  readonly #parts: CopyParts;
+  readonly #strict: StrictEntry | undefined;
+  readonly #onDeleted: (isRemoved: boolean) => void;
+  #home: CopiedHome | undefined;
+  #session: Session | undefined;
+  #standby: Standby | undefined;
+  #steps: Promise<unknown> = Promise.resolve();
+  /** Until then this node does not take over while its partner is away. 0 while it has everything. */
+  #waitsUntilMs: number;
+  /** This node gave up being the home, and has stored nothing since. The copy must not wait for it. */
+  #hasDiskFailed = false;
+  #isLooking = false;
+  #isEnded = false;
+  #lastFault = '';
+
+  constructor(row: HeldRow, parts: CopyParts, onDeleted: (isRemoved: boolean) => void) {
+    this.#held = new HeldStream(row, parts);
+    this.#parts = parts;
+    this.#onDeleted = onDeleted;
+    this.#strict = row.definition.strict === true ? new StrictEntry(row.stream, parts) : undefined;
+    this.#waitsUntilMs = parts.clock.now() + partnerWaitMs;
+  }
+
+  get row(): HeldRow {
+    return this.#held.row;
+  }
+
+  /** Set while this node is the home. */
+  get home(): CopiedHome | undefined {
+    return this.#home;
+  }
+
+  status(): HolderStatus {
+    if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none' };
+    const { history } = this.#held;
+    return this.#home === undefined
+      ? { kind: 'holder', ...history }
+      : { kind: 'home', copy: this.#home.copy, ...history };
+  }
+
+  /** Makes this node the first home. */
+  create(): Promise<void> {
+    return this.#step(async () => {
+      await this.#held.save({});
+      try {
+        await this.#takeOver();
+      } catch (error) {
+        // The registry may have entered this node although its answer was lost. Then the next look goes on.
+        const isUnknown = error instanceof ClusterError && ['deadline-exceeded', 'link-lost'].includes(error.code);
+        if (!isUnknown && this.row.terms.length === 0) await this.#delete(false);
+        throw error;
+      }
+    });
+  }
+
+  /** Compares the role of this node with what the cluster says. Never rejects: the next look tries again. */
+  async look(): Promise<void> {
+    this.#home?.tick();
+    if (this.#isLooking || this.#isSettled()) return;
+    this.#isLooking = true;
+    try {
+      await this.#step(() => this.#settle());
+      this.#lastFault = '';
+    } catch (error) {
+      const { code } = ClusterError.from(error, 'internal');
+      const text = 'the nodes of a stream with copies have not agreed on its home yet';
+      if (code !== this.#lastFault && !this.#isEnded) this.#parts.logger.warn(text, { stream: this.row.stream, error });
+      this.#lastFault = code;
+    }
+    this.#isLooking = false;
+  }
+
+  /** See `CopyPeer.open`. */
+  follow({ home, session, ...facts }: CopyRequest): Promise<CopyStart> {
+    return this.#step(async () => {
+      if (this.#parts.directory.find(facts.stream)?.home !== home) throw this.#refusal();
+      await this.#stepDown();
+      if ((await this.#align(home)) === undefined) throw this.#refusal();
+      if (facts.id !== this.row.id) {
+        // Both halves of a partition defined the stream. The home has all records of this one now.
+        await this.#delete(false);
+        throw this.#refusal();
+      }
+      if (textOf(facts.definition) !== textOf(this.row.definition)) {
+        await this.#held.save({ definition: facts.definition });
+        await this.#held.reopen();
+      }
+      this.#standby?.stop();
+      this.#session = { id: session, home, isNew: true };
+      return { next: this.#held.log.next, holder: this.row.holder };
+    });
+  }
+
+  /** See `CopyPeer.update`. */
+  update(update: CopyUpdate): Promise<void> {
+    return this.#step(async () => {
+      const session = this.#session;
+      if (session?.id !== update.session) throw this.#refusal();
+      await this.#held.apply(update, session.isNew);
+      session.isNew = false;
+      this.#hasDiskFailed = false;
+      const last = this.row.terms.at(-1);
+      const isComplete = last?.copy === this.#parts.self && last.first <= this.#held.log.next;
+      this.#waitsUntilMs = isComplete ? 0 : this.#parts.clock.now() + partnerWaitMs;
+    });
+  }
+
+  /** See `CopyPeer.standBy`. */
+  async standBy(request: StandbyRequest): Promise<void> {
+    const { topics } = this.row.definition;
+    if (this.#isEnded || this.#session === undefined || topics === undefined) throw this.#refusal();
+    this.#standby?.stop();
+    this.#standby = new Standby(request, topics, this.#parts);
+    await this.#standby.ready();
+  }
+
+  /** See `CopyPeer.endRecording`. */
+  async endRecording(end: RecordingEnd): Promise<void> {
+    if (this.#standby?.isEnded !== false) throw this.#refusal();
+    await this.#standby.complete(end);
+  }
+
+  /** Opens the stream with another definition. The others do not see the home leave, so nobody takes over. */
+  redefine(definition: StreamDefinition): Promise<void> {
+    return this.#step(async () => {
+      const home = this.#home;
+      if (home === undefined) throw this.#refusal();
+      const error = new ClusterError('unavailable', `stream ${this.row.stream} gets a new definition`);
+      await home.drain(error);
+      home.stop(error);
+      try {
+        await this.#held.save({ definition });
+        await this.#takeOver();
+      } catch (fault) {
+        this.#leave(error);
+        throw fault;
+      }
+    });
+  }
+
+  /** Deletes the stream here, and in the registry if this is its home. */
+  remove(): Promise<void> {
+    return this.#step(async () => {
+      if (this.#home !== undefined) await this.#strict?.delete(this.row.id);
+      await this.#delete(true);
+    });
+  }
+
+  /** The copy takes over at once. */
+  async stop(): Promise<void> {
+    const error = new ClusterError('unavailable', `node ${this.#parts.self}, the home of this stream, stops`);
+    await this.#home?.handOverRecording();
+    await this.#home?.drain(error);
+    this.#isEnded = true;
+    await this.#steps;
+    this.#leave(error);
+    await this.#held.close();
+  }
+
+  #step<T>(run: () => Promise<T>): Promise<T> {
+    const result = this.#steps.then(async () => {
+      if (this.#isEnded) throw this.#refusal();
+      await this.#held.open();
+      return run();
+    });
+    // The caller gets the error.
+    this.#steps = result.catch(() => undefined);
+    return result;
+  }
+
+  #isSettled(): boolean {
+    const { self, directory } = this.#parts;
+    const place = directory.find(this.row.stream);
+    if (place?.present !== true) return false;
+    if (this.#home !== undefined) return place.home === self && !this.#home.isReplaced && !this.#home.mustHandOver;
+    return place.home === this.#session?.home && (place.copy ?? self) === self;
+  }
+
+  async #settle(): Promise<void> {
+    if (this.#isSettled()) return;
+    await this.#stepDown();
+    const { self, directory } = this.#parts;
+    const place = directory.find(this.row.stream);
+    if (place?.present !== true || place.term === undefined) {
+      if (await this.#isNextHome()) await this.#takeOver();
+      return;
+    }
+    const copy = (await this.#align(place.home))?.copy;
+    if (copy !== undefined && copy !== self) await this.#delete(false);
+  }
+
+  /** Asks every node with a data folder. Rejects while one of them does not answer: it may have more. */
+  async #isNextHome(): Promise<boolean> {
+    const { self, dataNodes, clock, logger } = this.#parts;
+    const nodes = dataNodes().map(({ name }) => name);
+    const answers = await Promise.all(nodes.map(async (node) => ({ node, status: await this.#ask(node) })));
+    if (answers.some(({ status }) => status.kind === 'removed')) {
+      await this.#delete(true);
+      return false;
+    }
+    if (answers.some(({ status }) => status.kind === 'home')) return false;
+    const mayWait = clock.now() < this.#waitsUntilMs;
+    if (this.#hasDiskFailed && mayWait) return false;
+    // Damage may have shortened this log, so a better node goes first. That wait must end: the registry may not list that node.
+    if (this.#strict !== undefined && !mayWait) return true;
+    const own = { node: self, ...this.#held.history };
+    if (answers.some(({ node, status }) => status.kind === 'holder' && isBetterHome({ node, ...status }, own))) {
+      return false;
+    }
+    const last = this.row.terms.at(-1);
+    const partner = last?.home === self ? last.copy : last?.home;
+    if (partner === undefined || nodes.includes(partner) || this.#waitsUntilMs === 0) return true;
+    if (mayWait) return false;
+    const text = 'a stream goes on without a node that may have more records; they are added when it is back';
+    logger.warn(text, { stream: this.row.stream, node: partner });
+    return true;
+  }
+
+  async #takeOver(): Promise<void> {
+    const { self, newId, logger } = this.#parts;
+    const held = this.#held;
+    this.#session = undefined;
+    const id = newId();
+    const number = (await this.#strict?.takeOver(this.row, id)) ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
+    await held.reopen();
+    const term = { id, number, first: held.log.next, home: self };
+    await held.save({ terms: addTerm(this.row.terms, term, held.log.first) });
+    this.#hasDiskFailed = false;
+    this.#home = new CopiedHome(held, term, this.#strict, this.#parts);
+    await this.#home.start(this.#standby);
+    logger.info('this node is the home of a stream now', { stream: this.row.stream, term: number });
+  }
+
+  async #stepDown(): Promise<void> {
+    if (this.#home === undefined) return;
+    this.#hasDiskFailed = this.#home.mustHandOver;
+    if (this.#hasDiskFailed) {
+      const text = 'the disk has failed, so a stream moves to its copy: check the disk, and restart this node';
+      this.#parts.logger.error(text, { stream: this.row.stream });
+    }
+    this.#leave(new ClusterError('unavailable', `stream ${this.row.stream} has changed its home`));
+    this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
+    await this.#held.reopen();
+  }
+
+  #leave(error: ClusterError): void {
+    const home = this.#home;
+    this.#home = undefined;
+    this.#standby?.stop();
+    home?.stop(error);
+    if (home !== undefined) this.#parts.directory.withdraw(this.row.stream);
+  }
+
+  /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home, or if the files here were deleted. */
+  async #align(home: string): Promise<HomeStatus | undefined> {
+    const status = await this.#ask(home);
+    if (status.kind === 'removed') await this.#delete(true);
+    if (status.kind !== 'home') return undefined;
+    await this.#strict?.checkHome(home, status.terms);
+    const { history } = this.#held;
+    const fork = findFork(history, status);
+    if (fork >= history.next) return status;
+    this.#session = undefined;
+    const tail = this.#judgeTail(status);
+    if (tail !== 'unconfirmed') await this.#handIn(home, status, fork);
+    // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
+    if (tail === 'unconfirmed' && this.row.definition.retention?.eventsPerTopic !== undefined) {
+      // The registry may still list this holder. After a crash, a part of its files must not count as the whole stream.
+      await this.#held.save({ holder: this.#parts.newId() });
+      await this.#delete(false);
+      return undefined;
+    }
+    await this.#held.cut(fork);
+    const fields = { stream: this.row.stream, home, from: fork, records: history.next - fork };
+    this.#parts.logger[tail === 'unconfirmed' ? 'info' : 'warn'](tailTexts[tail], fields);
+    return status;
+  }
+
+  /** Says why the home lacks the last records of this node. */
+  #judgeTail(home: HomeStatus): keyof typeof tailTexts {
+    const own = { node: this.#parts.self, ...this.#held.history };
+    if (hasHomeLostTail(own, home)) return 'lost';
+    const isSynced = (this.row.definition.sync ?? 'always') === 'always';
+    return this.#strict !== undefined || (isSynced && isTailUnconfirmed(own, home)) ? 'unconfirmed' : 'forked';
+  }
+
+  async #handIn(home: string, status: HomeStatus, fork: number): Promise<void> {
+    const { log, row } = this.#held;
+    const consumers = [...this.#parts.store.table(`consumers/${row.stream}`).entries()];
+    const offer = { stream: row.stream, consumers, term: status.terms.at(-1)?.id ?? '', fork, terms: row.terms };
+    const reader = log.read(fork);
+    try {
+      while (reader.position < log.end) {
+        if (this.#isEnded) throw this.#refusal();
+        await this.#parts.peer(home).merge({ ...offer, batches: await reader.next(updateBytes) });
+      }
+    } finally {
+      reader.close();
+    }
+  }
+
+  #ask(node: string): Promise<HolderStatus> {
+    const { stream, id } = this.row;
+    return this.#parts.peer(node).status({ stream, id });
+  }
+
+  async #delete(isRemoved: boolean): Promise<void> {
+    this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
+    if (isRemoved) this.#parts.directory.forgetHome(this.row.stream);
+    await this.#held.delete();
+    this.#isEnded = true;
+    this.#onDeleted(isRemoved);
+  }
+
+  #refusal(): ClusterError {
+    return new ClusterError(
+      'unavailable',
+      `node ${this.#parts.self} cannot keep stream ${this.row.stream} for this home`,
+    );
+  }
+}

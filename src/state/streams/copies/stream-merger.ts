@@ -1,0 +1,96 @@
+import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.js';
+import { readRecordHead } from '../machine/record-head.js';
+import { findTerm, type Term } from '../machine/term-history.js';
+import type { BatchOrigin, Log, NewBatch, RecordBatch } from '../../../io/storage/log.js';
+import { scanLog } from '../reading/log-scan.js';
+import { RecentIds } from '../stream-index.js';
+
+/** Sequences in a row. */
+interface Run {
+  readonly first: number;
+  next: number;
+}
+
+/**
+ * Finds the records of the other half of a partition that a stream does not have yet. Both halves can have the same record: from an edge, from a
+ * writer that repeated an id, or from an earlier merge.
+ */
+export class StreamMerger {
+  readonly fork: number;
+  readonly ids: RecentIds;
+  /** Resolves when the log was read from the fork on. What is appended meanwhile and later must be passed to `ids` and `addOrigin`. */
+  readonly ready: Promise<unknown>;
+  readonly #known = new Map<string, Run[]>();
+
+  constructor(log: Log, terms: readonly Term[], fork: number) {
+    this.fork = fork;
+    this.ids = new RecentIds(log);
+    for (const [index, { id, first }] of terms.entries()) {
+      this.addOrigin({ log: id, life: 0, first, next: terms[index + 1]?.first ?? log.next });
+    }
+    this.ready = Promise.all([this.ids.ready, this.#scan(log)]);
+  }
+
+  addOrigin({ log, first, next }: BatchOrigin): void {
+    const runs = this.#known.get(log) ?? [];
+    this.#known.set(log, runs);
+    // A binary search: a source with a filter leaves many runs.
+    const index = countUpTo(runs, first);
+    const before = runs[index - 1];
+    if (before !== undefined && before.next >= first) before.next = Math.max(before.next, next);
+    else if (first < next) runs.splice(index, 0, { first, next });
+  }
+
+  /** The parts of a batch that are new, each with the identity that it had first. `terms` is the history of the sender. */
+  select(batch: RecordBatch, terms: readonly Term[]): readonly NewBatch[] {
+    const { origin, timeMs } = batch;
+    const shift = origin === undefined ? 0 : origin.first - batch.first;
+    const runs: (Run & { readonly log: string })[] = [];
+    const cursor = new RecordCursor();
+    cursor.open(batch);
+    while (cursor.move()) {
+      const { sequence } = cursor;
+      const log = origin?.log ?? findTerm(terms, sequence)?.id;
+      if (log === undefined || this.#has(log, sequence + shift)) continue;
+      // Life 0 marks a record of an earlier merge. Ids of records from sources belong to those streams.
+      if ((origin?.life ?? 0) === 0 && this.#hasId(cursor)) continue;
+      const last = runs.at(-1);
+      if (last?.log === log && last.next === sequence) last.next += 1;
+      else runs.push({ log, first: sequence, next: sequence + 1 });
+    }
+    return runs.map(({ log, first, next }) => ({
+      body: sliceRecords(batch.body, first - batch.first, next - batch.first),
+      count: next - first,
+      timeMs,
+      origin: { log, life: origin?.life ?? 0, first: first + shift, next: next + shift },
+    }));
+  }
+
+  #hasId({ bytes, headersStart, valueStart }: RecordCursor): boolean {
+    const id = readRecordHead(bytes, headersStart, valueStart)?.id;
+    return id !== undefined && this.ids.find(id) !== undefined;
+  }
+
+  #has(log: string, sequence: number): boolean {
+    const runs = this.#known.get(log) ?? [];
+    return sequence < (runs[countUpTo(runs, sequence) - 1]?.next ?? 0);
+  }
+
+  async #scan(log: Log): Promise<void> {
+    await log.stored();
+    await scanLog(log, this.fork, ({ origin }) => {
+      if (origin !== undefined) this.addOrigin(origin);
+    });
+  }
+}
+
+/** The number of runs that begin at a sequence or before it. */
+function countUpTo(runs: readonly Run[], sequence: number): number {
+  let [from, to] = [0, runs.length];
+  while (from < to) {
+    const middle = (from + to) >> 1;
+    if ((runs[middle]?.first ?? 0) <= sequence) from = middle + 1;
+    else to = middle;
+  }
+  return from;
+}

@@ -1,0 +1,119 @@
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import type { StreamDefinition } from './api.js';
+import { checkSameDefinition } from './definition.js';
+import type { LocalStreams } from './local-streams.js';
+import { moveStream } from './move-stream.js';
+import { isBefore, type StreamDirectory, type StreamPlace } from './stream-directory.js';
+import type { StreamHost } from './stream-host.js';
+
+/** What the end of a conflict takes. */
+export interface HomeConflictsParts {
+  readonly self: string;
+  readonly local: LocalStreams;
+  readonly directory: StreamDirectory;
+  /** The streams of another node; `undefined` while it has no link. */
+  readonly findHost: (node: string) => StreamHost | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Pause before the records of a stream are moved again. */
+const retryMs = 1000;
+
+/**
+ * Two nodes may define a stream at the same time, or in two halves of a cluster. One keeps it. The other one stops to take records and hands over
+ * those that it has, until all have arrived.
+ */
+export class HomeConflicts {
+  readonly #parts: HomeConflictsParts;
+  /** Streams that another node keeps, with the tries to hand them over. */
+  readonly #leaving = new Map<string, Promise<void>>();
+  readonly #timers = new Map<string, CancelTimer>();
+  #isStopped = false;
+
+  constructor(parts: HomeConflictsParts) {
+    this.#parts = parts;
+  }
+
+  /** Looks whether another node keeps a stream of this one, and hands it over then. Resolves after the first try. */
+  check(name: string): Promise<void> {
+    if (this.#isStopped) return Promise.resolve();
+    const running = this.#leaving.get(name);
+    if (running !== undefined) return running;
+    const winner = this.#findWinner(name);
+    if (winner === undefined) return Promise.resolve();
+    const leaving = this.#leave(name, winner).finally(() => this.#leaving.delete(name));
+    this.#leaving.set(name, leaving);
+    return leaving;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const cancel of this.#timers.values()) cancel();
+    this.#timers.clear();
+  }
+
+  #findWinner(name: string): StreamPlace | undefined {
+    const { self, local, directory } = this.#parts;
+    if (!local.has(name)) return undefined;
+    let winner: StreamPlace | undefined;
+    for (const place of directory.present(name)) {
+      if (winner === undefined || isBefore(place, winner)) winner = place;
+    }
+    return winner?.home === self ? undefined : winner;
+  }
+
+  async #leave(name: string, winner: StreamPlace): Promise<void> {
+    const { home } = winner;
+    const { local, findHost, logger } = this.#parts;
+    const own = local.definitionOf(name);
+    // Once, when the conflict is found: later tries find the stream retired.
+    if (own !== undefined) this.#report(name, winner, own);
+    const host = findHost(home);
+    if (host === undefined) {
+      this.#checkLater(name);
+      return;
+    }
+    try {
+      await moveStream(name, local, host);
+      logger.info('the records of a stream moved to its older home', { stream: name, home });
+    } catch (error) {
+      if (this.#isStopped) return;
+      logger.warn('the records of a stream cannot move to its older home yet; it is tried again', {
+        stream: name,
+        home,
+        error,
+      });
+      this.#checkLater(name);
+    }
+  }
+
+  #report(stream: string, { home, definition: kept, createdMs }: StreamPlace, own: StreamDefinition): void {
+    const { clock, logger } = this.#parts;
+    const place = { stream, home };
+    // Nodes that start together, or apply the same resource, define a new stream at the same time.
+    logger[clock.wallMs() - createdMs < 1000 ? 'info' : 'warn'](
+      'two nodes defined the same stream, as in a partition; the older one keeps it and gets all records',
+      place,
+    );
+    try {
+      checkSameDefinition(place.stream, kept, own);
+    } catch (error) {
+      logger.error('the definition of this node does not count any more: give the same one everywhere', {
+        ...place,
+        error,
+      });
+    }
+  }
+
+  #checkLater(name: string): void {
+    const { clock } = this.#parts;
+    this.#timers.get(name)?.();
+    const cancel = clock.setTimer(after(clock.now(), retryMs), () => {
+      this.#timers.delete(name);
+      void this.check(name);
+    });
+    this.#timers.set(name, cancel);
+  }
+}

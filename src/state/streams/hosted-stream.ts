@@ -1,0 +1,311 @@
+import { ClusterError } from '../../core/errors.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import type { NewBatch } from '../../io/storage/log.js';
+import type { StateTable } from '../../io/storage/state-store.js';
+import type { StreamDefinition, StreamInfo } from './api.js';
+import { checkSameSettings, type ConsumerSettings, toRules } from './consumers/consumer-options.js';
+import { ConsumerHome } from './consumers/consumer-home.js';
+import type { LocalStreamsParts, StreamState } from './stream-context.js';
+import { createFilter, findStart, LogSource } from './reading/log-source.js';
+import type { StartPoint } from './reading/start-point.js';
+import type { EarlyFeed } from './recorder-feed.js';
+import { reheadRecord } from './rehead-record.js';
+import { Origins } from './origins.js';
+import type { ChunkSource, ConsumerRequest, NewRecord, ReadRequest, Transfer } from './stream-host.js';
+import type { Reading } from './limited-series.js';
+import { StreamCounts } from './stream-counts.js';
+import type { StreamHome } from './stream-home.js';
+import type { MeteredStream } from './stream-metrics.js';
+import { StreamRecorder } from './stream-recorder.js';
+
+/** Where events go that a consumer could not handle. */
+export type BuryIn = (stream: string, record: NewRecord, source: StreamDefinition) => Promise<void>;
+
+const noConsumers: ReadonlyMap<string, ConsumerHome> = new Map();
+
+/** No consumer has this name. */
+const ownerKey = '$owner';
+
+/** The reason of a dead letter must fit into a header. */
+const reasonLengthMax = 1000;
+
+/** A stream that lives on this node, with its recorder and its consumers. */
+export class HostedStream implements MeteredStream {
+  readonly home: StreamHome;
+  readonly #parts: LocalStreamsParts;
+  readonly #bury: BuryIn;
+  readonly #state: StreamState;
+  readonly #settings: StateTable;
+  /** Made by the first use, so that an idle stream stays small. */
+  #usedOrigins: Origins | undefined;
+  #endError: ClusterError | undefined;
+  #usedConsumers: Map<string, ConsumerHome> | undefined;
+  readonly recorder: StreamRecorder | undefined;
+  readonly #counts = new StreamCounts();
+  /** What the stream had when this node opened it. */
+  readonly #openedAt: number;
+
+  constructor(home: StreamHome, parts: LocalStreamsParts, bury: BuryIn, early?: EarlyFeed) {
+    this.home = home;
+    this.#openedAt = home.log.next;
+    this.#parts = parts;
+    this.#bury = bury;
+    this.#state = home.copied?.state ?? parts.store;
+    this.#settings = this.#state.table(`consumers/${home.name}`);
+    const origins = this.#state.table(`origins/${home.name}`);
+    if (origins.size > 0) this.#usedOrigins = new Origins(home, origins);
+    const { topics } = home.definition;
+    this.recorder =
+      topics === undefined ? undefined : new StreamRecorder(home, topics, { ...parts, counts: this.#counts }, early);
+    for (const [name] of this.#settings.entries()) this.#start(name, home.log.first);
+    this.#trim();
+  }
+
+  get definition(): StreamDefinition {
+    return this.home.definition;
+  }
+
+  get #consumers(): ReadonlyMap<string, ConsumerHome> {
+    return this.#usedConsumers ?? noConsumers;
+  }
+
+  get #positions(): StateTable {
+    return this.#state.table(`positions/${this.home.name}`);
+  }
+
+  get #origins(): Origins {
+    this.#usedOrigins ??= new Origins(this.home, this.#state.table(`origins/${this.home.name}`));
+    return this.#usedOrigins;
+  }
+
+  /** Resolves when every node knows that this one records. */
+  async ready(): Promise<void> {
+    await this.recorder?.ready();
+  }
+
+  /** The home was away since then, so events may be missing. */
+  missedSince(sinceMs: number): void {
+    this.recorder?.missedSince(sinceMs);
+  }
+
+  async read(request: ReadRequest): Promise<ChunkSource> {
+    if (request.log !== undefined && request.log !== this.home.log.id) {
+      throw new ClusterError('not-found', `stream ${this.home.name} was removed and defined again`);
+    }
+    const { log, newest, copied } = this.home;
+    const syncs = request.log !== undefined && (this.definition.sync ?? 'always') !== 'always';
+    const source = new LogSource(log, request, { syncs, newest, counts: this.#counts, endError: () => this.#endError });
+    // With a deadline: the records up to now may wait for a copy that does not come.
+    if (copied !== undefined && request.untilNow) await log.stored();
+    return source;
+  }
+
+  /** The next sequence of another log that is missing here. */
+  async transferPosition(log: string): Promise<number> {
+    const next = await this.#origins.next(log);
+    // The sender deletes what comes before it, and an earlier transfer may still be on its way to the disk.
+    await this.home.stored();
+    return next;
+  }
+
+  /** Appends records of the other half of a partition. */
+  writeMerged(batch: NewBatch): void {
+    this.home.writeBatch(batch);
+    if (batch.origin !== undefined) this.#origins.merged(batch.origin);
+  }
+
+  /** Stores records of another log. Resolves with the new position when they are as safe as the stream's own. */
+  async transfer(transfer: Transfer): Promise<number> {
+    const { log, batches } = transfer;
+    try {
+      const position = await this.#origins.append(transfer, ({ first, next }) => this.writeLost(log, next - first));
+      await this.home.stored();
+      this.#origins.save(log, position);
+      // The log itself says how far it is, except behind its last record of that origin.
+      const last = batches.at(-1);
+      if (last?.kind !== 'records' || last.next < position.next) await this.#state.stored();
+      return position.next;
+    } catch (error) {
+      this.#origins.doubt(log);
+      throw error;
+    }
+  }
+
+  /** Says in the stream that records of another log will never come. */
+  writeLost(log: string, count: number): void {
+    const nowMs = this.#parts.clock.wallMs();
+    const headers = { 'lost-records': `${count}`, 'lost-log': log };
+    const missed = { sinceMs: nowMs, untilMs: nowMs };
+    const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
+    this.home.write({ topic: '', head, value: new Uint8Array(0) });
+    this.#counts.gaps += 1;
+    this.#parts.logger.warn('a stream misses records that their first node lost or deleted', {
+      stream: this.home.name,
+      count,
+    });
+  }
+
+  /** Returns the consumer, and makes it if it is new. */
+  async consumer({ consumer: name, settings }: ConsumerRequest): Promise<ConsumerHome> {
+    const running = this.#consumers.get(name);
+    if (running !== undefined) {
+      checkSameSettings(name, this.#settingsOf(name), settings);
+      return running;
+    }
+    const start = await findStart(this.home.log, settings.from ?? { kind: 'start' });
+    // Another program may have made it meanwhile.
+    if (this.#consumers.has(name)) return this.consumer({ stream: this.home.name, consumer: name, settings });
+    this.#settings.put(name, textToBytes(JSON.stringify(settings)));
+    return this.#start(name, start);
+  }
+
+  /** Makes a consumer of the other half of a partition, unless this half has it too. */
+  async adoptConsumer(consumer: string, stored: Uint8Array): Promise<void> {
+    if (this.#consumers.has(consumer)) return;
+    await this.consumer({ stream: this.home.name, consumer, settings: bytesToSettings(stored) });
+  }
+
+  findConsumer(name: string): ConsumerHome {
+    const consumer = this.#consumers.get(name);
+    if (consumer !== undefined) return consumer;
+    throw new ClusterError('not-found', `stream ${this.home.name} has no consumer ${name}`);
+  }
+
+  async resetConsumer(name: string, from: StartPoint): Promise<void> {
+    const start = await findStart(this.home.log, from);
+    this.findConsumer(name).stop(new ClusterError('unavailable', `the position of consumer ${name} was changed`));
+    this.#positions.delete(name);
+    this.#start(name, start);
+    await this.#state.stored();
+  }
+
+  async removeConsumer(name: string): Promise<void> {
+    this.findConsumer(name).stop(new ClusterError('not-found', `consumer ${name} was removed`));
+    this.#usedConsumers?.delete(name);
+    this.#positions.delete(name);
+    this.#settings.delete(name);
+    this.#trim();
+    await this.#state.stored();
+  }
+
+  async info(): Promise<StreamInfo> {
+    const { name, log, definition } = this.home;
+    const consumers = await Promise.all(Array.from(this.#consumers.values(), (consumer) => consumer.info()));
+    const { first, next, bytes } = log;
+    const copy = this.home.copied?.copy();
+    const nodes = { home: this.#parts.self, ...(copy === undefined ? undefined : { copy }) };
+    return { name, id: log.id, ...nodes, available: true, definition, first, next, bytes, consumers };
+  }
+
+  reading(): Reading {
+    const { name, log, copied } = this.home;
+    const { read, missed, gaps } = this.#counts;
+    return {
+      labels: { stream: name },
+      events: { appended: Math.max(0, log.end - this.#openedAt), read, missed, gaps },
+      values: { bytes: log.bytes, incomplete: Number(copied !== undefined && copied.copy() === undefined) },
+    };
+  }
+
+  consumerReadings(): readonly Reading[] {
+    return Array.from(this.#consumers.values(), (consumer) => consumer.reading());
+  }
+
+  /** Another node keeps the stream: it takes no more records, and members of consumers go there. */
+  retire(error: ClusterError): void {
+    if (this.#endError !== undefined) return;
+    this.#endError = error;
+    this.recorder?.stop();
+    for (const consumer of this.#consumers.values()) consumer.stop(error);
+    this.home.refuse(error);
+  }
+
+  consumerRequests(): readonly ConsumerRequest[] {
+    const stream = this.home.name;
+    return Array.from(this.#consumers.keys(), (consumer) => {
+      return { stream, consumer, settings: this.#settingsOf(consumer) };
+    });
+  }
+
+  /** Stops everything and closes the log. */
+  async stop(error: ClusterError): Promise<void> {
+    this.retire(error);
+    await this.home.log.close();
+  }
+
+  /** What a module has stored that reads the stream at its home without a consumer. The copy has it too. */
+  loadOwnerState(): Uint8Array | undefined {
+    return this.#positions.get(ownerKey);
+  }
+
+  async saveOwnerState(bytes: Uint8Array): Promise<void> {
+    if (this.#endError !== undefined) throw this.#endError;
+    this.#positions.put(ownerKey, bytes);
+    await this.#state.stored();
+  }
+
+  /** A hub has stored more of this stream. */
+  sent(): void {
+    this.#trim(true);
+  }
+
+  /** Deletes the positions of a stream that is removed. */
+  forget(): void {
+    this.#origins.forget();
+    if (this.#positions.has(ownerKey)) this.#positions.delete(ownerKey);
+    for (const name of this.#consumers.keys()) {
+      this.#positions.delete(name);
+      this.#settings.delete(name);
+    }
+  }
+
+  #start(name: string, start: number): ConsumerHome {
+    const settings = this.#settingsOf(name);
+    const deadLetter = settings.deadLetter ?? `${this.home.name}.dead.${name}`;
+    const consumer = new ConsumerHome({
+      name,
+      stream: this.home.name,
+      log: this.home.log,
+      rules: toRules(settings),
+      filter: createFilter(settings.patterns, this.home.newest),
+      start,
+      store: this.#state,
+      states: this.#positions,
+      bury: (record, { attempt, reason }) => {
+        const headers = {
+          'dead-letter-reason': reason.slice(0, reasonLengthMax),
+          'dead-letter-attempts': `${attempt}`,
+        };
+        return this.#bury(deadLetter, reheadRecord(record, headers), this.definition);
+      },
+      clock: this.#parts.clock,
+      logger: this.#parts.logger,
+      counts: this.#counts,
+      onPosition: () => this.#trim(),
+    });
+    (this.#usedConsumers ??= new Map()).set(name, consumer);
+    return consumer;
+  }
+
+  #settingsOf(name: string): ConsumerSettings {
+    return bytesToSettings(this.#settings.get(name));
+  }
+
+  /** With `untilAcknowledged`, deletes what every consumer has finished. A hub counts as one: what it still needs is held. */
+  #trim(isSent = false): void {
+    if (this.definition.retention?.untilAcknowledged !== true || (this.#consumers.size === 0 && !isSent)) return;
+    let least = Number.POSITIVE_INFINITY;
+    for (const consumer of this.#consumers.values()) least = Math.min(least, consumer.position);
+    this.home.log.trim(least);
+  }
+}
+
+function bytesToSettings(bytes: Uint8Array | undefined): ConsumerSettings {
+  const settings: unknown = bytes === undefined ? {} : JSON.parse(bytesToText(bytes));
+  return isSettings(settings) ? settings : {};
+}
+
+/** Only this module writes them, after it has checked them. */
+function isSettings(value: unknown): value is ConsumerSettings {
+  return typeof value === 'object' && value !== null;
+}

@@ -1,0 +1,370 @@
+import { ClusterError } from '../../core/errors.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import type { Log } from '../../io/storage/log.js';
+import type { StateTable } from '../../io/storage/state-store.js';
+import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo, UpstreamInfo } from './api.js';
+import { checkSameDefinition, logName, textOf, toLogOptions } from './definition.js';
+import type { CopiedStorage, LocalStreamsParts, StreamsWithCopies } from './stream-context.js';
+import { type BuryIn, HostedStream } from './hosted-stream.js';
+import { LogSource } from './reading/log-source.js';
+import type { StartPoint } from './reading/start-point.js';
+import type {
+  AppendResult,
+  ChunkSource,
+  ConsumerRequest,
+  MemberPort,
+  MemberSink,
+  NewRecord,
+  ReadRequest,
+  Transfer,
+  StreamHost,
+} from './stream-host.js';
+import { findRecordTime } from './record-time.js';
+import { Scheduler } from './scheduler.js';
+import { StreamHome } from './stream-home.js';
+import { StreamMetrics } from './stream-metrics.js';
+
+/** What is stored of a stream that lives here. */
+interface StoredStream {
+  readonly definition: StreamDefinition;
+  readonly createdMs: number;
+  /** When the node stopped in order. */
+  readonly stoppedMs?: number;
+}
+
+/** Says how far the hub of this edge has a stream. */
+type UpstreamsOf = (stream: string) => Promise<readonly UpstreamInfo[]>;
+
+/** The streams that live on this node. */
+export class LocalStreams implements StreamHost {
+  readonly #parts: LocalStreamsParts;
+  readonly #rows: StateTable;
+  readonly #streams = new Map<string, HostedStream>();
+  #upstreamsOf: UpstreamsOf = () => Promise.resolve([]);
+  #copies: StreamsWithCopies | undefined;
+  #isStopped = false;
+  readonly scheduler: Scheduler;
+  readonly #metrics: StreamMetrics;
+  readonly #opening = new Map<string, Promise<HostedStream>>();
+  /** Streams that another node keeps now, until it has their records. */
+  readonly #retired = new Map<string, HostedStream>();
+  readonly #removing = new Map<string, Promise<void>>();
+
+  constructor(parts: LocalStreamsParts) {
+    this.#parts = parts;
+    this.#rows = parts.store.table('streams');
+    this.scheduler = new Scheduler(parts);
+    this.#metrics = new StreamMetrics(parts.metrics, parts.clock, () => this.#streams.values());
+  }
+
+  /** Opens the streams that lived here before. */
+  async start(): Promise<void> {
+    await Promise.all(Array.from(this.#rows.entries(), ([name]) => this.#open(name, this.#stored(name))));
+    this.#metrics.start();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.scheduler.stop();
+    this.#metrics.stop();
+    this.#metrics.update();
+    const stoppedMs = this.#parts.clock.wallMs();
+    const error = new ClusterError('unavailable', `node ${this.#parts.self}, the home of this stream, stops`);
+    const streams = [...this.#streams, ...this.#retired];
+    // What was not handed over yet stays here.
+    this.#retired.clear();
+    const results = await Promise.allSettled(
+      streams.map(async ([name, stream]) => {
+        this.#write(name, { ...this.#stored(name), stoppedMs });
+        await stream.stop(error);
+      }),
+    );
+    this.#streams.clear();
+    const failed = results.find((result) => result.status === 'rejected');
+    if (failed !== undefined) throw failed.reason;
+  }
+
+  /** At an edge: where `info` finds how far the hub is. */
+  showUpstreams(upstreamsOf: UpstreamsOf): void {
+    this.#upstreamsOf = upstreamsOf;
+  }
+
+  useCopies(copies: StreamsWithCopies): void {
+    this.#copies = copies;
+  }
+
+  /** Serves a stream with copies, until `unhost`. */
+  async host(name: string, definition: StreamDefinition, storage: CopiedStorage): Promise<HostedStream> {
+    this.#parts.hold?.(storage.log);
+    const home = new StreamHome(name, definition, storage, this.#parts.logger);
+    await home.open();
+    const sinceMs = await findLastTime(storage.ownLog);
+    const early = storage.findEarlyFeed();
+    const stream = new HostedStream(home, this.#parts, this.#bury, early);
+    this.#streams.set(name, stream);
+    const missedMs = sinceMs ?? (storage.isNew ? undefined : this.#parts.directory.find(name)?.createdMs);
+    if (missedMs !== undefined && early?.isComplete !== true) stream.missedSince(missedMs);
+    return stream;
+  }
+
+  unhost(name: string, error: ClusterError): void {
+    this.#metrics.update();
+    this.#streams.get(name)?.retire(error);
+    this.#streams.delete(name);
+    this.#parts.directory.closed(name);
+  }
+
+  /** True while a stream without copies has its files here. */
+  usesLog(name: string): boolean {
+    return this.#rows.has(name) || this.#removing.has(name);
+  }
+
+  names(): readonly string[] {
+    return [...this.#streams.keys()];
+  }
+
+  definitionOf(name: string): StreamDefinition | undefined {
+    return this.#streams.get(name)?.definition;
+  }
+
+  /** The hub of this edge has stored more of a stream. */
+  sent(name: string): void {
+    this.#streams.get(name)?.sent();
+  }
+
+  findHosted(name: string): HostedStream | undefined {
+    return this.#streams.get(name);
+  }
+
+  findLog(name: string): Log | undefined {
+    return this.#streams.get(name)?.home.log;
+  }
+
+  logOf(name: string): Log {
+    return this.#find(name).home.log;
+  }
+
+  async create(name: string, definition: StreamDefinition): Promise<void> {
+    await this.#removing.get(name);
+    const opening = this.#opening.get(name);
+    const known = opening === undefined ? this.#streams.get(name) : await opening;
+    if (known !== undefined) {
+      checkSameDefinition(name, known.definition, definition);
+      return;
+    }
+    if (this.#copies !== undefined && (definition.copies === 2 || this.#copies.has(name))) {
+      await this.#copies.create(name, definition);
+      await this.#streams.get(name)?.ready();
+      return;
+    }
+    const row = { definition, createdMs: this.#parts.clock.wallMs() };
+    this.#write(name, row);
+    const stream = await this.#open(name, row);
+    await this.#parts.store.stored();
+    await stream.ready();
+  }
+
+  async update(name: string, definition: StreamDefinition): Promise<void> {
+    const stream = this.#find(name);
+    const { copies, strict } = stream.definition;
+    if (definition.copies !== copies || definition.strict !== strict) {
+      throw new ClusterError('incompatible', `copies and strict of stream ${name} cannot change: define a new stream`);
+    }
+    if (textOf(definition) === textOf(stream.definition)) return;
+    if (copies === 2) await this.#copies?.redefine(name, definition);
+    else {
+      const row = { definition, createdMs: this.#stored(name).createdMs };
+      this.#write(name, row);
+      this.unhost(name, new ClusterError('unavailable', `stream ${name} gets a new definition`));
+      await this.#open(name, { ...row, stoppedMs: this.#parts.clock.wallMs() }, stream.home.log);
+    }
+    const updated = this.#find(name);
+    await Promise.all([updated.home.stored(), updated.ready()]);
+  }
+
+  async remove(name: string): Promise<void> {
+    const stream = this.#find(name);
+    if (stream.definition.copies === 2) {
+      await this.#copies?.remove(name);
+      return;
+    }
+    this.#metrics.update();
+    this.#streams.delete(name);
+    this.#parts.directory.forget(name);
+    await this.#drop(name, stream);
+  }
+
+  /** True for a stream without copies that lives here, and for one whose records are on their way to another node. */
+  has(name: string): boolean {
+    return (this.#streams.has(name) && this.#rows.has(name)) || this.#retired.has(name);
+  }
+
+  /** Another node keeps the stream from now on. This one takes no more records of it; its consumers are wanted there. */
+  retire(name: string): { readonly log: Log; readonly consumers: readonly ConsumerRequest[] } {
+    const stream = this.#retired.get(name) ?? this.#find(name);
+    if (this.#streams.delete(name)) {
+      this.#retired.set(name, stream);
+      stream.retire(new ClusterError('unavailable', `stream ${name} moves to another node`));
+    }
+    return { log: stream.home.log, consumers: stream.consumerRequests() };
+  }
+
+  /** Reads what a retired stream has, from a sequence on. */
+  readRetired(name: string, sequence: number): ChunkSource {
+    const { log } = this.retire(name);
+    const from = { kind: 'sequence', sequence } as const;
+    return new LogSource(log, { stream: name, from, patterns: undefined, untilNow: true });
+  }
+
+  /** The other node has every record. */
+  async dropRetired(name: string): Promise<void> {
+    const stream = this.#retired.get(name);
+    if (stream === undefined) return;
+    this.#retired.delete(name);
+    this.#parts.directory.withdraw(name);
+    await this.#drop(name, stream);
+  }
+
+  async #drop(name: string, stream: HostedStream): Promise<void> {
+    const removing = this.#dropNow(name, stream).finally(() => this.#removing.delete(name));
+    this.#removing.set(
+      name,
+      removing.catch(() => undefined),
+    );
+    await removing;
+  }
+
+  async #dropNow(name: string, stream: HostedStream): Promise<void> {
+    await stream.stop(new ClusterError('not-found', `stream ${name} was removed`));
+    stream.forget();
+    this.#rows.delete(name);
+    await this.#parts.logs.remove(logName(name));
+    await this.#parts.store.stored();
+  }
+
+  async append(name: string, records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
+    const { home } = this.#find(name);
+    const results = await Promise.allSettled(records.map((record) => home.append(record)));
+    return results.map((result) => {
+      return result.status === 'fulfilled' ? result.value : { error: ClusterError.from(result.reason, 'disk-failed') };
+    });
+  }
+
+  appendOne(name: string, record: NewRecord): Promise<AppendReceipt> {
+    return this.#find(name).home.append(record);
+  }
+
+  read(request: ReadRequest): Promise<ChunkSource> {
+    return this.#find(request.stream).read(request);
+  }
+
+  async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
+    return (await this.#find(request.stream).consumer(request)).join(sink);
+  }
+
+  transferPosition(name: string, log: string): Promise<number> {
+    return this.#find(name).transferPosition(log);
+  }
+
+  transfer(name: string, transfer: Transfer): Promise<number> {
+    return this.#find(name).transfer(transfer);
+  }
+
+  async info(name: string): Promise<StreamInfo> {
+    const info = await this.#find(name).info();
+    const upstream = await this.#upstreamsOf(name);
+    return upstream.length === 0 ? info : { ...info, upstream };
+  }
+
+  async acknowledge(request: ConsumerRequest, upTo: number): Promise<void> {
+    const consumer = await this.#find(request.stream).consumer(request);
+    await consumer.settle([{ kind: 'done', sequence: upTo, upTo: true }]);
+  }
+
+  async consumerInfo({ stream, consumer }: ConsumerRequest): Promise<ConsumerInfo> {
+    return this.#find(stream).findConsumer(consumer).info();
+  }
+
+  async resetConsumer({ stream, consumer }: ConsumerRequest, from: StartPoint): Promise<void> {
+    await this.#find(stream).resetConsumer(consumer, from);
+  }
+
+  async removeConsumer({ stream, consumer }: ConsumerRequest): Promise<void> {
+    await this.#find(stream).removeConsumer(consumer);
+  }
+
+  #find(name: string): HostedStream {
+    const stream = this.#streams.get(name);
+    if (stream !== undefined) return stream;
+    const { directory, self } = this.#parts;
+    if (this.#isStopped || this.#rows.has(name) || directory.find(name)?.term !== undefined) {
+      throw new ClusterError('unavailable', `stream ${name} is not open on node ${self} now`);
+    }
+    throw new ClusterError('not-found', `stream ${name} does not live on node ${this.#parts.self}`);
+  }
+
+  /** `old` is closed first. */
+  #open(name: string, stored: StoredStream, old?: Log): Promise<HostedStream> {
+    const running = this.#opening.get(name);
+    if (running !== undefined) return running;
+    const opening = this.#openNow(name, stored, old).finally(() => this.#opening.delete(name));
+    this.#opening.set(name, opening);
+    return opening;
+  }
+
+  async #openNow(name: string, { definition, createdMs, stoppedMs }: StoredStream, old?: Log): Promise<HostedStream> {
+    await old?.close();
+    const log = await this.#parts.logs.open(logName(name), toLogOptions(definition));
+    this.#parts.hold?.(log);
+    const home = new StreamHome(name, definition, log, this.#parts.logger);
+    await home.open();
+    const stream = new HostedStream(home, this.#parts, this.#bury);
+    // Positions that were corrected after a loss are safe before new records come.
+    await this.#parts.store.stored();
+    this.#streams.set(name, stream);
+    this.#parts.directory.claim(name, { definition, createdMs });
+    // A node that did not stop in order knows of its last moments what its newest record says.
+    const sinceMs = stoppedMs ?? (definition.topics === undefined ? undefined : await findLastTime(log));
+    // The next start must not take this stop for its own.
+    if (stoppedMs !== undefined) this.#tryWrite(name, { definition, createdMs });
+    if (sinceMs !== undefined) stream.missedSince(sinceMs);
+    return stream;
+  }
+
+  /** Stores a record in a dead-letter stream. That is made when it is first needed, with the copies of its source. */
+  readonly #bury: BuryIn = async (name, record, { copies }) => {
+    const host = this.#parts.findHome(name);
+    if (host === undefined) await this.create(name, copies === undefined ? {} : { copies });
+    const [result] = await (host ?? this).append(name, [record]);
+    if (result !== undefined && 'error' in result) throw result.error;
+  };
+
+  #stored(name: string): StoredStream {
+    return readRow(this.#rows.get(name)) ?? { definition: {}, createdMs: this.#parts.clock.wallMs() };
+  }
+
+  #tryWrite(name: string, stored: StoredStream): void {
+    try {
+      this.#write(name, stored);
+    } catch (error) {
+      this.#parts.logger.info('the next gap of a stream may begin too early', { stream: name, error });
+    }
+  }
+
+  #write(name: string, stored: StoredStream): void {
+    this.#rows.put(name, textToBytes(JSON.stringify(stored)));
+  }
+}
+
+function readRow(bytes: Uint8Array | undefined): StoredStream | undefined {
+  const row: unknown = bytes === undefined ? undefined : JSON.parse(bytesToText(bytes));
+  return isRow(row) ? row : undefined;
+}
+
+function isRow(row: unknown): row is StoredStream {
+  return typeof row === 'object' && row !== null && 'definition' in row && 'createdMs' in row;
+}
+
+async function findLastTime(log: Log): Promise<number | undefined> {
+  return log.end === log.first ? undefined : findRecordTime(log, log.end - 1);
+}

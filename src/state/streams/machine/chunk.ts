@@ -1,0 +1,74 @@
+import { ClusterError } from '../../../core/errors.js';
+import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import type { GapBatch, LogBatch, RecordBatch } from '../../../io/storage/log.js';
+
+/** A part of a stream on its way to a reader. `next` is where the reader goes on; records before it that are not here were not asked for. */
+export interface Chunk {
+  readonly batches: readonly LogBatch[];
+  readonly next: number;
+}
+
+const kindRecords = 1;
+const kindGap = 2;
+const reasons = ['removed', 'damaged'] as const satisfies readonly GapBatch['reason'][];
+
+/** Bytes of batches that one chunk may have at most: a record of 16 MiB and its head. */
+const bodyBytesMax = 17 * 1024 * 1024;
+
+/** Writes a chunk as nodes send it to each other. */
+export function chunkToBytes({ batches, next }: Chunk): Uint8Array {
+  const bodies = batches.reduce((sum, batch) => sum + (batch.kind === 'records' ? batch.body.length : 0), 0);
+  const writer = new ByteWriter(bodies + 32 * (batches.length + 1));
+  writer.varint(next);
+  for (const batch of batches) {
+    writer.u8(batch.kind === 'records' ? kindRecords : kindGap);
+    writer.varint(batch.first);
+    if (batch.kind === 'gap') {
+      writer.varint(batch.next);
+      writer.u8(reasons.indexOf(batch.reason));
+      continue;
+    }
+    writer.varint(batch.count);
+    writer.varint(batch.life);
+    writer.varint(batch.timeMs);
+    writer.block(batch.body);
+  }
+  return writer.view();
+}
+
+/** Reads a chunk. Throws `protocol` for bytes that are not one. */
+export function readChunk(bytes: Uint8Array): Chunk {
+  const chunk = bytesToChunk(bytes);
+  if (chunk === undefined) throw new ClusterError('protocol', 'the other side sent a malformed part of a stream');
+  return chunk;
+}
+
+/** Reads a chunk; `undefined` when the bytes are not one. Bodies are parts of `bytes`. */
+export function bytesToChunk(bytes: Uint8Array): Chunk | undefined {
+  const reader = new ByteReader(bytes);
+  const next = reader.varint();
+  const batches: LogBatch[] = [];
+  while (reader.ok && reader.remaining > 0) {
+    const kind = reader.u8();
+    if (kind === kindRecords) batches.push(readRecords(reader));
+    else if (kind === kindGap) batches.push(readGap(reader));
+    else reader.fail();
+  }
+  return reader.ok ? { batches, next } : undefined;
+}
+
+function readRecords(reader: ByteReader): RecordBatch {
+  const first = reader.varint();
+  const count = reader.varint();
+  const life = reader.varint();
+  const timeMs = reader.varint();
+  return { kind: 'records', first, next: first + count, count, life, timeMs, body: reader.block(bodyBytesMax) };
+}
+
+function readGap(reader: ByteReader): GapBatch {
+  const first = reader.varint();
+  const next = reader.varint();
+  const reason = reasons[reader.u8()];
+  if (reason === undefined) reader.fail();
+  return { kind: 'gap', first, next, reason: reason ?? 'damaged' };
+}

@@ -1,0 +1,302 @@
+import { assert } from '../../../core/assert.js';
+import { BoundedQueue } from '../../../core/bounded-queue.js';
+import { RestHeap } from './rest-heap.js';
+import { createWorkItem, FlightList, type WorkItem, WorkList } from './work-list.js';
+
+/** Limits and times of a consumer. */
+export interface ConsumerRules {
+  readonly ackWaitMs: number;
+  readonly retryMs: number;
+  readonly retryMaxMs: number;
+  readonly attemptsMax: number;
+  readonly inFlightMax: number;
+}
+
+/** What the machine has the driver do. */
+export interface ConsumerEffects {
+  /** Sends an event to a member. */
+  deliver(member: number, sequence: number, attempt: number): void;
+  /** Stores an event in the dead-letter stream, and then calls `done`. */
+  bury(sequence: number, attempt: number, reason: string): void;
+  /** The event is finished: its bytes are not needed any more. */
+  forget(sequence: number): void;
+}
+
+/** An event that was read and not finished when the state was stored. */
+export interface OpenWork {
+  readonly sequence: number;
+  readonly attempt: number;
+}
+
+/** What survives a restart. Events before `position` are finished, except those in `open`. */
+export interface ConsumerState {
+  readonly position: number;
+  readonly open: readonly OpenWork[];
+}
+
+/**
+ * Decides which member of a consumer gets which event, and when an event comes again.
+ *
+ * The driver reads the stream and offers events in order, as many as `wanted` says. Events of one key are delivered one at a time, so they stay
+ * in order over all members and all repetitions. An event that is not settled within `ackWaitMs`, and those of a member that left, are delivered
+ * again. After `attemptsMax` deliveries an event goes to the dead-letter stream. A late acknowledgement of an earlier delivery counts.
+ */
+export class ConsumerMachine {
+  delivered = 0;
+  redelivered = 0;
+  deadLettered = 0;
+  readonly #rules: ConsumerRules;
+  /** Every unfinished event. */
+  readonly #work = new WorkList();
+  readonly #bySequence = new Map<number, WorkItem>();
+  readonly #flights = new FlightList();
+  readonly #rests = new RestHeap();
+  readonly #queue: BoundedQueue<WorkItem>;
+  /** Events that come again go before new ones. */
+  readonly #again: BoundedQueue<WorkItem>;
+  /** The newest unfinished event of each key. */
+  readonly #lastOfKey = new Map<string, WorkItem>();
+  readonly #credits = new Map<number, number>();
+  /** Members with credit, in turn. */
+  #ready: number[] = [];
+  #position: number;
+
+  constructor(rules: ConsumerRules, position: number) {
+    this.#rules = rules;
+    this.#position = position;
+    this.#queue = new BoundedQueue(rules.inFlightMax * openFactor);
+    this.#again = new BoundedQueue(rules.inFlightMax * openFactor);
+  }
+
+  /** Everything before it is finished. */
+  get position(): number {
+    return this.#work.first?.sequence ?? this.#position;
+  }
+
+  /** Where the driver reads on. */
+  get readPosition(): number {
+    return this.#position;
+  }
+
+  get inFlight(): number {
+    return this.#flights.size;
+  }
+
+  /** Unfinished events that were offered. */
+  get open(): number {
+    return this.#work.size;
+  }
+
+  /**
+   * Number of events that the driver may offer now. It is more than the members can take, so that events behind a busy key do not
+   * keep others waiting; and 0 without members.
+   */
+  get wanted(): number {
+    if (this.#credits.size === 0) return 0;
+    return Math.max(0, this.#rules.inFlightMax * openFactor - this.#work.size);
+  }
+
+  /** When `tick` is due; infinite when nothing waits for a time. */
+  get nextMs(): number {
+    return Math.min(this.#flights.first?.dueMs ?? Number.POSITIVE_INFINITY, this.#rests.nextMs);
+  }
+
+  state(): ConsumerState {
+    const open: OpenWork[] = [];
+    for (let item = this.#work.first; item !== undefined; item = item.next) {
+      open.push({ sequence: item.sequence, attempt: item.attempt });
+    }
+    return { position: this.#position, open };
+  }
+
+  /** Takes the next event of the stream. Sequences grow with each call; those left out are finished. */
+  offer(sequence: number, key: string, attempt = 0): void {
+    const item = createWorkItem(sequence, key);
+    item.attempt = attempt;
+    this.#position = Math.max(this.#position, sequence + 1);
+    this.#bySequence.set(sequence, item);
+    this.#work.append(item);
+    const before = this.#lastOfKey.get(key);
+    this.#lastOfKey.set(key, item);
+    if (before === undefined) {
+      enqueue(this.#queue, item);
+      return;
+    }
+    before.follower = item;
+    item.state = 'behind';
+  }
+
+  /** Everything before `sequence` was read; what was not offered is finished. */
+  skipTo(sequence: number): void {
+    this.#position = Math.max(this.#position, sequence);
+  }
+
+  /** A member is ready for more events. The first call makes it a member. */
+  addCredit(member: number, count: number): void {
+    const credit = this.#credits.get(member) ?? 0;
+    this.#credits.set(member, credit + count);
+    if (credit === 0 && count > 0) this.#ready.push(member);
+  }
+
+  /** A member is gone. What it had is delivered to others; the delivery counts, because the event may be what ended the member. */
+  leave(now: number, member: number, out: ConsumerEffects): void {
+    this.#credits.delete(member);
+    this.#ready = this.#ready.filter((one) => one !== member);
+    for (let item = this.#flights.first; item !== undefined;) {
+      const next = item.nextFlying;
+      if (item.member === member) this.#repeat(now, item, { delayMs: 0, reason: 'its consumer left' }, out);
+      item = next;
+    }
+  }
+
+  /** Hands out what members can take. The driver calls it after everything else that it did in a turn. */
+  deliver(now: number, out: ConsumerEffects): void {
+    while (this.#ready.length > 0 && this.#flights.size < this.#rules.inFlightMax) {
+      const item = this.#takeQueued();
+      if (item === undefined) return;
+      if (item.attempt >= this.#rules.attemptsMax) {
+        // Its way to the dead-letter stream was interrupted by a restart.
+        this.#bury(item, 'it failed too often', out);
+        continue;
+      }
+      const member = this.#ready.shift() ?? -1;
+      const credit = (this.#credits.get(member) ?? 0) - 1;
+      this.#credits.set(member, credit);
+      if (credit > 0) this.#ready.push(member);
+      item.state = 'flying';
+      item.member = member;
+      item.attempt += 1;
+      item.dueMs = now + this.#rules.ackWaitMs;
+      this.delivered += 1;
+      if (item.attempt > 1) this.redelivered += 1;
+      this.#flights.append(item);
+      out.deliver(member, item.sequence, item.attempt);
+    }
+  }
+
+  /** The event is finished, whichever delivery it was. Returns false for one that is finished already. */
+  done(sequence: number, out: ConsumerEffects): boolean {
+    const item = this.#bySequence.get(sequence);
+    if (item === undefined) return false;
+    this.#finish(item, out);
+    return true;
+  }
+
+  /** Everything up to this sequence is finished, this one included; also what was not read yet. */
+  doneUpTo(sequence: number, out: ConsumerEffects): void {
+    for (let item = this.#work.first; item !== undefined && item.sequence <= sequence; item = this.#work.first) {
+      this.#finish(item, out);
+    }
+    this.skipTo(sequence + 1);
+  }
+
+  /** The member wants the event again after `delayMs`, or after the usual pause. */
+  later(now: number, sequence: number, delayMs: number | undefined, out: ConsumerEffects): void {
+    const item = this.#bySequence.get(sequence);
+    if (item?.state === 'flying') this.#repeat(now, item, { delayMs, reason: 'its handler failed' }, out);
+  }
+
+  /** The member gives up. */
+  never(sequence: number, reason: string, out: ConsumerEffects): void {
+    const item = this.#bySequence.get(sequence);
+    if (item !== undefined && item.state !== 'burying') this.#bury(item, reason, out);
+  }
+
+  /** The member needs more time. */
+  stillWorking(now: number, sequence: number): void {
+    const item = this.#bySequence.get(sequence);
+    if (item?.state !== 'flying') return;
+    this.#flights.remove(item);
+    item.dueMs = now + this.#rules.ackWaitMs;
+    this.#flights.append(item);
+  }
+
+  /** Ends the waits whose time has come. */
+  tick(now: number, out: ConsumerEffects): void {
+    for (let item = this.#flights.first; item !== undefined && item.dueMs <= now; item = this.#flights.first) {
+      this.#repeat(now, item, { delayMs: undefined, reason: 'it was not acknowledged in time' }, out);
+    }
+    for (let item = this.#rests.take(now); item !== undefined; item = this.#rests.take(now)) this.#queueAgain(item);
+  }
+
+  #takeQueued(): WorkItem | undefined {
+    for (;;) {
+      const item = this.#again.shift() ?? this.#queue.shift();
+      // Acknowledged while it waited.
+      if (item === undefined || item.state === 'queued') return item;
+    }
+  }
+
+  #repeat(
+    now: number,
+    item: WorkItem,
+    why: { readonly delayMs: number | undefined; readonly reason: string },
+    out: ConsumerEffects,
+  ): void {
+    if (item.attempt >= this.#rules.attemptsMax) {
+      this.#bury(item, why.reason, out);
+      return;
+    }
+    this.#flights.remove(item);
+    const pauseMs = Math.min(this.#rules.retryMaxMs, this.#rules.retryMs * 2 ** (item.attempt - 1));
+    const delayMs = why.delayMs ?? pauseMs;
+    if (delayMs === 0) {
+      this.#queueAgain(item);
+      return;
+    }
+    item.state = 'resting';
+    item.dueMs = now + delayMs;
+    this.#rests.add(item);
+  }
+
+  #queueAgain(item: WorkItem): void {
+    item.state = 'queued';
+    enqueue(this.#again, item);
+  }
+
+  #bury(item: WorkItem, reason: string, out: ConsumerEffects): void {
+    if (item.state === 'flying') this.#flights.remove(item);
+    item.state = 'burying';
+    this.deadLettered += 1;
+    out.bury(item.sequence, item.attempt, reason);
+  }
+
+  #finish(item: WorkItem, out: ConsumerEffects): void {
+    if (item.state === 'flying') this.#flights.remove(item);
+    // A follower of an event that is itself behind stays behind: it gets the place of this one.
+    const wasBehind = item.state === 'behind';
+    item.state = 'finished';
+    this.#work.remove(item);
+    this.#bySequence.delete(item.sequence);
+    const { follower } = item;
+    if (wasBehind) this.#unchain(item);
+    else if (follower !== undefined) {
+      follower.state = 'queued';
+      enqueue(this.#queue, follower);
+    }
+    if (this.#lastOfKey.get(item.key) === item) this.#lastOfKey.delete(item.key);
+    out.forget(item.sequence);
+  }
+
+  /** Takes an event that waits behind another one out of the chain of its key. Rare: it was acknowledged before its delivery. */
+  #unchain(item: WorkItem): void {
+    for (const other of this.#bySequence.values()) {
+      if (other.follower !== item) continue;
+      other.follower = item.follower;
+      if (item.follower === undefined) this.#lastOfKey.set(item.key, other);
+      return;
+    }
+  }
+}
+
+/** Events that were finished while they waited are still in a queue; when it is full, they make way. */
+function enqueue(queue: BoundedQueue<WorkItem>, item: WorkItem): void {
+  if (queue.push(item)) return;
+  const waiting: WorkItem[] = [];
+  for (let one = queue.shift(); one !== undefined; one = queue.shift()) if (one.state === 'queued') waiting.push(one);
+  for (const one of waiting) queue.push(one);
+  assert(queue.push(item), 'no more open events than a queue takes');
+}
+
+/** Events that may be open for each one that may be in flight. */
+const openFactor = 2;

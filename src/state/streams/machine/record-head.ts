@@ -1,0 +1,105 @@
+import { ByteReader, type ByteWriter } from '../../../core/bytes.js';
+import { headersBytesMax, headersMax, nodeNameBytesMax } from '../../../core/limits.js';
+
+/** What a stream stores of an event beside its topic, time and value. */
+export interface RecordHead {
+  /** The node that published it. */
+  readonly source: string;
+  readonly id: string | undefined;
+  readonly key: string | undefined;
+  /** The edge that recorded it first. */
+  readonly edge: string | undefined;
+  readonly headers: Readonly<Record<string, string>>;
+  /** Set for a record that is no event: it says that the home missed events between two times. */
+  readonly missed: MissedTime | undefined;
+}
+
+/** A time in which a stream recorded nothing, by the wall clock. */
+export interface MissedTime {
+  readonly sinceMs: number;
+  readonly untilMs: number;
+}
+
+/** Longest id and longest key of a record, in bytes. */
+export const recordNameBytesMax = 8192;
+
+const flagId = 1;
+const flagKey = 2;
+const flagEdge = 4;
+const flagHeaders = 8;
+const flagMissed = 16;
+
+/** Writes the head in the form that logs keep; see docs/reference/formats.md. */
+export function writeRecordHead(writer: ByteWriter, head: RecordHead): void {
+  const names = Object.keys(head.headers);
+  let flags = names.length > 0 ? flagHeaders : 0;
+  if (head.id !== undefined) flags |= flagId;
+  if (head.key !== undefined) flags |= flagKey;
+  if (head.edge !== undefined) flags |= flagEdge;
+  if (head.missed !== undefined) flags |= flagMissed;
+  writer.u8(flags);
+  writer.text(head.source);
+  if (head.id !== undefined) writer.text(head.id);
+  if (head.key !== undefined) writer.text(head.key);
+  if (head.edge !== undefined) writer.text(head.edge);
+  if (head.missed !== undefined) {
+    writer.varint(head.missed.sinceMs);
+    writer.varint(head.missed.untilMs);
+  }
+  if (names.length === 0) return;
+  writer.varint(names.length);
+  for (const name of names) {
+    writer.text(name);
+    writer.text(head.headers[name] ?? '');
+  }
+}
+
+const noHeaders: Readonly<Record<string, string>> = Object.freeze({});
+
+/** Reads a head; `undefined` when the bytes are not one. */
+export function readRecordHead(bytes: Uint8Array, start: number, end: number): RecordHead | undefined {
+  const reader = new ByteReader(bytes, start, end);
+  const flags = reader.u8();
+  const source = reader.text(nodeNameBytesMax);
+  const id = (flags & flagId) === 0 ? undefined : reader.text(recordNameBytesMax);
+  const key = (flags & flagKey) === 0 ? undefined : reader.text(recordNameBytesMax);
+  const edge = (flags & flagEdge) === 0 ? undefined : reader.text(nodeNameBytesMax);
+  const missed = (flags & flagMissed) === 0 ? undefined : { sinceMs: reader.varint(), untilMs: reader.varint() };
+  const headers = (flags & flagHeaders) === 0 ? noHeaders : readHeaders(reader);
+  return reader.ok && reader.remaining === 0 ? { source, id, key, edge, headers, missed } : undefined;
+}
+
+function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
+  const count = reader.varint();
+  // A dead letter has two more.
+  if (count > headersMax + 2) reader.fail();
+  const pairs: [string, string][] = [];
+  for (let index = 0; index < count && reader.ok; index += 1) {
+    pairs.push([reader.text(headersBytesMax), reader.text(headersBytesMax)]);
+  }
+  // `fromEntries` defines own fields, so a header named __proto__ is text like any other.
+  return Object.fromEntries(pairs);
+}
+
+/**
+ * Reads heads one after the other. Most events of a node have the same head, so the last one is compared first: that takes a tenth of the
+ * time of reading it.
+ */
+export class RecordHeadReader {
+  #bytes: Uint8Array = new Uint8Array(0);
+  #head: RecordHead | undefined;
+
+  read(bytes: Uint8Array, start: number, end: number): RecordHead | undefined {
+    if (this.#head !== undefined && this.#isLast(bytes, start, end)) return this.#head;
+    this.#head = readRecordHead(bytes, start, end);
+    this.#bytes = bytes.slice(start, end);
+    return this.#head;
+  }
+
+  #isLast(bytes: Uint8Array, start: number, end: number): boolean {
+    const last = this.#bytes;
+    if (last.length !== end - start) return false;
+    for (let index = 0; index < last.length; index += 1) if (last[index] !== bytes[start + index]) return false;
+    return true;
+  }
+}

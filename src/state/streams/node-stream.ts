@@ -1,0 +1,105 @@
+import { ClusterError } from '../../core/errors.js';
+import { normalizeTopic } from '../../core/topic.js';
+import type {
+  AppendOptions,
+  AppendReceipt,
+  ConsumerOptions,
+  EventStream,
+  ReadOptions,
+  StreamConsumer,
+  StreamInfo,
+  StreamReading,
+} from './api.js';
+import { messagingAttributes } from '../../io/metrics/tracing.js';
+import { AppendLine } from './append-line.js';
+import { checkAppendOptions } from './append-options.js';
+import { checkConsumerOptions, type ConsumerSettings } from './consumers/consumer-options.js';
+import { checkStreamName } from './definition.js';
+import { EventReader } from './reading/event-reader.js';
+import type { NodeStreamParts } from './stream-context.js';
+import { NodeConsumer } from './consumers/node-consumer.js';
+import { Reading } from './reading/reading.js';
+import { PendingSource } from './reading/pending-source.js';
+import { toPatterns, toStartPoint } from './reading/start-point.js';
+import type { NewRecord } from './stream-host.js';
+
+/** A stream as a program on any node uses it. */
+export class NodeStream implements EventStream {
+  readonly name: string;
+  readonly #parts: NodeStreamParts;
+  #line: AppendLine | undefined;
+
+  constructor(name: string, parts: NodeStreamParts) {
+    this.name = name;
+    this.#parts = parts;
+  }
+
+  append(value: unknown, options: AppendOptions = {}): Promise<AppendReceipt> {
+    try {
+      this.#line ??= new AppendLine(this.name, this.#parts);
+      const record = this.#toRecord(value, options);
+      return this.#parts.bus?.tracing === undefined
+        ? this.#line.append(record)
+        : this.#appendTraced(this.#line, record);
+    } catch (error) {
+      return Promise.reject(ClusterError.from(error, 'invalid-value'));
+    }
+  }
+
+  read(options: ReadOptions = {}): StreamReading {
+    const { onGap, signal, untilNow = false } = options;
+    const request = {
+      stream: this.name,
+      from: toStartPoint(options.from ?? 'start'),
+      patterns: toPatterns(options.topics),
+      untilNow,
+    };
+    return new Reading({
+      open: () => new PendingSource(async () => this.#parts.hostOf(this.name).read(request)),
+      newReader: () => new EventReader(this.#parts.decoder),
+      onGap:
+        onGap ??
+        ((gap) => this.#parts.logger.warn('a reader of a stream misses events', { stream: this.name, ...gap })),
+      signal,
+    });
+  }
+
+  consumer(name: string, options: ConsumerOptions = {}): StreamConsumer {
+    checkStreamName('the name of a consumer', name);
+    checkConsumerOptions(options);
+    const { from, topics, ...rules } = options;
+    const patterns = toPatterns(topics);
+    const settings: ConsumerSettings = {
+      ...rules,
+      ...(from === undefined ? undefined : { from: toStartPoint(from) }),
+      ...(patterns === undefined ? undefined : { patterns }),
+    };
+    return new NodeConsumer({ stream: this.name, consumer: name, settings }, this.#parts);
+  }
+
+  async info(): Promise<StreamInfo> {
+    return this.#parts.hostOf(this.name).info(this.name);
+  }
+
+  #appendTraced(line: AppendLine, record: NewRecord): Promise<AppendReceipt> {
+    const { topic, head } = record;
+    const attributes = messagingAttributes('send', 'append', this.name);
+    const span = this.#parts.bus?.tracing?.start({
+      name: `append ${this.name}`,
+      kind: 'producer',
+      topic,
+      headers: head.headers,
+      attributes,
+    });
+    if (span === undefined) return line.append(record);
+    return span.run(() => line.append({ ...record, head: { ...head, headers: span.headers } }));
+  }
+
+  #toRecord(value: unknown, options: AppendOptions): NewRecord {
+    const { topic = `/stream/${this.name}`, id, expect, headers = {}, key } = options;
+    checkAppendOptions(options);
+    const { self, edge, codec } = this.#parts;
+    const head = { source: self, id, key, edge, headers, missed: undefined };
+    return { topic: normalizeTopic(topic), head, value: codec.encode(value), expect };
+  }
+}

@@ -1,0 +1,263 @@
+import { after, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { optionError } from '../../core/option-checks.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import type { Codec } from '../../io/codec/api.js';
+import type { EventStream, LaterOptions, StreamDefinition, StreamInfo, Streams } from './api.js';
+import { checkAppendOptions } from './append-options.js';
+import { checkCollectable, checkDefinition, checkSameDefinition, checkStreamName } from './definition.js';
+import type { LocalStreams } from './local-streams.js';
+import { HomeConflicts } from './home-conflicts.js';
+import { mergeSources } from './reading/merge-sources.js';
+import { NodeStream } from './node-stream.js';
+import type { NodeStreamParts } from './stream-context.js';
+import type { StreamDirectory } from './stream-directory.js';
+import type { StreamHost } from './stream-host.js';
+
+/** What the streams of a node are built on. */
+export interface NodeStreamsParts extends Pick<NodeStreamParts, 'bus'> {
+  readonly self: string;
+  readonly edge: string | undefined;
+  readonly directory: StreamDirectory;
+  /** Missing on a node without a data folder: its streams live on other nodes. */
+  readonly local: LocalStreams | undefined;
+  /** The streams of another node; `undefined` while it has no link. */
+  readonly findHost: (node: string) => StreamHost | undefined;
+  /** Rejects when a stream would collect its own records. */
+  readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
+  readonly codec: Codec;
+  readonly decoder: NodeStreamParts['decoder'];
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** A stream that collects one of an edge. */
+export interface Collector {
+  readonly stream: string;
+  readonly target: string;
+  readonly topics: readonly string[] | undefined;
+}
+
+/** How long a new home waits until every peer knows of it. A peer that is slower learns it later. */
+const claimWaitMs = 2000;
+
+/** The streams of the cluster, as a program on this node uses them. */
+export class NodeStreams implements Streams {
+  readonly #parts: NodeStreamsParts;
+  readonly #streams = new Map<string, NodeStream>();
+  readonly #streamParts: NodeStreamParts;
+  #isStopped = false;
+  #conflicts: HomeConflicts | undefined;
+  #unlisten: Unlisten = () => undefined;
+
+  constructor(parts: NodeStreamsParts) {
+    this.#parts = parts;
+    const { self, edge, codec, decoder, clock, logger } = parts;
+    const hasCopies = (stream: string): boolean => this.definitionOf(stream)?.copies === 2;
+    this.#streamParts = {
+      bus: parts.bus,
+      self,
+      edge,
+      codec,
+      decoder,
+      clock,
+      logger,
+      hasCopies,
+      hostOf: (stream) => this.#hostOf(stream),
+    };
+  }
+
+  /** Opens the streams that live here, and tells the others. */
+  async start(): Promise<void> {
+    const { local, directory } = this.#parts;
+    if (local === undefined) return;
+    await local.start();
+    const conflicts = new HomeConflicts({ ...this.#parts, local });
+    this.#conflicts = conflicts;
+    this.#unlisten = directory.listen((name) => void conflicts.check(name));
+    for (const name of local.names()) await conflicts.check(name);
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#unlisten();
+    this.#conflicts?.stop();
+    this.#parts.directory.stop();
+    await this.#parts.local?.stop();
+  }
+
+  async define(name: string, definition: StreamDefinition = {}): Promise<EventStream> {
+    checkStreamName('the name of a stream', name);
+    const wanted = checkDefinition(definition);
+    const { directory } = this.#parts;
+    await this.#forgetRemoved(name);
+    const known = directory.find(name);
+    if (known === undefined) await this.#create(name, wanted);
+    else checkSameDefinition(name, known.definition, wanted);
+    return this.#use(name);
+  }
+
+  async update(name: string, definition: StreamDefinition): Promise<EventStream> {
+    const wanted = checkDefinition(definition);
+    const stream = await this.open(name);
+    await this.#checkSources(name, wanted);
+    await this.#hostOf(name).update(name, wanted);
+    return stream;
+  }
+
+  /** The streams that collect from an edge, for each stream that it offers. */
+  collectorsOf(edge: string, offered: readonly string[]): readonly Collector[] {
+    const { directory } = this.#parts;
+    const names = new Set(offered);
+    const found: Collector[] = [];
+    for (const target of directory.names()) {
+      const definition = directory.find(target)?.definition ?? {};
+      for (const [stream, topics] of mergeSources(definition, edge)) {
+        if (names.has(stream)) found.push({ stream, target, topics });
+      }
+    }
+    return found;
+  }
+
+  definitionOf(name: string): StreamDefinition | undefined {
+    return this.#parts.directory.find(name)?.definition;
+  }
+
+  /** Calls `see` when a stream comes, goes or moves. */
+  listen(see: () => void): Unlisten {
+    return this.#parts.directory.listen(see);
+  }
+
+  /** Where a stream lives. Throws `not-found` or `unavailable`. */
+  hostOf(name: string): StreamHost {
+    return this.#hostOf(name);
+  }
+
+  /** The streams that live on this node; `undefined` without a data folder. */
+  get local(): LocalStreams | undefined {
+    return this.#parts.local;
+  }
+
+  /** For modules that work at the home of a stream. */
+  get parts(): NodeStreamsParts {
+    return this.#parts;
+  }
+
+  async open(name: string): Promise<EventStream> {
+    checkStreamName('the name of a stream', name);
+    await this.#forgetRemoved(name);
+    if (this.#parts.directory.find(name) !== undefined) return this.#use(name);
+    throw new ClusterError('not-found', `no node defined a stream ${name}; streams are listed by list()`);
+  }
+
+  async list(): Promise<readonly StreamInfo[]> {
+    await Promise.all(Array.from(this.#parts.directory.names(), (name) => this.#forgetRemoved(name)));
+    const names = [...this.#parts.directory.names()].toSorted();
+    return Promise.all(names.map((name) => this.#infoOf(name)));
+  }
+
+  async publishAt(
+    at: Date | number,
+    topic: string,
+    value: unknown,
+    { headers = {} }: LaterOptions = {},
+  ): Promise<void> {
+    const atMs = Number(at);
+    if (!Number.isFinite(atMs)) throw optionError('at', 'give a Date or milliseconds since 1970', at);
+    checkAppendOptions({ topic, headers });
+    const { local } = this.#parts;
+    if (local === undefined) {
+      throw new ClusterError('unavailable', 'this node has no data folder to keep the event in: give the option data');
+    }
+    await local.scheduler.schedule({ topic, value, headers }, atMs);
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.#forgetRemoved(name);
+    await this.#hostOf(name).remove(name);
+    this.#parts.directory.forget(name);
+    this.#streams.delete(name);
+  }
+
+  #use(name: string): NodeStream {
+    const used = this.#streams.get(name);
+    if (used !== undefined) return used;
+    const stream = new NodeStream(name, this.#streamParts);
+    this.#streams.set(name, stream);
+    return stream;
+  }
+
+  async #create(name: string, definition: StreamDefinition): Promise<void> {
+    const { local, directory } = this.#parts;
+    if (local === undefined) {
+      throw new ClusterError(
+        'unavailable',
+        `stream ${name} is new, and this node has no data folder for it: give the option data (--data FOLDER), or define it first on a node that has one`,
+      );
+    }
+    if (this.#parts.edge !== undefined) checkCollectable(name, definition);
+    await this.#checkSources(name, definition);
+    await local.create(name, definition);
+    await this.#whenKnown();
+    await this.#conflicts?.check(name);
+    const winner = directory.find(name);
+    if (winner !== undefined) checkSameDefinition(name, winner.definition, definition);
+  }
+
+  async #checkSources(name: string, definition: StreamDefinition): Promise<void> {
+    if (definition.sources === undefined) return;
+    for (const source of mergeSources(definition, undefined).keys()) {
+      checkCollectable(source, this.definitionOf(source) ?? {});
+    }
+    await this.#parts.checkSources?.(name, definition);
+  }
+
+  #whenKnown(): Promise<void> {
+    const { directory, clock } = this.#parts;
+    return new Promise((resolve) => {
+      const cancel = clock.setTimer(after(clock.now(), claimWaitMs), () => {
+        unlisten();
+        resolve();
+      });
+      const unlisten = directory.whenKnown(() => {
+        cancel();
+        resolve();
+      });
+    });
+  }
+
+  /** A stream may be removed while this node is away. It is remembered here, and its home says that there is none. */
+  async #forgetRemoved(name: string): Promise<void> {
+    const { self, directory, findHost } = this.#parts;
+    const place = directory.find(name);
+    if (place === undefined || place.present || place.home === self) return;
+    try {
+      await findHost(place.home)?.info(name);
+    } catch (error) {
+      if (error instanceof ClusterError && error.code === 'not-found') directory.forget(name);
+    }
+  }
+
+  async #infoOf(name: string): Promise<StreamInfo> {
+    const place = this.#parts.directory.find(name);
+    const away = { name, home: place?.home ?? '', available: false, definition: place?.definition ?? {} };
+    try {
+      return await this.#hostOf(name).info(name);
+    } catch (error) {
+      if (error instanceof ClusterError) return away;
+      throw error;
+    }
+  }
+
+  #hostOf(name: string): StreamHost {
+    const { self, local, directory, findHost } = this.#parts;
+    if (local?.definitionOf(name) !== undefined) return local;
+    if (this.#isStopped) throw new ClusterError('stopped', `node ${self} was stopped`);
+    const place = directory.find(name);
+    if (place === undefined) throw new ClusterError('not-found', `there is no stream ${name}`);
+    const host = place.home === self ? local : findHost(place.home);
+    if (host !== undefined && place.present) return host;
+    throw new ClusterError('unavailable', `node ${place.home}, the home of stream ${name}, is away`);
+  }
+}

@@ -1,0 +1,32 @@
+import { ClusterError } from '../../core/errors.js';
+import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
+import { RecordWriter } from '../../io/storage/machine/record-writer.js';
+import type { RecordBatch } from '../../io/storage/log.js';
+import type { Transfer } from './stream-host.js';
+
+/** Puts a prefix before the topic of each event. Records keep their sequences and times. Throws `invalid-value` for a malformed batch. */
+export function prefixTopics(transfer: Transfer, prefix: string): Transfer {
+  return {
+    ...transfer,
+    batches: transfer.batches.map((batch) => (batch.kind === 'gap' ? batch : prefixBatch(batch, prefix))),
+  };
+}
+
+function prefixBatch(batch: RecordBatch, prefix: string): RecordBatch {
+  if (!hasRecords(batch.body, batch.count)) throw new ClusterError('invalid-value', 'a batch of an edge is malformed');
+  const writer = new RecordWriter(batch.body.length, batch.timeMs);
+  const skipTo = (sequence: number): void => {
+    const removed = sequence - batch.first - writer.count;
+    if (removed > 0) writer.addRemoved(removed);
+  };
+  const cursor = new RecordCursor();
+  cursor.open(batch);
+  while (cursor.move()) {
+    const { topic, headers, value } = cursor;
+    skipTo(cursor.sequence);
+    // A record without a topic reports a gap.
+    writer.add({ topic: topic === '' ? '' : prefix + topic, headers, value }, cursor.timeMs);
+  }
+  skipTo(batch.next);
+  return { ...batch, ...writer.take() };
+}

@@ -1,0 +1,91 @@
+import type { Chunk } from '../machine/chunk.js';
+import type { Log, LogReader } from '../../../io/storage/log.js';
+import type { StartPoint } from './start-point.js';
+import type { ChunkSource, ReadRequest } from '../stream-host.js';
+import type { StreamCounts } from '../stream-counts.js';
+import type { NewestPerTopic } from './newest-per-topic.js';
+import { TopicFilter } from '../topic-filter.js';
+
+/** Bytes of one chunk, as far as a single record is not larger. */
+export const chunkBytes: number = 256 * 1024;
+
+/** Returns the sequence that a start point means now. */
+export function findStart(log: Log, from: StartPoint): number | Promise<number> {
+  if (from.kind === 'start') return log.first;
+  if (from.kind === 'new') return log.next;
+  return from.kind === 'sequence' ? from.sequence : log.findTime(from.timeMs);
+}
+
+/** The filter of a reader; `undefined` when it gets every record. */
+export function createFilter(
+  patterns: readonly string[] | undefined,
+  newest: NewestPerTopic | undefined,
+): TopicFilter | undefined {
+  if (patterns === undefined && newest === undefined) return undefined;
+  return new TopicFilter(patterns ?? ['/**'], newest);
+}
+
+/** What a source knows of the stream that it reads. */
+export interface SourceParts {
+  /** For streams that keep only the newest records of each topic. */
+  readonly newest?: NewestPerTopic | undefined;
+  readonly counts?: StreamCounts;
+  /**
+   * Syncs the log before each chunk, for readers that copy it. After a power failure, the sequence of a lost record goes to another one, which the
+   * copy would take for a repetition.
+   */
+  readonly syncs?: boolean;
+  /** Says why the log was closed. Without it the source ends as if it had read everything. */
+  readonly endError?: () => Error | undefined;
+}
+
+/** Reads a log in chunks, and leaves out the topics that the reader did not ask for. */
+export class LogSource implements ChunkSource {
+  readonly #log: Log;
+  readonly #request: ReadRequest;
+  readonly #filter: TopicFilter | undefined;
+  #reader: LogReader | undefined;
+  readonly #endAt: number;
+  readonly #syncs: boolean;
+  #isClosed = false;
+  readonly #endError: SourceParts['endError'];
+  readonly #counts: StreamCounts | undefined;
+
+  /** Throws `invalid-topic`. */
+  constructor(log: Log, request: ReadRequest, { newest, counts, endError, syncs = false }: SourceParts = {}) {
+    this.#syncs = syncs;
+    this.#endError = endError;
+    this.#counts = counts;
+    this.#log = log;
+    this.#request = request;
+    this.#filter = createFilter(request.patterns, newest);
+    this.#endAt = request.untilNow ? log.next : Number.POSITIVE_INFINITY;
+  }
+
+  async next(): Promise<Chunk | undefined> {
+    const reader = (this.#reader ??= this.#log.read(await findStart(this.#log, this.#request.from)));
+    for (;;) {
+      if (this.#isClosed || reader.position >= this.#endAt) return undefined;
+      const batches = await reader.next(chunkBytes);
+      if (batches.length === 0) return this.#end();
+      const chosen = this.#filter === undefined ? batches : this.#filter.select(batches);
+      this.#counts?.addRead(chosen);
+      // A reader of rare topics passes many chunks without a match; it hears nothing until there is one.
+      const isNews = chosen.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
+      if (!isNews) continue;
+      if (this.#syncs) await this.#log.stored('synced');
+      return { batches: chosen, next: reader.position };
+    }
+  }
+
+  #end(): Chunk | undefined {
+    const error = this.#isClosed ? undefined : this.#endError?.();
+    if (error !== undefined) throw error;
+    return undefined;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#reader?.close();
+  }
+}

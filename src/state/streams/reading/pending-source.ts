@@ -1,0 +1,26 @@
+import type { Chunk } from '../machine/chunk.js';
+import type { ChunkSource } from '../stream-host.js';
+
+/** A source that is opened by the first read. */
+export class PendingSource implements ChunkSource {
+  readonly #open: () => Promise<ChunkSource>;
+  #source: ChunkSource | undefined;
+  #isClosed = false;
+
+  constructor(open: () => Promise<ChunkSource>) {
+    this.#open = open;
+  }
+
+  async next(): Promise<Chunk | undefined> {
+    this.#source ??= await this.#open();
+    if (!this.#isClosed) return this.#source.next();
+    // It was closed while it was opened.
+    this.#source.close();
+    return undefined;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#source?.close();
+  }
+}

@@ -1,0 +1,114 @@
+import { Observable } from 'rxjs/internal/Observable';
+import type { StreamEvent, StreamGap, StreamReading } from '../api.js';
+import type { EventReader } from './event-reader.js';
+import type { ChunkSource } from '../stream-host.js';
+
+/** What a reading is made of. */
+export interface ReadingParts {
+  readonly open: () => ChunkSource;
+  readonly newReader: () => EventReader;
+  readonly onGap: (gap: StreamGap) => void;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** The events of a stream; see `StreamReading`. */
+export class Reading implements StreamReading {
+  readonly #parts: ReadingParts;
+
+  constructor(parts: ReadingParts) {
+    this.#parts = parts;
+  }
+
+  [Symbol.asyncIterator](): AsyncIterator<StreamEvent, undefined> {
+    return new EventIterator(this.#parts);
+  }
+
+  toObservable(): Observable<StreamEvent> {
+    return new Observable((subscriber) => {
+      const events = new EventIterator(this.#parts);
+      void events
+        .forEach((event) => subscriber.next(event))
+        .then(
+          () => subscriber.complete(),
+          (error: unknown) => subscriber.error(error),
+        );
+      return () => events.close();
+    });
+  }
+}
+
+/** Holds the events of one chunk at most. */
+class EventIterator implements AsyncIterator<StreamEvent, undefined> {
+  readonly #parts: ReadingParts;
+  readonly #source: ChunkSource;
+  readonly #reader: EventReader;
+  readonly #stop = (): void => this.close();
+  #events: StreamEvent[] = [];
+  #at = 0;
+  #isClosed = false;
+
+  constructor(parts: ReadingParts) {
+    this.#parts = parts;
+    this.#source = parts.open();
+    this.#reader = parts.newReader();
+    parts.signal?.addEventListener('abort', this.#stop, { once: true });
+    if (parts.signal?.aborted === true) this.close();
+  }
+
+  next(): Promise<IteratorResult<StreamEvent, undefined>> {
+    const event = this.#events[this.#at];
+    if (event === undefined) return this.#nextChunk();
+    this.#at += 1;
+    return Promise.resolve({ done: false, value: event });
+  }
+
+  return(): Promise<IteratorResult<StreamEvent, undefined>> {
+    this.close();
+    return Promise.resolve({ done: true, value: undefined });
+  }
+
+  async forEach(handle: (event: StreamEvent) => void): Promise<void> {
+    while (await this.#load()) {
+      for (const event of this.#events) {
+        if (this.#isClosed) return;
+        handle(event);
+      }
+      this.#at = this.#events.length;
+    }
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#events = [];
+    this.#parts.signal?.removeEventListener('abort', this.#stop);
+    this.#source.close();
+  }
+
+  async #nextChunk(): Promise<IteratorResult<StreamEvent, undefined>> {
+    try {
+      return (await this.#load()) ? await this.next() : { done: true, value: undefined };
+    } catch (error) {
+      // A loop does not close an iterator that has thrown.
+      this.close();
+      throw error;
+    }
+  }
+
+  /** Replaces the events by those of the next chunk that has any. Returns false at the end. */
+  async #load(): Promise<boolean> {
+    for (;;) {
+      const chunk = this.#isClosed ? undefined : await this.#source.next();
+      if (chunk === undefined || this.#isClosed) {
+        this.close();
+        return false;
+      }
+      const events: StreamEvent[] = [];
+      const add = (event: StreamEvent): void => void events.push(event);
+      for (const batch of chunk.batches) this.#reader.read(batch, add, this.#parts.onGap);
+      this.#events = events;
+      this.#at = 0;
+      if (events.length > 0) return true;
+    }
+  }
+}

@@ -1,0 +1,36 @@
+import { checkObject, optionError } from '../../../core/option-checks.js';
+import { parsePattern } from '../../../core/topic.js';
+import type { ReadOptions } from '../api.js';
+
+/** Where reading begins, in a form that can be sent. */
+export type StartPoint =
+  | { readonly kind: 'start' }
+  | { readonly kind: 'new' }
+  | { readonly kind: 'sequence'; readonly sequence: number }
+  | { readonly kind: 'time'; readonly timeMs: number };
+
+const todo = "give 'start', 'new', { sequence } or { time }";
+
+/** Checks where reading begins. Throws `invalid-options`. */
+export function toStartPoint(from: NonNullable<ReadOptions['from']>): StartPoint {
+  if (from === 'start' || from === 'new') return { kind: from };
+  checkObject('from', todo, from);
+  if ('sequence' in from) {
+    if (!Number.isSafeInteger(from.sequence) || from.sequence < 0) {
+      throw optionError('from.sequence', 'give a whole number', from.sequence);
+    }
+    return { kind: 'sequence', sequence: Math.max(1, from.sequence) };
+  }
+  if (!('time' in from)) throw optionError('from', todo, from);
+  const timeMs = Number(from.time);
+  if (Number.isNaN(timeMs)) throw optionError('from.time', 'give a Date or milliseconds since 1970', from.time);
+  return { kind: 'time', timeMs };
+}
+
+/** Checks the patterns that a reader wants; `undefined` means all. Throws `invalid-topic`. */
+export function toPatterns(topics: ReadOptions['topics']): readonly string[] | undefined {
+  if (topics === undefined) return undefined;
+  const patterns = typeof topics === 'string' ? [topics] : topics;
+  for (const pattern of patterns) parsePattern(pattern);
+  return patterns;
+}

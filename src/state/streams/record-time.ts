@@ -1,0 +1,23 @@
+import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
+import type { Log } from '../../io/storage/log.js';
+
+/** Returns when the first record from a sequence on was stored; `undefined` when there is none. */
+export async function findRecordTime(log: Log, from: number): Promise<number | undefined> {
+  const reader = log.read(from);
+  try {
+    while (reader.position < log.end) {
+      const batches = await reader.next(1);
+      // The log was closed.
+      if (batches.length === 0) return undefined;
+      for (const batch of batches) {
+        if (batch.kind === 'gap') continue;
+        const cursor = new RecordCursor();
+        cursor.open(batch);
+        if (cursor.move()) return cursor.timeMs;
+      }
+    }
+    return undefined;
+  } finally {
+    reader.close();
+  }
+}

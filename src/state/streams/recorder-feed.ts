@@ -1,0 +1,37 @@
+import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js';
+
+/** Takes the events for a stream. */
+export interface FeedSink {
+  /** Resolves when the event is stored. */
+  readonly record: (event: BusEvent) => Promise<void> | undefined;
+  /** Events are missing since this time, or since now. */
+  readonly miss: (sinceMs?: number) => void;
+}
+
+/** A subscription that began before this node was the home of its stream. */
+export interface EarlyFeed {
+  /** Says whether it has every event that the earlier home has not stored. */
+  readonly isComplete: boolean;
+  /** Gives the sink the events that have waited, and all later ones. */
+  attach(sink: FeedSink): RecorderFeed;
+}
+
+/** Events that wait for the disk. More are dropped and become a gap. */
+const queueMax = 65_536;
+
+/** The subscription of a stream. Its sink changes during a handover, so that no event falls between two subscriptions. */
+export class RecorderFeed {
+  sink: FeedSink;
+  readonly subscription: BusSubscription;
+
+  constructor(bus: BusApi, stream: string, topics: readonly string[], sink: FeedSink) {
+    this.sink = sink;
+    this.subscription = bus.subscribe(topics, (event) => this.sink.record(event), {
+      id: `stream ${stream}`,
+      concurrencyMax: queueMax,
+      queueMax,
+      onDropped: () => this.sink.miss(),
+      onGap: () => this.sink.miss(),
+    });
+  }
+}

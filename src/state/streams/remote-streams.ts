@@ -1,0 +1,177 @@
+import type { RpcStream, ServiceClient } from '../../cluster/rpc/service-types.js';
+import { ClusterError, isErrorCode, withoutCode } from '../../core/errors.js';
+import { type Chunk, chunkToBytes, readChunk } from './machine/chunk.js';
+import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
+import type { StartPoint } from './reading/start-point.js';
+import type {
+  AppendResult,
+  ChunkSource,
+  ConsumerRequest,
+  MemberPort,
+  MemberSink,
+  NewRecord,
+  ReadRequest,
+  Settlement,
+  StreamHost,
+  Transfer,
+} from './stream-host.js';
+import { PushQueue } from '../../core/push-queue.js';
+import type { HomeMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
+
+/** Chunks that may be on their way to a reader: 512 KiB. */
+const chunksAhead = 2;
+/** Messages of a home that may be on their way to a member. The member's own credit limits the events in them. */
+const messagesAhead = 64;
+
+/** The streams that live on another node. */
+export class RemoteStreams implements StreamHost {
+  readonly #client: ServiceClient<StreamMethods>;
+  readonly #node: string;
+
+  constructor(client: ServiceClient<StreamMethods>, node: string) {
+    this.#client = client;
+    this.#node = node;
+  }
+
+  async append(stream: string, records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
+    const results = await this.#client.append({ stream, records }, { node: this.#node });
+    return results.map(toResult);
+  }
+
+  read(request: ReadRequest): Promise<ChunkSource> {
+    const chunks = this.#client.read(request, { node: this.#node, credit: chunksAhead });
+    return Promise.resolve(new RemoteChunks(chunks));
+  }
+
+  async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
+    const member = new RemoteMember(sink);
+    member.send({ kind: 'join', request });
+    await member.run(this.#client.consume(member.messages, { node: this.#node, credit: messagesAhead }));
+    return member;
+  }
+
+  transferPosition(stream: string, log: string): Promise<number> {
+    return this.#client.transferPosition({ stream, log }, { node: this.#node });
+  }
+
+  transfer(stream: string, transfer: Transfer): Promise<number> {
+    const chunk = chunkToBytes(transfer);
+    const { log, from } = transfer;
+    return this.#client.transfer({ stream, log, from, chunk }, { node: this.#node });
+  }
+
+  info(stream: string): Promise<StreamInfo> {
+    return this.#client.info({ stream }, { node: this.#node });
+  }
+
+  acknowledge(request: ConsumerRequest, upTo: number): Promise<void> {
+    return this.#client.acknowledge({ request, upTo }, { node: this.#node });
+  }
+
+  consumerInfo(request: ConsumerRequest): Promise<ConsumerInfo> {
+    return this.#client.consumerInfo(request, { node: this.#node });
+  }
+
+  resetConsumer(request: ConsumerRequest, from: StartPoint): Promise<void> {
+    return this.#client.resetConsumer({ request, from }, { node: this.#node });
+  }
+
+  removeConsumer(request: ConsumerRequest): Promise<void> {
+    return this.#client.removeConsumer(request, { node: this.#node });
+  }
+
+  update(stream: string, definition: StreamDefinition): Promise<void> {
+    return this.#client.update({ stream, definition }, { node: this.#node });
+  }
+
+  remove(stream: string): Promise<void> {
+    return this.#client.remove({ stream }, { node: this.#node });
+  }
+}
+
+function toResult(sent: SentResult): AppendResult {
+  if (!('code' in sent)) return sent;
+  return { error: new ClusterError(isErrorCode(sent.code) ? sent.code : 'remote', withoutCode(sent.text)) };
+}
+
+/** The chunks of a stream that another node sends. */
+export class RemoteChunks implements ChunkSource {
+  readonly #chunks: AsyncIterator<Uint8Array>;
+
+  constructor(chunks: RpcStream<Uint8Array>) {
+    this.#chunks = chunks[Symbol.asyncIterator]();
+  }
+
+  async next(): Promise<Chunk | undefined> {
+    const next = await this.#chunks.next();
+    return next.done === true ? undefined : readChunk(next.value);
+  }
+
+  close(): void {
+    // It only cancels the call; there is nothing to learn from its end.
+    this.#chunks.return?.().catch(() => undefined);
+  }
+}
+
+/** This program's side of a consumer on another node. */
+class RemoteMember implements MemberPort {
+  readonly messages: PushQueue<MemberMessage> = new PushQueue();
+  readonly #sink: MemberSink;
+  readonly #settling = new Map<number, { readonly resolve: () => void; readonly reject: (error: unknown) => void }>();
+  #lastNumber = 0;
+  #hasLeft = false;
+
+  constructor(sink: MemberSink) {
+    this.#sink = sink;
+  }
+
+  send(message: MemberMessage): void {
+    this.messages.push(message);
+  }
+
+  /** Resolves when the home has accepted the member; then its messages arrive until the end. */
+  async run(answers: AsyncIterable<HomeMessage>): Promise<void> {
+    const iterator = answers[Symbol.asyncIterator]();
+    const first = await iterator.next();
+    if (first.done === true) throw new ClusterError('unavailable', 'the home of the stream refused the consumer');
+    void this.#receive(iterator);
+  }
+
+  request(count: number): void {
+    this.send({ kind: 'request', count });
+  }
+
+  settle(settlements: readonly Settlement[]): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const number = (this.#lastNumber += 1);
+      this.#settling.set(number, { resolve, reject });
+      this.send({ kind: 'settle', number, settlements });
+    });
+  }
+
+  leave(): void {
+    this.#hasLeft = true;
+    this.messages.end();
+  }
+
+  async #receive(answers: AsyncIterator<HomeMessage>): Promise<void> {
+    let failure: unknown = new ClusterError('unavailable', 'the home of the stream ended the consumer');
+    try {
+      for (let next = await answers.next(); next.done !== true; next = await answers.next()) this.#take(next.value);
+    } catch (error) {
+      failure = error;
+    }
+    for (const { reject } of this.#settling.values()) reject(failure);
+    this.#settling.clear();
+    if (!this.#hasLeft) this.#sink.end(failure);
+  }
+
+  #take(message: HomeMessage): void {
+    if (message.kind === 'events') {
+      this.#sink.deliver({ chunk: readChunk(message.chunk), attempts: message.attempts });
+    } else if (message.kind === 'stored') {
+      this.#settling.get(message.number)?.resolve();
+      this.#settling.delete(message.number);
+    }
+  }
+}

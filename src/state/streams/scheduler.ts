@@ -1,0 +1,127 @@
+import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { readRecordHead, writeRecordHead } from './machine/record-head.js';
+import type { BusApi } from '../../cluster/bus/api.js';
+import type { Codec } from '../../io/codec/api.js';
+import type { StateStore, StateTable } from '../../io/storage/state-store.js';
+
+/** What a scheduler needs. */
+export interface SchedulerParts {
+  readonly self: string;
+  readonly store: StateStore;
+  readonly bus: BusApi;
+  readonly codec: Codec;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Events that may wait at one node. */
+export const scheduledMax = 100_000;
+/** Longest wait of one timer. The wall clock may change, so it is read again at least this often. */
+const lookMs = 60_000;
+
+/** An event that waits for its time. */
+interface Scheduled {
+  readonly key: string;
+  readonly atMs: number;
+}
+
+/**
+ * Publishes events at a later time, by the wall clock. They are stored, so they survive a restart; those whose time came while the node was away are
+ * published when it is back. One timer serves all.
+ */
+export class Scheduler {
+  readonly #parts: SchedulerParts;
+  readonly #table: StateTable;
+  /** The earliest last. */
+  readonly #waiting: Scheduled[];
+  #lastNumber = 0;
+  #cancelTimer: CancelTimer = () => undefined;
+
+  constructor(parts: SchedulerParts) {
+    this.#parts = parts;
+    this.#table = parts.store.table('scheduled');
+    const keys = Array.from(this.#table.entries(), ([key]) => key);
+    this.#waiting = keys
+      .map((key) => ({ key, atMs: Number(key.split(' ')[0]) }))
+      .toSorted((a, b) => b.atMs - a.atMs || numberOf(b.key) - numberOf(a.key));
+    this.#lastNumber = keys.reduce((last, key) => Math.max(last, numberOf(key)), 0);
+    this.#setTimer();
+  }
+
+  /** Resolves when the event is stored. */
+  async schedule(
+    event: { readonly topic: string; readonly value: unknown; readonly headers: Readonly<Record<string, string>> },
+    atMs: number,
+  ): Promise<void> {
+    if (this.#waiting.length >= scheduledMax) {
+      throw new ClusterError('overloaded', `${scheduledMax} events wait for their time at this node`);
+    }
+    const key = `${atMs} ${(this.#lastNumber += 1)}`;
+    const writer = new ByteWriter();
+    writer.text(event.topic);
+    const start = writer.beginBlock();
+    const head = { source: this.#parts.self, headers: event.headers, id: undefined, key: undefined, edge: undefined };
+    writeRecordHead(writer, { ...head, missed: undefined });
+    writer.endBlock(start);
+    writer.bytes(this.#parts.codec.encode(event.value));
+    this.#table.put(key, writer.view());
+    this.#insert({ key, atMs });
+    this.#setTimer();
+    await this.#parts.store.stored();
+  }
+
+  stop(): void {
+    this.#cancelTimer();
+  }
+
+  #insert(scheduled: Scheduled): void {
+    let [from, to] = [0, this.#waiting.length];
+    while (from < to) {
+      const middle = (from + to) >> 1;
+      // Behind all that are later: events of one time keep their order.
+      if ((this.#waiting[middle]?.atMs ?? 0) > scheduled.atMs) from = middle + 1;
+      else to = middle;
+    }
+    this.#waiting.splice(from, 0, scheduled);
+  }
+
+  #setTimer(): void {
+    this.#cancelTimer();
+    const next = this.#waiting.at(-1);
+    if (next === undefined) return;
+    const { clock } = this.#parts;
+    const waitMs = Math.min(lookMs, Math.max(0, next.atMs - clock.wallMs()));
+    this.#cancelTimer = clock.setTimer(after(clock.now(), waitMs), () => this.#publishDue());
+  }
+
+  #publishDue(): void {
+    const nowMs = this.#parts.clock.wallMs();
+    for (let next = this.#waiting.at(-1); next !== undefined && next.atMs <= nowMs; next = this.#waiting.at(-1)) {
+      this.#waiting.pop();
+      this.#publish(next.key);
+    }
+    this.#setTimer();
+  }
+
+  /** A crash between both steps repeats the event after the restart; the other order would lose it. */
+  #publish(key: string): void {
+    const { bus, codec, logger } = this.#parts;
+    const reader = new ByteReader(this.#table.get(key) ?? new Uint8Array(0));
+    const topic = reader.text(4096);
+    const headBytes = reader.block(65_536);
+    const head = readRecordHead(headBytes, 0, headBytes.length);
+    try {
+      bus.publish(topic, codec.decode(reader.rest()), { headers: head?.headers ?? {} });
+    } catch (error) {
+      logger.error('an event could not be published at its time', { topic, error });
+    }
+    this.#table.delete(key);
+  }
+}
+
+function numberOf(key: string): number {
+  return Number(key.split(' ')[1]);
+}

@@ -1,0 +1,99 @@
+import { call, defineService } from '../../cluster/rpc/contract.js';
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
+import { findAddress } from '../../core/address.js';
+import { bytesToHex } from '../../io/storage/machine/log-id.js';
+import type { Membership } from '../../cluster/membership/api.js';
+import type { Secrets } from '../../core/secrets.js';
+import { traceTopicHeader } from '../../io/metrics/tracing.js';
+import { CopiedStreams } from './copies/copied-streams.js';
+import type { CopyParts } from './copies/copy-context.js';
+import type {
+  CopyPeer,
+  CopyRequest,
+  CopyStart,
+  CopyUpdate,
+  HolderStatus,
+  MergeOffer,
+  RecordingEnd,
+  StandbyRequest,
+  StreamIdentity,
+} from './copies/copy-peer.js';
+import { markerWaitMs } from './copies/recording-handover.js';
+
+/** What streams with copies take from their node. */
+export interface CopiesDeps extends Omit<
+  CopyParts,
+  'dataNodes' | 'isOnThisHost' | 'peer' | 'newId' | 'publishMarkers'
+> {
+  readonly rpc: RpcManager;
+  readonly membership: Membership;
+  readonly secrets: Secrets;
+}
+
+const copyContract = defineService('scalebus.stream-copies', {
+  version: '1.0.0',
+  methods: {
+    status: call<StreamIdentity, HolderStatus>(),
+    open: call<CopyRequest, CopyStart>(),
+    update: call<CopyUpdate>(),
+    merge: call<MergeOffer>(),
+    standBy: call<StandbyRequest>(),
+    endRecording: call<RecordingEnd>(),
+    drop: call<StreamIdentity>(),
+  },
+});
+
+/** A copy that is silent for this time is asked once more, and then replaced. */
+const answerMs = 3000;
+/** The first step of a merge reads everything that the home has written since the fork. */
+const mergeMs = 30_000;
+
+/** Lets this node keep copies of streams, and be the home of such streams. */
+export async function startCopies({ rpc, membership, secrets, ...parts }: CopiesDeps): Promise<CopiedStreams> {
+  const client = rpc.client(copyContract);
+  const peer = (node: string): CopyPeer => {
+    const options = { node, timeoutMs: answerMs };
+    return {
+      status: (identity) => client.status(identity, options),
+      open: (request) => client.open(request, options),
+      update: (update) => client.update(update, options),
+      merge: (offer) => client.merge(offer, { node, timeoutMs: mergeMs }),
+      standBy: (request) => client.standBy(request, options),
+      endRecording: (end) => client.endRecording(end, options),
+      drop: (identity) => client.drop(identity, options),
+    };
+  };
+  const host = findAddress(membership.self.address)?.host;
+  const copies = new CopiedStreams({
+    ...parts,
+    peer,
+    publishMarkers: (topic) => publishMarkers(rpc, topic, parts.clock.wallMs()),
+    dataNodes: () => parts.directory.dataNodes(),
+    isOnThisHost: (node) => findAddress(membership.findMember(node)?.address ?? '')?.host === host,
+    newId: () => bytesToHex(secrets.randomBytes(16), 0, 16),
+  });
+  parts.local.useCopies(copies);
+  const handlers: CopyPeer = {
+    status: (identity) => copies.status(identity),
+    open: (request) => copies.open(request),
+    update: (update) => copies.update(update),
+    merge: (offer) => copies.merge(offer),
+    standBy: (request) => copies.standBy(request),
+    endRecording: (end) => copies.endRecording(end),
+    drop: (identity) => copies.drop(identity),
+  };
+  rpc.register(copyContract, handlers, { id: 'node' });
+  await copies.start();
+  return copies;
+}
+
+/** Nodes of every release serve this call. A member that does not answer may still have published its marker. */
+async function publishMarkers(rpc: RpcManager, topic: string, timeMs: number): Promise<readonly string[]> {
+  const value = { level: 'debug', text: 'a stream changes its home', timeMs };
+  const message = { topic, value, headers: { [traceTopicHeader]: '' } };
+  const members = rpc.instances('scalebus.node').map(({ node }) => node);
+  await Promise.allSettled(
+    members.map((node) => rpc.invoke('scalebus.node', 'publish', message, { node, timeoutMs: markerWaitMs })),
+  );
+  return members;
+}

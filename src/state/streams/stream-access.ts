@@ -1,0 +1,96 @@
+import {
+  call,
+  defineService,
+  type MethodDefinition,
+  type ServiceContract,
+  stream,
+} from '../../cluster/rpc/contract.js';
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import type {
+  AppendOptions,
+  AppendReceipt,
+  ReadOptions,
+  StreamDefinition,
+  StreamEvent,
+  StreamGap,
+  StreamInfo,
+  Streams,
+} from './api.js';
+
+/** A value for a stream. */
+export interface AppendRequest extends AppendOptions {
+  readonly stream: string;
+  readonly value: unknown;
+}
+
+/** What a guest reads. A time is given in milliseconds since 1970. */
+export interface StreamQuery {
+  readonly stream: string;
+  readonly from?: 'start' | 'new' | { readonly sequence: number } | { readonly time: number };
+  readonly topics?: readonly string[];
+  readonly untilNow?: boolean;
+}
+
+/** One step of reading. */
+export type StreamItem = { readonly event: StreamEvent } | { readonly gap: StreamGap };
+
+/** Names a consumer and its new position. */
+export interface ConsumerReset {
+  readonly stream: string;
+  readonly consumer: string;
+  readonly from: NonNullable<StreamQuery['from']>;
+}
+
+/** The methods by which guests use streams. */
+export type StreamAccessMethods = {
+  readonly list: MethodDefinition<'call', void, readonly StreamInfo[]>;
+  readonly info: MethodDefinition<'call', { readonly stream: string }, StreamInfo>;
+  readonly define: MethodDefinition<
+    'call',
+    { readonly stream: string; readonly definition: StreamDefinition },
+    StreamInfo
+  >;
+  readonly remove: MethodDefinition<'call', { readonly stream: string }, void>;
+  readonly append: MethodDefinition<'call', AppendRequest, AppendReceipt>;
+  readonly read: MethodDefinition<'stream', StreamQuery, StreamItem>;
+  readonly reset: MethodDefinition<'call', ConsumerReset, void>;
+};
+
+/** The built-in service for guests that use streams. Every node serves it, wherever the streams live. */
+export const streamAccessContract: ServiceContract<StreamAccessMethods> = defineService('scalebus.stream-access', {
+  version: '1.0.0',
+  methods: {
+    list: call<void, readonly StreamInfo[]>({ idempotent: true }),
+    info: call<{ readonly stream: string }, StreamInfo>({ idempotent: true }),
+    define: call<{ readonly stream: string; readonly definition: StreamDefinition }, StreamInfo>({ idempotent: true }),
+    remove: call<{ readonly stream: string }>(),
+    append: call<AppendRequest, AppendReceipt>(),
+    read: stream<StreamQuery, StreamItem>(),
+    reset: call<ConsumerReset>({ idempotent: true }),
+  },
+});
+
+/** Serves guests with the streams of a node. */
+export function streamAccessHandlers(streams: Streams): ServiceHandlers<StreamAccessMethods> {
+  return {
+    list: () => streams.list(),
+    info: async ({ stream: name }) => (await streams.open(name)).info(),
+    define: async ({ stream: name, definition }) => (await streams.define(name, definition)).info(),
+    remove: ({ stream: name }) => streams.remove(name),
+    append: async ({ stream: name, value, ...options }) => (await streams.open(name)).append(value, options),
+    read: ({ stream: name, ...query }, { signal }) => readItems(streams, name, { ...query, signal }),
+    reset: async ({ stream: name, consumer, from }) => (await streams.open(name)).consumer(consumer).reset(from),
+  };
+}
+
+/** Gaps come in their place between the events. */
+async function* readItems(streams: Streams, name: string, options: ReadOptions): AsyncGenerator<StreamItem, undefined> {
+  const gaps: StreamGap[] = [];
+  const opened = await streams.open(name);
+  for await (const event of opened.read({ ...options, onGap: (gap) => gaps.push(gap) })) {
+    // Events and gaps of one chunk are known together.
+    while (gaps[0] !== undefined && gaps[0].from <= event.sequence) yield { gap: gaps.shift() ?? gaps[0] };
+    yield { event };
+  }
+  for (const gap of gaps) yield { gap };
+}

@@ -1,0 +1,77 @@
+import type { Clock } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import type { BusApi } from '../../cluster/bus/api.js';
+import type { Codec } from '../../io/codec/api.js';
+import type { Log, Logs } from '../../io/storage/log.js';
+import type { Metrics } from '../../io/metrics/api.js';
+import type { StateStore } from '../../io/storage/state-store.js';
+import type { StreamDefinition } from './api.js';
+import type { ValueDecoder } from './reading/event-reader.js';
+import type { EarlyFeed } from './recorder-feed.js';
+import type { StreamDirectory } from './stream-directory.js';
+import type { StreamHost } from './stream-host.js';
+
+/** What streams on this node are built on. */
+export interface LocalStreamsParts {
+  /** The name of this node. */
+  readonly self: string;
+  readonly logs: Logs;
+  readonly store: StateStore;
+  readonly bus: BusApi;
+  /** The name that recorded events carry, when this node is an edge. */
+  readonly edge: string | undefined;
+  /** At an edge: holds what the hub may still need. Called for each log before anything is deleted from it. */
+  readonly hold?: (log: Log) => void;
+  /** The home of a stream; `undefined` for an unknown one. Throws `unavailable` while it is away. */
+  readonly findHome: (stream: string) => StreamHost | undefined;
+  /** Tells the other nodes what lives here. */
+  readonly directory: StreamDirectory;
+  readonly codec: Codec;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+}
+
+/** What every stream of a node uses. */
+export interface NodeStreamParts {
+  readonly bus?: Pick<BusApi, 'tracing'> | undefined;
+  readonly self: string;
+  /** The name that events of this node carry as their edge. */
+  readonly edge: string | undefined;
+  readonly codec: Codec;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly decoder: ValueDecoder;
+  /** The home of a stream. Throws `unavailable` while it is away. */
+  readonly hostOf: (stream: string) => StreamHost;
+  /** True for a stream whose home can change. */
+  readonly hasCopies: (stream: string) => boolean;
+}
+
+/** Where a home keeps consumers and positions. */
+export type StreamState = Pick<StateStore, 'table' | 'stored'>;
+
+/** What the home of a stream with copies works with. */
+export interface CopiedStorage {
+  /** Its `stored` and its readers wait for the copy. So does `stored` of the state. */
+  readonly log: Log;
+  readonly state: StreamState;
+  /** The log of this node alone. */
+  readonly ownLog: Log;
+  /** Nodes that have the records that were confirmed last. */
+  readonly copies: () => number;
+  /** The node with the complete copy. */
+  readonly copy: () => string | undefined;
+  /** This node has just defined the stream, so it has missed no events. */
+  readonly isNew: boolean;
+  /** What the last home has left to this node for recording. */
+  readonly findEarlyFeed: () => EarlyFeed | undefined;
+}
+
+/** Keeps the files of streams with copies, and decides when this node is their home. */
+export interface StreamsWithCopies {
+  has(stream: string): boolean;
+  create(stream: string, definition: StreamDefinition): Promise<void>;
+  redefine(stream: string, definition: StreamDefinition): Promise<void>;
+  remove(stream: string): Promise<void>;
+}

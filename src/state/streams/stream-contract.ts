@@ -1,0 +1,80 @@
+import {
+  call,
+  channel,
+  defineService,
+  type MethodDefinition,
+  type ServiceContract,
+  stream,
+} from '../../cluster/rpc/contract.js';
+import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
+import type { StartPoint } from './reading/start-point.js';
+import type { AppendResult, ConsumerRequest, NewRecord, ReadRequest, Settlement } from './stream-host.js';
+
+/** A receipt, or the code and the text of an error: errors are no data. */
+export type SentResult =
+  | Extract<AppendResult, { readonly sequence: number }>
+  | { readonly code: string; readonly text: string };
+
+/** What a member sends to the home of its consumer. The first message joins. */
+export type MemberMessage =
+  | { readonly kind: 'join'; readonly request: ConsumerRequest }
+  | { readonly kind: 'request'; readonly count: number }
+  | { readonly kind: 'settle'; readonly number: number; readonly settlements: readonly Settlement[] };
+
+/** What the home sends to a member. `stored` answers the `settle` of this number. */
+export type HomeMessage =
+  | { readonly kind: 'joined' }
+  | { readonly kind: 'events'; readonly chunk: Uint8Array; readonly attempts: readonly number[] }
+  | { readonly kind: 'stored'; readonly number: number };
+
+/** Records of another log for a stream. */
+export interface SentTransfer {
+  readonly stream: string;
+  readonly log: string;
+  /** The stream must have everything of that log before this sequence. */
+  readonly from: number;
+  readonly chunk: Uint8Array;
+}
+
+/** The methods by which nodes use streams that live on another node. */
+export type StreamMethods = {
+  readonly append: MethodDefinition<
+    'call',
+    { readonly stream: string; readonly records: readonly NewRecord[] },
+    readonly SentResult[]
+  >;
+  readonly read: MethodDefinition<'stream', ReadRequest, Uint8Array>;
+  readonly consume: MethodDefinition<'channel', MemberMessage, HomeMessage>;
+  readonly transferPosition: MethodDefinition<'call', { readonly stream: string; readonly log: string }, number>;
+  readonly transfer: MethodDefinition<'call', SentTransfer, number>;
+  readonly info: MethodDefinition<'call', { readonly stream: string }, StreamInfo>;
+  readonly acknowledge: MethodDefinition<'call', { readonly request: ConsumerRequest; readonly upTo: number }, void>;
+  readonly consumerInfo: MethodDefinition<'call', ConsumerRequest, ConsumerInfo>;
+  readonly resetConsumer: MethodDefinition<
+    'call',
+    { readonly request: ConsumerRequest; readonly from: StartPoint },
+    void
+  >;
+  readonly removeConsumer: MethodDefinition<'call', ConsumerRequest, void>;
+  readonly update: MethodDefinition<'call', { readonly stream: string; readonly definition: StreamDefinition }, void>;
+  readonly remove: MethodDefinition<'call', { readonly stream: string }, void>;
+};
+
+/** The internal service of nodes that keep streams. */
+export const streamContract: ServiceContract<StreamMethods> = defineService('scalebus.streams', {
+  version: '1.0.0',
+  methods: {
+    append: call<{ readonly stream: string; readonly records: readonly NewRecord[] }, readonly SentResult[]>(),
+    read: stream<ReadRequest, Uint8Array>({ raw: false }),
+    consume: channel<MemberMessage, HomeMessage>(),
+    transferPosition: call<{ readonly stream: string; readonly log: string }, number>({ idempotent: true }),
+    transfer: call<SentTransfer, number>({ idempotent: true }),
+    info: call<{ readonly stream: string }, StreamInfo>({ idempotent: true }),
+    acknowledge: call<{ readonly request: ConsumerRequest; readonly upTo: number }>({ idempotent: true }),
+    consumerInfo: call<ConsumerRequest, ConsumerInfo>({ idempotent: true }),
+    resetConsumer: call<{ readonly request: ConsumerRequest; readonly from: StartPoint }>({ idempotent: true }),
+    removeConsumer: call<ConsumerRequest>(),
+    update: call<{ readonly stream: string; readonly definition: StreamDefinition }>({ idempotent: true }),
+    remove: call<{ readonly stream: string }>(),
+  },
+});

@@ -1,0 +1,18 @@
+import type { LogBatch } from '../../io/storage/log.js';
+
+/** Counts what happened to the records of one stream since its home opened it. */
+export class StreamCounts {
+  /** Records that readers got. */
+  read = 0;
+  /** Records that readers and consumers did not get, because the disk lost them or they were deleted first. */
+  missed = 0;
+  /** Times for which the stream says that events are missing. */
+  gaps = 0;
+
+  addRead(batches: readonly LogBatch[]): void {
+    for (const batch of batches) {
+      if (batch.kind === 'records') this.read += batch.count;
+      else this.missed += batch.next - batch.first;
+    }
+  }
+}

@@ -1,0 +1,209 @@
+import { ByteWriter } from '../../core/bytes.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
+import { readRecordHead, writeRecordHead } from './machine/record-head.js';
+import type { BatchOrigin, Durability, Log, NewBatch } from '../../io/storage/log.js';
+import type { AppendReceipt, StreamDefinition } from './api.js';
+import type { CopiedStorage } from './stream-context.js';
+import type { NewRecord } from './stream-host.js';
+import { NewestPerTopic } from './reading/newest-per-topic.js';
+import { type IndexedRecord, RecentIds, type StreamIndex, TopicHeads } from './stream-index.js';
+import { TopicCleaner } from './topic-cleaner.js';
+
+/** Learns the identities of new records. */
+export interface RecordWatcher {
+  readonly ids: Pick<StreamIndex, 'add'>;
+  addOrigin(origin: BatchOrigin): void;
+}
+
+/** The records of one stream, on the node that keeps them. */
+export class StreamHome {
+  readonly name: string;
+  readonly definition: StreamDefinition;
+  readonly log: Log;
+  readonly #durability: Durability;
+  /** Set for a stream with copies. */
+  readonly copied: CopiedStorage | undefined;
+  #watcher: RecordWatcher | undefined;
+  /** Both exist from their first use on, and answer once they are complete. */
+  #ids: RecentIds | undefined;
+  #heads: TopicHeads | undefined;
+  /** For streams that keep only the newest records of each topic. */
+  readonly newest: NewestPerTopic | undefined;
+  readonly #cleaner: TopicCleaner | undefined;
+  #refusal: ClusterError | undefined;
+  #lastStored: Promise<void> | undefined;
+  /** Set while an index is read: records wait for it, so that they keep their order. */
+  #loading: Promise<void> | undefined;
+
+  constructor(name: string, definition: StreamDefinition, storage: Log | CopiedStorage, logger: Logger) {
+    const log = 'ownLog' in storage ? storage.log : storage;
+    this.copied = 'ownLog' in storage ? storage : undefined;
+    this.name = name;
+    this.definition = definition;
+    this.log = log;
+    const perTopic = definition.retention?.eventsPerTopic;
+    if (perTopic !== undefined) {
+      this.newest = new NewestPerTopic(this.#ownLog, perTopic);
+      this.#cleaner = new TopicCleaner(name, log, this.newest, logger);
+    }
+    this.#durability = durabilities[definition.sync ?? 'always'];
+  }
+
+  /** Stores a record; see `EventStream.append`. */
+  async append(record: NewRecord): Promise<AppendReceipt> {
+    const { topic, head, expect } = record;
+    for (let loading = this.#prepare(record); loading !== undefined; loading = this.#prepare(record)) {
+      // A record that needs no index only waits for its turn.
+      await (head.id === undefined && expect === undefined ? loading.catch(() => undefined) : loading);
+    }
+    let sequence = head.id === undefined ? undefined : this.#ids?.find(head.id);
+    const repeated = sequence !== undefined;
+    if (!repeated && expect !== undefined) this.#checkNewest(topic, expect);
+    sequence ??= this.write(record);
+    await this.stored();
+    return this.copied === undefined ? { sequence, repeated } : { sequence, repeated, copies: this.copied.copies() };
+  }
+
+  /** Reads what the stream must know of its records before it is used, and deletes what it need not keep. */
+  async open(): Promise<void> {
+    await this.newest?.load();
+    void this.#cleaner?.look();
+  }
+
+  /** Takes no more records; `error` says why. */
+  refuse(error: ClusterError): void {
+    this.#refusal = error;
+  }
+
+  /** Stores a record and returns its sequence at once. It is stored for sure when `stored()` resolves. */
+  write({ topic, head, value }: NewRecord): number {
+    if (this.#refusal !== undefined) throw this.#refusal;
+    if (head.missed === undefined) this.checkRoom();
+    headWriter.reset();
+    writeRecordHead(headWriter, head);
+    const sequence = this.log.append({ topic, headers: headWriter.view(), value });
+    if (this.#hasIndex) this.#index({ topic, id: head.id, sequence });
+    return sequence;
+  }
+
+  /** Stores records that another log had first. */
+  writeBatch(batch: NewBatch): void {
+    if (this.#refusal !== undefined) throw this.#refusal;
+    const first = this.log.appendBatch(batch);
+    if (!this.#hasIndex) return;
+    if (batch.origin !== undefined) this.#watcher?.addOrigin(batch.origin);
+    const { count, timeMs = 0 } = batch;
+    const cursor = new RecordCursor();
+    cursor.open({ ...batch, kind: 'records', first, next: first + count, life: this.log.life, timeMs });
+    while (cursor.move()) {
+      const head = readRecordHead(cursor.bytes, cursor.headersStart, cursor.valueStart);
+      this.#index({ topic: cursor.topic, id: head?.id, sequence: cursor.sequence });
+    }
+  }
+
+  watch(watcher: RecordWatcher | undefined): void {
+    this.#watcher = watcher;
+  }
+
+  /** Throws `disk-full` for a stream that refuses records at its limit. */
+  checkRoom(): void {
+    const { whenFull, retention } = this.definition;
+    if (whenFull !== 'refuse' || retention === undefined) return;
+    const { events = Infinity, bytes = Infinity } = retention;
+    const { first, next } = this.log;
+    if (next - first < events && (bytes === Infinity || this.log.bytesFrom(first) < bytes)) return;
+    throw new ClusterError(
+      'disk-full',
+      `stream ${this.name} has reached its limit: let its consumers catch up, or raise its retention`,
+    );
+  }
+
+  /** Indexes know unconfirmed records too. */
+  get #ownLog(): Log {
+    return this.copied?.ownLog ?? this.log;
+  }
+
+  get #hasIndex(): boolean {
+    return (
+      this.#watcher !== undefined || this.#ids !== undefined || this.#heads !== undefined || this.newest !== undefined
+    );
+  }
+
+  #index(record: IndexedRecord): void {
+    this.#watcher?.ids.add(record);
+    this.#ids?.add(record);
+    this.#heads?.add(record);
+    this.newest?.add(record);
+    this.#cleaner?.added();
+  }
+
+  stored(): Promise<void> {
+    const stored = this.log.stored(this.#durability);
+    // All records of one turn share the promise.
+    if (this.#hasIndex && stored !== this.#lastStored) {
+      this.#lastStored = stored;
+      stored.catch(() => this.#doubtIndexes());
+    }
+    return stored;
+  }
+
+  /** The indexes know records that are not there. They are read again when they are needed. */
+  #doubtIndexes(): void {
+    this.#ids = undefined;
+    this.#heads = undefined;
+    this.newest?.doubt();
+    void this.#cleaner?.look();
+  }
+
+  /** Returns what a record must wait for; it rejects if an index cannot be read. */
+  #prepare({ head, expect }: NewRecord): Promise<void> | undefined {
+    if (this.#loading !== undefined) return this.#loading;
+    if (head.id !== undefined) {
+      this.#ids ??= new RecentIds(this.#ownLog);
+      if (!completeIndexes.has(this.#ids)) return this.#load(this.#ids);
+    }
+    if (expect !== undefined) {
+      this.#heads ??= new TopicHeads(this.#ownLog);
+      if (!completeIndexes.has(this.#heads)) return this.#load(this.#heads);
+    }
+    return undefined;
+  }
+
+  #load(index: StreamIndex): Promise<void> {
+    this.#loading = this.#read(index).finally(() => {
+      this.#loading = undefined;
+    });
+    return this.#loading;
+  }
+
+  async #read(index: StreamIndex): Promise<void> {
+    try {
+      await index.ready;
+      completeIndexes.add(index);
+    } catch (error) {
+      // The next record tries again.
+      if (this.#ids === index) this.#ids = undefined;
+      if (this.#heads === index) this.#heads = undefined;
+      throw error;
+    }
+  }
+
+  #checkNewest(topic: string, expect: number): void {
+    const newest = this.#heads?.get(topic) ?? 0;
+    if (newest <= expect) return;
+    const text = `stream ${this.name} has record ${newest} on ${topic}, newer than the expected ${expect}`;
+    throw new ClusterError('conflict', text, { details: { newest } });
+  }
+}
+
+/** All streams share these, so that an idle one stays small. */
+const headWriter = new ByteWriter();
+const completeIndexes = new WeakSet<StreamIndex>();
+
+const durabilities: Readonly<Record<NonNullable<StreamDefinition['sync']>, Durability>> = {
+  always: 'synced',
+  interval: 'interval',
+  never: 'written',
+};

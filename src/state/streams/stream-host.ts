@@ -1,0 +1,112 @@
+import type { ClusterError } from '../../core/errors.js';
+import type { RecordHead } from './machine/record-head.js';
+import type { Chunk } from './machine/chunk.js';
+import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
+import type { ConsumerSettings } from './consumers/consumer-options.js';
+import type { StartPoint } from './reading/start-point.js';
+
+/** A record before it has a sequence. */
+export interface NewRecord {
+  readonly topic: string;
+  readonly head: RecordHead;
+  /** The encoded value. */
+  readonly value: Uint8Array;
+  /** The newest sequence that the writer knows of the topic. */
+  readonly expect?: number | undefined;
+}
+
+/** A part of another log on its way into a stream. */
+export interface Transfer extends Chunk {
+  /** The id of the log that the batches come from. */
+  readonly log: string;
+  /** The stream must have everything of that log before this sequence: else records would be left out unseen. */
+  readonly from: number;
+}
+
+/** What became of one record. */
+export type AppendResult = AppendReceipt | { readonly error: ClusterError };
+
+/** What a reader asks for. */
+export interface ReadRequest {
+  readonly stream: string;
+  readonly from: StartPoint;
+  /** All topics without it. */
+  readonly patterns: readonly string[] | undefined;
+  readonly untilNow: boolean;
+  /** Also yields chunks without records, so that the reader knows how far it is. */
+  readonly tellsProgress?: boolean;
+  /** Only from the log with this id: a stream that was removed and defined again has another. */
+  readonly log?: string;
+}
+
+/** Chunks of a stream at the reader's pace: nothing is read ahead. */
+export interface ChunkSource {
+  /** Resolves with the next chunk, or with `undefined` at the end. One call at a time. */
+  next(): Promise<Chunk | undefined>;
+  close(): void;
+}
+
+/** What a member of a consumer says about an event. `done` covers everything up to the sequence when `upTo` is set. */
+export type Settlement =
+  | { readonly kind: 'done'; readonly sequence: number; readonly upTo?: boolean }
+  | { readonly kind: 'later'; readonly sequence: number; readonly delayMs?: number }
+  | { readonly kind: 'never'; readonly sequence: number; readonly reason: string }
+  | { readonly kind: 'working'; readonly sequence: number };
+
+/** Events for a member: the records, and the number of the delivery of each. */
+export interface Deliveries {
+  readonly chunk: Chunk;
+  readonly attempts: readonly number[];
+}
+
+/** The receiving side of a member. */
+export interface MemberSink {
+  deliver(deliveries: Deliveries): void;
+  /** The consumer is gone, or its home stops. */
+  end(error: unknown): void;
+}
+
+/** The sending side of a member. */
+export interface MemberPort {
+  /** The member takes more events. */
+  request(count: number): void;
+  /** Resolves when the home has stored it. */
+  settle(settlements: readonly Settlement[]): Promise<void>;
+  leave(): void;
+}
+
+/** Names a consumer, and says how it is to be if it is new. */
+export interface ConsumerRequest {
+  readonly stream: string;
+  readonly consumer: string;
+  readonly settings: ConsumerSettings;
+}
+
+/**
+ * The streams of one home, as the others use them: called directly on the home itself, and through the internal service from other nodes. Every
+ * method rejects with `not-found` for a stream that does not live there.
+ */
+export interface StreamHost {
+  /** Stores records in order. One that is refused does not keep the others from being stored. */
+  append(stream: string, records: readonly NewRecord[]): Promise<readonly AppendResult[]>;
+  /** Only on the home itself: stores one record without a call. */
+  appendOne?(stream: string, record: NewRecord): Promise<AppendReceipt>;
+  read(request: ReadRequest): Promise<ChunkSource>;
+  join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort>;
+  /** The next sequence of another log that the stream has not; see `Transfer`. */
+  transferPosition(stream: string, log: string): Promise<number>;
+  /**
+   * Stores records of another log, each once, and returns the new position. They keep their time, their identity and their order. Rejects with
+   * `conflict` when records before them are missing.
+   */
+  transfer(stream: string, transfer: Transfer): Promise<number>;
+  info(stream: string): Promise<StreamInfo>;
+  /** Acknowledges everything up to a sequence. */
+  acknowledge(request: ConsumerRequest, upTo: number): Promise<void>;
+  consumerInfo(request: ConsumerRequest): Promise<ConsumerInfo>;
+  resetConsumer(request: ConsumerRequest, from: StartPoint): Promise<void>;
+  removeConsumer(request: ConsumerRequest): Promise<void>;
+  /** See `Streams.update`. */
+  update(stream: string, definition: StreamDefinition): Promise<void>;
+  remove(stream: string): Promise<void>;
+}

@@ -1,0 +1,58 @@
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import type { Metrics } from '../../io/metrics/api.js';
+import { LimitedSeries, type Reading } from './limited-series.js';
+
+/** What is read of one stream. */
+export interface MeteredStream {
+  reading(): Reading;
+  consumerReadings(): readonly Reading[];
+}
+
+/** How old the numbers in the metrics can be. */
+export const streamMetricsPeriodMs = 1000;
+
+/** Shows the streams and consumers of a node in its metrics. One timer reads them all, so an event costs nothing extra. */
+export class StreamMetrics {
+  readonly #clock: Clock;
+  readonly #streams: () => Iterable<MeteredStream>;
+  readonly #ofStreams: LimitedSeries;
+  readonly #ofConsumers: LimitedSeries;
+  #cancelTimer: CancelTimer | undefined;
+
+  constructor(metrics: Metrics, clock: Clock, streams: () => Iterable<MeteredStream>) {
+    this.#clock = clock;
+    this.#streams = streams;
+    this.#ofStreams = new LimitedSeries(metrics, {
+      events: { name: 'scalebus_stream_events_total', help: 'what happened to the records of a stream' },
+      values: {
+        bytes: { name: 'scalebus_stream_bytes', help: 'bytes of a stream on the disk' },
+        incomplete: { name: 'scalebus_stream_incomplete', help: '1 while a stream with copies has no complete copy' },
+      },
+    });
+    this.#ofConsumers = new LimitedSeries(metrics, {
+      events: { name: 'scalebus_consumer_events_total', help: 'what happened to the events of a consumer' },
+      values: {
+        waiting: { name: 'scalebus_consumer_waiting', help: 'events that a consumer has not acknowledged' },
+        oldestMs: { name: 'scalebus_consumer_oldest_ms', help: 'age of the oldest of these events' },
+      },
+    });
+  }
+
+  start(): void {
+    this.#cancelTimer = this.#clock.setTimer(after(this.#clock.now(), streamMetricsPeriodMs), () => {
+      this.update();
+      this.start();
+    });
+  }
+
+  /** Copies the numbers now. Called before a stream is closed, so that none is lost. */
+  update(): void {
+    const streams = [...this.#streams()];
+    this.#ofStreams.update(streams.map((stream) => stream.reading()));
+    this.#ofConsumers.update(streams.flatMap((stream) => stream.consumerReadings()));
+  }
+
+  stop(): void {
+    this.#cancelTimer?.();
+  }
+}

@@ -1,0 +1,89 @@
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import { ClusterError } from '../../core/errors.js';
+import { chunkToBytes, readChunk } from './machine/chunk.js';
+import type { LocalStreams } from './local-streams.js';
+import type { ChunkSource, MemberPort } from './stream-host.js';
+import { PushQueue } from '../../core/push-queue.js';
+import type { HomeMessage, MemberMessage, StreamMethods } from './stream-contract.js';
+
+/** Serves the streams of this node to others. */
+export function streamHandlers(local: LocalStreams): ServiceHandlers<StreamMethods> {
+  return {
+    append: async ({ stream, records }) => {
+      const results = await local.append(stream, records);
+      return results.map((result) => {
+        return 'error' in result ? { code: result.error.code, text: result.error.message } : result;
+      });
+    },
+    read: async (request) => chunksOf(await local.read(request)),
+    consume: (messages) => serveMember(local, messages),
+    transferPosition: ({ stream, log }) => local.transferPosition(stream, log),
+    transfer: ({ stream, log, from, chunk }) => local.transfer(stream, { log, from, ...readChunk(chunk) }),
+    info: ({ stream }) => local.info(stream),
+    acknowledge: ({ request, upTo }) => local.acknowledge(request, upTo),
+    consumerInfo: (request) => local.consumerInfo(request),
+    resetConsumer: ({ request, from }) => local.resetConsumer(request, from),
+    removeConsumer: (request) => local.removeConsumer(request),
+    update: ({ stream, definition }) => local.update(stream, definition),
+    remove: ({ stream }) => local.remove(stream),
+  };
+}
+
+/** Yields the chunks of a source as nodes send them to each other. */
+export async function* chunksOf(source: ChunkSource): AsyncGenerator<Uint8Array, undefined> {
+  try {
+    for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) yield chunkToBytes(chunk);
+  } finally {
+    source.close();
+  }
+}
+
+/** One member: its messages are carried out in order, while events go the other way. */
+async function* serveMember(
+  local: LocalStreams,
+  messages: AsyncIterable<MemberMessage>,
+): AsyncGenerator<HomeMessage, undefined> {
+  const iterator = messages[Symbol.asyncIterator]();
+  const first = await iterator.next();
+  if (first.done === true || first.value.kind !== 'join') {
+    throw new ClusterError('protocol', 'the first message must join');
+  }
+  let failure: ClusterError | undefined;
+  const queue = new PushQueue<HomeMessage>();
+  const port = await local.join(first.value.request, {
+    deliver: ({ chunk, attempts }) => queue.push({ kind: 'events', chunk: chunkToBytes(chunk), attempts }),
+    end: (error) => {
+      failure = ClusterError.from(error, 'unavailable');
+      queue.end();
+    },
+  });
+  void obey(iterator, port, queue).catch((error: unknown) => {
+    failure = ClusterError.from(error, 'link-lost');
+    queue.end();
+  });
+  try {
+    yield { kind: 'joined' };
+    yield* queue;
+  } finally {
+    port.leave();
+  }
+  if (failure !== undefined) throw failure;
+}
+
+async function obey(
+  messages: AsyncIterator<MemberMessage>,
+  port: MemberPort,
+  queue: PushQueue<HomeMessage>,
+): Promise<void> {
+  for (let next = await messages.next(); next.done !== true; next = await messages.next()) {
+    const message = next.value;
+    if (message.kind === 'request') port.request(message.count);
+    if (message.kind !== 'settle') continue;
+    port.settle(message.settlements).then(
+      () => queue.push({ kind: 'stored', number: message.number }),
+      // The member hears nothing of what could not be stored: its event comes again.
+      () => queue.end(),
+    );
+  }
+  queue.end();
+}

@@ -1,0 +1,74 @@
+import { matchesSegments, parsePattern, topicToSegments } from '../../core/topic.js';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
+import type { NewestPerTopic } from './reading/newest-per-topic.js';
+import type { LogBatch, RecordBatch } from '../../io/storage/log.js';
+
+/** Topics whose answer is remembered. */
+const topicsMax = 10_000;
+
+/** Chooses the records of some patterns, and of those only the newest of each topic if the stream keeps no others. */
+export class TopicFilter {
+  readonly #patterns: readonly (readonly string[])[];
+  readonly #newest: NewestPerTopic | undefined;
+  readonly #cursor = new RecordCursor();
+  readonly #known = new Map<string, boolean>();
+
+  /** Throws `invalid-topic`. */
+  constructor(patterns: readonly string[], newest?: NewestPerTopic) {
+    this.#newest = newest;
+    this.#patterns = patterns.flatMap(parsePattern).map(({ segments }) => segments);
+  }
+
+  matches(topic: string, sequence: number): boolean {
+    // A record without a topic says that events are missing, which concerns every reader.
+    return (topic === '' || this.#isWanted(topic)) && this.#newest?.isKept(topic, sequence) !== false;
+  }
+
+  #isWanted(topic: string): boolean {
+    const known = this.#known.get(topic);
+    if (known !== undefined) return known;
+    const segments = topicToSegments(topic);
+    const isMatch = this.#patterns.some((pattern) => matchesSegments(pattern, segments));
+    if (this.#known.size >= topicsMax) this.#known.clear();
+    this.#known.set(topic, isMatch);
+    return isMatch;
+  }
+
+  /** Returns the matching records as batches, one for each run of neighbours, without copying them. Gaps stay. */
+  select(batches: readonly LogBatch[]): readonly LogBatch[] {
+    return batches.flatMap((batch): readonly LogBatch[] => {
+      return batch.kind === 'gap' ? [batch] : this.#selectRecords(batch);
+    });
+  }
+
+  #selectRecords(batch: RecordBatch): readonly RecordBatch[] {
+    const runs: RecordBatch[] = [];
+    const cursor = this.#cursor;
+    cursor.open(batch);
+    let start = 0;
+    let end = 0;
+    let first = batch.first;
+    let count = 0;
+    const close = (): void => {
+      if (count === 0) return;
+      runs.push({ ...batch, first, next: first + count, count, body: batch.body.subarray(start, end) });
+      count = 0;
+    };
+    while (cursor.move()) {
+      const { sequence } = cursor;
+      // Records between two others may have been removed.
+      const isNext = sequence === first + count;
+      const isWanted = this.matches(cursor.topic, sequence);
+      if (!isWanted || !isNext) close();
+      if (!isWanted) continue;
+      if (count === 0) {
+        start = cursor.recordStart;
+        first = sequence;
+      }
+      end = cursor.valueEnd;
+      count += 1;
+    }
+    close();
+    return runs;
+  }
+}

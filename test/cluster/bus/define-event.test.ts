@@ -1,0 +1,36 @@
+import { deepEqual, throws } from 'node:assert/strict';
+import { z } from 'zod';
+import { createLocalBus, defineEvent } from '../../../src/index.js';
+
+describe('defineEvent', () => {
+  const report = defineEvent(
+    '/{site}/{id}/report',
+    z.object({ tenths: z.number().transform((tenths) => tenths / 10) }),
+  );
+
+  it('converts a value once, and gives names back as they were published', () => {
+    const bus = createLocalBus({ logger: false });
+    const got: [string, string, number][] = [];
+    report.subscribe(bus, ({ captures, value }) => got.push([captures.site, captures.id, value.tenths]), {
+      where: { site: '*' },
+      priority: 1,
+    });
+    report.publish(bus, { site: '*', id: 'a/b' }, { tenths: 215 });
+    report.publish(bus, { site: 'north', id: 'c' }, { tenths: 1 });
+    deepEqual(got, [['*', 'a/b', 21.5]]);
+  });
+
+  it('refuses a wrong value at the publisher, and reports one that others have published', () => {
+    const bus = createLocalBus({ logger: false });
+    const seen: unknown[] = [];
+    bus.onFault(({ error }) => seen.push(error.code));
+    report.subscribe(bus, (event) => seen.push(event));
+    // @ts-expect-error -- the value has a wrong type
+    throws(() => report.publish(bus, { site: 's', id: 'a' }, { tenths: '1' }), { code: 'invalid-value' });
+    // @ts-expect-error -- a name is missing
+    throws(() => report.publish(bus, { site: 's' }, { tenths: 1 }), /give a text for \{id\}/);
+    bus.publish('/s/a/report', 'hot');
+    deepEqual(seen, ['invalid-value']);
+    throws(() => defineEvent('/a/**', z.number()), { code: 'invalid-topic' });
+  });
+});

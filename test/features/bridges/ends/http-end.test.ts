@@ -1,0 +1,156 @@
+import assert from 'node:assert/strict';
+import { createHmac } from 'node:crypto';
+import { once } from 'node:events';
+import http from 'node:http';
+import https from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { checkBridgeEnd } from '../../../../src/testing/index.js';
+import { EndRig, guideFile, readTls, startMs, tlsFiles } from './end-rig.js';
+
+type Answer = (body: string, request: http.IncomingMessage) => [status: number, text?: string] | undefined;
+
+describe('the HTTP end', () => {
+  const rig = new EndRig();
+  const forwards = [{ from: '/out/**' }];
+
+  async function serve(answer: Answer, server: http.Server = http.createServer()): Promise<number> {
+    server.on('request', (request, response) => {
+      let body = '';
+      request.setEncoding('utf8').on('data', (text: string) => (body += text));
+      request.on('end', () => {
+        const result = request.method === 'HEAD' ? ([405, ''] as const) : answer(body, request);
+        if (result !== undefined) response.writeHead(result[0], { location: '/elsewhere' }).end(result[1]);
+      });
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    rig.onEnd(() => server.close().closeAllConnections());
+    return (server.address() as AddressInfo).port;
+  }
+
+  checkBridgeEnd({ describe, it }, 'a webhook', async () => {
+    const stored: { id: string; value: unknown }[] = [];
+    let hangs = false;
+    const port = await serve((body, { headers }) => {
+      if (hangs) return undefined;
+      if (headers.authorization !== 'Bearer secret') return [401];
+      if (body.length > 20_000) return [413];
+      if (body.includes('poison')) return [422];
+      stored.push(...(JSON.parse(body) as typeof stored));
+      return [204];
+    });
+    return {
+      ...rig.fixture,
+      fields: { server: `http://127.0.0.1:${port}/hook`, password: 'secret', forwards },
+      stored: () => Promise.resolve(stored),
+      refused: 'poison',
+      wrongLogin: { password: 'expired' },
+      hang: (isHanging) => (hangs = isHanging),
+    };
+  });
+
+  it('signs the batches of the guide, and sends them only to a trusted server', async () => {
+    rig.setEnv('BRIDGE_WEBHOOK_SECRET', `whsec_${btoa('the key')}`);
+    const port = await serve((body, { headers }) => {
+      const signed = [headers['webhook-id'], headers['webhook-timestamp'], body].join('.');
+      return [
+        headers['webhook-signature'] === `v1,${createHmac('sha256', 'the key').update(signed).digest('base64')}`
+          ? 200
+          : 403,
+      ];
+    }, https.createServer(readTls()));
+    const { fields } = guideFile('http', 'webhook', port);
+    await rig.start(fields);
+    await rig.report('b1', { temperature: 20 });
+    await rig.fails(/certificate/);
+    await rig.start({ ...fields, ssl: { cacertfile: tlsFiles.ca } });
+    await rig.settled(1);
+  });
+
+  it('waits at a redirect and at errors of the server', async () => {
+    const statuses = [307, 503];
+    const seen = new Set<string>();
+    const port = await serve((_, { url, headers }) => {
+      seen.add([url, headers['x-api-key']].join());
+      return [statuses.shift() ?? 200];
+    });
+    await rig.start({ server: `http://127.0.0.1:${port}`, headers: { 'X-Api-Key': 'k3y' }, forwards });
+    await rig.send('/out/a', 1);
+    await rig.settled(1);
+    assert.deepEqual([statuses, [...seen]], [[], ['/,k3y']]);
+  });
+
+  it('reads the result of each document in a bulk answer', async () => {
+    const documents = new Map<string, string>();
+    let isBusy = true;
+    const store = (action: string, document: string): number => {
+      if (document.includes('hot') || !action.startsWith('{"create":{"_index":"readings-boiler","_id":')) return 400;
+      if (documents.has(action)) return 409;
+      if (isBusy && documents.size === 1) return 429;
+      documents.set(action, document);
+      return 201;
+    };
+    const port = await serve((body) => {
+      const statuses = Array.from(body.matchAll(/(.+)\n(.+)\n/g), ([, action = '', document = '']) =>
+        store(action, document),
+      );
+      if (statuses.includes(429)) isBusy = false;
+      return [
+        200,
+        JSON.stringify({
+          errors: statuses.some((status) => status > 201),
+          items: statuses.map((status) => ({ create: { status } })),
+        }),
+      ];
+    });
+    await rig.start(guideFile('http', 'elasticsearch', port).fields);
+    await Promise.all([20, 'hot', 21].map((temperature) => rig.report('b1', { temperature })));
+    await rig.settled(2, 1);
+    assert.deepEqual(
+      Array.from(documents.values(), (text) => /^{"@timestamp":"20.*"temperature":(\d+)/.exec(text)?.[1]),
+      ['20', '21'],
+    );
+  });
+
+  it('does not take any answer with the status 200 for a bulk answer', async () => {
+    await rig.start(guideFile('http', 'elasticsearch', await serve(() => [200, '<html>'])).fields);
+    await rig.report('b1', {});
+    await rig.fails(/must end with \/_bulk/);
+  });
+
+  it('writes lines in the precision of the address, and refuses what a line cannot hold', async () => {
+    let lines = '';
+    const port = await serve((body) => {
+      lines += body;
+      return [204];
+    });
+    const forward = {
+      from: '/out/**',
+      remote_topic: 'a b',
+      tags: { room: 'value.room' },
+      time: 'value.at',
+      value: 'value.fields',
+      integers: 'n',
+    };
+    await rig.start({ server: `http://127.0.0.1:${port}/write?precision=ms`, format: 'influx', forwards: [forward] });
+    const good = { room: 'x,y=z', at: startMs, fields: { n: 1, t: 2, on: true, say: '\n"\\', none: null } };
+    const faults = [
+      { room: 'a\nb' },
+      { room: 'a\\' },
+      { at: '01/02/2026' },
+      { at: '2026-02-30' },
+      { fields: {} },
+      { fields: { n: 1.5 } },
+    ];
+    await rig.send('/out/a', good, ...faults.map((fault) => ({ ...good, ...fault })), {
+      room: '',
+      at: '1970-01-01 08:00:01+0800',
+      fields: 7,
+    });
+    await rig.settled(2, faults.length);
+    assert.deepEqual(lines.split('\n'), [
+      String.raw`a\ b,room=x\,y\=z n=1i,t=2,on=true,say="\\n\"\\" ${startMs}`,
+      'a\\ b value=7 1000',
+      '',
+    ]);
+  });
+});

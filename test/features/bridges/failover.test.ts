@@ -1,0 +1,124 @@
+import assert from 'node:assert/strict';
+import { findArrivalFaults } from '../../../src/features/bridges/sim/bridge-checker.js';
+import { bridgeScenario } from '../../../src/features/bridges/sim/bridge-scenario.js';
+import { targetFaults } from '../../../src/features/bridges/sim/sim-target.js';
+import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { BridgeLab } from './bridge-lab.js';
+
+describe('the failover of a bridge', function () {
+  this.timeout(120_000);
+
+  for (const fault of targetFaults) {
+    it(`goes on in time and returns after its probes: ${fault}`, async () => {
+      const lab = await new BridgeLab().open({ will: { topic: 'gone' } });
+      const { cluster, arrivals, targets } = lab;
+      lab.publish(20, 3);
+      await cluster.until(() => arrivals.length > 0);
+      targets[0].set(fault);
+      lab.publish(20, 3);
+      const tookMs = await lab.time(() => arrivals.at(-1)?.target === 't1');
+      assert.ok(tookMs < (fault === 'stopped' || fault === 'unreachable' ? 2200 : 200), `${tookMs} ms`);
+      await cluster.pass(60_000);
+      assert.equal((await lab.info()).state, 'backup');
+      targets[0].set();
+      const { repeated } = (await lab.info()).counters;
+      let steps = 0;
+      for (; arrivals.at(-1)?.target !== 't0' && steps < 200; steps += 1) {
+        lab.publish(1, 3);
+        await cluster.pass(100);
+      }
+      assert.ok(steps >= 100 && steps < 180, `${steps} steps`);
+      assert.equal((await lab.info()).counters.repeated, repeated);
+      assert.deepEqual(findArrivalFaults(arrivals, lab.published, true), []);
+      const [backup, ...more] = targets[1].logins;
+      assert.deepEqual([backup?.clientId, backup?.clean, more.length], [targets[0].logins[0]?.clientId, false, 0]);
+      assert.ok(targets[0].logins.every(({ clientId, will }) => clientId.endsWith('-probe') === (will === undefined)));
+    });
+  }
+
+  it('finishes what is in flight before it returns', async () => {
+    const lab = await new BridgeLab().open();
+    const { cluster, targets } = lab;
+    targets[0].set('killed');
+    await cluster.pass(1000);
+    cluster.network.faults.setEdge('t1', 'a', { delayMinMs: 500, delayMaxMs: 500 });
+    targets[0].set();
+    for (let step = 0; step < 100; step += 1) {
+      lab.publish(1);
+      await cluster.pass(200);
+    }
+    assert.equal(lab.arrivals.at(-1)?.target, 't0');
+    assert.deepEqual(lab.texts.map(Number), lab.published);
+  });
+
+  it('pauses longer and longer, and drains the backlog of a day without a new message', async () => {
+    const lab = await new BridgeLab().open({ backoff_max: '1h' });
+    const { cluster, arrivals, targets } = lab;
+    for (const target of targets) target.set('refuses');
+    for (let hour = 0; hour < 24; hour += 1) {
+      lab.publish(500, 50);
+      cluster.network.machine('a').loop.stall(3_540_000, 'timer');
+      await cluster.pass(3_600_000);
+    }
+    assert.ok(targets[0].logins.length < 40, `${targets[0].logins.length} attempts`);
+    assert.equal((await lab.info()).counters.waiting, 12_000);
+    targets[2].set();
+    await cluster.until(() => arrivals.length > 0, 3 * 3_600_000);
+    assert.ok((await lab.time(() => arrivals.length === 12_000)) < 500);
+    assert.deepEqual(lab.texts.map(Number), lab.published);
+  });
+
+  it('moves with its position when its node is killed, and counts what it repeats', async () => {
+    const lab = await new BridgeLab(['a', 'b', 'c']).open({ queue: { copies: 2 } });
+    const { cluster, targets } = lab;
+    const home = (await lab.info()).parts[0]?.node ?? '';
+    lab.publish(10);
+    await cluster.pass(500);
+    targets[0].set('stopped');
+    lab.publish(5);
+    await cluster.pass(500);
+    assert.equal((await lab.info()).counters.inFlight, 5);
+    cluster.kill(home, 'silent');
+    lab.publish(7);
+    await cluster.pass(60_000);
+    const { taken, delivered, repeated } = (await lab.info()).counters;
+    assert.deepEqual([taken, delivered, repeated], [22, 22, 5]);
+    assert.deepEqual(lab.texts.map(Number), lab.published);
+  });
+
+  for (const whenSplit of ['both', 'one']) {
+    it(`sends from ${whenSplit} of two halves`, async () => {
+      const lab = new BridgeLab(['a', 'b', 'c']);
+      const { cluster, arrivals } = lab;
+      const registry = new MemoryRegistry(cluster.network.machine('registry').clock);
+      await lab.open({ whenSplit, rate: 5, queue: { copies: 2 } }, { registry });
+      const home = (await lab.info()).parts[0]?.node ?? '';
+      lab.publish(300);
+      await cluster.pass(1000);
+      cluster.network.faults.partition(
+        [home],
+        cluster.running.filter((name) => name !== home),
+      );
+      registry.cutOff(home);
+      await cluster.pass(120_000);
+      const firstOfOther = arrivals.findIndex(({ from }) => from !== home);
+      assert.ok(firstOfOther > 0);
+      assert.equal(arrivals.findLastIndex(({ from }) => from === home) < firstOfOther, whenSplit === 'one');
+      assert.deepEqual(findArrivalFaults(arrivals, lab.published, true), []);
+    });
+  }
+
+  it('spreads its parts over the nodes, and empties the queues of parts that are removed', async () => {
+    const lab = await new BridgeLab(['a', 'b', 'c']).open({ parts: 3, rate: 10 });
+    lab.publish(90, 30);
+    await lab.apply({ parts: 1 });
+    await lab.cluster.pass(3000);
+    assert.equal(new Set(lab.arrivals.map(({ from }) => from)).size, 3);
+    assert.equal(new Set(lab.targets[0].logins.map(({ clientId }) => clientId)).size, 3);
+    assert.deepEqual(findArrivalFaults(lab.arrivals, lab.published, true), []);
+  });
+
+  it('passes a seed of each kind of its scenario', async () => {
+    for (const seed of [1, 2, 3, 4]) assert.deepEqual((await bridgeScenario.run(seed)).faults, []);
+  });
+});

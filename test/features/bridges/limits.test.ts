@@ -1,0 +1,101 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { pause } from '../../../src/features/bridges/timing.js';
+import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.js';
+import { showResource } from '../../../src/state/resources/open-document.js';
+import type { StoredResource } from '../../../src/state/resources/stored-resource.js';
+import type { BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
+import { BridgeLab } from './bridge-lab.js';
+
+/** Gives the bridge an end with two servers, and returns the batches that they have taken. */
+async function useOwnEnd(lab: BridgeLab, fields: Record<string, unknown>, take?: (url: string) => Promise<void>) {
+  const batches: (readonly BridgeMessage[])[] = [];
+  lab.node.bridges.defineEnd('own', {
+    configure: () => ({
+      connect: ({ url }) =>
+        Promise.resolve({
+          send: async (batch) => {
+            await take?.(url);
+            batches.push(batch);
+            return [];
+          },
+          close: () => Promise.resolve(),
+        }),
+    }),
+  });
+  await lab.apply({ server: 'own://t0', backup_server: 'own://t1', ...fields });
+  return batches;
+}
+
+describe('the limits of a bridge', function () {
+  this.timeout(120_000);
+
+  it('leaves a server that is slow to fail each batch', async () => {
+    const lab = await new BridgeLab().open();
+    const batches = await useOwnEnd(lab, {}, async (url) => {
+      if (url === 'own://t1') return;
+      await pause(lab.node.parts.clock, 10_000);
+      throw new Error('status 504');
+    });
+    lab.publish(1);
+    await lab.cluster.pass(22_000);
+    assert.equal(batches.length, 1);
+  });
+
+  it('counts the memory of large events that become small messages', async () => {
+    const lab = await new BridgeLab().open();
+    const batches = await useOwnEnd(lab, { batch: { wait: '1m' }, forwards: [{ value: 'value.n' }] });
+    const photo = new Uint8Array(4 * 1024 * 1024);
+    for (let n = 0; n < 18; n += 1) await lab.cluster.settle(lab.node.bridges.send('up', '/a', { n, photo }));
+    await lab.cluster.pass(130_000);
+    assert.deepEqual(
+      batches.map(({ length }) => length),
+      [16, 2],
+    );
+  });
+
+  it('gives each forward of a sent message its own id', async () => {
+    const lab = await new BridgeLab().open({ ack: 'delivered', forwards: ['/a', { from: '/a', remote_topic: 'b' }] });
+    await lab.cluster.settle(lab.node.bridges.send('up', '/a', 1, { id: 'order' }));
+    assert.deepEqual(
+      lab.arrivals.map(({ id }) => id),
+      ['order', 'order#2'],
+    );
+  });
+
+  it('writes no property that an MQTT packet cannot hold', async () => {
+    const lab = await new BridgeLab().open({ forwards: [{ from: '/a', headers: { note: '{value}' } }] });
+    lab.node.bus.publish('/a', '温'.repeat(22_000));
+    lab.node.bus.publish('/a', 'short', { headers: { 'mqtt-expiry-ms': '1e30' } });
+    await lab.cluster.pass(2000);
+    assert.match((await lab.deadReasons()).join(), /longer than 65535/);
+    assert.equal(lab.arrivals[0]?.packet.properties?.messageExpiryInterval, 0xffff_ffff);
+  });
+
+  it('is shown without the token in its address', () => {
+    for (const url of ['nats://hunter2@t0', 'https://t0/hook?sig=hunter2']) {
+      assert.equal(
+        showResource({ id: 'bridge/up', source: `server: ${url}` } as StoredResource),
+        'server: !hidden secret',
+      );
+    }
+  });
+
+  it('makes a dead letter of a message whose headers fill a record', async () => {
+    const lab = await new BridgeLab().open({ forwards: [{ value: 'value.missing' }] });
+    const headers = Object.fromEntries(Array.from({ length: 8 }, (_, index) => [`h${index}`, 'x'.repeat(8176)]));
+    await lab.cluster.settle(lab.node.bridges.send('up', '/a', {}, { headers }));
+    await lab.cluster.pass(5000);
+    assert.match((await lab.deadReasons()).join(), /^mapping: .*some headers are not kept$/s);
+  });
+
+  it('skips and reports a record that cannot be decoded', async () => {
+    const lab = await new BridgeLab().open();
+    const { mock: decode } = mock.method(LayoutDecoder.prototype, 'decode');
+    decode.mockImplementationOnce(() => assert.fail('bad bytes'), 1);
+    lab.publish(3);
+    await lab.cluster.pass(5000).finally(() => decode.restore());
+    assert.deepEqual(lab.texts, ['1', '3']);
+    assert.match(JSON.stringify((await lab.info()).counters), /"damaged":1/);
+  });
+});

@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { SeededRandom } from '../../../../src/core/random.js';
+import {
+  bytesToProgress,
+  fitProgress,
+  noProgress,
+  progressToBytes,
+} from '../../../../src/features/bridges/machine/progress.js';
+import { SendWindow, type WindowItem } from '../../../../src/features/bridges/machine/send-window.js';
+import { addsUp } from '../../../../src/features/bridges/sim/bridge-checker.js';
+
+const rules = {
+  batchMessages: 4,
+  batchBytes: 30,
+  batchWaitMs: 2,
+  rate: Infinity,
+  attempts: 3,
+  retryMs: 5,
+  retryMaxMs: 20,
+};
+const end = 101;
+
+function runSeed(seed: number): void {
+  const random = new SeededRandom(seed);
+  const newest = new Map<string, number>();
+  let window = new SendWindow<WindowItem>(rules, noProgress);
+  let batch: readonly WindowItem[] | undefined;
+  let delivered = 0;
+  const answer = (nowMs: number, items: readonly WindowItem[]): void => {
+    const failing = `${random.below(6)}`;
+    for (const { key, sequence } of items.filter((item) => item.key !== failing)) {
+      assert.ok(sequence > (newest.get(key) ?? 0), `the order of seed ${seed}`);
+      newest.set(key, sequence);
+      delivered += 1;
+    }
+    const failures = items.flatMap(({ key }, index) =>
+      key === failing ? [{ index, kind: 'retry', reason: '' } as const] : [],
+    );
+    for (const { item, reason } of window.settle(nowMs, items, failures)) window.drop(item, reason);
+  };
+  for (let nowMs = 0; nowMs < 2000; nowMs += 1) {
+    const step = random.below(40);
+    const sequence = window.wanted;
+    if (step === 0) {
+      window = new SendWindow(rules, bytesToProgress(progressToBytes({ ...noProgress, ...window.progress() })));
+    } else if (step === 1) window.recall();
+    else if (step === 2) window.skip(Math.min(end, sequence + 2), 'queue-limit');
+    else if (step < 20 && sequence < end) {
+      window.add(nowMs, { sequence, key: `${sequence % 3}`, bytes: step, attempts: 0, stage: 'new' }, true);
+    } else if (window.batchesInFlight === 0) batch = window.take(nowMs);
+    else answer(nowMs, batch ?? []);
+    assert.ok(addsUp(window.counters(end)), `the sum of seed ${seed}`);
+  }
+  const counters = window.counters(end);
+  assert.deepEqual([counters.delivered, counters.waiting, counters.inFlight], [delivered, 0, 0]);
+}
+
+describe('the send window of a bridge', function () {
+  this.timeout(60_000);
+
+  it('keeps the sum and the order of each key after every step', () => {
+    for (let seed = 1; seed <= 100; seed += 1) runSeed(seed);
+  });
+
+  it('reads a progress of version 1, also after its log has lost its end', () => {
+    const stored = bytesToProgress(readFileSync(new URL('progress-1.json', import.meta.url)));
+    const window = new SendWindow(rules, stored);
+    assert.deepEqual([window.wanted, window.counters(12).waiting], [4, 5]);
+    const counters = new SendWindow(rules, fitProgress(stored, 9)).counters(9);
+    assert.deepEqual([counters.waiting, counters.dropped.damaged, addsUp(counters)], [2, 2, true]);
+    assert.throws(() => bytesToProgress(Buffer.from('{"version":2}')), { code: 'incompatible' });
+  });
+});

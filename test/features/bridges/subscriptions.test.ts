@@ -1,0 +1,99 @@
+import assert from 'node:assert/strict';
+import { pause } from '../../../src/features/bridges/timing.js';
+import type { ReceivedMessage } from '../../../src/features/bridges/api/bridge.js';
+import { BridgeLab } from './bridge-lab.js';
+
+/** A bridge whose server sends back all that it gets. */
+async function openEcho(fields: Record<string, unknown>) {
+  const lab = await new BridgeLab(['a']).open();
+  const delivers: ((batch: readonly ReceivedMessage[]) => Promise<void>)[] = [];
+  const deliver = (batch: readonly ReceivedMessage[]): Promise<unknown> =>
+    Promise.all(delivers.map((one) => one(batch)));
+  lab.node.bridges.defineEnd('echo', {
+    configure: () => ({
+      connect: () =>
+        Promise.resolve({
+          send: (batch) => deliver(batch).then(() => []),
+          receive: (one) => Promise.resolve(void delivers.push(one)),
+          close: () => Promise.resolve(),
+        }),
+    }),
+  });
+  await lab.apply({ server: 'echo://t0', backup_server: [], ...fields });
+  await lab.cluster.pass(100);
+  return { lab, deliver };
+}
+
+function message(text: string): ReceivedMessage {
+  return { route: 0, topic: 'cmd/7', payload: new TextEncoder().encode(text), headers: { 'scalebus-id': text } };
+}
+
+describe('the subscriptions of a bridge', function () {
+  this.timeout(120_000);
+
+  it('acknowledge after the handler, skip repetitions, and keep what fails', async () => {
+    const { lab, deliver } = await openEcho({ subscription: [{ to: "/in/{topic.split('/')[1]}", decode: 'json' }] });
+    const { cluster, node } = lab;
+    const stream = await cluster.settle(node.streams.define('in', { topics: ['/in/7'] }));
+    const failing = node.bus.subscribe('/in/7', ({ value }) => assert.notEqual(value, 2));
+    await cluster.settle(deliver(['1', '1', '{', '2'].map(message)));
+    assert.equal((await cluster.settle(stream.info())).next, 3);
+    assert.deepEqual((await lab.info()).received, {
+      published: 1,
+      repeated: 1,
+      dead: 2,
+      unheard: 0,
+      filtered: 0,
+      looped: 0,
+    });
+    failing.stop();
+    assert.equal(await cluster.settle(node.bridges.replay('up')), 2);
+    assert.equal((await lab.info()).received.published, 2);
+  });
+
+  it('go on after messages that are too large for the dead letters', async () => {
+    const { lab, deliver } = await openEcho({ subscription: [{ to: '/in', decode: 'json' }] });
+    const headers = Object.fromEntries(Array.from({ length: 10 }, (_, n) => [`h${n}`, 'x'.repeat(8000)]));
+    await lab.cluster.settle(
+      deliver([
+        { ...message('1'), headers },
+        { ...message('2'), payload: new Uint8Array(2 ** 24) },
+      ]),
+    );
+    assert.equal((await lab.info()).received.dead, 2);
+    assert.match((await lab.deadReasons()).join(), /only the beginning/);
+  });
+
+  it('wait for the start of their node', async () => {
+    const { lab, deliver } = await openEcho({ subscription: [{ to: '/in' }] });
+    const { cluster, node } = lab;
+    const seen: unknown[] = [];
+    node.startup.add(
+      'rules',
+      pause(node.parts.clock, 10_000).then(() => node.bus.subscribe('/in', ({ value }) => seen.push(value))),
+    );
+    await cluster.settle(deliver([message('5')]));
+    assert.deepEqual(seen, [5]);
+  });
+
+  it('neither take back what the bridge has sent, nor send back what it has received', async () => {
+    const { lab, deliver } = await openEcho({ subscription: [{ to: '/plant/0' }] });
+    lab.publish(1);
+    await lab.cluster.settle(deliver([message('5')]));
+    await lab.cluster.pass(1000);
+    const { counters, intake, received } = await lab.info();
+    assert.deepEqual([counters.taken, intake.looped, received.looped], [1, 1, 1]);
+  });
+
+  it('end a loop over several bridges by the hop count', async () => {
+    const { lab } = await openEcho({ hops_max: 3 });
+    await lab.apply(
+      { server: 'echo://t0', backup_server: [], forwards: [], subscription: [{ to: '/plant/0' }] },
+      'down',
+    );
+    lab.publish(1);
+    await lab.cluster.pass(1000);
+    const { counters, intake } = await lab.info();
+    assert.deepEqual([counters.delivered, intake.looped], [3, 1]);
+  });
+});

@@ -1,0 +1,115 @@
+import assert from 'node:assert/strict';
+import type { IConnectPacket, IPublishPacket, QoS } from 'mqtt-packet';
+import type { BrokerAuthenticate, BrokerAuthMethod } from '../../../src/features/broker/access.js';
+import { Broker } from '../../../src/features/broker/broker.js';
+import { type BrokerLimits, resolveBrokerLimits } from '../../../src/features/broker/broker-options.js';
+import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
+import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
+import { silentLogger } from '../../../src/core/logger.js';
+import { MqttServer } from '../../../src/features/broker/gateway/mqtt-server.js';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+import { SinglePlacement } from '../../../src/testing/single-placement.js';
+import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
+import { connectPacket, RawClient } from './gateway/mqtt-fixture.js';
+import { ClientGate } from '../../../src/features/broker/access/client-gate.js';
+import { createBrokerCounters } from '../../../src/features/broker/broker-counters.js';
+
+/** What a test can choose. */
+export interface BrokerFixtureOptions extends BrokerLimits {
+  readonly authenticate?: BrokerAuthenticate;
+  readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>>;
+  readonly devices?: BrokerDevices;
+  readonly packetBytesMax?: number;
+}
+
+/** A broker on a simulated network and clock, with the bus of one node. */
+export class BrokerFixture {
+  readonly simulator: Simulator = new Simulator({ seed: 1 });
+  readonly bus: EventBus = createLocalBus({ clock: this.simulator, random: this.simulator.random });
+  readonly broker: Broker;
+  readonly #network = new MemoryNetwork({ clock: this.simulator, lingerMs: 300 });
+  readonly #server: MqttServer;
+
+  constructor({ authenticate, authMethods, devices, packetBytesMax = 100_000, ...limits }: BrokerFixtureOptions = {}) {
+    const { simulator, bus } = this;
+    const shared = { clock: simulator, random: simulator.random, logger: silentLogger };
+    const counters = createBrokerCounters();
+    this.broker = new Broker({
+      ...shared,
+      bus,
+      placement: new SinglePlacement('a', simulator),
+      links: { self: { name: 'a', epoch: 1 }, findLink: () => undefined, serve: () => () => undefined },
+      limits: resolveBrokerLimits({ sysPeriodMs: 0, slots: 4, ...limits }),
+      packetBytesMax,
+      counters,
+      gate: new ClientGate({
+        ...shared,
+        ...limits,
+        counters,
+        authMethods,
+        logins: authenticate === undefined ? [] : [authenticate],
+      }),
+      devices,
+      isAlone: () => true,
+    });
+    const { connections } = this.#network.host('127.0.0.1');
+    const listen = { host: '127.0.0.1', port: 1883 };
+    this.#server = new MqttServer({ ...shared, connections }, { listen, packetBytesMax, insecure: true });
+  }
+
+  async start(): Promise<this> {
+    await this.simulator.settle(this.broker.whenReady(), 1000);
+    await this.simulator.settle(this.#server.servePackets(this.broker), 1000);
+    return this;
+  }
+
+  /** Opens a connection that has said nothing yet. */
+  async dial(version: 4 | 5 = 5): Promise<RawClient> {
+    const { connections } = this.#network.host('10.0.0.9');
+    const dial = connections.dial({ host: '127.0.0.1', port: 1883 }, { timeoutMs: 1000 });
+    return new RawClient(this.simulator, await this.simulator.settle(dial, 2000), version);
+  }
+
+  /** Opens a connection and is let in. The CONNACK is taken. */
+  async connect(clientId: string, packet: Partial<IConnectPacket> = {}): Promise<RawClient> {
+    const client = await this.greet(clientId, packet);
+    client.packets.splice(0, 1);
+    return client;
+  }
+
+  /** The same, and the CONNACK is the first packet of the client. */
+  async greet(clientId: string, packet: Partial<IConnectPacket> = {}): Promise<RawClient> {
+    const version = packet.protocolVersion === 4 ? 4 : 5;
+    const client = await this.dial(version);
+    client.send(connectPacket({ protocolVersion: version, clientId, ...packet }));
+    await client.turn();
+    return client;
+  }
+}
+
+/** A client with one subscription. */
+export async function subscribed(
+  fixture: BrokerFixture,
+  clientId: string,
+  subscription: { readonly topic: string; readonly qos: QoS },
+  packet: Partial<IConnectPacket> = {},
+): Promise<RawClient> {
+  const client = await fixture.connect(clientId, packet);
+  assert.deepEqual(await client.say({ cmd: 'subscribe', messageId: 1, subscriptions: [subscription] }), [
+    `suback ${subscription.qos}`,
+  ]);
+  return client;
+}
+
+/** A PUBLISH. */
+export function message(topic: string, payload: string, qos: QoS, retain = false): IPublishPacket {
+  const shared = { cmd: 'publish', topic, payload, qos, dup: false, retain } as const;
+  return qos === 0 ? shared : { ...shared, messageId: 1 };
+}
+
+/** Breaks the connection of a client. */
+export async function leave(client: RawClient): Promise<void> {
+  client.connection.destroy();
+  await client.turn();
+}

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { matchesFilter } from '../../../../src/features/broker/gateway/mqtt-packets.js';
+
+describe('a topic filter', () => {
+  const matches = (filter: string, topic: string): boolean => matchesFilter(filter.split('/'), topic.split('/'));
+
+  it('matches by level', () => {
+    assert.deepEqual(
+      [
+        matches('a/+', 'a/b'),
+        matches('a/#', 'a'),
+        matches('a/#', 'a/b/c'),
+        matches('a/+', 'a/b/c'),
+        matches('+', '/a'),
+      ],
+      [true, true, true, false, false],
+    );
+  });
+
+  it('that begins with a wildcard matches no topic that begins with $', () => {
+    assert.deepEqual(
+      [matches('#', '$SYS/a'), matches('+/a', '$SYS/a'), matches('$SYS/#', '$SYS/a')],
+      [false, false, true],
+    );
+  });
+});

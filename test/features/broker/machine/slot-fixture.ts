@@ -1,0 +1,84 @@
+import { createBrokerCounters } from '../../../../src/features/broker/broker-counters.js';
+import { type BrokerLimits, resolveBrokerLimits } from '../../../../src/features/broker/broker-options.js';
+import { textToBytes } from '../../../../src/core/text.js';
+import { FilterTree } from '../../../../src/io/mqtt/machine/filter-tree.js';
+import type { MessageFields } from '../../../../src/io/mqtt/machine/message.js';
+import { applyCommands } from '../../../../src/features/broker/machine/slot/apply-commands.js';
+import { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
+import type { Answer, Command, CommandsRequest } from '../../../../src/features/broker/machine/slot/commands.js';
+import type { SlotHost } from '../../../../src/features/broker/machine/slot/slot-host.js';
+import { messageToBytes } from '../../../../src/features/broker/machine/slot/stored-message.js';
+
+export const startMs = 1_767_225_600_000;
+
+export function createSlot(
+  records: Iterable<readonly [string, Uint8Array]> = [],
+  limits: BrokerLimits = {},
+): BrokerSlot {
+  let jobs = 0;
+  const host: SlotHost = {
+    limits: resolveBrokerLimits(limits),
+    counters: createBrokerCounters(),
+    subscribers: new FilterTree(),
+    writtenBytes: 0,
+    nameJob: () => ({ source: 'job', number: (jobs += 1) }),
+    isBroker: () => true,
+    hasConnectedMember: () => false,
+    chooseMember: () => undefined,
+    onDropped: () => undefined,
+  };
+  return new BrokerSlot(0, host, records, startMs);
+}
+
+export function toRequest(source: string, commands: readonly Command[]): CommandsRequest {
+  return {
+    kind: 'commands',
+    source,
+    slots: [0],
+    commands: commands.map((command, at) => ({ number: at + 1, slot: 0, command })),
+  };
+}
+
+export function apply(slot: BrokerSlot, source: string, commands: readonly Command[]): Answer[] {
+  return applyCommands(toRequest(source, commands), 'a', new Map([[0, slot]]), slot.journal.host);
+}
+
+export function messageOf(topic: string, payload: string, more: Partial<MessageFields> = {}): Uint8Array {
+  return messageToBytes({ topic, payload: textToBytes(payload), qos: 2, retain: false, ...more }, 0);
+}
+
+const own = { clientId: 'me', connection: 'first' };
+
+/** Commands that leave a record of each kind. */
+export const sampleCommands: readonly Command[] = [
+  {
+    kind: 'open',
+    clientId: 'me',
+    account: 'ann',
+    start: 'resume',
+    expiryMs: 60_000,
+    will: { message: messageOf('will', 'gone'), delayMs: 0 },
+    connection: { id: 'first', node: 'a', at: startMs, user: 'ann', remote: '10.0.0.9:1', level: 5, receiveMax: 1 },
+  },
+  {
+    kind: 'subscribe',
+    ...own,
+    subscription: {
+      text: 't/#',
+      filter: 't/#',
+      group: undefined,
+      qos: 2,
+      noLocal: false,
+      retainAsPublished: false,
+      id: 7,
+    },
+  },
+  {
+    kind: 'publish',
+    message: messageOf('t/1', 'in flight', { properties: { contentType: 'text/plain' } }),
+    job: undefined,
+  },
+  { kind: 'publish', message: messageOf('t/2', 'queued'), job: undefined },
+  { kind: 'receive', ...own, packetId: 9, message: messageOf('up', 'of the client') },
+  { kind: 'retain', message: messageOf('r', 'retained', { retain: true }), job: undefined },
+];

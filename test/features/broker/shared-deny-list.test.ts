@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { DenyList } from '../../../src/features/broker/access/deny-list.js';
+import { SharedDenyList } from '../../../src/features/broker/shared-deny-list.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+const client = { clientId: 'meter-7-b', user: 'anna', remote: '10.1.2.3:4711' };
+const anna = { by: 'user', value: 'anna' } as const;
+
+async function start(cluster: SimCluster, name: string): Promise<{ list: DenyList; shared: SharedDenyList }> {
+  const node = await cluster.settle(cluster.start(name, { data: '/data' }));
+  const list = new DenyList(node.parts.clock);
+  const shared = new SharedDenyList(node, list, () => undefined);
+  await cluster.settle(shared.start());
+  await cluster.pass(1000);
+  return { list, shared };
+}
+
+describe('the deny list of a cluster', () => {
+  it('refuses by id, user, address and pattern on every node, until its end', async () => {
+    const cluster = new SimCluster(1, ['a', 'b']);
+    const [a, b] = [await start(cluster, 'a'), await start(cluster, 'b')];
+    const rules = [
+      ['client', 'meter-7-b', 'meter-7'],
+      ['user', 'anna', 'ann*'],
+      ['address', '::ffff:10.1.2.3', '10.1.2.4'],
+      ['address', '10.0.0.0/15', '10.0.0.0/16'],
+      ['address', '::/0', 'fd00::/8'],
+      ['client-pattern', 'meter-*-*', 'meter-*-a'],
+      ['user-pattern', '*nn*', 'ann*na'],
+    ] as const;
+    for (const [by, value, other] of rules) {
+      await cluster.settle(a.shared.deny({ by, value: other }));
+      assert.equal(b.list.denies(client), false, other);
+      const untilMs = cluster.node('a').parts.clock.wallMs() + 1000;
+      assert.deepEqual(await cluster.settle(a.shared.deny({ by, value, untilMs })), { missing: [] });
+      assert.equal(b.list.denies(client), true, value);
+      await cluster.pass(1000);
+    }
+    await assert.rejects(a.shared.deny({ by: 'address', value: '10.0.0.256' }), /no IP address/);
+  });
+
+  it('survives a power failure, and a node that was away brings no removed entry back', async () => {
+    const cluster = new SimCluster(2, ['a', 'b']);
+    const [first] = [await start(cluster, 'a'), await start(cluster, 'b')];
+    await cluster.settle(first.shared.deny(anna));
+    cluster.failPower('a', 'b');
+    const a = await start(cluster, 'a');
+    assert.deepEqual(a.list.rules, [anna]);
+    await cluster.settle(a.shared.allow(anna));
+    const ben = { by: 'user', value: 'ben' } as const;
+    await cluster.settle(a.shared.deny(ben));
+    const b = await start(cluster, 'b');
+    await cluster.pass(11_000);
+    assert.deepEqual([a.list.rules, b.list.rules, a.list.digest], [[ben], [ben], b.list.digest]);
+  });
+
+  it('opens a record of version 1', async () => {
+    const cluster = new SimCluster(3, ['a']);
+    await start(cluster, 'a');
+    cluster
+      .node('a')
+      .parts.storage?.state.table('mqtt-deny-1')
+      .put('address 16776970/24', readFileSync('test/fixtures/mqtt-deny-1.txt'));
+    await cluster.settle(cluster.stop('a'));
+    assert.equal((await start(cluster, 'a')).list.denies(client), true);
+  });
+});

@@ -1,0 +1,218 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import * as fc from 'fast-check';
+import { createMsgpackCodec, createViewingCodec } from '../../../../src/io/codec/msgpack-codec.js';
+import { textToBytes } from '../../../../src/core/text.js';
+import { nameToRef, refToName } from '../../../../src/features/devices/directory/device-name.js';
+import { DirectoryWire, hashHolder, readHead } from '../../../../src/features/devices/directory/device-record.js';
+import { devicesContract } from '../../../../src/features/devices/devices-contract.js';
+import type { Devices } from '../../../../src/features/devices/api.js';
+import { collect, startFleet, watchTopics } from './fleet-fixture.js';
+
+describe('the device directory', () => {
+  it('changes only what is given, never shows secrets, and survives a power failure', async () => {
+    const options = { data: 'data' };
+    const { fleet, cluster, devices } = await startFleet({ options });
+    const entry = { labels: { site: 'north', old: 'x' }, secrets: { password: 'pw' } };
+    const results = [];
+    for (const change of [entry, entry, { labels: { old: '' } }]) {
+      results.push(await cluster.settle(devices.put('p/007', change)));
+    }
+    assert.deepEqual(results, ['added', 'unchanged', 'changed']);
+    fleet.connect('n2', 'p/007').subscribe();
+    await cluster.pass(3000);
+    cluster.failPower();
+    await cluster.settle(Promise.all(['n1', 'n2', 'n3'].map((name) => fleet.start(name, options))));
+    await cluster.pass(5000);
+    const { sinceMs: _since, ...info } = await cluster.settle(cluster.node('n3').devices.get('p/007'));
+    assert.deepEqual(info, {
+      device: 'p/007',
+      state: 'offline',
+      reason: 'node-lost',
+      node: 'n2',
+      registered: true,
+      labels: { site: 'north' },
+      secretNames: ['password'],
+    });
+  });
+
+  it('checks logins, and disconnects a device that is kicked, disabled or removed', async () => {
+    const { fleet, cluster, devices } = await startFleet();
+    await cluster.settle(devices.put('p/a', { secrets: { password: 'pw' } }));
+    const logins = [logIn(devices, 'p/a'), logIn(devices, 'p/a', 'other'), logIn(devices, 'p/b')];
+    assert.deepEqual(await cluster.settle(Promise.all(logins)), ['admitted', 'bad-credentials', 'not-authorized']);
+    for (const act of [
+      () => devices.kick('p/a'),
+      () => devices.remove('p/a'),
+      () => devices.put('p/a', { disabled: true }),
+    ]) {
+      const device = fleet.connect('n2', 'p/a').subscribe();
+      await cluster.pass(100);
+      await cluster.settle<unknown>(act());
+      await cluster.until(() => device.end === 'not-authorized', 100);
+    }
+    assert.equal(await cluster.settle(logIn(devices, 'p/a')), 'not-authorized');
+  });
+
+  for (const ifUnknown of ['refuse', 'register'] as const) {
+    it(`treats a new device as its product says: ${ifUnknown}`, async () => {
+      const { fleet, cluster, node, devices } = await startFleet({ policy: { ifUnknown } });
+      await cluster.settle(devices.put('p/known'));
+      const reports = watchTopics(node, '/device/*/*/message/**');
+      const registered = watchTopics(node, '/device/*/*/registered');
+      for (const name of ['p/known', 'p/new']) {
+        await cluster.pass(100);
+        fleet.connect('n2', name).subscribe().say('report', { n: 1 }).say('report', { n: 2 }).close('left');
+      }
+      await cluster.pass(3000);
+      const isNew = ifUnknown === 'register';
+      assert.deepEqual(
+        reports.map(({ properties }) => properties),
+        (isNew ? [1, 2, 1, 2] : [1, 2]).map((n) => ({ n })),
+      );
+      assert.deepEqual(
+        registered.map(({ device, bySelf }) => [device, bySelf]),
+        isNew ? [['new', true]] : [],
+      );
+      assert.deepEqual(await cluster.settle(devices.count()), {
+        online: 0,
+        offline: isNew ? 2 : 1,
+        silent: 0,
+        unknown: 0,
+      });
+    });
+  }
+
+  it('keeps a burst of messages while it admits their device, within a limit', async () => {
+    const { fleet, cluster, node } = await startFleet({ policy: { ifUnknown: 'register' } });
+    const reports = watchTopics(node, '/device/*/*/message/**');
+    for (const [name, text, kept] of [
+      ['p/small', '', 200],
+      ['p/large', 'x'.repeat(10_000), 128],
+    ] as const) {
+      const device = fleet.connect('n1', name);
+      for (let count = 0; count < 200; count += 1) device.say('report', { text });
+      await cluster.pass(1000);
+      assert.equal(reports.splice(0).length, kept);
+    }
+  });
+
+  for (const ifUnreachable of ['refuse', 'accept'] as const) {
+    it(`lets known devices in without a majority; where the record is missing: ${ifUnreachable}`, async () => {
+      const { cluster, devices } = await startFleet({ policy: { ifUnknown: 'refuse', ifUnreachable } });
+      const names = Array.from({ length: 40 }, (_, index) => `p/${index}`);
+      const answers = async (user = ''): Promise<unknown> =>
+        new Set(await cluster.settle(Promise.all(names.map((name) => logIn(devices, name + user)))));
+      await cluster.settle(Promise.all(names.map((name) => devices.put(name, { secrets: { password: 'pw' } }))));
+      cluster.network.faults.partition(['n1'], ['n2', 'n3']);
+      await cluster.pass(45_000);
+      assert.deepEqual(
+        await answers(),
+        new Set(ifUnreachable === 'accept' ? ['admitted'] : ['admitted', 'unavailable']),
+      );
+      cluster.network.faults.heal();
+      await cluster.pass(40_000);
+      assert.deepEqual(
+        [await answers(), await answers('-stranger')],
+        [new Set(['admitted']), new Set(['not-authorized'])],
+      );
+    });
+  }
+
+  it('has the latest values at once and after the death of their node, within limits', async () => {
+    const { fleet, cluster, devices } = await startFleet();
+    const device = fleet
+      .connect('n2', 'p/a')
+      .say('report', { t: 1, on: true, big: 'x' })
+      .say('report', { t: 2, big: 'x'.repeat(5000) });
+    assert.deepEqual((await cluster.settle(devices.read('p/a'))).properties, { t: 2, on: true });
+    for (let index = 0; index < 400; index += 1) {
+      device.say('report', { [`p${index}`]: 1, t: index }).say('report', 'no object');
+    }
+    await cluster.pass(2000);
+    cluster.kill('n2', 'reset');
+    await cluster.pass(8000);
+    const { properties } = await cluster.settle(devices.read('p/a'));
+    assert.deepEqual([properties['t'], Object.keys(properties).length], [399, 256]);
+    const log = await cluster.settle(devices.log('p/a'));
+    assert.deepEqual(
+      log.map(({ kind }) => kind),
+      ['connected', ...Array.from({ length: 8 }, () => 'unreadable'), 'disconnected'],
+    );
+  });
+
+  it('reads history from a stream', async () => {
+    const { fleet, cluster, node, devices } = await startFleet({ options: { data: 'data' } });
+    await assert.rejects(cluster.settle(devices.history('p/a')), /no stream records/);
+    await cluster.settle(node.streams.define('reports', { topics: ['/device/*/*/message/**'] }));
+    await cluster.pass(2100 - (node.parts.clock.wallMs() % 2000));
+    const [one, other] = [fleet.connect('n2', 'p/a'), fleet.connect('n2', 'p/b')];
+    for (const t of [1, 2, 3, 5]) {
+      one.say('report', { t, text: `${t}` });
+      other.say('report', { t: 99 });
+      await cluster.pass(1000);
+    }
+    const read = async (options: object): Promise<unknown> =>
+      (await cluster.settle(devices.history('p/a', options))).map(({ properties }) => Object.values(properties));
+    assert.deepEqual(await read({ every: '2s' }), [
+      [1.5, '2'],
+      [4, '5'],
+    ]);
+    assert.deepEqual(await read({ from: '2.5s', to: '1.5s' }), [[3, '3']]);
+    await assert.rejects(read({ from: 'yesterday' }), { code: 'invalid-options' });
+  });
+
+  it('limits lists, values, history and commands to a scope', async () => {
+    const { cluster, node, devices } = await startFleet();
+    for (const name of ['p/a', 'pp/a', 'q/a', 'q/b', 'q/c']) {
+      await cluster.settle(devices.put(name, { labels: { at: name } }));
+    }
+    const scope = ['p/*', 'q/a', 'at=q/b'];
+    const client = node.rpc.client(devicesContract);
+    assert.deepEqual(
+      (await cluster.settle(client.list({ scope }))).devices.map(({ device }) => device),
+      ['p/a', 'q/a', 'q/b'],
+    );
+    assert.equal((await cluster.settle(collect(client.commandAll({ scope, filter: {}, name: 'fan' })))).length, 3);
+    for (const method of ['get', 'read', 'log', 'history', 'command', 'result', 'put', 'remove', 'kick']) {
+      await assert.rejects(cluster.settle(node.rpc.invoke(devicesContract.name, method, { scope, device: 'q/c' })), {
+        code: 'unauthorized',
+      });
+    }
+  });
+
+  it('gives each device a name of its own', () => {
+    const part = fc.string({ minLength: 1, unit: fc.constantFrom('/', '%', '2F', '25', '\0', '\u0085', 'a', '温') });
+    fc.assert(
+      fc.property(part, part, (product, id) =>
+        assert.deepEqual(nameToRef(refToName({ product, id })), { product, id }),
+      ),
+    );
+  });
+
+  it('opens a record of format 1', () => {
+    const { record: hex } = JSON.parse(readFileSync('test/features/devices/directory/format-1.json', 'utf8')) as {
+      record: string;
+    };
+    const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
+    const bytes = Buffer.from(hex, 'hex');
+    const record = wire.readRecord(bytes);
+    assert.deepEqual(
+      [record.entry, record.kept?.[0]?.name, wire.activityOf(record).values],
+      [{ labels: { site: 'north' } }, 'fan', [['t', 5, 21.5]]],
+    );
+    assert.equal(readHead(bytes).holder, hashHolder('n1', 7));
+    assert.throws(() => wire.readRecord(Uint8Array.of(2)), { code: 'incompatible' });
+  });
+});
+
+async function logIn(devices: Devices, user: string, password = 'pw'): Promise<string> {
+  const answer = await devices.authenticate({
+    clientId: 'c',
+    user,
+    password: textToBytes(password),
+    remote: '',
+    certificate: undefined,
+  });
+  return answer.kind === 'refused' ? answer.reason : answer.kind;
+}

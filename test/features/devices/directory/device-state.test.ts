@@ -1,0 +1,206 @@
+import assert from 'node:assert/strict';
+import { loseNode } from '../../../../bench/devices/lose-node.js';
+import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
+import { loadDevices } from '../../../../src/features/devices/lazy-devices.js';
+import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
+import { findCommandFault, findWatchFaults } from '../../../../src/features/devices/sim/devices-checker.js';
+import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { EdgePair } from '../../edge/edge-pair.js';
+import { endOf, startFleet, watchStates, watchTopics } from './fleet-fixture.js';
+
+const names = Array.from({ length: 24 }, (_, index) => `p/d${index + 10}`);
+
+describe('the state of a device', () => {
+  it('is reported once, however often the device reconnects or moves', async () => {
+    const { fleet, cluster, node, devices } = await startFleet();
+    const seen = watchStates(node);
+    const raw = watchTopics(node, '/device/p/a/*');
+    let device = fleet.connect('n1', 'p/a').subscribe();
+    await cluster.pass(100);
+    const first = await cluster.settle(devices.get('p/a'));
+    for (const name of ['n1', 'n2', 'n3', 'n3', 'n2']) {
+      device.close('lost');
+      await cluster.pass(300);
+      device = fleet.connect(name, 'p/a').subscribe();
+      await cluster.pass(2000);
+    }
+    assert.deepEqual(await cluster.settle(devices.get('p/a')), { ...first, node: 'n2' });
+    device.close('left');
+    await cluster.pass(1500);
+    assert.deepEqual(seen, ['p/a online', 'p/a offline left']);
+    assert.equal(
+      raw.filter(({ version }, index) => Number(version) > Number(raw[index - 1]?.['version'] ?? 0)).length,
+      12,
+    );
+  });
+
+  for (const how of ['reset', 'silent'] as const) {
+    it(`is offline within a second after its node was found dead (${how}), unless it has reconnected`, async () => {
+      const { fleet, cluster, node } = await startFleet();
+      const seen = watchStates(node);
+      const raw = watchTopics(node, '/device/*/*/offline');
+      for (const name of names) fleet.connect('n3', name).subscribe();
+      await cluster.pass(1000);
+      seen.length = 0;
+      cluster.kill('n3', how);
+      for (const name of names.slice(12)) fleet.connect('n2', name).subscribe();
+      await cluster.until(() => node.members().length === 2);
+      await cluster.until(() => seen.length === 12, 1000);
+      await cluster.pass(20_000);
+      assert.deepEqual(
+        seen.toSorted(),
+        names.slice(0, 12).map((name) => `${name} offline node-lost`),
+      );
+      assert.deepEqual(
+        raw.map(({ reason, node: from }) => [reason, from]),
+        seen.map(() => ['node-lost', 'n3']),
+      );
+    });
+  }
+
+  it('is reported once for thousands of devices, a few in each callback, and costs no responder', async () => {
+    const { reported, states, events, responders, eventsPerCallbackMax } = await loseNode(4500, 4);
+    assert.deepEqual([reported, states, events, responders], [1500, 1500, 1500, 3]);
+    assert.ok(eventsPerCallbackMax <= 200, `${eventsPerCallbackMax} events in one callback`);
+  });
+
+  it('is made from the events of a node of the first release', async () => {
+    const { cluster, node, devices } = await startFleet();
+    const seen = watchStates(node);
+    const { bus } = await cluster.settle(cluster.start('old'));
+    bus.respond('/device/p/a/command/*', () => 'done');
+    await cluster.pass(500);
+    bus.publish('/device/p/a/online', { product: 'p', device: 'a', node: 'old', clientId: 'c' });
+    await cluster.until(() => seen.length === 1);
+    assert.deepEqual(await cluster.settle(devices.command('p/a', 'fan')), { status: 'replied', output: 'done' });
+    cluster.kill('old', 'reset');
+    await cluster.until(() => seen.length === 2);
+    assert.deepEqual(seen, ['p/a online', 'p/a offline node-lost']);
+  });
+
+  it('is offline for the other half of a partition, until the halves meet', async () => {
+    const { fleet, cluster, node } = await startFleet();
+    const [far, near] = [watchStates(node), watchStates(cluster.node('n3'))];
+    const raw = watchTopics(node, '/device/*/*/*');
+    for (const name of names) fleet.connect('n3', name).subscribe();
+    await cluster.pass(1000);
+    cluster.network.faults.partition(['n1'], ['n2', 'n3']);
+    await cluster.until(() => far.length === 48);
+    cluster.network.faults.heal();
+    await cluster.until(() => far.length === 72);
+    await cluster.pass(20_000);
+    assert.equal(near.length, 24);
+    for (const name of names) {
+      assert.deepEqual(
+        far.filter((line) => line.startsWith(name)),
+        [`${name} online`, `${name} offline node-lost`, `${name} online`],
+      );
+      assert.equal(raw.findLast(({ device }) => device === name.slice(2))?.['reason'], undefined);
+    }
+  });
+
+  it('stays online for onlineForMs after each message, and is silent then', async () => {
+    const { fleet, cluster, node, devices } = await startFleet({ policy: { onlineForMs: 5000 } });
+    const seen = watchStates(node);
+    const raw = watchTopics(node, '/device/p/a/*');
+    for (let round = 0; round < 3; round += 1) {
+      fleet.connect('n2', 'p/a').say('report', {}).close('left');
+      await cluster.pass(4900);
+    }
+    assert.deepEqual([seen, raw.length], [['p/a online'], 1]);
+    await cluster.pass(200);
+    assert.deepEqual(seen, ['p/a online', 'p/a silent silent']);
+    assert.equal(await cluster.settle(endOf(devices.command('p/a', 'fan'))), 'silent');
+  });
+
+  it('is silent while a connected device says nothing', async () => {
+    const { fleet, cluster, node } = await startFleet({ policy: { silentAfterMs: 2000 } });
+    const seen = watchStates(node);
+    const device = fleet.connect('n2', 'p/a').subscribe();
+    await cluster.pass(2100);
+    device.say('report', {});
+    await cluster.pass(100);
+    assert.deepEqual(seen, ['p/a online', 'p/a silent', 'p/a online']);
+  });
+
+  it('is offline when the device says so at another node', async () => {
+    const { fleet, cluster, node } = await startFleet();
+    const seen = watchStates(node);
+    fleet.connect('n2', 'p/a').subscribe();
+    await cluster.until(() => seen.length === 1);
+    (await loadDevices(node)).host.leave({ product: 'p', id: 'a' });
+    await cluster.pass(100);
+    assert.deepEqual(seen, ['p/a online', 'p/a offline reported']);
+  });
+
+  it('follows the parent, unless the child has its own time', async () => {
+    const via = { product: 'p', id: 'hub' };
+    const json = new JsonProtocol();
+    const protocol: DeviceProtocol = {
+      name: 'children',
+      decode: () => [
+        { kind: 'report', device: { product: 'p', id: 'child' }, via, properties: {} },
+        { kind: 'report', device: { product: 'p', id: 'own' }, via, onlineForMs: 9000, properties: {} },
+      ],
+      findCommandTarget: () => undefined,
+      encode: (device, command) => json.encode(device, command),
+    };
+    const { fleet, cluster, node } = await startFleet({ protocol });
+    const seen = watchStates(node, { parent: 'p/hub' });
+    const hub = fleet.connect('n2', 'p/hub').say('report', {});
+    await cluster.until(() => seen.length === 2);
+    hub.close('lost');
+    await cluster.pass(10_000);
+    assert.deepEqual(seen.slice(2), ['p/child offline parent-offline', 'p/own silent silent']);
+  });
+
+  it('appears at the hub with the name of its edge, and is unknown while the edge is cut off', async () => {
+    const pair = new EdgePair(3, { account: { prefix: '/hall', publish: ['/device/p/**'], answer: ['/device/**'] } });
+    await pair.start();
+    const { cluster } = pair;
+    const fleet = new SimFleet(cluster);
+    await pair.settle(fleet.open(cluster.node('edge')));
+    const { devices } = cluster.node('hub');
+    const seen = watchStates(cluster.node('hub'));
+    await pair.define('hub', 'reports', { topics: ['/hall/**'] });
+    const device = fleet.connect('edge', 'p/a').subscribe();
+    fleet.connect('edge', 'private/b').subscribe();
+    await cluster.until(() => seen.length === 1);
+    device.say('report', { t: 1 });
+    assert.deepEqual(await pair.settle(devices.command('p/hall/a', 'fan', 2)), { status: 'replied', output: 2 });
+    assert.equal(await pair.settle(endOf(devices.command('p/hall/a', 'refuse', 2))), 'refused');
+    assert.equal((await pair.settle(devices.get('p/hall/a'))).edge, 'edge1');
+    assert.deepEqual((await pair.settle(devices.read('p/hall/a'))).properties, { t: 1 });
+    await cluster.pass(500);
+    assert.equal((await pair.settle(devices.history('p/hall/a'))).length, 1);
+    cluster.network.faults.partition(['hub'], ['edge']);
+    await cluster.until(() => seen.length === 2, 200_000);
+    assert.equal(await pair.settle(endOf(devices.command('p/hall/a', 'fan'))), 'unreachable');
+    cluster.network.faults.heal();
+    await cluster.until(() => seen.length === 3);
+    device.close('left');
+    await cluster.pass(3000);
+    assert.deepEqual(
+      seen,
+      ['online', 'unknown edge-lost', 'online', 'offline left'].map((state) => `p/hall/a ${state}`),
+    );
+  });
+
+  it('has a checker that finds repeated states, stale states and false reasons', () => {
+    const online = { device: 'p/a', state: 'online' } as const;
+    assert.equal(findWatchFaults([online, online], new Set(['p/b'])).length, 3);
+    const facts = {
+      name: 'answer',
+      token: 1,
+      output: 2,
+      received: 1,
+      wasCalm: true,
+      wasConnected: true,
+      wasSplit: false,
+      wasKept: true,
+    };
+    for (const result of ['replied', 'refused', 'offline', 'no-answer', 'unknown-answer', 'unreachable', 'expired']) {
+      assert.notEqual(findCommandFault({ ...facts, result }), undefined);
+    }
+  });
+});

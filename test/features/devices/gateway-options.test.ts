@@ -1,0 +1,107 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { ClusterError } from '../../../src/core/errors.js';
+import type { ClusterNode } from '../../../src/node/cluster-node.js';
+import { createConsole } from '../../../src/console/create-console.js';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
+import { createMqttGateway } from '../../../src/features/broker/mqtt-gateway.js';
+import { startRules } from '../../../src/features/rules/node-rules.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+describe('options of gateways and rules', () => {
+  let node: ClusterNode;
+
+  before(async () => {
+    const cluster = new SimCluster(6, ['n1']);
+    node = await cluster.settle(cluster.start('n1'), 20_000);
+  });
+
+  const wrong: readonly (readonly [options: unknown, message: RegExp])[] = [
+    ['127.0.0.1:1883', /the options of createMqttGateway: give an object/],
+    [{ authentcate: () => undefined }, /createMqttGateway takes no option authentcate; give listen, /],
+    [{ authenticate: 'ada' }, /option authenticate: give a function, not 'ada'/],
+    [{ listen: '0.0.0.0:1883', insecure: 'false' }, /option insecure: give true or false, not 'false'/],
+    [{ listen: 1883 }, /option listen: give host:port, such as '127\.0\.0\.1:1883', not 1883/],
+    [{ listen: '1883' }, /option listen is "1883": give host:port/],
+    [{ listen: 'host:port' }, /option listen is "host:port": give host:port/],
+    [{ clientsMax: '5' }, /option clientsMax: give a whole number of at least 1, not '5'/],
+    [{ clientsMax: Number.NaN }, /option clientsMax: .*, not NaN/],
+    [{ commandTimeoutMs: 0 }, /option commandTimeoutMs: .*, not 0/],
+    [
+      { acknowledge: 'deliverd' },
+      /option acknowledge: give one of accepted, written, delivered, handled, not 'deliverd'/,
+    ],
+    [{ protocol: {} }, /option protocol: give a device protocol with name, decode, .*, not an object/],
+  ];
+  for (const [options, message] of wrong) {
+    it(`are refused: ${JSON.stringify(options)}`, () => {
+      assert.throws(() => createMqttGateway(node, options as object), isRefusal(message));
+    });
+  }
+
+  it('keep their defaults when they are undefined', () => {
+    const open = { listen: '0.0.0.0:1883', insecure: undefined };
+    assert.throws(() => createMqttGateway(node, open as object), { code: 'insecure-address' });
+    assert.equal(
+      createMqttGateway(node, { listen: undefined, clientsMax: undefined } as object).address,
+      '127.0.0.1:1883',
+    );
+  });
+
+  it('of rules are checked too', async () => {
+    for (const [options, message] of [
+      [{ drainMS: 5 }, /startRules takes no option drainMS; give keysMax, concurrencyMax, queueMax, drainMs/],
+      [{ queueMax: '5' }, /option queueMax: give a whole number of at least 1, not '5'/],
+      [{ drainMs: -1 }, /option drainMs: give a whole number of at least 0, not -1/],
+    ] as const) {
+      await assert.rejects(startRules(node, [], options as object), isRefusal(message));
+    }
+  });
+
+  it('have a check for every option', () => {
+    const known = (run: () => unknown): string[] => {
+      try {
+        run();
+      } catch (error) {
+        return [...String(error).matchAll(/\b[a-z]\w+\b/g)].map(([word]) => word);
+      }
+      return [];
+    };
+    const words = new Set(known(() => createMqttGateway(node, { none: 1 } as object)));
+    const named = [
+      ...membersOf('src/features/broker/gateway/mqtt-options.ts', 'MqttOptions'),
+      ...membersOf('src/features/devices/gateway/device-gateway.ts', 'GatewayOptions'),
+      ...membersOf('src/features/broker/mqtt-gateway.ts', 'MqttGatewayOptions'),
+    ];
+    assert.ok(named.length > 15);
+    assert.deepEqual(
+      named.filter((name) => !words.has(name)),
+      [],
+    );
+    const ofConsole = new Set(known(() => createConsole(node, { none: 1 } as object)));
+    assert.deepEqual(
+      membersOf('src/console/console-options.ts', 'ConsoleOptions').filter((name) => !ofConsole.has(name)),
+      [],
+    );
+    const ofBroker = new Set(known(() => createMqttBroker(node, { none: 1 } as object)));
+    const brokerNames = [
+      ...membersOf('src/features/broker/broker-options.ts', 'BrokerLimits'),
+      ...membersOf('src/features/broker/mqtt-broker-options.ts', 'MqttBrokerOptions'),
+    ];
+    assert.ok(brokerNames.length > 15);
+    assert.deepEqual(
+      brokerNames.filter((name) => !ofBroker.has(name)),
+      [],
+    );
+  });
+});
+
+function isRefusal(message: RegExp): (error: unknown) => boolean {
+  return (error) => error instanceof ClusterError && error.code === 'invalid-options' && message.test(error.message);
+}
+
+function membersOf(source: string, name: string): string[] {
+  const body =
+    new RegExp(`export interface ${name}\\b[^{]*\\{([^]*?)\\n\\}`).exec(readFileSync(source, 'utf8'))?.[1] ?? '';
+  return [...body.matchAll(/^ {2}(?:readonly )?(\w+)\??[:(]/gm)].map(([, member = '']) => member);
+}

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import {
+  type Claim,
+  loseNode,
+  mergeClaims,
+  ruleOn,
+  Versions,
+} from '../../../../src/features/devices/machine/presence.js';
+
+const online = (node: string, version: number, session = version): Claim => ({
+  state: 'online',
+  node,
+  epoch: 1,
+  version,
+  session,
+  sinceMs: 0,
+});
+const offline = (node: string, version: number): Claim => ({ state: 'offline', node, epoch: 1, version, sinceMs: 0 });
+
+describe('claims about a device', () => {
+  it('let the newest connection stay, and only its node end it', () => {
+    const claims = [online('b', 12), online('b', 14, 8), offline('b', 12), offline('a', 8), offline('a', 12)];
+    assert.deepEqual(
+      claims.map((claim) => ruleOn(online('a', 10), claim, () => true)),
+      ['accepted', 'superseded', 'stale', 'stale', 'accepted'],
+    );
+    assert.equal(
+      ruleOn(online('a', 10), online('b', 2), () => false),
+      'accepted',
+    );
+  });
+
+  it('are merged in favour of the half that had the node', () => {
+    const claim = online('a', 10);
+    assert.deepEqual(mergeClaims(loseNode(claim, 5), claim), { ...claim, version: 11 });
+    assert.deepEqual(mergeClaims(claim, loseNode(claim, 5)), { ...claim, version: 11 });
+  });
+
+  it('get growing even versions, also from a slow clock', () => {
+    const versions = new Versions();
+    for (const version of [9001, Infinity, 2 ** 53]) versions.see(version);
+    assert.deepEqual([versions.next(1), versions.next(1), versions.next(10)], [9002, 9004, 10_000]);
+  });
+});

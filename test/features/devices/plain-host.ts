@@ -1,0 +1,14 @@
+import type { Clock } from '../../../src/core/clock.js';
+import { silentLogger } from '../../../src/core/logger.js';
+import { GatewayHost } from '../../../src/features/devices/directory/gateway-host.js';
+import { Pacer } from '../../../src/features/devices/directory/pacer.js';
+import type { BusApi } from '../../../src/cluster/bus/api.js';
+
+/** The real host of a node's gateways, in a cluster whose directory never answers. */
+export function createPlainHost(bus: BusApi, clock: Clock, name: string): GatewayHost {
+  const node = { bus, clock, logger: silentLogger, self: { name, epoch: 1 }, members: new Map() };
+  return new GatewayHost(
+    { ...node, products: { find: () => undefined }, pacer: new Pacer(clock), count: () => undefined },
+    { slots: [0], slotOf: () => 0, call: () => new Promise<never>(() => {}) },
+  );
+}

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import * as fc from 'fast-check';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { ClusterError } from '../../../src/core/errors.js';
+import { findReminderTime, ObjectWire } from '../../../src/features/objects/object-wire.js';
+
+const wire = new ObjectWire(createMsgpackCodec());
+const stored = Buffer.from(readFileSync('test/fixtures/object-format-1/order.hex', 'utf8').trim(), 'hex');
+
+describe('the bytes of keyed objects', () => {
+  it('opens a record of format 1, and refuses a later format', () => {
+    const reminder = {
+      name: 'late',
+      method: 'pay',
+      atMs: 1_800_000_000_000,
+      everyMs: 1000,
+      failures: 2,
+      input: Uint8Array.of(1, 5),
+    };
+    assert.deepEqual(wire.readRecord(stored), { state: { paid: 30 }, reminders: [reminder] });
+    assert.equal(findReminderTime(stored), reminder.atMs);
+    assert.throws(() => wire.readRecord(Uint8Array.of(2, 0)), { code: 'incompatible' });
+  });
+
+  it('reads calls as they were written, also after later ones were written', () => {
+    const input = fc.oneof(
+      fc.maxSafeInteger(),
+      fc.constant(undefined),
+      fc.nat(40_000).map((size) => 'é'.repeat(size)),
+      fc.array(fc.boolean()),
+    );
+    const calls = fc.array(fc.tuple(fc.string({ unit: 'binary', maxLength: 64 }), input));
+    fc.assert(
+      fc.property(calls, (given) => {
+        const read = given.map((call) => wire.writeCall(0, ...call)).map((bytes) => wire.readCall(bytes));
+        assert.deepEqual(
+          read.map((call) => [call.name, call.input]),
+          given,
+        );
+      }),
+      { seed: 1, numRuns: 20 },
+    );
+  });
+
+  it('throws only its own errors for a damaged record', () => {
+    fc.assert(
+      fc.property(fc.nat(stored.length), fc.uint8Array(), (at, tail) => {
+        const bytes = Buffer.concat([stored.subarray(0, at), tail]);
+        findReminderTime(bytes);
+        try {
+          wire.readRecord(bytes);
+        } catch (error) {
+          assert.ok(error instanceof ClusterError);
+        }
+      }),
+      { seed: 1, numRuns: 1000 },
+    );
+  });
+});

@@ -1,0 +1,211 @@
+import assert from 'node:assert/strict';
+import { ClusterError, defineObject, type KeyedObject } from '../../../src/index.js';
+import type { TypeInfo } from '../../../src/features/objects/objects-contract.js';
+import { counter, createGate, ObjectNodes, upTo } from './object-nodes.js';
+
+type Step = (object: KeyedObject<unknown[]>, input: unknown) => unknown;
+
+/** Three nodes with objects whose state is a list, and whose methods `first` and `second` the test gives. */
+async function startLists(first: Step, second: Step = ({ state }, input) => state.push(input)) {
+  const state: unknown[] = [];
+  const type = defineObject('list', {
+    state,
+    slots: 16,
+    idleMs: 500,
+    methodMsMax: 3000,
+    methods: { first, second },
+    reads: { all: (object) => object.state },
+  });
+  const nodes = await new ObjectNodes(type).start('abc');
+  const { owner, other } = nodes.place('k');
+  const count = async () => {
+    const [info] = (await nodes.settle(
+      nodes.cluster.node(other).rpc.invoke('scalebus.objects', 'types', undefined, { node: owner }),
+    )) as TypeInfo[];
+    return { records: info?.records, loaded: info?.loaded };
+  };
+  return { nodes, cluster: nodes.cluster, owner, count, list: nodes.get(other, 'k') };
+}
+
+describe('keyed objects', function () {
+  this.timeout(120_000);
+
+  it('answers with one object for each key, also to a node without the type', async () => {
+    const nodes = await new ObjectNodes(counter).start('abc');
+    const { objects } = await nodes.startCaller('d');
+    for (const name of 'abcd') await nodes.settle(nodes.get(name, '订单/1').add(2));
+    const value: number = await nodes.settle(objects.get<typeof counter>('counter', '订单/1').value());
+    assert.equal(value, 8);
+    const client = await Promise.resolve(nodes.get('a', 'other'));
+    assert.equal(await nodes.settle(client.value()), 0);
+    // @ts-expect-error -- The input must be a number.
+    await assert.rejects(client.add(Symbol('x')), { code: 'invalid-value' });
+  });
+
+  it('names mistakes in definitions and calls', async () => {
+    const nodes = await new ObjectNodes(counter).start('ab');
+    const { objects } = nodes.cluster.node('a');
+    const { definition } = counter;
+    for (const wrong of [
+      { state: undefined },
+      { method: {} },
+      { methods: { add: 1 } },
+      { reads: definition.methods },
+      { slots: 3 },
+      { idleMs: 0 },
+    ]) {
+      await assert.rejects(objects.define('x', { ...definition, ...wrong } as typeof definition), {
+        code: 'invalid-options',
+      });
+    }
+    await assert.rejects(objects.define('a b', definition), { code: 'invalid-options' });
+    await assert.rejects(objects.define(counter), { code: 'in-use' });
+    assert.throws(() => objects.get(counter, 7 as never), { code: 'invalid-value' });
+    await assert.rejects(objects.get(counter, '').value(), { code: 'invalid-value' });
+    await assert.rejects(objects.get(counter, 'k').add(1, 2 as never), /one input/);
+    await assert.rejects(objects.get(counter, 'k').add(1, { signal: AbortSignal.abort() }), { code: 'cancelled' });
+    await assert.rejects(nodes.settle(objects.get<typeof counter>('x', 'k').value()), /objects\.define/);
+    await assert.rejects(
+      nodes.settle(Promise.resolve(objects.get('counter', 'k')['pay']?.())),
+      /no method pay; it has add, value/,
+    );
+    assert.equal(await nodes.settle(objects.get(counter, 'k').value()), 0);
+  });
+
+  it('runs one method at a time, and undoes only the method that throws', async () => {
+    const { nodes, list } = await startLists(async (object, input) => {
+      const before = object.state;
+      before.push(input);
+      await Promise.resolve();
+      if (input === 3) throw new Error('no three');
+      object.state = [...before];
+    });
+    const results = await nodes.settle(
+      Promise.allSettled(upTo(6).map((n) => (n % 2 === 1 ? list.first(n) : list.second(n)))),
+    );
+    assert.match(String((results[2] as PromiseRejectedResult).reason), /\[remote\] no three/);
+    assert.deepEqual(await nodes.settle(list.all()), [1, 2, 4, 5, 6]);
+  });
+
+  it('sends the input as it was at the call, also while the module loads', async () => {
+    const { nodes, list } = await startLists(() => undefined);
+    await nodes.startCaller('d');
+    const input = { n: 0 };
+    await nodes.settle(Promise.all(upTo(2).map((n) => nodes.get('d', 'k').second(Object.assign(input, { n })))));
+    assert.deepEqual(await nodes.settle(list.all()), [{ n: 1 }, { n: 2 }]);
+  });
+
+  it('refuses state that cannot be stored, and keeps the earlier state', async () => {
+    const { nodes, list } = await startLists(({ state }, input) =>
+      state.push(input === 1 ? () => 1 : new Uint8Array(5_000_000)),
+    );
+    await assert.rejects(nodes.settle(list.first(1)), { code: 'invalid-value' });
+    await assert.rejects(nodes.settle(list.first(2)), { code: 'too-large' });
+    await assert.rejects(nodes.settle(list.second(new Uint8Array(70_000_000))), { code: 'too-large' });
+    assert.deepEqual(await nodes.settle(list.all()), []);
+  });
+
+  it('does not run a method again that throws the refusal of another call', async () => {
+    let runs = 0;
+    const { nodes, list } = await startLists(() => {
+      runs += 1;
+      throw new ClusterError('unavailable', 'no bank', { ran: false });
+    });
+    await assert.rejects(nodes.settle(list.first(0)), { code: 'unavailable', ran: true });
+    assert.equal(runs, 1);
+  });
+
+  it('ends a method that hangs, ignores its late changes, and skips calls that have expired', async () => {
+    const gate = createGate();
+    const { nodes, list } = await startLists(async (object) => {
+      await gate.opened;
+      object.state.push('late');
+      await object.save();
+    });
+    await nodes.settle(
+      Promise.all([
+        assert.rejects(list.first(0), /methodMsMax/),
+        assert.rejects(list.second('expired', { timeoutMs: 100 }), { code: 'deadline-exceeded' }),
+        list.second('next'),
+      ]),
+    );
+    gate.open();
+    await nodes.cluster.pass(2000);
+    assert.deepEqual(await nodes.settle(list.all()), ['next']);
+  });
+
+  it('keeps what a method saved before its owner died', async () => {
+    const saved = createGate();
+    const { nodes, cluster, list, owner } = await startLists(async (object) => {
+      object.state.push('saved');
+      await object.save();
+      object.state.push('not saved');
+      saved.open();
+      await createGate().opened;
+    });
+    const lost = assert.rejects(list.first(0), { code: 'link-lost' });
+    await nodes.settle(saved.opened);
+    cluster.kill(owner, 'reset');
+    await nodes.settle(lost);
+    assert.deepEqual(await nodes.settle(list.all()), ['saved']);
+  });
+
+  it('unloads an idle object, and stores nothing for reads and deleted objects', async () => {
+    const { nodes, cluster, list, count } = await startLists((object) => object.delete());
+    await nodes.settle(list.all());
+    assert.deepEqual(await count(), { records: 0, loaded: 1 });
+    await nodes.settle(list.second(new Map([[1, new Date(5)]])));
+    await cluster.pass(1100);
+    assert.deepEqual(await count(), { records: 1, loaded: 0 });
+    assert.deepEqual(await nodes.settle(list.all()), [new Map([[1, new Date(5)]])]);
+    await nodes.settle(list.first(0));
+    assert.deepEqual(await nodes.settle(list.all()), []);
+    assert.equal((await count()).records, 0);
+  });
+
+  for (const kind of ['Timer', 'Reminder'] as const) {
+    it(`repeats a ${kind.toLowerCase()} until it is cleared`, async () => {
+      const { nodes, cluster, list } = await startLists((object, input) =>
+        input === 'on'
+          ? object[`set${kind}`]('second', { everyMs: 2000, input: 'x' })
+          : object[`clear${kind}`]('second'),
+      );
+      await nodes.settle(list.first('on'));
+      await cluster.pass(6100);
+      await nodes.settle(list.first('off'));
+      await cluster.pass(5000);
+      assert.deepEqual(await nodes.settle(list.all()), ['x', 'x', 'x']);
+    });
+  }
+
+  it('moves reminders to the next owner, but not timers or the reminders of a failed method', async () => {
+    const { nodes, cluster, list, owner } = await startLists((object, input) => {
+      object.setTimer('second', { afterMs: 5000, input: 'timer' });
+      object.setReminder('second', { afterMs: 5000, input, name: String(input) });
+      if (input === 'undone') throw new Error('no');
+    });
+    await assert.rejects(nodes.settle(list.first('undone')));
+    await nodes.settle(list.first('reminder'));
+    cluster.kill(owner, 'reset');
+    await cluster.pass(15_000);
+    assert.deepEqual(await nodes.settle(list.all()), ['reminder']);
+  });
+
+  it('tries a failed reminder again with growing pauses', async () => {
+    const times: number[] = [];
+    const lists = await startLists(
+      (object) => object.setReminder('second', { afterMs: -5 }),
+      ({ state }): void => {
+        state.push(times.push(lists.cluster.simulator.now()));
+        if (times.length < 4) throw new Error('not yet');
+      },
+    );
+    await lists.nodes.settle(lists.list.first(0));
+    await lists.cluster.pass(20_000);
+    assert.deepEqual(
+      times.map((at) => Math.round((at - (times[0] ?? 0)) / 1000)),
+      [0, 1, 3, 7],
+    );
+    assert.deepEqual(await lists.nodes.settle(lists.list.all()), [4]);
+  });
+});

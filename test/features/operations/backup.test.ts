@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { dirname } from 'node:path';
+import { type ClusterCopy, copyCluster } from '../../../src/features/operations/copy-cluster.js';
+import { operate } from '../../../src/features/operations/operations-contract.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
+import { BusyCluster, nodes } from './busy-cluster.js';
+
+const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 3);
+const target = { node: 'a', timeoutMs: 9000 };
+
+describe('a backup', () => {
+  for (let seed = 1; seed <= seeds; seed += 1) {
+    it(`of a busy cluster restores objects, streams, registry and sessions as of one moment (seed ${seed})`, async () => {
+      const busy = await new BusyCluster(seed).prepare();
+      const { cluster, reader, writer } = busy;
+      const copies: (readonly [node: string, path: string, pieces: Uint8Array[]])[] = [];
+      const write: ClusterCopy['write'] = async (node, path, source) => {
+        const pieces: Uint8Array[] = [];
+        for await (const piece of source) pieces.push(new Uint8Array(piece));
+        copies.push([node, path, pieces]);
+      };
+      reader.drop();
+      let [confirmed, acknowledged] = [0, 0];
+      await busy.during('b', async () => {
+        await cluster.pass(100 + (seed % 50));
+        [confirmed, acknowledged] = [busy.done, writer.acknowledged.size];
+        await cluster.settle(copyCluster({ caller: cluster.node('c').rpc, nodes, id: 'x', timeoutMs: 9000, write }));
+        await cluster.pass(500);
+      });
+      cluster.failPower(...nodes);
+      for (const node of nodes) cluster.disk(node).erase();
+      const restore = async (): Promise<void> => {
+        for (const [node, path, pieces] of copies) {
+          const files = new SimFiles(cluster.disk(node));
+          if (path.includes('/')) await files.makeFolder(dirname(path));
+          await (await files.open(path, 'create')).write(pieces, 0);
+        }
+      };
+      await cluster.settle(restore());
+      await busy.start();
+      await cluster.pass(10_000);
+      const [objects, stream, registry] = await cluster.settle(busy.count());
+      const chain = [confirmed, registry, stream, objects, registry + 1, busy.done];
+      assert.deepEqual(
+        chain,
+        chain.toSorted((left, right) => left - right),
+      );
+      await busy.connect('c', reader);
+      await cluster.until(() => reader.messages.length >= Math.max(1, acknowledged));
+      assert.deepEqual(reader.payloads.map(Number), [...reader.payloads.keys()]);
+    });
+  }
+
+  it('holds writes back, but not for long if its command dies, and then fails', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    await cluster.startAll({ data: '/data' });
+    const { rpc, streams } = cluster.node('a');
+    const stream = await cluster.settle(streams.define('s'));
+    await cluster.settle(operate(rpc, target, 'beginBackup', 'x'));
+    await assert.rejects(cluster.settle(operate(rpc, target, 'beginBackup', 'y')), /another backup/);
+    const append = stream.append(1);
+    await assert.rejects(cluster.settle(append, 2000), /not within 2000 ms/);
+    await cluster.settle(append, 1500);
+    await assert.rejects(cluster.settle(operate(rpc, target, 'resumeWrites', 'x')), /has ended the backup/);
+  });
+
+  it('refuses a path that leaves its folder', async () => {
+    const caller = { invoke: () => Promise.resolve([{ path: 'logs/../../x', bytes: 0 }]) };
+    await assert.rejects(
+      copyCluster({ caller, nodes: ['a'], id: 'x', timeoutMs: 1, write: () => assert.fail() }),
+      /foreign file/,
+    );
+  });
+});

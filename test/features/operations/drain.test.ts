@@ -1,0 +1,148 @@
+import assert from 'node:assert/strict';
+import { operate } from '../../../src/features/operations/operations-contract.js';
+import { pause } from '../../../src/state/registry/client/waiting.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { startVoters } from '../../state/registry/embedded/voter-cluster.js';
+import { BusyCluster } from './busy-cluster.js';
+
+const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 2);
+
+describe('drain', () => {
+  for (let seed = 1; seed <= seeds; seed += 1) {
+    it(`of three nodes in turn, under load, loses nothing and fails no call (seed ${seed})`, async () => {
+      const busy = await new BusyCluster(seed).prepare();
+      const { cluster, reader, writer } = busy;
+      for (const [node, other] of [
+        ['a', 'b'],
+        ['b', 'c'],
+        ['c', 'a'],
+      ] as const) {
+        await busy.during(other, async () => {
+          await cluster.settle(
+            operate(cluster.node(other).rpc, { node, timeoutMs: 60_000 }, 'drain', { waitMs: 50_000 }),
+          );
+          await cluster.until(() => cluster.node(node).state === 'stopped');
+          await cluster.stop(node);
+          await busy.connect(other, reader, writer);
+          await busy.start();
+        });
+      }
+      assert.deepEqual(await cluster.settle(busy.count()), [busy.done, busy.done, busy.done]);
+      await cluster.until(() => reader.messages.length >= busy.done);
+      assert.deepEqual(reader.payloads.map(Number), [...Array.from({ length: busy.done }).keys()]);
+    });
+  }
+
+  it('of two nodes at the same moment stops only the one that the registry can spare', async () => {
+    const { cluster } = await new BusyCluster(1).prepare();
+    const [a, b, c] = [cluster.node('a'), cluster.node('b'), cluster.node('c')];
+    const drains = ['a', 'b'].map((node) => operate(c.rpc, { node, timeoutMs: 60_000 }, 'drain', { waitMs: 20_000 }));
+    const results = await cluster.settle(Promise.allSettled(drains));
+    assert.deepEqual([a.state, b.state].toSorted(), ['running', 'stopped']);
+    assert.match(String(results.find((one) => one.status === 'rejected')?.reason), /registry would lose its majority/);
+    await cluster.settle(c.registry.put('/still', 'works'));
+  });
+
+  it('does not count a removed voter that still runs', async () => {
+    const { cluster, voters, guest } = await startVoters(5);
+    const backend = guest.createBackend(voters, 10_000);
+    for (const address of ['v3:7700', 'v4:7700']) await cluster.settle(backend.changeVoters('remove', address));
+    await cluster.settle(cluster.stop('v2'));
+    const drain = (node: string): Promise<void> =>
+      cluster.settle(operate(cluster.node('v0').rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 3000 }));
+    for (const removed of ['v3', 'v4']) {
+      await assert.rejects(drain('v1'), /registry would lose its majority/);
+      await drain(removed);
+      await cluster.until(() => cluster.node(removed).state === 'stopped');
+    }
+  });
+
+  it('lets a module in a group, such as a rule or a bridge, take the events on their way and in its queue', async () => {
+    const cluster = new SimCluster(1, ['a', 'b', 'c', 'p']);
+    await cluster.startAll({});
+    const taken: unknown[] = [];
+    for (const name of ['a', 'b', 'c']) {
+      const { bus, parts } = cluster.node(name);
+      const subscription = bus.subscribe('/n', ({ value }) => pause(parts.clock, 3).then(() => taken.push(value)), {
+        group: { name: 'rule', strategy: 'random' },
+        concurrencyMax: 1,
+      });
+      parts.onStop('rule', () => Promise.resolve(subscription.stop()));
+    }
+    await cluster.pass(2000);
+    const stops: Promise<void>[] = [];
+    for (let number = 0; number < 600; number += 1) {
+      cluster.node('p').bus.publish('/n', number);
+      if (number === 300 || number === 400) stops.push(cluster.stop(number === 300 ? 'a' : 'b'));
+      await cluster.pass(0.3);
+    }
+    await cluster.settle(Promise.all(stops));
+    await cluster.pass(3000);
+    assert.deepEqual([taken.length, new Set(taken).size], [600, 600]);
+  });
+
+  it('gives the backlog of a group no more than drainMs in a program without modules', async () => {
+    const cluster = new SimCluster(1, ['a', 'b']);
+    await cluster.startAll({ drainMs: 2000 });
+    const { bus, parts } = cluster.node('a');
+    bus.subscribe('/n', () => pause(parts.clock, 100), {
+      group: { name: 'work', strategy: 'random' },
+      concurrencyMax: 1,
+    });
+    for (let number = 0; number < 100; number += 1) bus.publish('/n', number);
+    const startMs = cluster.simulator.now();
+    await cluster.settle(cluster.stop('a'));
+    assert.equal(Math.round((cluster.simulator.now() - startMs) / 1000), 2);
+  });
+
+  it('of all nodes at the same moment ends', async () => {
+    const cluster = new SimCluster(1, ['a', 'b', 'c']);
+    await cluster.startAll({});
+    await cluster.pass(2000);
+    const all = ['a', 'b', 'c'].map((name) => cluster.node(name));
+    await cluster.settle(
+      Promise.all(
+        all.map(({ rpc, name }) => operate(rpc, { node: name, timeoutMs: 60_000 }, 'drain', { waitMs: 20_000 })),
+      ),
+    );
+    await cluster.until(() => all.every(({ state }) => state === 'stopped'));
+  });
+
+  it('keeps a node running while a stream has no second copy, unless it is forced', async () => {
+    const cluster = new SimCluster(1, ['a', 'b']);
+    await cluster.startAll({ data: '/data' });
+    const a = cluster.node('a');
+    await cluster.settle(a.streams.define('s', { copies: 2 }));
+    await cluster.settle(cluster.stop('b'));
+    await cluster.pass(5000);
+    const drain = (waitMs: number): Promise<void> =>
+      cluster.settle(operate(a.rpc, { node: 'a', timeoutMs: 9000 }, 'drain', { waitMs }));
+    await assert.rejects(drain(2000), /a keeps running, because on a stream s has no complete copy/);
+    assert.equal(a.state, 'running');
+    await drain(0);
+    await cluster.until(() => a.state === 'stopped');
+  });
+});
+
+describe('the key of a cluster', () => {
+  it('changes by three rounds of restarts', async () => {
+    const [old, next] = ['the old key of the cluster', 'the new key of the cluster'];
+    const cluster = new SimCluster(1, ['a', 'b']);
+    await cluster.startAll({ key: old });
+    for (const keys of [{ key: old, acceptedKeys: [next] }, { key: next, acceptedKeys: [old] }, { key: next }]) {
+      for (const [name, other] of [
+        ['a', 'b'],
+        ['b', 'a'],
+      ] as const) {
+        await cluster.settle(cluster.stop(name));
+        const { rpc } = await cluster.settle(cluster.start(name, { ...keys, joinRequired: true }));
+        assert.equal(
+          (await cluster.settle(operate(rpc, { node: other, timeoutMs: 100 }, 'condition', undefined))).storage,
+          'none',
+        );
+      }
+    }
+    await cluster.settle(cluster.stop('a'));
+    await assert.rejects(cluster.settle(cluster.start('a', { key: old, joinRequired: true })), { code: 'join-failed' });
+  });
+});

@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict';
+import type { ServiceClient } from '../../../../src/index.js';
+import { defineRuleStep } from '../../../../src/features/rules/define-rule-step.js';
+import type { RuleActivity } from '../../../../src/features/rules/rule-view.js';
+import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
+import { ruleContract, type RuleMethods } from '../../../../src/features/rules/cluster/rule-contract.js';
+import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { runRuleText } from '../cluster-rules.js';
+
+const hot =
+  '# Too hot\nname: hot\nfrom: /in/{id}\nplacement: spread\nwhere: value.t > 30\nsteps:\n  - parallel: [{ to: /out }]\n';
+const idle = "name: idle\nfrom: /none\nhttp: { url: 'https://chat.test/secret', headers: { a: secret } }\n";
+
+describe('the service for rules', () => {
+  let cluster: SimCluster;
+  let rules: ServiceClient<RuleMethods>;
+  const publish = async (count: number, value: unknown): Promise<void> => {
+    await cluster.pass(1100);
+    for (let id = 0; id < count; id += 1) cluster.node('c').bus.publish(`/in/${id}`, value);
+    await cluster.pass(500);
+  };
+
+  beforeEach(async () => {
+    cluster = new SimCluster(1, ['a', 'b', 'c']);
+    await cluster.startAll();
+    await cluster.settle(runRuleText(cluster.node('a'), hot));
+    const own = defineRuleStep({ read: () => 0, compile: () => () => assert.fail('an action ran in a trial') });
+    await cluster.settle(runRuleText(cluster.node('b'), `${idle}---\n${hot}`, { own }));
+    await cluster.pass(500);
+    rules = cluster.node('c').rpc.client(ruleContract);
+  });
+
+  it('lists pages with the sums of all nodes, the last failure and hints', async () => {
+    await publish(20, { t: 1 });
+    await publish(1, { x: 1 });
+    const {
+      rules: [row],
+      next,
+    } = await cluster.settle(rules.list({ limit: 1 }));
+    assert.deepEqual(
+      [row?.nodes, row?.counters['in'], row?.lastError?.event, next],
+      [['a', 'b'], 21, '/in/0 {"x":1}', 'hot'],
+    );
+    const last = await cluster.settle(rules.list({ limit: 1, after: 'hot' }));
+    assert.match(last.rules[0]?.hint ?? '', /no event has come on \/none/);
+    assert.equal(last.next, undefined);
+    cluster.kill('b', 'silent');
+    assert.deepEqual((await cluster.settle(rules.list({}, { node: 'a' }))).missing, ['b']);
+  });
+
+  it('gives the text of a rule, and a drawing without secrets', async () => {
+    const { text, flow } = await cluster.settle(rules.info({ name: 'hot', here: true }, { node: 'b' }));
+    assert.equal(text, hot);
+    assert.deepEqual(flow.actions[0]?.steps?.[0]?.steps, [
+      { id: 'steps.1.parallel.1', kind: 'to', line: 7, text: '/out' },
+    ]);
+    const other = await cluster.settle(rules.info({ name: 'idle' }));
+    assert.deepEqual([other.flow.actions[0]?.text, other.missing], ['url: https://chat.test/…, headers: …', []]);
+    await assert.rejects(cluster.settle(rules.info({ name: 'none' })), { code: 'not-found' });
+  });
+
+  it('pauses a rule, also on a node that starts it later', async () => {
+    await cluster.settle(rules.pause({ name: 'hot', paused: true }));
+    await cluster.settle(cluster.stop('a'));
+    await cluster.settle(runRuleText(await cluster.settle(cluster.start('a')), hot));
+    await publish(20, { t: 31 });
+    await cluster.settle(rules.pause({ name: 'hot', paused: false }));
+    await publish(5, { t: 31 });
+    const { counters } = await cluster.settle(rules.info({ name: 'hot' }));
+    assert.deepEqual([counters['paused'], counters['out']], [20, 5]);
+  });
+
+  it('taps all nodes within a limit, outlives one of them, and leaves no watcher', async () => {
+    const seen: RuleActivity[] = [];
+    const reading = (async (): Promise<void> => {
+      for await (const entry of rules.tap({ name: 'hot' }, { node: 'a' })) {
+        if (seen.push(entry) > 0 && entry.kind === 'step') return;
+      }
+    })();
+    await publish(1000, { t: 29 });
+    assert.equal(seen.filter((entry) => 'why' in entry && entry.why === 'where is false: 29 > 30').length, 400);
+    cluster.kill('b', 'reset');
+    await cluster.pass(120_000);
+    await publish(1, { t: 31 });
+    await cluster.settle(reading);
+    assert.deepEqual(
+      seen.slice(400).map(({ kind }) => kind),
+      ['omitted', 'event', 'step'],
+    );
+    assert.equal(actionServicesOf(cluster.node('a')).onStep, undefined);
+  });
+
+  it('checks and tries a text without any effect, and ends a long trial', async () => {
+    const local = cluster.node('b').rpc.client(ruleContract);
+    const tried = (text: string, waitMs = 0): ReturnType<typeof local.try> =>
+      local.try({ text, waitMs, events: [{ topic: '/in/1', value: { t: 31 } }] }, { node: 'b' });
+    const listener = cluster.node('b').bus.subscribe('/out', () => undefined);
+    assert.equal((await cluster.settle(rules.check({ text: `kind: rule\n${hot}wehre: 1` }))).faults[0]?.line, 9);
+    const { activity } = await tried(`${hot}own: 1`);
+    assert.deepEqual(
+      activity.flatMap((entry) => (entry.kind === 'output' ? [entry.action] : [])),
+      ['own', 'publish'],
+    );
+    assert.equal(listener.stats.received, 0);
+    await assert.rejects(
+      tried(`${hot}with: { x: { table: limits.csv, key: id } }`),
+      /no rule of this node has the table/,
+    );
+    assert.equal(
+      (await tried('name: t\nfrom: /in/*\nalarm: { raise: true, repeat: 1m }', 300 * 86_400_000)).isCut,
+      true,
+    );
+  });
+});

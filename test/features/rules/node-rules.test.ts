@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createNode } from '../../../src/node/create-node.js';
+import { startRules } from '../../../src/features/rules/node-rules.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+describe('rules on a node', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'scalebus-rules-'));
+  const file = join(folder, 'hot.yaml');
+  const rule = 'name: hot\nfrom: /t/{room}\nwhere: value > 30\nto: /störung/{room}\n';
+
+  after(() => rmSync(folder, { recursive: true }));
+
+  it('stop when their node stops, and are part of its metrics', async () => {
+    writeFileSync(file, rule);
+    const node = createNode({ host: '127.0.0.1', port: 0, seeds: [], logger: false });
+    await node.start();
+    const rules = await startRules(node, [file]);
+    node.bus.publish('/t/a', 31);
+    node.bus.publish('/t/a', 29);
+    assert.deepEqual(rules.names, ['hot']);
+    await node.stop();
+    assert.equal(rules.stats()[0]?.counters.matched, 1);
+    const metrics = node.metricsText();
+    assert.match(metrics, /^scalebus_rule_events_total\{rule="hot",event="in"\} 2$/m);
+    assert.match(metrics, /^scalebus_rule_events_total\{rule="hot",event="published"\} 1$/m);
+    await rules.stop();
+  });
+
+  it('are read in UTF-16, and refused in an older encoding with the place of the first wrong byte', async () => {
+    const cluster = new SimCluster(8, ['n1']);
+    const node = await cluster.settle(cluster.start('n1'), 20_000);
+    writeFileSync(file, Buffer.from(`\ufeff${rule}`, 'utf16le'));
+    const rules = await startRules(node, [file]);
+    const heard: string[] = [];
+    node.bus.subscribe('/störung/*', ({ topic }) => void heard.push(topic));
+    node.bus.publish('/t/a', 31);
+    assert.deepEqual(heard, ['/störung/a']);
+    await cluster.settle(rules.stop(), 5000);
+    writeFileSync(file, Buffer.from(rule, 'latin1'));
+    await assert.rejects(startRules(node, [file]), (error: Error) => {
+      assert.ok(error.message.includes(`${file}:4:8: expected a file in UTF-8; save it in that encoding`));
+      return true;
+    });
+  });
+});

@@ -1,0 +1,121 @@
+import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
+import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
+import { compileRules, type RuleExtensions } from '../../../src/features/rules/rule-compiler.js';
+import { faultToText } from '../../../src/expression/rule-fault.js';
+import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+import { PlainCluster } from '../devices/plain-bus.js';
+
+const collected: unknown[] = [];
+
+const extensions: RuleExtensions = {
+  functions: { fahrenheit: (celsius: number) => celsius * 1.8 + 32 },
+  steps: {
+    sample: defineRuleStep({
+      role: 'filter',
+      read: (field) => field.count('a whole number of messages'),
+      compile: (every) => {
+        let seen = 0;
+        return {
+          kind: 'sample',
+          handle: (message, output) => {
+            seen += 1;
+            if (seen % every === 0) output(message);
+          },
+        };
+      },
+    }),
+    collect: defineRuleStep({
+      read: (field) => {
+        const fields = field.fields('a map with name and value', ['name', 'value']);
+        return { name: fields.required('name').text('a name'), value: fields.optional('value')?.value() };
+      },
+      compile:
+        ({ name, value }, { rule }) =>
+        (message) =>
+          void collected.push([rule, name(message), value?.(message)]),
+    }),
+  },
+};
+
+describe('a rule with steps and functions of the program', () => {
+  it('runs them with the settings of its file', async () => {
+    const simulator = new Simulator({ seed: 1 });
+    const bus = new PlainCluster(simulator).bus('n1');
+    const text =
+      'name: r\nfrom: /t/{room}\nsample: 2\ncollect: { name: "in {room}", value: { f: fahrenheit(value) } }\n';
+    const compiled = compileRules([{ file: 'r.yaml', text }], simulator, extensions);
+    assert.ok(compiled.kind === 'rules', JSON.stringify(compiled));
+    const runner = new RuleRunner({ bus, clock: simulator, logger: silentLogger }, compiled.rules);
+    await runner.start();
+    for (const celsius of [0, 10, 20, 100]) bus.publish('/t/r1', celsius);
+    assert.deepEqual(collected, [
+      ['r', 'in r1', { f: 50 }],
+      ['r', 'in r1', { f: 212 }],
+    ]);
+  });
+
+  it('is refused with the place of each mistake in them', () => {
+    assert.deepEqual(faultsOf('name: r\nfrom: /t\nsample: x\ncollect: { nmae: a }\n'), [
+      'r.yaml:3:9: expected a whole number of messages, found "x"',
+      'r.yaml:4:10: expected a field "name": a name, found none',
+      'r.yaml:4:12: expected one of name, value, found "nmae"; did you mean name?',
+    ]);
+    assert.deepEqual(faultsOf('name: r\nfrom: /t\n'), [
+      'r.yaml:1:1: expected an action, such as "to", "command" or "steps", found none',
+    ]);
+  });
+
+  it('is refused when a step throws while it reads its field, or makes nothing that runs', async () => {
+    const odd = defineRuleStep({
+      read: () => {
+        throw Object.create(null);
+      },
+      compile: () => () => undefined,
+    });
+    const simulator = new Simulator({ seed: 1 });
+    const compile = (steps: RuleExtensions['steps']): ReturnType<typeof compileRules> =>
+      compileRules([{ file: 'r.yaml', text: 'name: r\nfrom: /t\nodd: 1\n' }], simulator, { steps: steps ?? {} });
+    const faulty = compile({ odd });
+    assert.match(faulty.kind === 'faulty' ? faultToText(faulty.faults[0] ?? assert.fail()) : '', /^r.yaml:3:6: /);
+    const empty = compile({ odd: { read: () => 1, compile: () => ({}) as never } });
+    assert.ok(empty.kind === 'rules');
+    const bus = new PlainCluster(simulator).bus('n1');
+    await assert.rejects(new RuleRunner({ bus, clock: simulator, logger: silentLogger }, empty.rules).start(), {
+      code: 'invalid-options',
+    });
+  });
+
+  it('waits for a step that returns a promise, and counts its error', async () => {
+    const simulator = new Simulator({ seed: 1 });
+    const bus = new PlainCluster(simulator).bus('n1');
+    const later = defineRuleStep({
+      read: (field) => field.count('a number'),
+      compile: () => async () => {
+        throw new Error('the disk is full');
+      },
+    });
+    const text = 'name: r\nfrom: /t\nlater: 1\n';
+    const compiled = compileRules([{ file: 'r.yaml', text }], simulator, { steps: { later } });
+    assert.ok(compiled.kind === 'rules');
+    const runner = new RuleRunner({ bus, clock: simulator, logger: silentLogger }, compiled.rules);
+    await runner.start();
+    bus.publish('/t', 1);
+    await simulator.settle(runner.stop(), 5000);
+    const [stats] = runner.stats();
+    assert.deepEqual([stats?.counters.failed, stats?.lastError?.message], [1, '[handler-failed] the disk is full']);
+  });
+
+  it('cannot have a step with the name of another field', () => {
+    for (const name of ['where', 'name', 'a b']) {
+      const steps = { [name]: defineRuleStep({ read: () => 1, compile: () => () => undefined }) };
+      assert.throws(() => compileRules([], new Simulator({ seed: 1 }), { steps }), { code: 'invalid-options' });
+    }
+  });
+});
+
+function faultsOf(text: string): string[] {
+  const result = compileRules([{ file: 'r.yaml', text }], new Simulator({ seed: 1 }), extensions);
+  return result.kind === 'faulty' ? result.faults.map((fault) => faultToText(fault)) : [];
+}

@@ -1,0 +1,106 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
+import { ByteWriter } from '../../../../src/core/bytes.js';
+import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
+import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
+import { WakeList } from '../../../../src/features/rules/machine/wake-list.js';
+import { createLocalRole } from '../../../../src/features/rules/state/rule-role.js';
+import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
+import { readTable } from '../../../../src/features/rules/cluster/rule-tables.js';
+import type { PlacedRole } from '../../../../src/state/placement/api.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
+import { head, LocalRule } from './local-rule.js';
+
+describe('the records of rules', () => {
+  const codec = createMsgpackCodec({ codeGeneration: false });
+  const { random } = new Simulator({ seed: 1 });
+
+  it('keep every number, and are refused when they are cut', () => {
+    const draw = (): number => (random.below(9) - 4) * 2 ** random.below(45) + random.below(3);
+    for (let round = 0; round < 1000; round += 1) {
+      const state = Object.assign(new KeyState('k'), {
+        isStored: true,
+        usedMs: draw(),
+        heardMs: draw(),
+        skewMs: draw(),
+      });
+      state.windows = [
+        { startMs: draw(), endMs: draw(), count: round, numbers: [draw(), draw() / 7], values: undefined },
+      ];
+      const writer = new ByteWriter();
+      writeKeyRecord(writer, { shape: 1, clock: 2 }, state, codec);
+      assert.deepEqual(readKeyRecord('k', writer.view(), codec), state);
+      assert.throws(() => readKeyRecord('k', writer.view().subarray(0, random.below(writer.length)), codec), {
+        code: 'invalid-value',
+      });
+    }
+  });
+
+  it('of version 1 are read: a window, an alarm, a last value and an output that waits', async () => {
+    const stored = JSON.parse(readFileSync('test/fixtures/rule-state-1.json', 'utf8')) as Record<string, string>;
+    let role: ReturnType<typeof createLocalRole>;
+    const placement: RuleCluster['placement'] = {
+      call: (request) => role.call(request),
+      join: (definition) => {
+        role = createLocalRole(definition);
+        void role.placed.writeSlot(
+          0,
+          Object.entries(stored).map(([key, hex]) => ({ key, value: Buffer.from(hex, 'hex') })),
+        );
+        return role.placed as PlacedRole;
+      },
+    };
+    const text = `${head}with: { max: { latest: /max } }\nwindow: { count: 2 }\naggregate: { sum: { sum: value } }\nalarm: { raise: sum > max }`;
+    const rule = await LocalRule.start(text, { cluster: { placement, slots: 1, clockId: 0, aheadOf: () => 0 } });
+    assert.deepEqual(await rule.changes(1000), ['a raised']);
+    rule.send('a', 1, 1);
+    rule.send('b', 1);
+    assert.deepEqual(await rule.changes(1000), ['a cleared', 'b raised']);
+  });
+
+  it('are woken in the order of their times', () => {
+    const list = new WakeList();
+    const times = Array.from({ length: 1000 }, () => 50 * random.below(300));
+    for (const time of times) list.add(String(time), time);
+    const woken: number[] = [];
+    while (list.nextMs < Infinity) woken.push(...list.take(3).map(Number));
+    assert.deepEqual(
+      woken,
+      times.toSorted((left, right) => left - right),
+    );
+  });
+});
+
+describe('a table of a rule', () => {
+  it('is read as spreadsheets save it', () => {
+    const texts = [
+      'id,max,on,code,note\n007,1.5,true,01,',
+      '\uFEFFsep=;\r\nid;max;on;code;note;\r\n007;1,5;TRUE;01;;\r\n;;;;;\r\n',
+      '\n"id"\t"max"\ton\tcode\tnote\r"007"\t 1.5 \tTrue\t01\t\r\r',
+    ];
+    for (const text of texts) {
+      assert.deepEqual(
+        [...readTable(text)],
+        [['007', { id: '007', max: 1.5, on: true, code: '01', note: null }]],
+        text,
+      );
+    }
+  });
+
+  it('has its keys in the column that the rule names', () => {
+    assert.deepEqual([...readTable('max,Device\n5,1\n5,2', 'device').keys()], ['1', '2']);
+  });
+
+  it('is refused with the reason', () => {
+    const faults = {
+      '': /names of its columns/,
+      'a,b\n1': /line 2/,
+      'a;b\nx;1.500': /1500 or 1,500/,
+      'Title,\nid,max': /no name/,
+      'a,a': /two columns/,
+      'a\n1\n1': /two rows/,
+    };
+    for (const [text, reason] of Object.entries(faults)) assert.throws(() => readTable(text), reason);
+  });
+});

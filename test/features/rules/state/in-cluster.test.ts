@@ -1,0 +1,206 @@
+import assert from 'node:assert/strict';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
+import type { NodeOptions } from '../../../../src/node/options/node-options.js';
+import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.js';
+import { findRuleFaults } from '../../../../src/features/rules/sim/rules-checker.js';
+import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { head } from './local-rule.js';
+
+const names = ['a', 'b', 'c'];
+const alarm = `${head}alarm: { raise: value }\n`;
+const devices = Array.from({ length: 30 }, (_, index) => `d ${index}`).toSorted();
+const voters: NodeOptions = { data: '/data', registry: { voters: names.map((name) => `${name}:7700`) } };
+
+describe('rules with state in a cluster', function () {
+  this.timeout(60_000);
+
+  it('list each alarm once, in pages, and take an acknowledgement from a node without rules', async () => {
+    const { cluster } = await start(`${alarm}---\n${alarm.replace('name: r', 'name: r-2')}`);
+    const desk = await cluster.settle(cluster.start('d'));
+    await send(cluster, 'a', devices, true);
+    const listed: string[] = [];
+    for (let after: string | undefined = ''; after !== undefined;) {
+      const page: AlarmPage = await list(cluster, 'd', { after, limit: 7 });
+      assert.deepEqual([page.total, page.partial], [60, false]);
+      listed.push(...page.alarms.map(({ rule, key }) => `${rule}:${key}`));
+      after = page.next;
+    }
+    assert.deepEqual(
+      listed,
+      ['r', 'r-2'].flatMap((rule) => devices.map((key) => `${rule}:${key}`)),
+    );
+    const acknowledge = (more: object) =>
+      cluster.settle(clusterAlarms(desk).acknowledge({ rule: 'r', key: 'd 1', by: 'ann', ...more }));
+    for (const wrong of [{ id: 'old' }, { key: 'x' }, { rule: 'x' }]) {
+      await assert.rejects(acknowledge(wrong), { code: 'not-found' });
+    }
+    assert.deepEqual([(await acknowledge({})).seen, (await acknowledge({ by: 'bob' })).by], [true, 'ann']);
+  });
+
+  it('mark the list of each half as partial, and merge what people did in them', async () => {
+    const rules = await start(alarm, {}, ['a', 'b']);
+    const { cluster } = rules;
+    await send(cluster, 'a', ['seen', 'cleared'], true);
+    cluster.network.faults.isolate('a');
+    assert.equal((await list(cluster, 'a')).moving, true);
+    await cluster.pass(30_000);
+    await cluster.settle(clusterAlarms(cluster.node('a')).acknowledge({ rule: 'r', key: 'seen', by: 'ann' }));
+    await send(cluster, 'a', ['both', 'left'], true);
+    await send(cluster, 'b', ['both', 'seen'], true);
+    await send(cluster, 'b', ['cleared'], false);
+    const show = async (name: string): Promise<string> => {
+      const { alarms, partial } = await list(cluster, name);
+      return `${partial} ${alarms.map(({ key, by = '' }) => `${key}:${by}`).join(' ')}`;
+    };
+    assert.deepEqual([await show('a'), await show('b')], ['true both: cleared: left: seen:ann', 'true both: seen:']);
+    cluster.network.faults.heal();
+    await rules.calm();
+    await cluster.pass(3000);
+    assert.equal(await show('b'), 'false both: left: seen:ann');
+  });
+
+  it('run no action before the copy has the change', async () => {
+    const rules = await start(alarm, {}, ['a', 'b']);
+    const { cluster } = rules;
+    await cluster.pass(1000);
+    const first = cluster.node('a').bus.explain('/in/x').groups[0]?.winner ?? '';
+    const key = devices.find((device) => rules.ownerOf(device) === first) ?? assert.fail();
+    const counts = (): unknown =>
+      rules
+        .runner(first)
+        .stats()
+        .flatMap(({ counters }) => [counters.out, counters.published]);
+    cluster.network.machine(first === 'a' ? 'b' : 'a').loop.pause(700);
+    await send(cluster, first, [key], true);
+    assert.deepEqual(counts(), [1, 0]);
+    await cluster.pass(500);
+    assert.deepEqual(counts(), [1, 1]);
+  });
+
+  it('repeat the end of an alarm too, if the actions of its raise were still running', async () => {
+    const rules = await start(`${alarm}steps: [{ if: alarm.active, delay: 20s }]`);
+    const { cluster } = rules;
+    const key = devices.find((device) => rules.ownerOf(device) !== 'c') ?? assert.fail();
+    const states: boolean[] = [];
+    cluster.node('c').bus.subscribe('/alarm/r/*', ({ value }) => states.push((value as { active: boolean }).active));
+    for (const value of [true, false, false]) await send(cluster, 'c', [key], value);
+    cluster.kill(rules.ownerOf(key) ?? '', 'reset');
+    await cluster.pass(3000);
+    assert.deepEqual(states, [true, false, true, false]);
+  });
+
+  for (const strict of [false, true]) {
+    it(`fire a schedule on one node, and in a partition ${strict ? 'only with the majority' : 'in each half'}`, async () => {
+      const rules = await start(`name: r\nat: '* * * * * *'\nstrict: ${strict}\nto: /out/x`, strict ? voters : {});
+      const { cluster } = rules;
+      const owner = rules.ownerOf('all') ?? '';
+      const read = (): number[] => names.map((name) => rules.runner(name).stats()[0]?.counters.published ?? 0);
+      const firing = async (): Promise<string[]> => {
+        const before = read();
+        await cluster.pass(3000);
+        return names.filter((_, index) => read()[index] !== before[index]);
+      };
+      assert.deepEqual(await firing(), [owner]);
+      cluster.network.faults.isolate(owner);
+      await cluster.pass(40_000);
+      const nodes = await firing();
+      assert.deepEqual([nodes.length, nodes.includes(owner)], strict ? [1, false] : [2, true]);
+    });
+  }
+
+  it('know last values and shared maps after a power failure', async () => {
+    const joins = "with: { pump: { latest: '/in/pump/p{device}' }, mode: { map: modes, key: pump } }";
+    const rules = await start(`${head}${joins}\nselect: mode\nto: /out/x`, { data: '/data' });
+    const { cluster } = rules;
+    await cluster.settle(cluster.node('a').shared.map('modes').set('on', 'eco'));
+    await send(
+      cluster,
+      'a',
+      devices.map((device) => `pump/p${device}`),
+      'on',
+    );
+    cluster.failPower();
+    await rules.start(...names);
+    const got: unknown[] = [];
+    cluster.node('a').bus.subscribe('/out/x', ({ value }) => got.push(value));
+    await send(cluster, 'a', devices, 1);
+    await rules.calm();
+    assert.deepEqual(
+      got,
+      devices.map(() => 'eco'),
+    );
+  });
+
+  it('as resources keep their state, say when they do not, and leave nothing behind', async () => {
+    const cluster = new SimCluster(1, names);
+    const nodes = await cluster.settle(Promise.all(names.map((name) => cluster.start(name, voters))));
+    const { resources, bus } = cluster.node('a');
+    const files = { 't.csv': { base64: btoa('id,max\nall,5') } };
+    const apply = async (fields: string): Promise<string> => {
+      const text = `kind: rule\n${head}with: { limit: { table: !file t.csv, key: '"all"' } }\n${fields}`;
+      const { revision } = await cluster.settle(resources.apply([{ file: 'r.yaml', text, files }]));
+      const reports = await cluster.settle(resources.wait(revision));
+      await cluster.pass(2000);
+      return reports.flatMap((report) => report.resources.map(({ reason }) => reason)).join();
+    };
+    const total = async (): Promise<number> => (await list(cluster, 'a')).total;
+    await apply('alarm: { raise: value > limit.max }');
+    await send(cluster, 'a', devices, 9);
+    assert.deepEqual([await apply('alarm: { raise: value > 6 }\nnodes: [b, c]'), await total()], ['', 30]);
+    assert.match(await apply('alarm: { raise: value > 6 }\nnodes: [b, c]\ntime: nowMs'), /state starts again/);
+    assert.equal(await total(), 0);
+    await send(cluster, 'a', devices, 9);
+    let cleared = 0;
+    bus.subscribe('/alarm/r/*', () => (cleared += 1));
+    await cluster.settle(resources.delete(['rule/r']));
+    await cluster.pass(2000);
+    assert.deepEqual([cleared, bus.publish('/in/x', 9).groups], [30, 0]);
+    for (const { parts, name } of nodes) {
+      const state = parts.storage?.state ?? assert.fail();
+      assert.deepEqual(
+        [...state.tables()].filter((table) => table.includes('rule/') && state.table(table).size > 0),
+        [],
+        name,
+      );
+      assert.deepEqual(
+        (await parts.placement()).info().filter(({ role }) => role.startsWith('rule')),
+        [],
+      );
+    }
+    await apply('alarm: { raise: value > limit.max }');
+    assert.deepEqual(await list(cluster, 'a'), { alarms: [], total: 0, partial: false });
+  });
+
+  it('have a checker that notices missing, late, changed and doubled outputs', () => {
+    const run = { id: '1', key: 'a', output: 5, atMs: 0 };
+    const count = (...runs: (typeof run)[]): number =>
+      findRuleFaults([run], runs, { keys: ['a'], allowsMore: false, outages: [] }).length;
+    assert.deepEqual(
+      [
+        count(run, run),
+        count(),
+        count({ ...run, atMs: 999 }),
+        count(run, { ...run, output: 6 }),
+        count(run, { ...run, id: '2' }),
+      ],
+      [0, 1, 1, 1, 1],
+    );
+  });
+});
+
+async function start(text: string, node: NodeOptions = {}, running = names): Promise<SimRules> {
+  const rules = new SimRules(1, [...names, 'd'], { node, rules: (clock) => textToRules(text, clock) });
+  await rules.start(...running);
+  await rules.calm();
+  return rules;
+}
+
+function send(cluster: SimCluster, from: string, keys: readonly string[], value: unknown): Promise<void> {
+  for (const key of keys) cluster.node(from).bus.publish(`/in/${key}`, value);
+  return cluster.pass(500);
+}
+
+function list(cluster: SimCluster, from: string, query: AlarmQuery = {}): Promise<AlarmPage> {
+  return cluster.settle(clusterAlarms(cluster.node(from)).list(query));
+}

@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict';
+import { type Clock, toWallMs } from '../../../../src/core/clock.js';
+import { silentLogger } from '../../../../src/core/logger.js';
+import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
+import type { RuleRunnerOptions, RuleStats } from '../../../../src/features/rules/runner-options.js';
+import type { RuleCluster, RuleHost } from '../../../../src/features/rules/state/rule-host.js';
+import { createLocalBus } from '../../../../src/cluster/bus/create-local-bus.js';
+import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.js';
+import { readTable } from '../../../../src/features/rules/cluster/rule-tables.js';
+import type { BusApi } from '../../../../src/cluster/bus/api.js';
+import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
+
+/** The beginning of most rules in these tests. */
+export const head = 'name: r\nfrom: /in/{device}\neach: device\n';
+
+/** A host whose tables all have this text. */
+export function withTable(text: string): Pick<RuleHost, 'openTable'> {
+  const rows = readTable(text);
+  return { openTable: async () => ({ rows: () => rows, close: () => undefined }) };
+}
+
+interface LocalOptions extends RuleRunnerOptions {
+  readonly startsAt?: string;
+  readonly cluster?: RuleCluster;
+  readonly table?: string;
+}
+
+/** A rule without a cluster, on a simulated clock. */
+export class LocalRule {
+  readonly simulator: Simulator;
+  readonly bus: BusApi;
+  readonly runner: RuleRunner;
+  /** By how much the wall clock was set. */
+  stepMs = 0;
+  readonly #got: unknown[] = [];
+
+  private constructor(
+    text: string,
+    { startsAt = '2026-01-05T10:00:00Z', table = 'id', cluster, ...options }: LocalOptions,
+  ) {
+    const simulator = new Simulator({ seed: 1, wallStartMs: Date.parse(startsAt) });
+    const clock: Clock = {
+      now: () => simulator.now(),
+      wallMs: () => toWallMs(simulator.wallMs() + this.stepMs),
+      setTimer: (at, fire) => simulator.setTimer(at, fire),
+      afterTurn: (run) => simulator.afterTurn(run),
+    };
+    const parts = { clock, logger: silentLogger };
+    this.simulator = simulator;
+    this.bus = createLocalBus({ clock });
+    this.bus.subscribe(['/out/**', '/alarm/*/*'], ({ value }) => void this.#got.push(value));
+    const host = { ...createLocalHost(parts), ...withTable(table), ...(cluster && { cluster: async () => cluster }) };
+    this.runner = new RuleRunner({ ...parts, bus: this.bus, host }, textToRules(text, clock), options);
+  }
+
+  static async start(text: string, options: LocalOptions = {}): Promise<LocalRule> {
+    const rule = new LocalRule(text, options);
+    await rule.runner.start();
+    return rule;
+  }
+
+  get stats(): RuleStats {
+    return this.runner.stats()[0] ?? assert.fail();
+  }
+
+  send(device: string, ...values: unknown[]): void {
+    for (const value of values) this.bus.publish(`/in/${device}`, value);
+  }
+
+  replace(text: string): Promise<void> {
+    return this.runner.replace(textToRules(text, this.simulator)[0] ?? assert.fail());
+  }
+
+  /** Lets time pass, and returns the new outputs. */
+  async pass(durationMs: number): Promise<unknown[]> {
+    await this.simulator.runAsync(durationMs);
+    const { filtered, throttled, held, late, failed, out, in: all } = this.stats.counters;
+    assert.equal(all, filtered + throttled + held + late + failed + out);
+    return this.#got.splice(0);
+  }
+
+  /** The same for alarms: `a raised`. */
+  async changes(durationMs: number): Promise<string[]> {
+    const alarms = (await this.pass(durationMs)) as { key: string; change: string }[];
+    return alarms.map(({ key, change }) => `${key} ${change}`);
+  }
+}

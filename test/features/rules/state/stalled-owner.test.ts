@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import { rulesScenario } from '../../../../src/features/rules/sim/rules-scenario.js';
+import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+
+const text = 'name: r\nfrom: /in/{device}\neach: device\nwhere: previous == null || value != previous\nto: /out';
+
+/** `a` is the oldest node, so it takes the events. */
+async function start(...others: readonly string[]) {
+  const rules = new SimRules(1, ['a', ...others], { rules: (clock) => textToRules(text, clock) });
+  const { cluster } = rules;
+  await rules.start('a');
+  await cluster.pass(100);
+  await rules.start(...others);
+  await cluster.pass(7000);
+  await rules.calm();
+  const device = Array.from({ length: 50 }, (_, index) => `d${index}`).find((key) => rules.ownerOf(key) === 'b');
+  assert.ok(device !== undefined);
+  const { bus } = cluster.node('a');
+  let outputs = 0;
+  bus.subscribe('/out', () => void (outputs += 1));
+  const measureMs = async (): Promise<number> => {
+    const [before, sinceMs] = [outputs, cluster.simulator.now()];
+    bus.publish(`/in/${device}`, outputs);
+    await cluster.until(() => outputs > before);
+    return cluster.simulator.now() - sinceMs;
+  };
+  return { cluster, measureMs, owner: () => rules.ownerOf(device) };
+}
+
+describe('the owner of a rule that is killed', () => {
+  it('is replaced within 2 s by the only other node', async () => {
+    const { cluster, measureMs } = await start('b');
+    cluster.kill('b', 'reset');
+    const waitedMs = await measureMs();
+    assert.ok(waitedMs < 2000, `${waitedMs} ms`);
+  });
+});
+
+describe('the owner of a rule after a stall', () => {
+  it('takes the events that waited before it ends a timer', async () => {
+    for (const seed of [835, 2045]) assert.deepEqual((await rulesScenario.run(seed)).faults, []);
+  });
+
+  it('gets its keys back only when it can serve them', async () => {
+    const { cluster, measureMs, owner } = await start('b', 'c');
+    cluster.network.machine('b').loop.pause(6500);
+    await measureMs();
+    assert.notEqual(owner(), 'b');
+    for (let step = 0; step < 50; step += 1) {
+      await cluster.pass(100);
+      const waitedMs = await measureMs();
+      assert.ok(waitedMs < 300, `${waitedMs} ms`);
+    }
+    assert.equal(owner(), 'b');
+  });
+});

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
+import { protectMetrics } from '../../../src/io/metrics/safe-metrics.js';
+import type { Metrics } from '../../../src/io/metrics/api.js';
+
+describe('the metrics of a program', () => {
+  it('get every count', () => {
+    const own = new ProcessMetrics();
+    const metrics = protectMetrics(own, { error: () => assert.fail() });
+    metrics.counter('calls_total', 'Calls.', { a: 'b' }).add(2);
+    metrics.gauge('members', 'Members.').set(3);
+    metrics.histogram('delay_ms', 'Delays.').observe(4);
+    assert.deepEqual([own.find('calls_total', { a: 'b' }), own.find('members'), own.find('delay_ms')], [2, 3, 1]);
+    metrics.forget?.('members', {});
+    assert.equal(own.find('members'), undefined);
+  });
+
+  it('disturb nothing when they throw, and the log says so', () => {
+    const fail = (): never => {
+      throw new Error('a metric with the name calls_total has already been registered');
+    };
+    const broken: Metrics = { counter: fail, gauge: () => ({ set: fail }), histogram: fail };
+    const logged: unknown[] = [];
+    const metrics = protectMetrics(broken, { error: (_text, fields) => void logged.push(fields?.['name']) });
+    metrics.counter('calls_total', 'Calls.').add();
+    metrics.gauge('members', 'Members.').set(1);
+    assert.deepEqual(logged, ['calls_total', 'members']);
+  });
+});

@@ -1,0 +1,45 @@
+import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
+import { checkFiles } from '../../../src/testing/conformance/files.js';
+import { checkLogs } from '../../../src/testing/conformance/log.js';
+import { checkStateStore } from '../../../src/testing/conformance/state-store.js';
+import { makeFolder, openRealFolder, realWaiter } from './real-folder.js';
+
+checkFiles({ describe, it }, 'a folder on the disk', async () => {
+  const { path, remove } = makeFolder();
+  return {
+    ...realWaiter,
+    files: new NodeFiles(path),
+    others: new NodeFiles(path),
+    stop: () => Promise.resolve(remove()),
+  };
+});
+
+checkLogs({ describe, it }, 'a folder on the disk', async () => {
+  const { path, remove } = makeFolder();
+  let folder = await openRealFolder(path);
+  return {
+    ...realWaiter,
+    logs: folder.logs,
+    reopen: async () => {
+      await folder.close();
+      folder = await openRealFolder(path);
+      return folder.logs;
+    },
+    stop: () => folder.close().finally(remove),
+  };
+});
+
+checkStateStore({ describe, it }, 'a folder on the disk', async () => {
+  const { path, remove } = makeFolder();
+  let folder = await openRealFolder(path);
+  return {
+    ...realWaiter,
+    store: folder.state,
+    reopen: async () => {
+      await folder.close();
+      folder = await openRealFolder(path);
+      return folder.state;
+    },
+    stop: () => folder.close().finally(remove),
+  };
+});

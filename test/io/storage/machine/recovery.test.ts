@@ -1,0 +1,13 @@
+import assert from 'node:assert/strict';
+import { findLogEnd } from '../../../../src/io/storage/machine/recovery.js';
+
+describe('the end of a log whose records build on each other', () => {
+  it('is cut in a gap that reaches beyond what was synced', () => {
+    const end = { first: 1, limit: Infinity, next: 10, hasRecords: true, life: 1, term: 0, timeMs: 0, restBytes: 0 };
+    const gaps = [{ first: 3, next: 8 }];
+    assert.deepEqual(
+      [2, 5, 8].map((synced) => findLogEnd([{ ...end, gaps, synced }], true).next),
+      [3, 5, 10],
+    );
+  });
+});

@@ -1,0 +1,42 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { type Logger, silentLogger } from '../../../src/core/logger.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
+import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
+import type { Waiter } from '../../../src/testing/conformance/suite.js';
+
+/** A new folder on the disk; the caller removes it. */
+export function makeFolder(): { readonly path: string; readonly remove: () => void } {
+  const path = mkdtempSync(join(tmpdir(), 'scalebus-log-'));
+  return { path, remove: () => rmSync(path, { recursive: true, force: true }) };
+}
+
+/** Opens a folder on the disk as a node does. */
+export function openRealFolder(path: string, logger: Logger = silentLogger): Promise<DataFolder> {
+  return openDataFolder({
+    files: new NodeFiles(path),
+    clock: new NodeClock(),
+    logger,
+    metrics: noMetrics,
+    secrets: new NodeSecrets(),
+    checksum: crc32,
+  });
+}
+
+/** Waits for real things. */
+export const realWaiter: Waiter = {
+  until: async (condition) => {
+    const patience = AbortSignal.timeout(40_000);
+    while (!condition()) {
+      patience.throwIfAborted();
+      await new Promise((resolve) => setTimeout(resolve, 1));
+    }
+  },
+  settle: (promise) => promise,
+  rest: () => new Promise((resolve) => setTimeout(resolve, 20)),
+};

@@ -1,0 +1,40 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { silentLogger } from '../../../src/core/logger.js';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
+import { SimDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import { SimFile } from '../../../src/io/storage/sim/sim-file.js';
+import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+/** A simulated disk with a copy of a real folder: opening it takes no real time and changes no real file. */
+export class SimFolder {
+  readonly simulator: Simulator = new Simulator({ seed: 1 });
+  readonly disk: SimDisk = new SimDisk(this.simulator, this.simulator.random);
+
+  copy(folder: string): void {
+    for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true })) {
+      const path = join(entry.parentPath, entry.name).slice(folder.length + 1);
+      if (entry.isDirectory()) {
+        this.disk.names.set(path, undefined);
+        continue;
+      }
+      const file = new SimFile();
+      file.write(readFileSync(join(folder, path)), 0);
+      this.disk.names.set(path, file);
+    }
+  }
+
+  open(): Promise<DataFolder> {
+    return openDataFolder({
+      files: new SimFiles(this.disk),
+      clock: this.simulator,
+      logger: silentLogger,
+      metrics: noMetrics,
+      secrets: { randomBytes: (length) => new Uint8Array(length) },
+      checksum: crc32,
+    });
+  }
+}

@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { readProxyHeader } from '../../../src/io/transport/proxy-header.js';
+
+const binary = (hex: string): Buffer => Buffer.from(`0d0a0d0a000d0a515549540a${hex.replaceAll(' ', '')}`, 'hex');
+const headers = [
+  [Buffer.from('PROXY TCP4 192.0.2.7 192.0.2.1 4711 1883\r\n'), '192.0.2.7:4711'],
+  [Buffer.from('PROXY TCP6 2001:DB8:0::7 ::1 4711 1883\r\n'), '[2001:db8::7]:4711'],
+  [Buffer.from('PROXY UNKNOWN\r\n'), undefined],
+  [binary('21 11 0010 c0000207 c0000201 1267 075b 04000100'), '192.0.2.7:4711'],
+  [binary(`21 21 0024 20010db8${'0'.repeat(23)}7 ${'0'.repeat(32)} 1267 075b`), '[2001:db8::7]:4711'],
+  [binary('20 00 0000'), undefined],
+] as const;
+
+describe('the header of the PROXY protocol', () => {
+  it('is read in both versions, when its last byte is there', () => {
+    for (const [bytes, remote] of headers) {
+      assert.deepEqual(readProxyHeader(Buffer.concat([bytes, Buffer.of(0x10)])), { length: bytes.length, remote });
+      for (let end = 0; end < bytes.length; end += 1) {
+        assert.equal(readProxyHeader(bytes.subarray(0, end)), 'incomplete');
+      }
+    }
+  });
+
+  it('is refused if it is too long, too short or something else', () => {
+    const texts = ['\u0010', 'PROXY '.repeat(20), 'PROXY TCP4 ::1 ::1 1 1\r\n'].map((text) => Buffer.from(text));
+    for (const bytes of [...texts, binary('21 11 ffff'), binary('21 11 0001 00')]) {
+      assert.equal(readProxyHeader(bytes), 'malformed');
+    }
+  });
+
+  it('stays within its bytes when one of them is damaged', () => {
+    const property = fc.property(fc.constantFrom(...headers), fc.nat(), fc.nat(255), ([bytes], at, value) => {
+      const header = readProxyHeader(Uint8Array.from(bytes).with(at % bytes.length, value));
+      return typeof header === 'string' || header.length <= bytes.length;
+    });
+    fc.assert(property, { seed: 1, numRuns: 5000 });
+  });
+});

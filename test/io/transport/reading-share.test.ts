@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict';
+import { Socket } from 'node:net';
+import { ReadingShare } from '../../../src/io/transport/reading-share.js';
+import { SocketConnection } from '../../../src/io/transport/socket-connection.js';
+import { TurnClock } from './turn-clock.js';
+
+describe('reading share', () => {
+  it('ends after 2 ms and starts again with the next turn', () => {
+    const clock = new TurnClock();
+    const share = new ReadingShare(clock, 2);
+    const read = (): boolean => {
+      assert.ok(share.mayRead());
+      clock.pass(0.5);
+      const goesOn = share.mayReadMore();
+      clock.pass(0.5);
+      return goesOn;
+    };
+    for (let turn = 0; turn < 3; turn += 1) {
+      assert.deepEqual([read(), read(), read()], [true, true, false]);
+      assert.equal(share.mayRead(), false);
+      clock.turn(0);
+      assert.equal(clock.planned, 0, 'and keeps no idle loop awake');
+    }
+  });
+
+  it('lets waiting connections take turns, also when one of them throws', () => {
+    const clock = new TurnClock();
+    const share = new ReadingShare(clock, 2);
+    const order: string[] = [];
+    const wait = (name: string): void =>
+      share.readLater(() => {
+        order.push(name);
+        clock.pass(1.2);
+        if (name === 'b') throw new Error('of b');
+        if (order.length < 8) wait(name);
+      });
+    for (const name of ['a', 'b', 'c', 'd']) wait(name);
+    for (let turn = 0; clock.planned > 0; turn += 1) {
+      assert.ok(turn < 100);
+      try {
+        clock.turn(0);
+      } catch (error) {
+        assert.match(String(error), /of b/);
+      }
+    }
+    assert.equal(order.join(''), 'abcdacdacd');
+  });
+});
+
+describe('a connection among busy ones', () => {
+  it('keeps its bytes in order until its turn', () => {
+    const clock = new TurnClock();
+    const reading = new ReadingShare(clock, 2);
+    const got: string[] = [];
+    const open = (name: string): SocketConnection => {
+      const connection = new SocketConnection({
+        socket: new Socket(),
+        clock,
+        lingerMs: 1000,
+        reading,
+        heldBytesMax: 65_536,
+        awake: undefined,
+        remote: name,
+        certificate: undefined,
+        reset: () => undefined,
+      });
+      connection.listen({
+        onBytes: (bytes) => {
+          got.push(`${name}${bytes[0]}`);
+          clock.pass(1.2);
+        },
+        onDrain: () => undefined,
+        onClosed: () => undefined,
+      });
+      return connection;
+    };
+    const [a, b, c] = [open('a'), open('b'), open('c')];
+    for (let turn = 0; turn < 3; turn += 1) clock.turn(0);
+    assert.deepEqual([a.take(Uint8Array.of(1)), a.take(Uint8Array.of(2))], [true, false]);
+    assert.deepEqual([b.take(Uint8Array.of(1)), c.take(Uint8Array.of(1))], [false, false]);
+    assert.deepEqual(got, ['a1', 'a2']);
+    clock.turn(0);
+    assert.deepEqual(got, ['a1', 'a2', 'b1', 'c1']);
+    assert.deepEqual([a.take(Uint8Array.of(3)), b.take(Uint8Array.of(2))], [false, false], 'that was all of this turn');
+    for (let turn = 0; turn < 6; turn += 1) clock.turn(0);
+    assert.deepEqual(got.slice(4), ['a3', 'b2']);
+  });
+});

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import { bytesToText, textToBytes } from '../../src/core/text.js';
+import type { ClusterNode } from '../../src/node/cluster-node.js';
+import { createNode } from '../../src/node/create-node.js';
+import type { NodeStorage } from '../../src/io/storage/api.js';
+import { SimCluster } from '../../src/testing/sim-cluster.js';
+
+describe('a node with a data folder', () => {
+  it('keeps state and logs over a restart, a kill and a power failure', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    const start = async (): Promise<NodeStorage> =>
+      storageOf(await cluster.settle(cluster.start('a', { data: 'd' }), 60_000));
+    for (const [round, end] of ['stop', 'kill', 'power', 'none'].entries()) {
+      const { state, logs } = await start();
+      const table = state.table('t');
+      assert.equal(bytesToText(table.get('k') ?? new Uint8Array(0)), round === 0 ? '' : String(round - 1));
+      const log = await cluster.settle(logs.open('l'), 1000);
+      assert.equal(log.next, round + 1);
+      log.append({ topic: 't', value: new Uint8Array(1) });
+      table.put('k', textToBytes(String(round)));
+      await cluster.settle(Promise.all([state.stored(), log.stored()]), 1000);
+      if (end === 'stop') await cluster.settle(cluster.stop('a'), 60_000);
+      if (end === 'kill') cluster.kill('a', 'reset');
+      if (end === 'power') cluster.failPower('a');
+    }
+  });
+
+  it('has no storage without the option', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    const node = await cluster.settle(cluster.start('a'), 60_000);
+    assert.equal(node.parts.storage, undefined);
+  });
+
+  it('does not start when another node has the folder, and nothing of it stays', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    await cluster.settle(cluster.start('a', { data: 'd' }), 60_000);
+    const second = new SimCluster(2, ['a']);
+    const unlock = second.disk('a').lock(0);
+    await assert.rejects(second.settle(second.start('a', { data: 'd' }), 60_000), { code: 'in-use' });
+    unlock();
+  });
+
+  it('takes a folder or a storage, not both', () => {
+    const storage = { logs: {}, state: {} } as unknown as NodeStorage;
+    assert.throws(() => createNode({ data: 'd', storage }), { code: 'invalid-options', message: /data and storage/ });
+    assert.throws(() => createNode({ data: '' }), { code: 'invalid-options', message: /data/ });
+    assert.throws(() => createNode({ storage: {} as unknown as NodeStorage }), {
+      code: 'invalid-options',
+      message: /storage/,
+    });
+  });
+});
+
+function storageOf(node: ClusterNode): NodeStorage {
+  const { storage } = node.parts;
+  assert.ok(storage);
+  return storage;
+}

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { PlacementChecker } from '../../../../src/state/placement/sim/placement-checker.js';
+import { placementScenario } from '../../../../src/state/placement/sim/placement-scenario.js';
+
+describe('the scenario placement', function scenario() {
+  this.timeout(120_000);
+
+  it('passes each schedule with plain, strict and stored keys', async () => {
+    for (let seed = 0; seed < 33; seed += 1) {
+      assert.deepEqual((await placementScenario.run(seed)).faults, [], `seed ${seed}`);
+    }
+  });
+
+  it('merges the slots of an owner whose only linked node has left', async () => {
+    assert.deepEqual((await placementScenario.run(4588)).faults, []);
+  });
+
+  it('merges the records of a node that follows an owner which has given in', async () => {
+    assert.deepEqual((await placementScenario.run(8555)).faults, []);
+  });
+
+  it('fails no call in a rolling restart after a cut link has recovered', async () => {
+    assert.deepEqual((await placementScenario.run(7904)).faults, []);
+  });
+
+  it('gives the same run for the same seed', async () => {
+    assert.deepEqual(await placementScenario.run(15), await placementScenario.run(15));
+  });
+
+  it('has a checker that finds old state, returned records, two owners and old tokens', () => {
+    const checker = new PlacementChecker(() => 0);
+    const early = checker.begin('k');
+    checker.begin('k')([1]);
+    early([]);
+    checker.fenced(0, 'a', 2);
+    assert.equal(checker.faults.length, 0);
+    checker.begin('k')([]);
+    checker.beginDeletion('k')();
+    checker.begin('k')([1]);
+    checker.served(0, ['a', 'b']);
+    checker.fenced(0, 'b', 2);
+    assert.match(checker.faults.join(), /lacks 1.*is back.*a and b.*token 2/);
+  });
+});

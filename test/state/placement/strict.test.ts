@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict';
+import { claimToText, textToClaim } from '../../../src/state/placement/claim-text.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
+import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { PlacedNodes } from './placed-nodes.js';
+
+const names = ['a', 'b', 'c'];
+
+describe('strict keys', function strict() {
+  this.timeout(60_000);
+  let nodes: PlacedNodes;
+  let registry: MemoryRegistry;
+  let options: NodeOptions;
+
+  beforeEach(async () => {
+    nodes = new PlacedNodes(1, names, { strict: true });
+    registry = new MemoryRegistry(nodes.cluster.simulator);
+    options = { registry };
+    for (const name of names) await nodes.start(name, options);
+    await nodes.cluster.pass(6000);
+    await nodes.call('a', 'k', 'one');
+  });
+
+  it('stop in the half without the registry, and go on in the other with a higher token', async () => {
+    const { owner, copy } = nodes.placesOf('k');
+    const slot = nodes.role(owner).slotOf('k');
+    const token = nodes.role(owner).tokenOf(slot);
+    nodes.cluster.network.faults.isolate(owner);
+    registry.cutOff(owner);
+    await assert.rejects(nodes.call(owner, 'k', 'lost', { timeoutMs: 500 }), { code: 'deadline-exceeded' });
+    await nodes.cluster.until(() => nodes.role(copy).isServing(slot));
+    assert.equal(nodes.role(owner).isServing(slot), false);
+    assert.ok(nodes.role(copy).tokenOf(slot) > token);
+    await assert.rejects(nodes.call(owner, 'k', '', { timeoutMs: 50_000 }), { code: 'unavailable' });
+    nodes.cluster.network.faults.heal();
+    registry.reconnect(owner);
+    await nodes.cluster.until(() => nodes.role(owner).isServing(slot));
+    assert.equal(await nodes.call(owner, 'k', 'two'), 'one two');
+  });
+
+  it('stop when both holders have lost their records, until the key of the slot is deleted', async () => {
+    const { owner, copy, third } = nodes.placesOf('k');
+    for (const name of [owner, copy]) nodes.kill(name);
+    for (const name of [owner, copy]) await nodes.start(name, options);
+    await nodes.cluster.pass(20_000);
+    await assert.rejects(nodes.call(owner, 'k', ''), { code: 'unavailable' });
+    const path = `/placement/words/slots/${nodes.role(third).slotOf('k')}`;
+    await nodes.cluster.settle(nodes.cluster.node(third).registry.delete(path));
+    assert.equal(await nodes.call(third, 'k', 'new'), 'new');
+  });
+
+  it('are refused with one copy, and where other nodes differ', async () => {
+    const role = { name: 'words', slots: 64, handle: () => ({ answer: new Uint8Array(0) }) };
+    await nodes.cluster.settle(nodes.role('a').leave());
+    assert.throws(() => nodes.placement('a').join(role), /strict on every node/);
+    assert.throws(() => nodes.placement('a').join({ ...role, strict: true, copies: 1 }), /two copies/);
+  });
+});
+
+describe('strict keys with three voters', () => {
+  it('go on without any one node, and survive a power failure of all', async function voters() {
+    this.timeout(60_000);
+    const nodes = new PlacedNodes(1, names, { strict: true, slots: 16 });
+    const { cluster } = nodes;
+    const options = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`), sessionMs: 5000 } };
+    const patient = { repeat: true, timeoutMs: 40_000 };
+    for (const name of names) await nodes.start(name, options);
+    await cluster.pass(8000);
+    await nodes.calm();
+    for (const name of names) {
+      const [slot = 0] = nodes.role(name).owned();
+      cluster.network.faults.isolate(name);
+      await cluster.pass(6000);
+      assert.equal(nodes.info(name).owned, 0);
+      await nodes.call(name === 'a' ? 'b' : 'a', 'k', name, patient);
+      cluster.network.faults.heal();
+      await cluster.until(() => nodes.role(name).isServing(slot));
+      await nodes.calm();
+    }
+    cluster.failPower();
+    for (const name of names) await nodes.start(name, options);
+    assert.equal(await nodes.call('a', 'k', '', patient), 'a b c');
+  });
+});
+
+describe('the claim of a strict slot', () => {
+  it('is read in version 1, and refused in any other form', () => {
+    const text = '{"version":1,"token":7,"owner":"a","epoch":3,"session":"s","holders":["a","b"],"listedIn":6}';
+    const claim = textToClaim(text);
+    assert.ok(claim);
+    assert.equal(claimToText(claim), text);
+    const wrong = ['', 'null', '[]', text.replace(':1', ':2'), text.replace('7', '-7'), text.replace('"b"', '1')];
+    for (const one of wrong) assert.equal(textToClaim(one), undefined);
+  });
+});

@@ -1,0 +1,63 @@
+import assert from 'node:assert/strict';
+import { ClusterError, type RegistryCommit } from '../../../../src/index.js';
+import { RegistryClient } from '../../../../src/state/registry/client/registry-client.js';
+import { MemoryRegistry, Simulator } from '../../../../src/testing/index.js';
+import { testClientOptions } from '../../../../src/state/registry/sim/test-client.js';
+
+describe('registry/client/registry-client', () => {
+  let simulator: Simulator;
+  let memory: MemoryRegistry;
+  const settle = <T>(promise: Promise<T>): Promise<T> => simulator.settle(promise, 60_000);
+
+  beforeEach(() => {
+    simulator = new Simulator({ seed: 1 });
+    memory = new MemoryRegistry(simulator);
+  });
+
+  it('refuses wrong paths, values and options', async () => {
+    const client = memory.client('a');
+    for (const path of ['', '/', 'a', '/a/', '/a//b', '/a/../b', '/a\n', '/\uD800']) {
+      await assert.rejects(client.put(path, ''), { code: 'invalid-value' }, path);
+    }
+    await assert.rejects(client.put('/a', { a: 1 } as never), /JSON.stringify/);
+    await assert.rejects(client.put('/a', 'ä'.repeat(600_000)), { code: 'too-large' });
+    await assert.rejects(client.put('/a', '', { revision: 1 } as never), { code: 'invalid-options' });
+    await assert.rejects(client.put('/a', '', { lock: 7 } as never), { code: 'invalid-options' });
+    await assert.rejects(client.lock('job', { waitMs: -1 }), { code: 'invalid-options' });
+    await assert.rejects(client.lock('job', { signal: new AbortController() } as never), { code: 'invalid-options' });
+  });
+
+  it('leaves no holder behind when a request for a lock arrives after it was given up', async () => {
+    const options = testClientOptions('a', simulator, 10_000);
+    const backend = memory.connect(options);
+    const late: RegistryCommit[] = [];
+    const commit: typeof backend.commit = (asked) =>
+      late.push(asked) === 1 ? Promise.reject(new ClusterError('link-lost', 'on its way')) : backend.commit(asked);
+    const client = new RegistryClient({ ...backend, commit }, options);
+    await assert.rejects(settle(client.lock('job', { waitMs: 0 })), { code: 'link-lost' });
+    await settle(backend.commit(late[0] ?? assert.fail()));
+    assert.ok((await settle(client.lock('job', { waitMs: 0 }))).isHeld);
+  });
+
+  it('finishes a release after a short outage, and keeps a waiter over a long one', async () => {
+    const [a, b] = [memory.client('a'), memory.client('b')];
+    const held = await settle(a.lock('job'));
+    const waiting = b.lock('job');
+    await simulator.runAsync(100);
+    memory.cutOff('b');
+    await simulator.runAsync(20_000);
+    memory.cutOff('a');
+    await settle(held.release());
+    for (const name of ['a', 'b']) memory.reconnect(name);
+    assert.ok((await simulator.settle(waiting, 1000)).token > held.token);
+  });
+
+  it('ends locks, waits and calls when it closes', async () => {
+    const client = memory.client('a');
+    const held = await settle(client.lock('job'));
+    const waiting = assert.rejects(client.lock('job'), { code: 'stopped' });
+    await settle(Promise.all([client.close(), waiting]));
+    assert.ok(held.lost.aborted);
+    await assert.rejects(client.get('/a'), { code: 'stopped' });
+  });
+});

@@ -1,0 +1,180 @@
+import assert from 'node:assert/strict';
+import { silentLogger } from '../../../../src/core/logger.js';
+import {
+  ClusterError,
+  createNode,
+  type NodeOptions,
+  ProcessMetrics,
+  type RegistryEvent,
+} from '../../../../src/index.js';
+import { askStatus } from '../../../../src/state/registry/embedded/ask-status.js';
+import { SimCluster } from '../../../../src/testing/index.js';
+import { startVoters } from './voter-cluster.js';
+
+describe('registry/embedded: whole nodes', function nodes() {
+  this.timeout(120_000);
+
+  it('says what to add without a voter, and finds a voter that starts later', async () => {
+    const cluster = new SimCluster(1, ['a', 'b', 'c']);
+    const { registry } = await cluster.settle(cluster.start('a'));
+    await assert.rejects(cluster.settle(registry.lock('job')), /not-found.*--registry/);
+    await cluster.settle(cluster.start('b', { registry: true }));
+    await cluster.until(() => registry.state === 'connected');
+    await cluster.settle(registry.put('/k', 'one registry'));
+    const second = await cluster.settle(cluster.start('c', { registry: true }));
+    assert.equal((await cluster.settle(second.registry.get('/k')))?.value, 'one registry');
+  });
+
+  it('works without gossip, and with voters that are named by another address', async () => {
+    const cluster = new SimCluster(1, []);
+    const registry = { voters: ['a:7700', 'b:7700', 'c:7700'] };
+    const warnings: string[] = [];
+    const logger = {
+      ...silentLogger,
+      warn: (_text: string, fields?: object) => void warnings.push(JSON.stringify(fields)),
+    };
+    const start = (name: string) =>
+      cluster.settle(cluster.start(name, { seeds: [], advertise: `other-${name}:1`, data: 'data', registry, logger }));
+    const [a, b] = [await start('a'), await start('b')];
+    await assert.rejects(cluster.settle(a.registry.put('/k', '')), /quorum-lost.*first start needs all/);
+    await cluster.until(() => warnings.some((fields) => fields.includes('"missing":["c:7700"]')));
+    await start('c');
+    await cluster.until(() => b.registry.state === 'connected');
+    assert.equal(b.members().length, 1);
+  });
+
+  for (const survivor of ['v0', 'v2']) {
+    it(`fails calls after an election timeout without a majority, then at once (${survivor} survives)`, async () => {
+      const { cluster, names, options } = await startVoters(3);
+      const { simulator } = cluster;
+      const { registry, bus } = await cluster.settle(cluster.start('client'));
+      await cluster.settle(registry.put('/k', 'old'));
+      await cluster.pass(2000);
+      for (const name of names) if (name !== survivor) cluster.kill(name, 'reset');
+      await assert.rejects(cluster.settle(registry.get('/k'), 2500), { code: 'quorum-lost' });
+      const before = simulator.now();
+      await assert.rejects(cluster.settle(registry.put('/k', 'new')), { code: 'quorum-lost' });
+      assert.ok(simulator.now() - before < 5);
+      cluster.kill(survivor, 'reset');
+      const node = await cluster.settle(cluster.start(survivor, options));
+      node.bus.respond('/ping', () => 'pong');
+      await cluster.pass(3000);
+      assert.equal((await cluster.settle(registry.get('/k', { stale: true })))?.value, 'old');
+      assert.equal((await cluster.settle(bus.request('/ping', 1))).value, 'pong');
+    });
+  }
+
+  it('reports its states, lists itself again after a loss, or stops if onLost says so', async () => {
+    const { cluster, options } = await startVoters(1);
+    const metrics = new ProcessMetrics();
+    const waiting = await cluster.settle(
+      cluster.start('w', { metrics, tags: { zone: 'a' }, registry: { register: 'worker' } }),
+    );
+    const stopping = await cluster.settle(cluster.start('s', { registry: { onLost: 'stop' } }));
+    await cluster.until(() => stopping.registry.state === 'connected');
+    const states: string[] = [];
+    waiting.registry.state$.subscribe((state) => void states.push(state));
+    cluster.kill('v0', 'reset');
+    await cluster.until(() => stopping.state === 'stopped' && waiting.registry.state === 'lost');
+    assert.match(waiting.metricsText(), /scalebus_registry_state\{state="lost"\} 1/);
+    await cluster.settle(cluster.start('v0', options));
+    await cluster.until(() => states.length === 4);
+    assert.deepEqual(states, ['connected', 'suspended', 'lost', 'reconnected']);
+    const instances = await cluster.settle(waiting.registry.instances('worker'));
+    assert.deepEqual(
+      instances.map(({ node, port, facts }) => [node, port, facts]),
+      [['w', 7700, { zone: 'a' }]],
+    );
+  });
+
+  it('hands the leadership over in a rolling restart, so that no write waits for an election', async () => {
+    const { cluster, names, options } = await startVoters(3);
+    const { registry } = await cluster.settle(cluster.start('client'));
+    for (const name of names) {
+      await cluster.settle(cluster.stop(name));
+      await cluster.settle(registry.put('/k', name), 300);
+      await cluster.settle(cluster.start(name, options));
+      await cluster.pass(1000);
+    }
+    assert.equal((await cluster.settle(registry.get('/k')))?.revision, 3);
+  });
+
+  it('moves to another voter with a large state, and refuses changes that cannot work', async () => {
+    const { cluster, voters, guest } = await startVoters(1);
+    const operator = guest.createBackend(voters, 20_000);
+    const change = (kind: 'add' | 'remove', name: string) =>
+      cluster.settle(operator.changeVoters(kind, `${name}:7700`));
+    const { registry } = await cluster.settle(cluster.start('plain'));
+    for (let index = 0; index < 10; index += 1) {
+      await cluster.settle(registry.put(`/k/${index}`, 'x'.repeat(0x10_0000)));
+    }
+    await cluster.settle(cluster.start('next', { data: 'data' }));
+    await cluster.settle(cluster.start('foreign', { data: 'data', seeds: [], registry: true }));
+    await assert.rejects(change('add', 'plain'), /needs a data folder/);
+    await assert.rejects(change('add', 'foreign'), /another registry/);
+    await assert.rejects(change('remove', 'v0'), /last voter/);
+    await change('add', 'next');
+    await change('remove', 'v0');
+    await cluster.pass(1000);
+    for (const name of ['v0', 'next']) cluster.kill(name, 'reset');
+    await cluster.settle(cluster.start('next', { data: 'data' }));
+    await cluster.pass(1000);
+    assert.equal((await cluster.settle(registry.children('/k'))).length, 10);
+  });
+
+  it('ends a watch from a compacted revision, and gives other watches a new snapshot', async () => {
+    const { cluster } = await startVoters(1);
+    const writer = cluster.node('v0').registry;
+    const { registry } = await cluster.settle(cluster.start('client'));
+    const events: RegistryEvent[] = [];
+    const errors: unknown[] = [];
+    registry.watch('/k').subscribe((event) => void events.push(event));
+    registry
+      .watch('/k', { afterRevision: 0 })
+      .subscribe({ error: (error: ClusterError) => void errors.push(error.code) });
+    await cluster.until(() => events.length === 1);
+    cluster.network.faults.isolate('client');
+    await cluster.pass(7000);
+    await cluster.settle(Promise.all(Array.from({ length: 10_001 }, () => writer.put('/k', ''))));
+    cluster.network.faults.heal();
+    await cluster.until(() => events.length > 1 && errors.length > 0);
+    assert.deepEqual(
+      [events.map(({ type, revision }) => `${type} ${revision}`), errors],
+      [['snapshot 0', 'snapshot 10001'], ['compacted']],
+    );
+  });
+
+  it('closes a channel after a malformed message, and continues', async () => {
+    const { cluster, guest } = await startVoters(1);
+    let closed = 0;
+    const listener = { message: () => assert.fail('an answer'), closed: () => void (closed += 1) };
+    for (const kind of [1, 2, 3, 9]) guest.dial('v0:7700', listener).send(Uint8Array.of(kind, 200, 200));
+    await cluster.until(() => closed === 4);
+    const status = await cluster.settle(askStatus(guest, 'v0:7700'));
+    assert.ok(!(status instanceof ClusterError) && status.role === 'leader');
+  });
+
+  it('refuses wrong options', async () => {
+    for (const registry of [
+      'yes',
+      null,
+      [],
+      { voters: ['a:1', 'b:1'] },
+      { voters: ['a'] },
+      { voter: [] },
+      { sessionMs: 1 },
+      { onLost: 'STOP' },
+    ]) {
+      assert.throws(
+        () => createNode({ registry } as NodeOptions),
+        { code: 'invalid-options' },
+        JSON.stringify(registry),
+      );
+    }
+    const cluster = new SimCluster(1, ['a']);
+    await assert.rejects(
+      cluster.settle(cluster.start('a', { registry: { voters: ['a:7700', 'b:1', 'c:1'] } })),
+      /--data/,
+    );
+  });
+});

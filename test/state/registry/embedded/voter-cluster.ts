@@ -1,0 +1,27 @@
+import { silentLogger } from '../../../../src/core/logger.js';
+import type { NodeOptions } from '../../../../src/index.js';
+import { VoterLinks } from '../../../../src/node/connect-registry.js';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
+import { seededSecrets, SimCluster } from '../../../../src/testing/sim-cluster.js';
+
+export interface VoterCluster {
+  readonly cluster: SimCluster;
+  readonly names: readonly string[];
+  readonly voters: readonly string[];
+  readonly options: NodeOptions;
+  readonly guest: VoterLinks;
+}
+
+/** Whole simulated nodes that are voters, and a guest on a machine of its own. */
+export async function startVoters(count: number, more: NodeOptions = {}, seed = 1): Promise<VoterCluster> {
+  const names = Array.from({ length: count }, (_, index) => `v${index}`);
+  const voters = names.map((name) => `${name}:7700`);
+  const options = { data: 'data', registry: { voters }, ...more };
+  const cluster = new SimCluster(seed, names);
+  await cluster.settle(Promise.all(names.map((name) => cluster.start(name, options))));
+  await cluster.until(() => names.every((name) => cluster.node(name).registry.state === 'connected'));
+  const { clock, connections } = cluster.network.machine('guest');
+  const secrets = seededSecrets(cluster.simulator.random.fork('guest'));
+  const guest = new VoterLinks({ clock, connections, secrets, logger: silentLogger, metrics: noMetrics });
+  return { cluster, names, voters, options, guest };
+}

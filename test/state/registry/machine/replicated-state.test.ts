@@ -1,0 +1,102 @@
+import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { ByteWriter } from '../../../../src/core/bytes.js';
+import { type Answer, decodeAnswers, writeAnswer } from '../../../../src/state/registry/machine/answers.js';
+import { isWithin } from '../../../../src/state/registry/machine/key-tree.js';
+import { type Outcome, ReplicatedState, stateLimits } from '../../../../src/state/registry/machine/replicated-state.js';
+import {
+  type Command,
+  type CommandOrigin,
+  decodeCommands,
+  decodeQueries,
+  encodeCommands,
+} from '../../../../src/state/registry/machine/requests.js';
+import type { RegistryWrite } from '../../../../src/state/registry/api/registry-backend.js';
+
+const seeded = { seed: 1, numRuns: 300 };
+const origin = { client: 'a', lowestId: 0, sinceIndex: 0 };
+const paths = fc
+  .array(fc.constantFrom('/a', '/ab', '/ä'), { minLength: 1, maxLength: 3 })
+  .map((names) => names.join(''));
+const writes = fc
+  .tuple(paths, fc.option(fc.string({ unit: 'grapheme' }), { freq: 2 }))
+  .map(([path, value]): RegistryWrite => (value === null ? { type: 'delete', path } : { type: 'put', path, value }));
+const toCommand = (write: RegistryWrite, id: number): Command => ({
+  type: 'commit',
+  id,
+  commit: { conditions: [], writes: [write] },
+  listPath: undefined,
+});
+const put = { type: 'put', path: '/k', value: '' } as const;
+
+function run(state: ReplicatedState, command: Command, from: Partial<CommandOrigin> = {}): Outcome | undefined {
+  const outcomes: Outcome[] = [];
+  state.apply(
+    state.store.revision + 1,
+    { ...origin, ...from, commands: [command] },
+    (_command, outcome) => void outcomes.push(outcome),
+  );
+  return outcomes[0];
+}
+
+describe('protocol/registry/replicated-state', function replicatedState() {
+  this.timeout(60_000);
+
+  it('lists what a plain map has, through messages and a snapshot', () => {
+    const property = fc.property(fc.array(writes, { minLength: 1, maxLength: 40, size: 'max' }), paths, (all, root) => {
+      const state = new ReplicatedState();
+      const model = new Map<string, string>();
+      for (const write of all.filter(({ path }) => isWithin(path, root))) {
+        if (write.type === 'put') model.set(write.path, write.value);
+        else model.delete(write.path);
+      }
+      for (const bytes of encodeCommands({ ...origin, commands: all.map(toCommand) })) {
+        state.apply(1, decodeCommands(bytes) ?? assert.fail());
+      }
+      for (const { store } of [state, ReplicatedState.fromSnapshot(state.toSnapshot())]) {
+        const listing = store.list(root);
+        assert.deepEqual(new Map(listing.entries.map(({ path, value }) => [path, value])), model);
+        const answer: Answer = { type: 'result', id: 1, value: store.bytes, listing };
+        const writer = new ByteWriter();
+        writeAnswer(writer, answer);
+        assert.deepEqual(decodeAnswers(writer.view()), [{ ...answer, value: state.store.bytes }]);
+        assert.equal(decodeAnswers(writer.view().subarray(0, -1)), undefined);
+      }
+    });
+    fc.assert(property, seeded);
+  });
+
+  it('never throws on random messages', () => {
+    const property = fc.property(fc.array(fc.oneof(fc.nat(3), fc.nat(255)), { maxLength: 30 }), (rest) => {
+      assert.doesNotThrow(() => {
+        decodeQueries(Uint8Array.of(3, ...rest));
+        decodeAnswers(Uint8Array.of(4, ...rest));
+        new ReplicatedState().apply(1, decodeCommands(Uint8Array.of(2, ...rest)) ?? { ...origin, commands: [] });
+      });
+    });
+    fc.assert(property, { ...seeded, numRuns: 5000 });
+  });
+
+  it('does not run a command again after its result, or its client, was forgotten', () => {
+    const state = new ReplicatedState();
+    assert.deepEqual([run(state, toCommand(put, 1)), run(state, toCommand(put, 1))], [1, 1]);
+    assert.deepEqual([run(state, toCommand(put, 2), { lowestId: 2 }), run(state, toCommand(put, 1))], [2, 'forgotten']);
+    for (let client = 0; client < stateLimits.clientsMax; client += 1) {
+      run(state, toCommand(put, 1), { client: String(client) });
+    }
+    assert.equal(run(state, toCommand(put, 3), { sinceIndex: 10_000 }), 10_003);
+    assert.equal(run(state, toCommand(put, 2)), 'forgotten');
+  });
+
+  it('takes only deletions and ephemeral keys when it is full', () => {
+    const state = new ReplicatedState();
+    const value = '温'.repeat(349_525);
+    for (let id = 0; id < 128; id += 1) run(state, toCommand({ ...put, path: `/${id}`, value }, id));
+    state.store.openSession('s', 1000);
+    const later = [put, { ...put, session: 's' }, { type: 'delete', path: '/0' }, put] as const;
+    assert.deepEqual(
+      later.map((write, place) => run(state, toCommand(write, 200 + place))),
+      ['full', 129, 130, 131],
+    );
+  });
+});

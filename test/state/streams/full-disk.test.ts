@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict';
+import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+const data = { data: 'data' };
+const accounts = { edge1: 'the key of the first edge' };
+
+async function readAll(cluster: SimCluster, node: string, name: string): Promise<[unknown[], StreamGap[]]> {
+  const stream = await cluster.settle(cluster.node(node).streams.open(name), 10_000);
+  const events: StreamEvent[] = [];
+  const gaps: StreamGap[] = [];
+  const read = async (): Promise<void> => {
+    for await (const event of stream.read({ untilNow: true, onGap: (gap) => gaps.push(gap) })) events.push(event);
+  };
+  await cluster.settle(read(), 20_000);
+  return [events.map(({ value }) => value), gaps];
+}
+
+describe('a stream on a disk with faults', () => {
+  it('shows a gap for what a full disk refused, and does not keep its node from starting', async () => {
+    const cluster = new SimCluster(51, ['a']);
+    await cluster.settle(cluster.start('a', data), 60_000);
+    const definition = { topics: ['/t'], whenFull: 'refuse' } as const;
+    await cluster.settle(cluster.node('a').streams.define('log', definition), 10_000);
+    const publish = async (value: unknown): Promise<boolean> => {
+      const publishing = cluster.node('a').bus.publishConfirmed('/t', value, { level: 'handled' });
+      return (await cluster.settle(publishing, 20_000)).missing.length === 0;
+    };
+    await publish('before');
+    const { faults, names } = cluster.disk('a');
+    const { totalBytes } = faults;
+    faults.totalBytes = names.usedBytes;
+    await cluster.pass(60_000);
+    assert.equal(await publish('refused'), false);
+    cluster.kill('a', 'reset');
+    await cluster.settle(cluster.start('a', data), 60_000);
+    assert.equal(await publish('refused again'), false);
+    faults.totalBytes = totalBytes;
+    await cluster.pass(60_000);
+    assert.equal(await publish('after'), true);
+    const [values, gaps] = await readAll(cluster, 'a', 'log');
+    assert.deepEqual(values, ['before', 'after']);
+    assert.ok(gaps.some(({ reason }) => reason === 'not-recorded'));
+    await cluster.settle(cluster.stop('a'), 60_000);
+  });
+
+  it('does not take an id for stored whose record the disk refused', async () => {
+    const cluster = new SimCluster(52, ['a']);
+    await cluster.settle(cluster.start('a', data), 60_000);
+    const stream = await cluster.settle(cluster.node('a').streams.define('log'), 10_000);
+    await cluster.settle(stream.append(0, { id: '0' }), 10_000);
+    const { faults, names } = cluster.disk('a');
+    const { totalBytes } = faults;
+    // Not seen as full yet: the write itself fails.
+    faults.totalBytes = names.usedBytes;
+    await assert.rejects(cluster.settle(stream.append(1, { id: '1' }), 20_000), { code: 'disk-full' });
+    faults.totalBytes = totalBytes;
+    await cluster.pass(60_000);
+    await cluster.settle(stream.append(2, { id: '2' }), 10_000);
+    assert.equal((await cluster.settle(stream.append(1, { id: '1' }), 10_000)).repeated, false);
+    assert.deepEqual((await readAll(cluster, 'a', 'log'))[0], [0, 2, 1]);
+    await cluster.settle(cluster.stop('a'), 60_000);
+  });
+
+  it('gets from an edge what the disk of the hub refused first', async () => {
+    const cluster = new SimCluster(53, ['hub', 'edge']);
+    await cluster.settle(cluster.start('hub', { ...data, accounts }), 60_000);
+    const sources = [{ edge: '*', stream: 'readings' }];
+    await cluster.settle(cluster.node('hub').streams.define('all', { sources }), 10_000);
+    const edge = { hub: ['hub:7700'], name: 'edge1', key: accounts.edge1 };
+    await cluster.settle(cluster.start('edge', { ...data, label: 'edge', seeds: [], edge }), 60_000);
+    const readings = await cluster.settle(cluster.node('edge').streams.define('readings'), 10_000);
+    await cluster.settle(readings.append(1), 10_000);
+    await cluster.pass(10_000);
+    const { faults, names } = cluster.disk('hub');
+    const { totalBytes } = faults;
+    faults.totalBytes = names.usedBytes;
+    await cluster.settle(Promise.all([2, 3].map((value) => readings.append(value))), 10_000);
+    await cluster.pass(5000);
+    faults.totalBytes = totalBytes;
+    await cluster.pass(60_000);
+    await cluster.settle(readings.append(4), 10_000);
+    await cluster.pass(20_000);
+    assert.deepEqual((await readAll(cluster, 'hub', 'all'))[0], [1, 2, 3, 4]);
+    for (const name of ['edge', 'hub']) await cluster.settle(cluster.stop(name), 60_000);
+  });
+});

@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { ByteWriter } from '../../../../src/core/bytes.js';
+import {
+  readRecordHead,
+  type RecordHead,
+  RecordHeadReader,
+  writeRecordHead,
+} from '../../../../src/state/streams/machine/record-head.js';
+
+const text = fc.string({ unit: 'grapheme', maxLength: 20 });
+const option = fc.option(text, { nil: undefined });
+const time = fc.nat();
+const missed = fc.record({ sinceMs: time, untilMs: time }, { noNullPrototype: true });
+const heads: fc.Arbitrary<RecordHead> = fc.record(
+  {
+    source: text,
+    id: option,
+    key: option,
+    edge: option,
+    headers: fc.dictionary(text, text, { maxKeys: 5, noNullPrototype: true }),
+    missed: fc.option(missed, { nil: undefined }),
+  },
+  { noNullPrototype: true },
+);
+
+function toBytes(head: RecordHead): Uint8Array {
+  const writer = new ByteWriter();
+  writeRecordHead(writer, head);
+  return writer.take();
+}
+
+describe('the head of a record', () => {
+  it('reads what it wrote, one head after the other', () => {
+    const reader = new RecordHeadReader();
+    fc.assert(
+      fc.property(heads, (head) => {
+        const bytes = toBytes(head);
+        assert.deepEqual(reader.read(bytes, 0, bytes.length), head);
+        assert.deepEqual(reader.read(bytes, 0, bytes.length), head);
+      }),
+    );
+  });
+
+  it('is undefined for any part of a head, and for any other bytes that are too short', () => {
+    fc.assert(
+      fc.property(heads, fc.nat(), (head, cut) => {
+        const bytes = toBytes(head);
+        assert.equal(readRecordHead(bytes, 0, cut % bytes.length), undefined);
+      }),
+    );
+    fc.assert(fc.property(fc.uint8Array(), (bytes) => void readRecordHead(bytes, 0, bytes.length)));
+  });
+});

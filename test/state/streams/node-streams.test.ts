@@ -1,0 +1,190 @@
+import assert from 'node:assert/strict';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import type { ClusterError } from '../../../src/core/errors.js';
+import { silentLogger } from '../../../src/core/logger.js';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
+import type { SharedTable } from '../../../src/cluster/table/api.js';
+import type { DataFolder } from '../../../src/io/storage/data-folder.js';
+import { LocalStreams } from '../../../src/state/streams/local-streams.js';
+import { NodeStreams } from '../../../src/state/streams/node-streams.js';
+import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
+import { makeFolder, openRealFolder } from '../../io/storage/real-folder.js';
+
+/** A table that no other node reads. */
+const lonelyTable: SharedTable = {
+  revision: 0,
+  set: () => undefined,
+  remove: () => undefined,
+  rowsOf: () => new Map(),
+  nodes: () => [],
+  listen: () => () => undefined,
+  whenHeld: (_revision, done) => {
+    done();
+    return () => undefined;
+  },
+};
+
+describe('streams of one node', () => {
+  const disk = makeFolder();
+  const codec = createMsgpackCodec();
+  const clock = new NodeClock();
+  const bus = createLocalBus();
+  let folder: DataFolder;
+  let streams: NodeStreams;
+
+  before(start);
+  after(async () => {
+    await stop();
+    bus.stop();
+    disk.remove();
+  });
+
+  async function start(): Promise<void> {
+    folder = await openRealFolder(disk.path);
+    const shared = { self: 'a', edge: undefined, codec, clock, logger: silentLogger };
+    const directory = new StreamDirectory('a', lonelyTable, folder.state.table('places'));
+    const local = new LocalStreams({
+      findHome: () => undefined,
+      ...shared,
+      metrics: noMetrics,
+      logs: folder.logs,
+      store: folder.state,
+      bus,
+      directory,
+    });
+    streams = new NodeStreams({
+      decoder: createMsgpackCodec().createDecoder(),
+      ...shared,
+      directory,
+      local,
+      findHost: () => undefined,
+    });
+    await streams.start();
+  }
+
+  async function stop(): Promise<void> {
+    await streams.stop();
+    await folder.close();
+  }
+
+  async function readAll(name: string, options = {}): Promise<StreamEvent[]> {
+    const events: StreamEvent[] = [];
+    const stream = await streams.open(name);
+    for await (const event of stream.read({ untilNow: true, ...options })) events.push(event);
+    return events;
+  }
+
+  it('records what is published, and reads the past before what comes', async () => {
+    const stream = await streams.define('readings', { topics: ['/device/**'] });
+    await bus.publishConfirmed('/device/b1/report', { temperature: 20 }, { level: 'handled' });
+    await bus.publishConfirmed('/other', 1, { level: 'written' });
+    await bus.publishConfirmed('/device/b2/report', { temperature: 21 }, { level: 'handled' });
+    const seen: string[] = [];
+    for await (const { sequence, topic, value } of stream.read()) {
+      seen.push(`${sequence} ${topic} ${JSON.stringify(value)}`);
+      if (seen.length === 2) bus.publish('/device/b1/report', { temperature: 22 });
+      if (seen.length === 3) break;
+    }
+    assert.deepEqual(seen, [
+      '1 /device/b1/report {"temperature":20}',
+      '2 /device/b2/report {"temperature":21}',
+      '3 /device/b1/report {"temperature":22}',
+    ]);
+    const chosen = await readAll('readings', { topics: '/device/b2/**' });
+    assert.deepEqual(
+      chosen.map(({ sequence }) => sequence),
+      [2],
+    );
+  });
+
+  it('stores an id once, and refuses what another writer did not know', async () => {
+    const stream = await streams.define('orders');
+    assert.deepEqual(await stream.append('first', { id: 'one' }), { sequence: 1, repeated: false });
+    assert.deepEqual(await stream.append('first', { id: 'one' }), { sequence: 1, repeated: true });
+    await stream.append('second', { expect: 1 });
+    await assert.rejects(stream.append('third', { expect: 1 }), { code: 'conflict' });
+    assert.deepEqual(
+      (await readAll('orders')).map(({ value }) => value),
+      ['first', 'second'],
+    );
+  });
+
+  it('goes on after a restart, with a gap for the time in which nothing was recorded', async () => {
+    await stop();
+    await start();
+    const gaps: StreamGap[] = [];
+    const events = await readAll('readings', { onGap: (gap: StreamGap) => gaps.push(gap) });
+    assert.equal(events.length, 3);
+    assert.deepEqual(
+      gaps.map(({ reason }) => reason),
+      ['not-recorded'],
+    );
+    const stream = await streams.open('orders');
+    assert.deepEqual(await stream.append('first', { id: 'one' }), { sequence: 1, repeated: true });
+  });
+
+  it('keeps the newest events of each topic, also after a restart', async () => {
+    const stream = await streams.define('latest', { retention: { eventsPerTopic: 2 } });
+    for (const [topic, value] of [
+      ['/a', 1],
+      ['/b', 2],
+      ['/a', 3],
+      ['/a', 4],
+      ['/a', 5],
+    ] as const) {
+      await stream.append(value, { topic });
+    }
+    const values = async (): Promise<unknown[]> => (await readAll('latest')).map(({ value }) => value);
+    assert.deepEqual(await values(), [2, 4, 5]);
+    await stop();
+    await start();
+    assert.deepEqual(await values(), [2, 4, 5]);
+  });
+
+  it('refuses another definition and names the field', async () => {
+    await assert.rejects(
+      streams.define('readings', { topics: ['/x'] }),
+      (error: ClusterError) => error.code === 'incompatible' && error.message.includes('topics'),
+    );
+    await assert.rejects(streams.open('nothing'), { code: 'not-found' });
+  });
+
+  it('shares the work of a consumer, keeps its position, and buries what fails too often', async () => {
+    const stream = await streams.define('jobs');
+    await Promise.all([1, 2, 3, 4].map((job) => stream.append(job, { key: `${job}` })));
+    const consumer = stream.consumer('worker', { attemptsMax: 2, retryMs: 1 });
+    const done: unknown[] = [];
+    let stopHandling = (): Promise<void> => Promise.resolve();
+    await new Promise<void>((resolve) => {
+      stopHandling = consumer.handle(({ value }) => {
+        if (value === 2) throw new Error('no');
+        done.push(value);
+        if (done.length === 3) resolve();
+      });
+    });
+    const dead = await buried();
+    assert.deepEqual([dead?.value, dead?.headers['dead-letter-attempts']], [2, '2']);
+    await stopHandling();
+    assert.deepEqual(
+      done.map(String).toSorted((left, right) => left.localeCompare(right)),
+      ['1', '3', '4'],
+    );
+    const { position, pending, deadLettered } = await consumer.info();
+    assert.deepEqual({ position, pending, deadLettered }, { position: 5, pending: 0, deadLettered: 1 });
+  });
+
+  async function buried(): Promise<StreamEvent | undefined> {
+    for (;;) {
+      const known = (await streams.list()).some(({ name }) => name === 'jobs.dead.worker');
+      if (!known) {
+        await new Promise((resolve) => setImmediate(resolve));
+        continue;
+      }
+      const stream = await streams.open('jobs.dead.worker');
+      for await (const event of stream.read()) return event;
+    }
+  }
+});

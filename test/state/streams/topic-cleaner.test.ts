@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
+import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.js';
+import type { Log } from '../../../src/io/storage/log.js';
+import type { DataFolder } from '../../../src/io/storage/data-folder.js';
+import { LogSource } from '../../../src/state/streams/reading/log-source.js';
+import { StreamHome } from '../../../src/state/streams/stream-home.js';
+import { makeFolder, openRealFolder, realWaiter } from '../../io/storage/real-folder.js';
+
+const definition = { retention: { eventsPerTopic: 2 } };
+const head = { source: 'a', id: undefined, key: undefined, edge: undefined, headers: {}, missed: undefined };
+
+describe('a stream that keeps the newest records of each topic', () => {
+  const disk = makeFolder();
+  let folder: DataFolder;
+  let log: Log;
+  let home: StreamHome;
+
+  async function open(): Promise<void> {
+    folder = await openRealFolder(disk.path);
+    log = await folder.logs.open('latest', { durability: 'written', fileBytes: 0x2_0000 });
+    home = new StreamHome('latest', definition, log, silentLogger);
+    await home.open();
+  }
+
+  before(open);
+  after(async () => {
+    await folder.close();
+    disk.remove();
+  });
+
+  async function write(topic: string, count: number): Promise<void> {
+    for (let index = 0; index < count; index += 1) {
+      home.write({ topic: topic.replace('*', String(index % 50)), head, value: new Uint8Array(50) });
+      if (index % 1000 === 999) await home.stored();
+    }
+    await home.stored();
+  }
+
+  /** Topics and sequences as a reader gets them. */
+  async function read(): Promise<readonly string[]> {
+    const request = { stream: 'latest', from: { kind: 'start' }, patterns: undefined, untilNow: true } as const;
+    const source = new LogSource(log, request, { newest: home.newest });
+    const cursor = new RecordCursor();
+    const records: string[] = [];
+    for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
+      for (const batch of chunk.batches) {
+        assert.ok(batch.kind === 'records', 'no gap');
+        cursor.open(batch);
+        while (cursor.move()) records.push(`${cursor.topic} ${cursor.sequence}`);
+      }
+    }
+    source.close();
+    return records;
+  }
+
+  it('deletes the others from the disk, though one topic never changes', async () => {
+    await write('/rare', 1);
+    await write('/often/*', 39_999);
+    // 40,000 records take 3.5 MB. The last file is not cleaned.
+    await realWaiter.until(() => log.bytes < 1_500_000);
+    const records = await read();
+    assert.equal(records.length, 101);
+    assert.equal(records[0], '/rare 1');
+    assert.equal(records.at(-1), '/often/48 40000');
+    assert.equal(log.first, 1);
+  });
+
+  it('has the same records after a restart, and goes on', async () => {
+    const before = await read();
+    await folder.close();
+    await open();
+    assert.deepEqual(await read(), before);
+    await write('/rare', 2);
+    await write('/often/*', 20_000);
+    await realWaiter.until(() => log.first > 40_000);
+    assert.equal((await read()).length, 102);
+  });
+});
