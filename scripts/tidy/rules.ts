@@ -3,7 +3,8 @@
  * line for each violation; an empty list means that the rule holds.
  */
 import ts from 'typescript';
-import { loadsModules, mayImport, mayNameBuffer, mayUse, realTime, moduleOf } from './modules.js';
+import { featureFolders, folderOf, folders, loadsModules, mayNameBuffer, permits, realTime } from './modules.js';
+import { awaitHost } from './await-host.js';
 import { codeLineCount, importedPath, importedPaths, lineOf, type Source, visit } from './source.js';
 
 /** Code lines that a file of `src` may have. */
@@ -12,41 +13,41 @@ export const codeLinesMax = 400;
 /** A rule that looks at one file. */
 export type FileRule = (source: Source) => readonly string[];
 
-/** Every file of `src` is in a known module and imports only modules that its own may import. */
-export const moduleRule: FileRule = (source) => {
-  const from = moduleOf(source.path) ?? '?';
-  const allowed = mayImport[from];
-  if (allowed === undefined) return [`${source.path}: no module is called ${from}`];
-  const wrong: string[] = [];
-  for (const { name, line } of source.uses) {
-    if (name === undefined && !loadsModules.test(source.path)) {
-      wrong.push(`${source.path}:${line} loads a computed module`);
+/** Every file of `src` is in a known folder, and imports only what `findImportFault` allows. */
+export const importRule: FileRule = (source) => {
+  const from = folderOf(source.path) ?? '?';
+  if (!folders.includes(from)) return [`${source.path}: no folder is called ${from}`];
+  return source.uses.flatMap(({ name, line }) => {
+    if (name === undefined) {
+      return loadsModules.test(source.path) ? [] : [`${source.path}:${line} loads a computed module`];
     }
-    if (name?.startsWith('.') !== true) continue;
-    const target = importedPath(source.path, name);
-    const to = moduleOf(target);
-    if (to === undefined) wrong.push(`${source.path}:${line} leaves src: ${name}`);
-    else if (isEntry(target)) wrong.push(`${source.path}:${line} imports an index: ${name}`);
-    else if (to !== from && !allowed.includes(to)) {
-      wrong.push(`${source.path}:${line} ${from} may not import ${to}: ${name}`);
-    }
-  }
-  return wrong;
-};
-
-/** A module uses only the packages and Node modules that the table permits it. */
-export const packageRule: FileRule = (source) => {
-  const module = moduleOf(source.path) ?? '?';
-  return source.uses.flatMap(({ name, line, typeOnly, dynamic }) => {
-    if (name === undefined || name.startsWith('.')) return [];
-    const permits = (mayUse[module] ?? []).filter(
-      (one) => one.name.test(name) && one.files?.test(source.path) !== false,
-    );
-    if (permits.length === 0) return [`${source.path}:${line} ${module} may not use ${name}`];
-    const free = dynamic || typeOnly || permits.some((permit) => permit.dynamic !== true);
-    return free ? [] : [`${source.path}:${line} ${name} must be loaded by import()`];
+    const fault = name.startsWith('.') ? findImportFault(source.path, importedPath(source.path, name)) : undefined;
+    return fault === undefined ? [] : [`${source.path}:${line} ${fault}: ${name}`];
   });
 };
+
+function findImportFault(path: string, target: string): string | undefined {
+  const [from = '?', to] = [folderOf(path), folderOf(target)];
+  if (to === undefined) return 'leaves src';
+  if (isEntry(target)) return 'imports an index';
+  if (awaitHost.has(path)) return undefined;
+  if (folders.indexOf(to) > folders.indexOf(from)) return `${from} may not import ${to}`;
+  const isBetweenFeatures = from !== to && featureFolders.includes(from) && featureFolders.includes(to);
+  if (isBetweenFeatures && !/^\/(api\.ts|feature\.ts|api\/.+)$/.test(target.slice(`src/${to}`.length))) {
+    return `from ${to}, import only api.ts, api/ and feature.ts`;
+  }
+  return undefined;
+}
+
+/** A file uses only the packages and Node modules that are permitted to it. */
+export const packageRule: FileRule = ({ path, uses }) =>
+  uses.flatMap(({ name, line, typeOnly, dynamic }) => {
+    if (name === undefined || name.startsWith('.')) return [];
+    const own = permits.filter((one) => one.name.test(name) && one.files.test(path.slice('src/'.length)));
+    if (own.length === 0) return [`${path}:${line} may not use ${name}`];
+    const free = dynamic || typeOnly || own.some((permit) => permit.dynamic !== true);
+    return free ? [] : [`${path}:${line} ${name} must be loaded by import()`];
+  });
 
 /** No file imports itself through others, type imports included. */
 export function cycleRule(sources: readonly Source[]): readonly string[] {
@@ -102,9 +103,9 @@ const clockMembers = new Set([
   'crypto.getRandomValues',
 ]);
 
-/** Real time and real randomness are read in the runtime only; all others take a Clock or a Random. */
+/** Real time and real randomness are read by a few listed files only; all others take a Clock or a Random. */
 export const clockRule: FileRule = (source) => {
-  if (realTime.test(source.path)) return [];
+  if (realTime.some((files) => files.test(source.path))) return [];
   return find(source, (node) => {
     if (ts.isNewExpression(node) && node.expression.getText() === 'Date') {
       return (node.arguments?.length ?? 0) === 0 ? 'new Date(): take a Clock' : undefined;
@@ -118,17 +119,17 @@ export const clockRule: FileRule = (source) => {
   });
 };
 
-/** Only modules that handle sockets name `Buffer`. */
+/** Only files that handle sockets name `Buffer`. */
 export const bufferRule: FileRule = (source) => {
-  if (mayNameBuffer.has(moduleOf(source.path) ?? '?')) return [];
+  if (mayNameBuffer.test(source.path)) return [];
   return find(source, (node) =>
     ts.isIdentifier(node) && node.text === 'Buffer' ? 'Buffer: use Uint8Array' : undefined,
   );
 };
 
-/** A state machine answers at once: nothing in `protocol` waits. */
+/** A state machine answers at once: nothing in a `machine` folder waits. */
 export const asyncRule: FileRule = (source) => {
-  if (!source.path.startsWith('src/protocol/')) return [];
+  if (!source.path.includes('/machine/')) return [];
   return find(source, (node) => {
     const waits =
       node.kind === ts.SyntaxKind.AsyncKeyword ||
@@ -170,8 +171,8 @@ export function leavingsRule(paths: readonly string[]): readonly string[] {
 
 /** The rules for each file of `src`. */
 export const sourceRules: Readonly<Record<string, FileRule>> = {
-  'imports only the modules that its module may import': moduleRule,
-  'uses only the packages that its module may use': packageRule,
+  'imports only the folders above its own': importRule,
+  'uses only the packages that are permitted to it': packageRule,
   'has at most 400 code lines': lengthRule,
   'has no banned word': wordRule,
   'has no any': anyRule,
