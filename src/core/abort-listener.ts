@@ -1,4 +1,4 @@
-import { type Live, LiveList } from './live-list.js';
+import { type Live, LiveList } from './collections/live-list.js';
 
 /** The part of an AbortSignal that this module needs; the type itself is not part of the language. */
 export interface AbortSource {

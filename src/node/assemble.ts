@@ -34,7 +34,7 @@ import { createMembership, type NodeMembership } from './node-membership.js';
 import type { ResolvedNodeOptions } from './options/node-options.js';
 import { StopSteps } from '../host/stop-steps.js';
 import { startTelemetry } from './telemetry/start-telemetry.js';
-import { UndoStack } from '../core/undo-stack.js';
+import { UndoStack } from '../core/collections/undo-stack.js';
 
 /** The parts of a running node, connected to each other. */
 export interface RunningParts {

@@ -3,7 +3,7 @@ import { filter as filterItems } from 'rxjs/internal/operators/filter';
 import { ClusterError } from '../../core/errors.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { checkFunction, checkNumber, checkOptionNames } from '../../core/option-checks.js';
-import { TimerWheel } from '../../core/timer-wheel.js';
+import { TimerWheel } from '../../core/time/timer-wheel.js';
 import { drawUnit } from '../../core/random.js';
 import type {
   BusEvent,

@@ -1,5 +1,5 @@
 import { after, type Clock } from '../../core/clock.js';
-import type { TimerWheel, WheelEntry } from '../../core/timer-wheel.js';
+import type { TimerWheel, WheelEntry } from '../../core/time/timer-wheel.js';
 import type { ConfirmLevel, ConfirmOptions, ConfirmReport } from './api.js';
 import { Barrier } from './barrier.js';
 import type { ConfirmOutcome, ConfirmListener, EventCopy } from './outlet.js';

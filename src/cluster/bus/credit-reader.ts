@@ -1,4 +1,4 @@
-import { BoundedQueue } from '../../core/bounded-queue.js';
+import { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import { ClusterError } from '../../core/errors.js';
 import type { CreditRequest, CreditSource } from '../rpc/credit-source.js';
 

@@ -1,4 +1,4 @@
-import { BoundedQueue } from '../../core/bounded-queue.js';
+import { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { TopicPattern } from '../../core/topic.js';
 import type { Random } from '../../core/random.js';
 import { chooseCandidate, type Candidate } from './machine/group.js';

@@ -10,7 +10,7 @@ import {
   checkWord,
   optionError,
 } from '../../core/option-checks.js';
-import { BoundedQueue } from '../../core/bounded-queue.js';
+import { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { OverflowPolicy, PublishOptions, Receipt } from './api.js';
 import type { CreditSource } from '../rpc/credit-source.js';
 import { readCredit } from './credit-reader.js';

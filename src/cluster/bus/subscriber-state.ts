@@ -1,4 +1,4 @@
-import type { BoundedQueue } from '../../core/bounded-queue.js';
+import type { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { MonotonicMs } from '../../core/clock.js';
 import type { ClusterError } from '../../core/errors.js';
 import type { BusEvent } from './api.js';

@@ -1,4 +1,4 @@
-import { BoundedQueue } from '../../core/bounded-queue.js';
+import { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type {

@@ -1,7 +1,7 @@
 import type { Observable, Subscription } from 'rxjs';
 import type { CreditRequest, CreditSource } from './credit-source.js';
 import { isObservable } from 'rxjs/internal/util/isObservable';
-import { BoundedQueue } from '../../core/bounded-queue.js';
+import { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import { ClusterError } from '../../core/errors.js';
 import { describeGiven, optionError } from '../../core/option-checks.js';
 import { hearErrors, releaseSource, settle } from '../../core/release-source.js';

@@ -7,7 +7,7 @@ import { limitField, optional, required, type RouteInput } from '../route-input.
 import { type RouteParts, takeRows } from './route-parts.js';
 import { itemEvents, itemsAnswer } from '../items-answer.js';
 import type { CancelToken } from '../../core/cancel.js';
-import { PushQueue } from '../../core/push-queue.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
 
 const key = {
   path: required('name', 'the key'),

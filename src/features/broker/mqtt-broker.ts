@@ -9,7 +9,7 @@ import type { DenyReport } from './deny-contract.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import { loadDevices } from '../devices/lazy-devices.js';
 import { checkRunning } from '../../host/running-node.js';
-import { UndoStack } from '../../core/undo-stack.js';
+import { UndoStack } from '../../core/collections/undo-stack.js';
 
 /** The MQTT broker of one node. */
 export interface MqttBroker {

@@ -5,7 +5,7 @@ import { nameEdgeInstance } from '../../cluster/rpc/edge-instance.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import { PushQueue } from '../../core/push-queue.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
 import { CallLink } from './call-link.js';
 import type { CallMessage } from './call-message.js';
 import { viaHeader } from './live-link.js';

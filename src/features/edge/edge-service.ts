@@ -16,7 +16,7 @@ import { type OpenEdgeDevices, takeEdgeStates } from '../devices/edge-states.js'
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog, LiveStart } from './edge-contract.js';
 import type { EdgeOffers } from './edge-offers.js';
-import { PushQueue } from '../../core/push-queue.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
 import type { SourcePaths } from './source-paths.js';
 import { storeParts } from './store-parts.js';
 import { chunksOf } from '../../state/streams/stream-service.js';

@@ -2,7 +2,7 @@ import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import type { PartLine } from './hub-connection.js';
 import type { Pace } from './pace.js';
 import type { EdgeMethods, LineMessage } from './edge-contract.js';
-import { PushQueue } from '../../core/push-queue.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
 
 /** What is sent, and how fast. */
 interface Way {

@@ -1,5 +1,5 @@
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { PushQueue } from '../../core/push-queue.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
 import type { CallMessage } from './call-message.js';
 import { carryCalls, type EdgeCallsParts } from './edge-calls.js';
 import type { EdgeMethods } from './edge-contract.js';

@@ -1,7 +1,7 @@
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { LiveLink, type LiveLinkParts, type LiveMessage } from './live-link.js';
 import type { EdgeMethods } from './edge-contract.js';
-import { PushQueue } from '../../core/push-queue.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
 
 /** Messages that wait for a slow hub. Further events are dropped, because they are of the moment; streams keep what must arrive. */
 const waitingMax = 10_000;

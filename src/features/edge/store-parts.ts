@@ -3,7 +3,7 @@ import { readChunk } from '../../state/streams/machine/chunk.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { Transfer } from '../../state/streams/stream-host.js';
 import type { LineMessage } from './edge-contract.js';
-import { PushQueue } from '../../core/push-queue.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
 
 /** Bytes of one chunk after it was unpacked: the largest record and its head. */
 const chunkBytesMax = 17 * 1024 * 1024;

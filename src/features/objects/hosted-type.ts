@@ -3,7 +3,7 @@ import { ClusterError } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
 import { withoutUndefined } from '../../core/option-checks.js';
-import { TimerWheel } from '../../core/timer-wheel.js';
+import { TimerWheel } from '../../core/time/timer-wheel.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { ObjectType } from './api.js';
 import type { CallResult, OwnedCall, PlacedRole, Placement } from '../../state/placement/api.js';

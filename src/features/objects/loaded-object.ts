@@ -2,7 +2,7 @@ import { emptyBytes } from '../../core/bytes.js';
 import { after, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError, withoutCode } from '../../core/errors.js';
 import { isThenable } from '../../core/thenable.js';
-import type { WheelEntry } from '../../core/timer-wheel.js';
+import type { WheelEntry } from '../../core/time/timer-wheel.js';
 import type { CallResult } from '../../state/placement/api.js';
 import { MethodRun, type RunOwner } from './method-run.js';
 import { callKinds, nonePlanned, type ObjectCall, type ObjectRecord, type PlannedCall } from './object-wire.js';

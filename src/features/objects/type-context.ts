@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/clock.js';
-import type { TimerWheel } from '../../core/timer-wheel.js';
+import type { TimerWheel } from '../../core/time/timer-wheel.js';
 import type { KeyedObject } from './api.js';
 import type { PlacedRole } from '../../state/placement/api.js';
 import type { Alarms } from './alarms.js';

@@ -4,7 +4,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { PayloadView } from '../../core/payload-view.js';
-import type { WheelEntry } from '../../core/timer-wheel.js';
+import type { WheelEntry } from '../../core/time/timer-wheel.js';
 import type { Link, Stream, StreamFault, StreamSink } from '../../cluster/link/api.js';
 import type { KeyCall as KeyCallRequest } from './api.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';

@@ -1,6 +1,6 @@
 import type { Clock, MonotonicMs } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
-import { TimerWheel } from '../../core/timer-wheel.js';
+import { TimerWheel } from '../../core/time/timer-wheel.js';
 import { keyToSlot } from './machine/key-slot.js';
 import type { Link, Links } from '../../cluster/link/api.js';
 import type { KeyCall as KeyCallRequest } from './api.js';

@@ -15,7 +15,7 @@ import type {
   StreamHost,
   Transfer,
 } from './stream-host.js';
-import { PushQueue } from '../../core/push-queue.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
 import type { HomeMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
 
 /** Chunks that may be on their way to a reader: 512 KiB. */

@@ -3,7 +3,7 @@ import { ClusterError } from '../../core/errors.js';
 import { chunkToBytes, readChunk } from './machine/chunk.js';
 import type { LocalStreams } from './local-streams.js';
 import type { ChunkSource, MemberPort } from './stream-host.js';
-import { PushQueue } from '../../core/push-queue.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
 import type { HomeMessage, MemberMessage, StreamMethods } from './stream-contract.js';
 
 /** Serves the streams of this node to others. */

@@ -1,7 +1,7 @@
 import { CancelSource, type CancelToken } from '../../../src/core/cancel.js';
 import { after, type Clock } from '../../../src/core/clock.js';
 import { ClusterError } from '../../../src/core/errors.js';
-import { PushQueue } from '../../../src/core/push-queue.js';
+import { PushQueue } from '../../../src/core/collections/push-queue.js';
 import {
   matchesSegments,
   normalizeTopic,

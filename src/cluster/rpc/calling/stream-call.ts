@@ -2,7 +2,7 @@ import { after, type MonotonicMs } from '../../../core/clock.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError, notRun } from '../../../core/errors.js';
 import { releaseSource } from '../../../core/release-source.js';
-import type { WheelEntry } from '../../../core/timer-wheel.js';
+import type { WheelEntry } from '../../../core/time/timer-wheel.js';
 import type { ActiveCall } from './call-line.js';
 import { type CallPlan, cancelledError, type ClientMethod } from './calling-context.js';
 import { LocalAttempt } from './local-attempt.js';

@@ -1,6 +1,6 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
 import type { Connection } from '../../../io/transport/connections.js';
-import { whenOverdue } from '../../../core/when-overdue.js';
+import { whenOverdue } from '../../../core/time/when-overdue.js';
 
 /**
  * Connections that wait until earlier ones are admitted or refused. Nothing is read from them meanwhile. After an outage all devices connect

@@ -3,7 +3,7 @@ import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../
 import type { Connection, ConnectionHandlers } from '../../../io/transport/connections.js';
 import { type MqttVersion, packetToBytes, PacketReader } from './mqtt-packets.js';
 import { type FrameAnswer, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
-import { whenOverdue } from '../../../core/when-overdue.js';
+import { whenOverdue } from '../../../core/time/when-overdue.js';
 import { writeJoined } from './write-joined.js';
 
 /** Handles what a channel receives. */

@@ -11,7 +11,7 @@ import type { MqttCounters } from './mqtt-counters.js';
 import type { MqttVersion } from './mqtt-packets.js';
 import { findReturnCode, type MqttReason, reasonCodes } from './mqtt-reasons.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
-import { whenOverdue } from '../../../core/when-overdue.js';
+import { whenOverdue } from '../../../core/time/when-overdue.js';
 
 /** What the first phase of a connection needs. */
 export interface HandshakeDeps {

@@ -5,7 +5,7 @@ import type { PacketConnection, PacketHandlers, PacketLimits, PacketOwner } from
 import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
 import type { MqttCounters } from './mqtt-counters.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
-import { whenOverdue } from '../../../core/when-overdue.js';
+import { whenOverdue } from '../../../core/time/when-overdue.js';
 
 /** What a connection of a packet owner needs. */
 export interface PacketPortDeps {

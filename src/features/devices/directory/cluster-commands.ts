@@ -1,7 +1,7 @@
 import { findDataFault } from '../../../core/data.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../core/option-checks.js';
-import { PushQueue } from '../../../core/push-queue.js';
+import { PushQueue } from '../../../core/collections/push-queue.js';
 import type { DeviceCommandOptions, DeviceCommandOutcome } from '../api.js';
 import { callErrorToOutcome, canWait, failure, gatewayErrorToOutcome } from './command-outcome.js';
 import { CommandSender } from './command-sender.js';

@@ -3,7 +3,7 @@ import { after } from '../../../core/clock.js';
 import { commandPattern, onlinePattern } from '../api/device-topic.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
-import { PushQueue } from '../../../core/push-queue.js';
+import { PushQueue } from '../../../core/collections/push-queue.js';
 import { segmentToText } from '../../../core/topic.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceRef } from '../api/device.js';

@@ -1,5 +1,5 @@
 import { hashText } from '../../../core/hash.js';
-import { SplitMap } from '../../../core/split-map.js';
+import { SplitMap } from '../../../core/collections/split-map.js';
 import { after } from '../../../core/clock.js';
 import { isData } from '../../../core/data.js';
 import { readField } from '../../../core/errors.js';

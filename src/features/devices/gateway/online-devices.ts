@@ -1,5 +1,5 @@
 import { hashText } from '../../../core/hash.js';
-import { SplitMap } from '../../../core/split-map.js';
+import { SplitMap } from '../../../core/collections/split-map.js';
 import { reportTopic } from '../api/device-topic.js';
 import type {
   ClientEnd,

@@ -1,5 +1,5 @@
 import { hashText } from '../../../core/hash.js';
-import { SplitMap } from '../../../core/split-map.js';
+import { SplitMap } from '../../../core/collections/split-map.js';
 import { Listeners, type Unlisten } from '../../../core/listeners.js';
 import type { DeviceClient, DeviceRef, DeviceSession, SessionEvent, Sessions } from '../api/device.js';
 

@@ -1,4 +1,4 @@
-import { BoundedQueue } from '../../../core/bounded-queue.js';
+import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { OwnedSlot, PendingOutput } from './owned-slot.js';

@@ -1,5 +1,5 @@
 import { assert } from '../../../core/assert.js';
-import { BoundedQueue } from '../../../core/bounded-queue.js';
+import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { RestHeap } from './rest-heap.js';
 import { createWorkItem, FlightList, type WorkItem, WorkList } from './work-list.js';
 

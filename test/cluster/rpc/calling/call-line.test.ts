@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { after, type MonotonicMs } from '../../../../src/core/clock.js';
 import { ClusterError } from '../../../../src/core/errors.js';
-import { TimerWheel } from '../../../../src/core/timer-wheel.js';
+import { TimerWheel } from '../../../../src/core/time/timer-wheel.js';
 import { type ActiveCall, CallLine, type LinedCall } from '../../../../src/cluster/rpc/calling/call-line.js';
-import { LiveList } from '../../../../src/core/live-list.js';
+import { LiveList } from '../../../../src/core/collections/live-list.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('call line', () => {

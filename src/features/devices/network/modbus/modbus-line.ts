@@ -2,7 +2,7 @@ import { after, type Clock } from '../../../../core/clock.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import { joinBytes } from '../framing/byte-window.js';
 import { Framer } from '../framing/framer.js';
-import { whenOverdue } from '../../../../core/when-overdue.js';
+import { whenOverdue } from '../../../../core/time/when-overdue.js';
 
 /** A request that failed. `isSilent`: the unit did not answer, as opposed to a refusal. */
 export interface ModbusFailure {

@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from './clock.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../clock.js';
 
 /**
  * Calls `judge` once when an answer of a peer is overdue at `at`, unless it was cancelled before. Bytes that have already arrived are read

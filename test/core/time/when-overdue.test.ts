@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { type Clock, toMonotonicMs, toWallMs } from '../../src/core/clock.js';
-import { whenOverdue } from '../../src/core/when-overdue.js';
+import { type Clock, toMonotonicMs, toWallMs } from '../../../src/core/clock.js';
+import { whenOverdue } from '../../../src/core/time/when-overdue.js';
 
 describe('what a peer owes', () => {
   it('is judged at its time, after the turn', () => {

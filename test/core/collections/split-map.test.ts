@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { drawUnit, SeededRandom } from '../../src/core/random.js';
-import { SplitMap } from '../../src/core/split-map.js';
+import { drawUnit, SeededRandom } from '../../../src/core/random.js';
+import { SplitMap } from '../../../src/core/collections/split-map.js';
 
 describe('SplitMap', () => {
   it('has the same entries as a Map, before and after it is split', () => {

@@ -1,5 +1,5 @@
-import { assert } from './assert.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs } from './clock.js';
+import { assert } from '../assert.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../clock.js';
 
 /**
  * An object with a deadline, such as a call. The four fields belong to the wheel: they start as `undefined`, `undefined`, -1 and 0, and the

@@ -1,4 +1,4 @@
-import type { ClusterError } from './errors.js';
+import type { ClusterError } from '../errors.js';
 
 /** A reader that waits for the next item. */
 interface Waiting<T> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { type Live, LiveList } from '../../src/core/live-list.js';
+import { type Live, LiveList } from '../../../src/core/collections/live-list.js';
 
 class Item implements Live<Item> {
   liveNext: Item | undefined;

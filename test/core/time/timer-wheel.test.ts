@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { after, type Clock, type MonotonicMs, toMonotonicMs } from '../../src/core/clock.js';
-import { TimerWheel, type WheelEntry } from '../../src/core/timer-wheel.js';
-import { SimHost } from '../../src/testing/simulator-host.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { after, type Clock, type MonotonicMs, toMonotonicMs } from '../../../src/core/clock.js';
+import { TimerWheel, type WheelEntry } from '../../../src/core/time/timer-wheel.js';
+import { SimHost } from '../../../src/testing/simulator-host.js';
+import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('timer wheel', () => {
   it('calls deadlines at their tick, never early', () => {
