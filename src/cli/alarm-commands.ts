@@ -3,9 +3,9 @@ import pc from 'picocolors';
 import { ClusterError } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
 import { timeToText } from '../core/date-text.js';
+import { sleep } from '../core/time/waiting.js';
 import { alarmsContract } from '../features/rules/cluster/alarms-contract.js';
 import type { Alarm, AlarmPage, AlarmQuery } from '../features/rules/api/rule-state.js';
-import { pause } from '../state/registry/client/waiting.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import type { GuestFlags, GuestWork } from './guest-commands.js';
@@ -68,7 +68,7 @@ async function readPage(work: GuestWork, query: AlarmQuery): Promise<AlarmPage> 
   for (;;) {
     const page = await ask(work, 'list', query);
     if (page.moving === undefined || deadline.aborted) return page;
-    await pause(holdProcess(new NodeClock()), 250);
+    await sleep(holdProcess(new NodeClock()), 250);
   }
 }
 

@@ -1,7 +1,7 @@
+import { onAbort } from '../core/abort-listener.js';
 import { addressToText, findAddress } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
-import { onAbort } from '../state/registry/client/waiting.js';
 import type { RegistryGuest } from '../node/connect-registry.js';
 import type { RegistryEntry } from '../state/registry/api/registry-backend.js';
 import type { Registry, RegistryEvent, RegistryWriteOptions } from '../state/registry/api.js';

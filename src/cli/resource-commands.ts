@@ -2,10 +2,10 @@ import type { Command } from 'commander';
 import { ClusterError } from '../core/errors.js';
 import { withoutUndefined } from '../core/option-checks.js';
 import { toJson } from '../core/plain-json.js';
+import { sleep } from '../core/time/waiting.js';
 import { readSources, refuseFaults } from '../state/resources/read-sources.js';
 import { noRegistryError } from '../state/resources/lazy-resources.js';
 import { resourceContract } from '../state/resources/resource-contract.js';
-import { pause } from '../state/registry/client/waiting.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
 import { readResourceFiles } from '../state/resources/resource-files.js';
 import type { NodeReport, ResourceCommit, ResourceSource } from '../state/resources/api.js';
@@ -79,7 +79,7 @@ async function findServingNodes(guest: GuestWork['guest']): Promise<readonly str
   for (let attempt = 0; ; attempt += 1) {
     const instances = await guest.instances(resourceContract.name);
     if (instances.length > 0 || attempt === 20) return instances.map(({ node }) => node);
-    await pause(holdProcess(new NodeClock()), 100);
+    await sleep(holdProcess(new NodeClock()), 100);
   }
 }
 

@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
+import { onAbort } from '../core/abort-listener.js';
 import { after } from '../core/clock.js';
 import { ClusterError, readField } from '../core/errors.js';
-import { onAbort } from '../state/registry/client/waiting.js';
 import type { RegistryLock } from '../state/registry/api.js';
 import { CommandFailure } from './exit-code.js';
 import { type RegistryWork, toWhole } from './registry-commands.js';

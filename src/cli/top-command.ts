@@ -1,10 +1,12 @@
 import pc from 'picocolors';
 import type { BusLinkInfo } from '../cluster/bus/link-info.js';
-import { after, type Clock, type MonotonicMs } from '../core/clock.js';
+import { onAbort } from '../core/abort-listener.js';
+import type { MonotonicMs } from '../core/clock.js';
 import type { NodeStats } from '../node/guests/node-stats.js';
 import type { GuestWork } from './guest-commands.js';
 import type { SubscriptionTiming } from '../cluster/bus/api.js';
 import { toJson } from '../core/plain-json.js';
+import { waitFor } from '../core/time/waiting.js';
 
 /** Time between two samples of the live view. */
 const topPeriodMs = 1000;
@@ -22,7 +24,7 @@ export async function showTop({ guest, terminal, json }: GuestWork, once: boolea
     else if (isShown) terminal.show(topLines(sample, before));
     before = sample;
     if (once && isShown) return;
-    await pause(clock, signal);
+    await waitFor(clock, topPeriodMs, (done) => onAbort(signal, done));
   }
 }
 
@@ -75,16 +77,4 @@ function laneText({ node, linked, inFlight, heldBytes, dropped, resent }: BusLin
   const down = linked ? '' : ' without a link';
   const lost = dropped > 0 ? pc.red(` ${dropped} dropped`) : '';
   return `${node}${down} ${inFlight} unacknowledged ${heldBytes} B held ${resent} sent again${lost}`;
-}
-
-function pause(clock: Clock, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const finish = (): void => {
-      cancel();
-      signal.removeEventListener('abort', finish);
-      resolve();
-    };
-    const cancel = clock.setTimer(after(clock.now(), topPeriodMs), finish);
-    signal.addEventListener('abort', finish);
-  });
 }

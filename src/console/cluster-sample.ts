@@ -1,5 +1,6 @@
-import { after, type Clock, type MonotonicMs } from '../core/clock.js';
+import type { Clock, MonotonicMs } from '../core/clock.js';
 import { errorText, withoutCode } from '../core/errors.js';
+import { endsInTime } from '../core/time/waiting.js';
 import type { NodeSummary, SummaryQuery } from '../node/summary/api.js';
 import { askService, type ConsoleNode } from './console-node.js';
 
@@ -85,12 +86,7 @@ export class ClusterSample {
     const seen = new Map(members.map(({ name, status }) => [name, status]));
     const questions = new Map(members.map(({ name }) => [name, this.#askIfDue(name, seen)]));
     this.#questions = questions;
-    await new Promise<unknown>((resolve) => {
-      const cancel = this.#clock.setTimer(after(this.#clock.now(), waitMs), () => resolve(undefined));
-      void Promise.all([...questions.values()].flatMap(({ running }) => running ?? []))
-        .finally(cancel)
-        .then(resolve);
-    });
+    await endsInTime(this.#clock, waitMs, Promise.all([...questions.values()].flatMap(({ running }) => running ?? [])));
     const atMs = this.#clock.wallMs();
     return {
       by: this.#node.name,

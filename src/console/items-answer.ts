@@ -1,5 +1,6 @@
 import type { CancelToken } from '../core/cancel.js';
-import { after, type Clock } from '../core/clock.js';
+import type { Clock } from '../core/clock.js';
+import { sleep } from '../core/time/waiting.js';
 import { errorToBody } from './error-answer.js';
 import type { LiveAnswer } from './http-message.js';
 import { toMessage } from './live-feed.js';
@@ -16,7 +17,7 @@ export function itemsAnswer(clock: Clock, open: (cancel: CancelToken) => AsyncIt
       const write = async (name: string, data: unknown): Promise<void> => {
         const text = toMessage(name, data);
         while (!end.cancelled && !send(text)) {
-          await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), slowClientPauseMs), resolve));
+          await sleep(clock, slowClientPauseMs);
         }
       };
       try {

@@ -1,3 +1,5 @@
+import { ClusterError } from './errors.js';
+import type { Unlisten } from './listeners.js';
 import { type Live, LiveList } from './collections/live-list.js';
 
 /** The part of an AbortSignal that this module needs; the type itself is not part of the language. */
@@ -11,6 +13,20 @@ export interface AbortSource {
 /** An event listener as an object. */
 export interface AbortHandler {
   handleEvent(): void;
+}
+
+/** Calls the listener when the signal is aborted; at once if it is aborted already. */
+export function onAbort(signal: AbortSource, listener: (reason: ClusterError) => void): Unlisten {
+  const own = new AbortListener(signal);
+  own.start((reason) => listener(ClusterError.from(reason, 'cancelled')));
+  return () => own.stop();
+}
+
+/** Settles like the promise, or rejects as soon as the signal is aborted. */
+export function unlessAborted<T>(promise: Promise<T>, signal: AbortSource): Promise<T> {
+  return new Promise((resolve, reject) => {
+    promise.finally(onAbort(signal, reject)).then(resolve, reject);
+  });
 }
 
 /**

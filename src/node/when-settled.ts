@@ -1,5 +1,6 @@
 import type { CancelToken } from '../core/cancel.js';
-import { after, type Clock } from '../core/clock.js';
+import type { Clock } from '../core/clock.js';
+import { waitUntil } from '../core/time/waiting.js';
 import { guestContract } from './guests/guest-contract.js';
 import type { RunningParts } from './assemble.js';
 
@@ -10,21 +11,10 @@ export const settleMsMax = 1500;
  * Resolves when this node has a link to every live member that it should have one to, and holds their tables: the first publish or call
  * after `start()` then finds subscribers and services. Resolves after `settleMsMax` at the latest, and at once when cancelled.
  */
-export function whenSettled(parts: RunningParts, clock: Clock, cancel: CancelToken): Promise<void> {
-  return new Promise((resolve) => {
-    const finish = (): void => {
-      cancelTimer();
-      for (const unlisten of unlistens) unlisten();
-      resolve();
-    };
-    const check = (): void => {
-      if (cancel.cancelled || isSettled(parts)) finish();
-    };
-    const cancelTimer = clock.setTimer(after(clock.now(), settleMsMax), finish);
-    const unlistens = [parts.links.listen(check), parts.membership.listen(check), parts.rpc.listen(check)];
-    if (!cancel.cancelled) unlistens.push(cancel.listen(check));
-    check();
-  });
+export async function whenSettled(parts: RunningParts, clock: Clock, cancel: CancelToken): Promise<void> {
+  const sources = [parts.links, parts.membership, parts.rpc, cancel];
+  const listens = sources.map((source) => (look: () => void) => source.listen(look));
+  await waitUntil(clock, settleMsMax, () => cancel.cancelled || isSettled(parts), ...listens);
 }
 
 /** Every node serves the guest contract. A peer whose guest service is known has therefore sent its tables. */

@@ -1,6 +1,6 @@
 import { ClusterError, readField } from '../../core/errors.js';
 import { toJson } from '../../core/plain-json.js';
-import { pause } from '../../state/registry/client/waiting.js';
+import { sleep } from '../../core/time/waiting.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
 import type { GuestNode, MemberView } from '../../node/guests/guest-node.js';
 import { operate, operationsContract } from '../../features/operations/operations-contract.js';
@@ -26,7 +26,7 @@ export async function drainNode(
     if (clock.now() > untilMs) {
       throw new ClusterError('deadline-exceeded', `${name} has not stopped in time; see its log`);
     }
-    await pause(clock, 100);
+    await sleep(clock, 100);
   }
   terminal.line(json ? toJson({ drained: name }) : `drained ${name}`);
 }

@@ -1,4 +1,5 @@
 import type { Clock } from '../../core/clock.js';
+import { nextTurn } from '../../core/time/waiting.js';
 
 /** What a `SourceReader` does with the values of its source. */
 export interface SourceSink {
@@ -73,9 +74,7 @@ export class SourceReader {
   /** A source that always has a value would otherwise keep timers, sockets and signals waiting for ever. */
   #endTurn(): Promise<void> {
     this.#values = 0;
-    return new Promise((resolve) => {
-      this.#clock.afterTurn(resolve);
-    });
+    return nextTurn(this.#clock);
   }
 
   #end(failure: Failure): void {

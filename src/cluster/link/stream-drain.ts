@@ -1,11 +1,13 @@
-import { after, type Clock } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
+import { Listeners } from '../../core/listeners.js';
+import { waitUntil } from '../../core/time/waiting.js';
 import type { StreamKind } from './api.js';
 
 /** Waits until streams or connections have ended. Its owner calls `check` whenever one may have. */
 export class StreamDrain {
   readonly #clock: Clock;
   readonly #isIdle: (kinds: readonly StreamKind[]) => boolean;
-  readonly #waiting = new Set<() => boolean>();
+  readonly #waiting = new Listeners<void>();
 
   constructor(clock: Clock, isIdle: (kinds: readonly StreamKind[]) => boolean) {
     this.#clock = clock;
@@ -23,25 +25,11 @@ export class StreamDrain {
   }
 
   check(): void {
-    if (this.#waiting.size === 0) return;
-    for (const waiter of this.#waiting) if (waiter()) this.#waiting.delete(waiter);
+    this.#waiting.tell();
   }
 
-  #until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
-    if (condition()) return Promise.resolve(true);
-    return new Promise((resolve) => {
-      const cancel = this.#clock.setTimer(after(this.#clock.now(), timeoutMs), () => {
-        this.#waiting.delete(waiter);
-        resolve(condition());
-      });
-      const waiter = (): boolean => {
-        if (!condition()) return false;
-        cancel();
-        resolve(true);
-        return true;
-      };
-      this.#waiting.add(waiter);
-    });
+  async #until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
+    return (await waitUntil(this.#clock, timeoutMs, condition, (look) => this.#waiting.add(look))) || condition();
   }
 }
 

@@ -1,7 +1,7 @@
-import { after } from '../../core/clock.js';
 import { ClusterError, errorText } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { type Logger, silentLogger } from '../../core/logger.js';
+import { waitFor } from '../../core/time/waiting.js';
 import type { DatagramSeal } from './machine/datagram-seal.js';
 import type { KeyRing } from './machine/gossip-keys.js';
 import type { SwimEffects } from './machine/swim-effects.js';
@@ -204,15 +204,10 @@ export class SwimMembership implements Membership {
   }
 
   /** Resolves when enough members know that this node leaves, or after `timeoutMs`. */
-  #sayLeft(timeoutMs: number): Promise<void> {
+  #sayLeft(timeoutMs: number): Promise<boolean> {
     const { clock } = this.#deps;
-    return new Promise((resolve) => {
-      const cancelTimer = clock.setTimer(after(clock.now(), timeoutMs), resolve);
-      this.#phases.listen((phase) => {
-        if (phase !== 'left') return;
-        cancelTimer();
-        resolve();
-      });
+    return waitFor(clock, timeoutMs, (done) => {
+      this.#phases.listen((phase) => (phase === 'left' ? done() : undefined));
       this.#swim.leave(clock.now(), this.#out);
       this.#notifier.flushLater();
       this.#loop.arm();

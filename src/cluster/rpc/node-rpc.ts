@@ -1,5 +1,5 @@
 import { Observable } from 'rxjs/internal/Observable';
-import { after, type Clock } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { LiveList } from '../../core/collections/live-list.js';
@@ -9,6 +9,7 @@ import type { Random } from '../../core/random.js';
 import { TimerWheel } from '../../core/time/timer-wheel.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { Startable } from '../../core/life-cycle.js';
+import { waitFor } from '../../core/time/waiting.js';
 import type { Links } from '../link/api.js';
 import type { Membership } from '../membership/api.js';
 import type { Metrics } from '../../io/metrics/api.js';
@@ -280,38 +281,19 @@ export class NodeRpc implements RpcManager, Startable {
 
   withdraw(timeoutMs: number): Promise<boolean> {
     for (const registration of this.#registrations.keys()) this.#directory.remove(registration);
-    const { clock } = this.#deps;
-    return new Promise((resolve) => {
-      const unlisten = this.#directory.whenKnown(() => {
-        cancel();
-        resolve(true);
-      });
-      const cancel = clock.setTimer(after(clock.now(), timeoutMs), () => {
-        unlisten();
-        resolve(false);
-      });
-    });
+    return waitFor(this.#deps.clock, timeoutMs, (done) => this.#directory.whenKnown(done));
   }
 
   refuse(): void {
     this.#server.refuse();
   }
 
-  finish(drainMs: number): Promise<boolean> {
-    const { clock } = this.#deps;
-    if (this.#serving.active.size === 0) return Promise.resolve(true);
-    return new Promise((resolve) => {
-      const cancel = clock.setTimer(after(clock.now(), drainMs), () => {
-        this.#whenIdle = undefined;
-        this.#endServed('the node stopped before the handler ended');
-        resolve(false);
-      });
-      this.#whenIdle = () => {
-        cancel();
-        this.#whenIdle = undefined;
-        resolve(true);
-      };
-    });
+  async finish(drainMs: number): Promise<boolean> {
+    if (this.#serving.active.size === 0) return true;
+    const isIdle = await waitFor(this.#deps.clock, drainMs, (done) => void (this.#whenIdle = done));
+    this.#whenIdle = undefined;
+    if (!isIdle) this.#endServed('the node stopped before the handler ended');
+    return isIdle;
   }
 
   stop(reason = 'this node stopped'): Promise<void> {

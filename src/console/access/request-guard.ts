@@ -2,6 +2,7 @@ import { isLoopbackHost } from '../../core/address.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText } from '../../core/text.js';
+import { within } from '../../core/time/waiting.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
 import { refusal } from '../error-answer.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
@@ -106,18 +107,12 @@ export class RequestGuard {
   }
 
   #inTime<T>(work: Promise<T>): Promise<T> {
-    const { clock } = this.#parts;
-    return new Promise((resolve, reject) => {
-      const cancel = clock.setTimer(after(clock.now(), hookMs), () =>
-        reject(new ClusterError('deadline-exceeded', `the login took more than ${hookMs} ms`)),
-      );
-      // The client is not known yet, so only the log gets the cause.
-      work
-        .finally(cancel)
-        .then(resolve, (cause: unknown) =>
-          reject(new ClusterError('internal', 'the login failed: see the log of the node', { cause })),
-        );
+    // The client is not known yet, so only the log gets the cause.
+    const guarded = work.catch((cause: unknown) => {
+      throw new ClusterError('internal', 'the login failed: see the log of the node', { cause });
     });
+    const late = (): Error => new ClusterError('deadline-exceeded', `the login took more than ${hookMs} ms`);
+    return within(this.#parts.clock, hookMs, guarded, late);
   }
 }
 

@@ -1,5 +1,7 @@
 import { ClusterError, errorText } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
+import { Pending } from '../../core/pending.js';
+import { within } from '../../core/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
 import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
@@ -7,7 +9,6 @@ import { type BridgeParts, queueName, type Receipt } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards, keyOf, type Match, toEvent } from './forwards.js';
 import { QueueWriter } from './queue-writer.js';
-import { Pending, within } from './timing.js';
 
 /** Takes the events of a bridge from the bus. It runs on each node, so an event does not depend on the node that sends. */
 export class Intake {

@@ -1,4 +1,6 @@
 import { ClusterError } from '../../core/errors.js';
+import { Alarm } from '../../core/time/alarm.js';
+import { within } from '../../core/time/waiting.js';
 import { readRouteMark } from './machine/marks.js';
 import { type Progress, progressToBytes } from './machine/progress.js';
 import type { BridgePartInfo, BridgeState } from './api.js';
@@ -9,7 +11,6 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { Receiver } from './receiver.js';
 import { Sender } from './sender.js';
 import { ServerLinks } from './server-links.js';
-import { Alarm, within } from './timing.js';
 
 /** After a crash, what was delivered in this time is sent again. */
 const saveMs = 100;

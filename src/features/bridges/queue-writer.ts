@@ -1,6 +1,7 @@
 import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import { Pending } from '../../core/pending.js';
+import { sleep } from '../../core/time/waiting.js';
 import type { BridgeParts, QueueRecord, Refusals } from './bridge-parts.js';
-import { pause, Pending } from './timing.js';
 
 /** Records that are stored together. */
 interface Group {
@@ -99,7 +100,7 @@ export class QueueWriter {
       if (attempt === 100) {
         log.warn('messages wait in memory for the queue of a bridge', { bridge, error: passing.message });
       }
-      await pause(clock, 200);
+      await sleep(clock, 200);
     }
     return refuseAll(new ClusterError('stopped', `bridge ${bridge} has stopped`));
   }

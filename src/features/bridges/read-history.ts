@@ -1,9 +1,9 @@
 import { CancelSource } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
+import { within } from '../../core/time/waiting.js';
 import type { ReadDeviceHistory } from '../devices/api.js';
 import type { BridgeFile } from './file/read-bridge.js';
-import { within } from './timing.js';
 
 /** Reads the reports of a device from the first server of a bridge that answers. */
 export async function* readHistory(

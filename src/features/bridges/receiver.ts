@@ -1,6 +1,7 @@
 import { ClusterError } from '../../core/errors.js';
 import { headersBytesMax, headersMax } from '../../core/limits.js';
 import { utf8Length } from '../../core/text.js';
+import { sleep } from '../../core/time/waiting.js';
 import {
   fromHeader,
   idHeader,
@@ -19,7 +20,6 @@ import type { BridgeParts } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import type { Route } from './file/read-routes.js';
-import { pause } from './timing.js';
 
 /** Fits into the queue of a subscription with default options. */
 const togetherMax = 256;
@@ -72,7 +72,7 @@ export class Receiver {
 
   async #deliverAll(batch: readonly ReceivedMessage[]): Promise<void> {
     for (let start = 0; start < batch.length; start += togetherMax) {
-      while (!this.#isStopped && !this.#parts.canPublish()) await pause(this.#parts.clock, 100);
+      while (!this.#isStopped && !this.#parts.canPublish()) await sleep(this.#parts.clock, 100);
       this.#checkRunning();
       await Promise.all(batch.slice(start, start + togetherMax).map((message) => this.#take(message)));
     }
@@ -141,7 +141,7 @@ export class Receiver {
       if (attempt >= sending.attempts || missing.some(({ why }) => why === 'handler-failed')) {
         throw new Error(`${topic} was not handled${missing.map(({ node, why }) => `; ${node}: ${why}`).join('')}`);
       }
-      await pause(clock, Math.min(sending.retryMaxMs, sending.retryMs * 2 ** (attempt - 1)));
+      await sleep(clock, Math.min(sending.retryMaxMs, sending.retryMs * 2 ** (attempt - 1)));
       this.#checkRunning();
     }
   }

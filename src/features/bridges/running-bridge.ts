@@ -2,13 +2,14 @@ import { ClusterError } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import type { Unlisten } from '../../core/listeners.js';
+import { Alarm } from '../../core/time/alarm.js';
+import { sleep } from '../../core/time/waiting.js';
 import { bytesToProgress, fitProgress, noProgress, type Progress } from './machine/progress.js';
 import { type BridgeDeps, type BridgeParts, type QueueHome, queueName } from './bridge-parts.js';
 import { createNodeCounters, type NodeReport } from './bridge-reports.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Intake } from './intake.js';
 import { PartRunner } from './part-runner.js';
-import { Alarm, pause } from './timing.js';
 
 /** Time that a node leaves to each node before it to make a new queue. */
 const turnMs = 400;
@@ -105,7 +106,7 @@ export class RunningBridge {
     const nodes = queues.dataNodes();
     if (!nodes.includes(self)) return;
     const turns = Math.min(turnsMax, (nodes.indexOf(self) + hashText(name) + part) % nodes.length);
-    for (let turn = 0; turn < turns && isNeeded(); turn += 1) await pause(clock, turnMs);
+    for (let turn = 0; turn < turns && isNeeded(); turn += 1) await sleep(clock, turnMs);
     if (isNeeded()) await queues.define(stream, this.#file.queue);
   }
 

@@ -1,4 +1,6 @@
 import { must } from '../../core/assert.js';
+import { Alarm } from '../../core/time/alarm.js';
+import { sleep } from '../../core/time/waiting.js';
 import { readRouteMark } from './machine/marks.js';
 import type { Progress } from './machine/progress.js';
 import { type GivenUp, SendWindow } from './machine/send-window.js';
@@ -9,7 +11,6 @@ import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { estimateBytes, Forwards, type Outgoing } from './forwards.js';
 import type { ServerLinks } from './server-links.js';
-import { Alarm, pause } from './timing.js';
 
 /** What a sender gets from its part. */
 export interface SenderParts extends BridgeParts {
@@ -96,7 +97,7 @@ export class Sender {
       log.error('a bridge cannot read its queue, and tries again', { bridge, error });
       this.#reader?.close();
       this.#reader = undefined;
-      await pause(clock, againMs);
+      await sleep(clock, againMs);
     }
     this.#isReading = false;
     this.run();
@@ -161,7 +162,7 @@ export class Sender {
         this.#report([item], failure);
       } catch (error) {
         log.error('a bridge cannot store a dead letter, and tries again', { bridge, error });
-        await pause(clock, againMs);
+        await sleep(clock, againMs);
       }
     }
     onProgress();

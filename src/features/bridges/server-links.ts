@@ -2,6 +2,8 @@ import { must } from '../../core/assert.js';
 import { CancelSource } from '../../core/cancel.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
+import { Alarm } from '../../core/time/alarm.js';
+import { within } from '../../core/time/waiting.js';
 import { Failover, type FailoverEffects } from './machine/failover.js';
 import type {
   BridgeContext,
@@ -14,7 +16,6 @@ import type {
 import type { BridgeParts } from './bridge-parts.js';
 import { traceBatch } from './send-spans.js';
 import type { BridgeFile } from './file/read-bridge.js';
-import { Alarm, within } from './timing.js';
 
 /** The part of a bridge that uses the link. */
 export interface LinkUser {

@@ -1,8 +1,9 @@
-import { after, type Clock } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
+import { within } from '../../core/time/waiting.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { PacketConnection, PacketHandlers, PacketOwner } from '../../io/mqtt/packet-owner.js';
@@ -82,18 +83,8 @@ export class Broker implements PacketOwner {
 
   /** Resolves when the broker can reach all sessions. Clients that come earlier are refused. Rejects with `unavailable` after a minute. */
   whenReady(): Promise<void> {
-    const { clock } = this.#deps;
-    return new Promise((resolve, reject) => {
-      const cancel = clock.setTimer(after(clock.now(), 60_000), () => {
-        reject(
-          new ClusterError(
-            'unavailable',
-            'the MQTT broker cannot reach the other brokers; check the nodes with scalebus members',
-          ),
-        );
-      });
-      void this.#parts.cluster.ready.then(cancel).then(resolve);
-    });
+    const text = 'the MQTT broker cannot reach the other brokers; check the nodes with scalebus members';
+    return within(this.#deps.clock, 60_000, this.#parts.cluster.ready, () => new ClusterError('unavailable', text));
   }
 
   /** Names the other nodes with a broker, each with the address for its clients. */

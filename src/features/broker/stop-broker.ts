@@ -1,4 +1,5 @@
-import { after, type Clock } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
+import { sleep } from '../../core/time/waiting.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { ConnectedClient } from './broker-context.js';
 import type { BrokerParts } from './broker-parts.js';
@@ -10,8 +11,6 @@ export async function stopBroker(
   clock: Clock,
   moveMs: number,
 ): Promise<void> {
-  const pause = (delayMs: number): Promise<void> =>
-    new Promise((resolve) => void clock.setTimer(after(clock.now(), delayMs), resolve));
   if (cluster.peers.others.size > 0) await cluster.leave();
   const stepSize = Math.max(stepClientsMin, Math.ceil(clients.size / Math.max(1, moveMs / stepMs)));
   let count = 0;
@@ -21,11 +20,11 @@ export async function stopBroker(
     if (serverReference === undefined) client.close(codes.stopping, 'the broker stops');
     else client.close(codes.useAnotherServer, 'this node stops', { serverReference });
     count += 1;
-    if (count % stepSize === 0 && cluster.peers.others.size > 0) await pause(stepMs);
+    if (count % stepSize === 0 && cluster.peers.others.size > 0) await sleep(clock, stepMs);
   }
   // If the slots do not get the last commands in time, they treat these clients as lost.
   const untilMs = clock.now() + lastCommandsMs;
-  while (cluster.isReady && !cluster.outbox.isEmpty && clock.now() < untilMs) await pause(10);
+  while (cluster.isReady && !cluster.outbox.isEmpty && clock.now() < untilMs) await sleep(clock, 10);
   await cluster.leave();
   busRoutes.stop();
   cluster.stop();

@@ -1,4 +1,5 @@
-import { after, type Clock } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
+import { sleep } from '../../core/time/waiting.js';
 
 /** Limits how many bytes leave in a second, over everything that shares it. A part that is larger than a second's share goes whole, and the next ones wait for it. */
 export class Pace {
@@ -19,6 +20,6 @@ export class Pace {
     const waitMs = this.#freeAt - now;
     this.#freeAt = Math.max(now, this.#freeAt) + bytes / this.#bytesPerMs;
     if (waitMs <= 0) return Promise.resolve();
-    return new Promise((resolve) => this.#clock.setTimer(after(now, waitMs), resolve));
+    return sleep(this.#clock, waitMs);
   }
 }

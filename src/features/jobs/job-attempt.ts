@@ -1,9 +1,10 @@
+import { onAbort, unlessAborted } from '../../core/abort-listener.js';
 import { ClusterError } from '../../core/errors.js';
 import { utf8Length } from '../../core/text.js';
+import { endsInTime, sleep } from '../../core/time/waiting.js';
 import type { JobRun, JobStatus } from './api.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
 import type { RegistrySession } from '../../state/registry/api.js';
-import { onAbort, pause, unlessAborted } from '../../state/registry/client/waiting.js';
 import type { ListedRun } from './job-board.js';
 import type { JobContext } from './job-context.js';
 import { putRecord, type RunRecord, valueBytesMax } from './job-records.js';
@@ -51,7 +52,7 @@ export class JobAttempt {
     await Promise.allSettled([unlessAborted(work, this.#abort.signal)]);
     if (!this.#isHeld) {
       this.#count('aborted');
-      await Promise.race([work, pause(clock, abortMs)]);
+      await endsInTime(clock, abortMs, work);
       return [this.#putBack({ handovers: handovers + 1 })];
     }
     const [outcome] = await work;
@@ -94,7 +95,7 @@ export class JobAttempt {
     const { logger, clock, settings } = this.#job;
     this.#count('retried');
     logger.warn('a job has failed, and runs again', this.#describe(thrown));
-    await Promise.allSettled([unlessAborted(pause(clock, settings.retryMs), this.#abort.signal)]);
+    await Promise.allSettled([unlessAborted(sleep(clock, settings.retryMs), this.#abort.signal)]);
     return [this.#putBack({ failures: this.#record.failures + 1 })];
   }
 
@@ -129,7 +130,7 @@ export class JobAttempt {
         return;
       } catch (error) {
         if (tries === 0) logger.warn('the outcome of a job is not stored yet', this.#describe(error));
-        await pause(clock, 500);
+        await sleep(clock, 500);
       }
     }
   }

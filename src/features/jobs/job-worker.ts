@@ -1,8 +1,8 @@
 import type { Subscription } from 'rxjs';
 import { after, type CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
+import { endsInTime, sleep } from '../../core/time/waiting.js';
 import type { RegistrySession } from '../../state/registry/api.js';
-import { pause } from '../../state/registry/client/waiting.js';
 import { deleteOldRuns } from './delete-old-runs.js';
 import { abortMs, JobAttempt } from './job-attempt.js';
 import { JobBoard } from './job-board.js';
@@ -141,10 +141,10 @@ export class JobWorker {
   async #stop(): Promise<void> {
     const { clock, drainMs, name } = this.#job;
     const drained = this.#drain();
-    await Promise.race([drained, pause(clock, Math.min(drainMs, drainMsMax))]);
+    await endsInTime(clock, Math.min(drainMs, drainMsMax), drained);
     const reason = new ClusterError('stopped', `this node no longer runs the job ${name}`);
     for (const attempt of this.#attempts.values()) attempt.abort(reason);
-    await Promise.race([drained, pause(clock, abortMs + tickMs)]);
+    await endsInTime(clock, abortMs + tickMs, drained);
   }
 
   /** During an outage it goes on after `stop` has resolved, until the session ends. */
@@ -160,7 +160,7 @@ export class JobWorker {
         break;
       } catch (error) {
         this.#warn(error);
-        await pause(clock, tickMs);
+        await sleep(clock, tickMs);
       }
     }
     await Promise.all(Array.from(this.#attempts.values(), ({ ended }) => ended));

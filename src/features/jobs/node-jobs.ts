@@ -1,10 +1,10 @@
+import { onAbort } from '../../core/abort-listener.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { checkJson, checkName } from '../../core/stored-values.js';
 import { checkFunction, checkInteger, checkOptionNames } from '../../core/option-checks.js';
 import type { DefinedJob, JobHandler, JobOptions, Jobs, JobStart, JobStatus, JobWaitOptions } from './api.js';
 import type { RegistryEntry } from '../../state/registry/api/registry-backend.js';
-import { onAbort } from '../../state/registry/client/waiting.js';
 import type { JobsDeps } from './job-context.js';
 import {
   createRun,

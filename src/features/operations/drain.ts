@@ -2,6 +2,7 @@ import { ClusterError, withoutCode } from '../../core/errors.js';
 import { checkInteger } from '../../core/option-checks.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import { after } from '../../core/clock.js';
+import { sleep } from '../../core/time/waiting.js';
 import { type DrainRequest, type NodeCondition, operate, operationsContract } from './operations-contract.js';
 
 const drained = new WeakSet<ClusterNode>();
@@ -58,7 +59,7 @@ async function awaitTurn(
     if (clock.now() >= untilMs) {
       throw new ClusterError('unavailable', `${node.name} keeps running, because ${reasons.slice(0, 5).join('; ')}`);
     }
-    await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), 200), resolve));
+    await sleep(clock, 200);
   }
 }
 

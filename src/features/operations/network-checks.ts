@@ -1,7 +1,8 @@
 import { SeedFinder } from '../../cluster/membership/seeds.js';
 import { type Address, addressToText } from '../../core/address.js';
-import { after, type Clock } from '../../core/clock.js';
+import { type Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
+import { waitFor } from '../../core/time/waiting.js';
 import type { NodeEnvironment } from '../../node/environment.js';
 import type { GuestNode } from '../../node/guests/guest-node.js';
 import { defaultPort } from '../../cluster/membership/node-profiles.js';
@@ -115,13 +116,8 @@ async function checkUdp(
     for (let attempt = 0; attempt < 3; attempt += 1) {
       const token = secrets.randomBytes(16);
       await operate(guest, { node: guest.host.name, timeoutMs: 10_000 }, 'expectDatagram', token);
-      const isBack = await new Promise<boolean>((resolve) => {
-        const cancel = clock.setTimer(after(clock.now(), 1000), () => resolve(false));
-        socket.listen((_from, bytes) => {
-          if (bytes.join(',') !== token.join(',')) return;
-          cancel();
-          resolve(true);
-        });
+      const isBack = await waitFor(clock, 1000, (done) => {
+        socket.listen((_from, bytes) => (bytes.join(',') === token.join(',') ? done() : undefined));
         socket.send(address, token);
       });
       if (isBack) return { check, result: 'ok', text: 'passes both ways' };

@@ -3,7 +3,7 @@ import { textToBytes, utf8Length } from '../../core/text.js';
 import type { Metrics } from './api.js';
 import { type FamilyReader, headToText, seriesToText } from './metrics-text.js';
 import { ProcessMetrics } from './process-metrics.js';
-import { shareTurns, type VisitInTurns, visitInTurns } from './visit-in-turns.js';
+import { shareTurns, type VisitInTurns, visitInTurns } from '../../core/time/turns.js';
 import { readProcessUsage } from './process-usage.js';
 
 /** The place of a process among those that share one `/metrics`. */

@@ -1,7 +1,7 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { normalizeTopic } from '../../core/topic.js';
 import { TopRows } from '../summary/top-rows.js';
-import { visitInTurns } from '../../io/metrics/visit-in-turns.js';
+import { visitInTurns } from '../../core/time/turns.js';
 
 /** Counting ends after this time without a question. */
 export const meterIdleMs = 5000;

@@ -8,7 +8,7 @@ import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 import type { TopicMeter } from '../guests/topic-meter.js';
 import { compareWith } from './similar-subscriptions.js';
 import { TopRows } from './top-rows.js';
-import { visitInTurns } from '../../io/metrics/visit-in-turns.js';
+import { visitInTurns } from '../../core/time/turns.js';
 
 /** What a node answers the consoles from. */
 export interface SummarySources {

@@ -4,6 +4,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { waitFor } from '../../core/time/waiting.js';
 import { leaseMs } from './machine/lease.js';
 import { keyToSlot } from './machine/key-slot.js';
 import { PlacementMachine, tickMs } from './machine/placement-machine.js';
@@ -209,15 +210,8 @@ export class NodePlacement implements Placement {
     await Promise.all(Array.from(this.#homes.values(), (home) => home.leave()));
     table.set(nodeRow, nodeRowValue(false));
     // Calls come until the others know that this node owns nothing.
-    const stops: Unlisten[] = [];
-    await new Promise<void>((resolve) => {
-      stops.push(table.whenHeld(table.revision, resolve), clock.setTimer(after(clock.now(), leaseMs), resolve));
-    });
-    await new Promise<void>((resolve) => {
-      this.#caller.drain(resolve);
-      stops.push(clock.setTimer(after(clock.now(), ownCallsMs), resolve));
-    });
-    for (const stop of stops) stop();
+    await waitFor(clock, leaseMs, (done) => table.whenHeld(table.revision, done));
+    await waitFor(clock, ownCallsMs, (done) => this.#caller.drain(done));
   }
 
   close(): void {

@@ -1,5 +1,6 @@
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
+import { sleep } from '../../core/time/waiting.js';
 import type { LedgerEntry, LedgerWritten, SlotClaim, StrictLedger } from './machine/strict-ledger.js';
 import type { RegistryChange } from '../registry/api/registry-backend.js';
 import type { Registry, RegistryEvent, RegistrySession } from '../registry/api.js';
@@ -158,7 +159,7 @@ export class RegistryLedger implements StrictLedger {
         return result.committed ? result.revision : undefined;
       } catch (error) {
         this.#report(error);
-        await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), retryMs), resolve));
+        await sleep(clock, retryMs);
       }
     }
     return undefined;

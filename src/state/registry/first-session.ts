@@ -1,7 +1,8 @@
 import type { CancelToken } from '../../core/cancel.js';
-import { after, type Clock } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
+import { sleep } from '../../core/time/waiting.js';
 import type { Registry } from './api.js';
 import type { ResolvedRegistryOptions } from './options.js';
 
@@ -34,6 +35,6 @@ export async function awaitFirstSession(
     if (onUnreachable === 'fail' && clock.now() >= deadline) {
       throw new ClusterError('unavailable', `the registry cannot be used: ${withoutCode(errorText(cause))}`, { cause });
     }
-    await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), retryMs), resolve));
+    await sleep(clock, retryMs);
   }
 }

@@ -1,11 +1,11 @@
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { errorText, readField, withoutCode } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
+import { endsInTime } from '../../core/time/waiting.js';
 import type { ResourceKind, RunningResource } from '../../host/resource-kind.js';
 import type { ResourceState } from './api.js';
 import { openDocument } from './open-document.js';
 import type { StoredResource } from './stored-resource.js';
-import { endsInTime } from './waiting.js';
 
 /** What a resource needs from its runner. */
 export interface LocalDeps {
@@ -89,7 +89,7 @@ export class LocalResource {
       this.#call = undefined;
     });
     this.#call = call;
-    if (await endsInTime(this.#deps.clock, call, kindCallMs)) return;
+    if (await endsInTime(this.#deps.clock, kindCallMs, call)) return;
     this.report('failed', `its kind has not answered for ${kindCallMs} ms`);
     void call.then(this.#deps.onLate);
   }
@@ -97,7 +97,7 @@ export class LocalResource {
   /** For the stop of the node. A start that ends later is stopped then. */
   async stop(): Promise<void> {
     const stopped = Promise.resolve(this.#call).then(() => this.#stopRunning('node-stops'));
-    await endsInTime(this.#deps.clock, stopped, kindCallMs);
+    await endsInTime(this.#deps.clock, kindCallMs, stopped);
   }
 
   async #try(): Promise<void> {

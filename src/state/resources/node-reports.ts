@@ -1,8 +1,7 @@
-import { after } from '../../core/clock.js';
 import { errorText, withoutCode } from '../../core/errors.js';
+import { sleep, waitUntil } from '../../core/time/waiting.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import type { ResourceRunner } from './resource-runner.js';
-import { waitUntil } from './waiting.js';
 import type { NodeReport } from './api.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import { type ReportQuery, resourceContract } from './resource-contract.js';
@@ -24,7 +23,12 @@ const askAgainMs = 100;
 export async function reportHere(sources: ReportSources, { revision, waitMs = 0 }: ReportQuery): Promise<NodeReport> {
   const { node, runner, mirror } = sources;
   if (revision === undefined) return readReport(sources, mirror.log.revision);
-  await waitUntil(node.parts.clock, runner.changes, () => readReport(sources, revision).state !== 'starting', waitMs);
+  await waitUntil(
+    node.parts.clock,
+    waitMs,
+    () => readReport(sources, revision).state !== 'starting',
+    (look) => runner.changes.add(look),
+  );
   const report = readReport(sources, revision);
   return {
     ...report,
@@ -74,8 +78,6 @@ async function askMember(node: ClusterNode, name: string, query: ReportQuery): P
       const link = { name: 'link', state: 'failed', reason: withoutCode(errorText(error)) } as const;
       if (isOver) return { ...empty, state: 'unreachable', parts: [link] };
     }
-    await new Promise<void>((resolve) => {
-      clock.setTimer(after(clock.now(), askAgainMs), resolve);
-    });
+    await sleep(clock, askAgainMs);
   }
 }

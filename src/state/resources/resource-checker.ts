@@ -2,11 +2,12 @@ import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { createYield } from '../../core/time/turns.js';
+import { endsInTime, waitUntil } from '../../core/time/waiting.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import { kindCallMs } from './local-resource.js';
 import { type DocumentFault, locateError, openDocument } from './open-document.js';
 import { isSelected, kindOf, type SelectableNode, type StoredResource } from './stored-resource.js';
-import { createYield, endsInTime, waitUntil } from './waiting.js';
 
 /** What a kind says about a document. */
 export interface Verdict {
@@ -41,7 +42,7 @@ export async function checkHere(
     if (kind === undefined) continue;
     try {
       const document = openDocument(resource);
-      const isDone = await endsInTime(clock, Promise.resolve(kind.check(document)), kindCallMs);
+      const isDone = await endsInTime(clock, kindCallMs, Promise.resolve(kind.check(document)));
       if (!isDone) throw new ClusterError('deadline-exceeded', `the check took more than ${kindCallMs} ms`);
       verdicts.push({ id, faults: [], needs: kind.needs?.(document) ?? [] });
     } catch (error) {
@@ -80,7 +81,12 @@ export async function checkInCluster(
         answers.tell();
       });
   }
-  await waitUntil(clock, answers, () => open.size === 0 || asked.size === 0, waitMs);
+  await waitUntil(
+    clock,
+    waitMs,
+    () => open.size === 0 || asked.size === 0,
+    (look) => answers.add(look),
+  );
   take(await checkHere(deps, [...open.values()]));
   take(Array.from(open.values(), (resource) => ({ id: resource.id, needs: [], faults: checkUnused(deps, resource) })));
   return verdicts;

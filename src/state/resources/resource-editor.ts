@@ -1,4 +1,5 @@
 import { ClusterError } from '../../core/errors.js';
+import { createYield } from '../../core/time/turns.js';
 import type { Registry } from '../registry/api.js';
 import type {
   ResourceChange,
@@ -16,7 +17,6 @@ import { headPath, type LogWrites, type ResourceLog } from './resource-log.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import { sortByNeeds } from './sort-by-needs.js';
 import { isSameResource, matchesFilter, type ResourceSet, type StoredResource } from './stored-resource.js';
-import { createYield } from './waiting.js';
 
 /** What changing resources needs. */
 export interface EditorDeps extends CheckerDeps {

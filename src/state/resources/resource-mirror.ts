@@ -3,10 +3,10 @@ import { ClusterError } from '../../core/errors.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
+import { waitUntil } from '../../core/time/waiting.js';
 import type { Registry, RegistryEvent } from '../registry/api.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import { headPath, ResourceLog, resourceRoot } from './resource-log.js';
-import { waitUntil } from './waiting.js';
 
 /** What the copy of the resources needs. */
 export interface MirrorDeps {
@@ -55,7 +55,12 @@ export class ResourceMirror {
   async start(): Promise<void> {
     const { clock, store, logger } = this.#deps;
     this.#watch();
-    await waitUntil(clock, this.changes, () => this.#seen >= 0 || this.#isStopped, firstAnswerMs);
+    await waitUntil(
+      clock,
+      firstAnswerMs,
+      () => this.#seen >= 0 || this.#isStopped,
+      (look) => this.changes.add(look),
+    );
     if (this.#seen >= 0 || this.#isStopped) return;
     for (const [path, value] of store?.table(tableName).entries() ?? []) this.#keys.set(path, bytesToText(value));
     this.#read();
@@ -69,7 +74,12 @@ export class ResourceMirror {
     const { registry, clock } = this.#deps;
     const head = await registry.get(headPath).catch((error: unknown) => Promise.reject(explainAbsence(error)));
     const revision = head?.revision ?? 0;
-    const isCurrent = await waitUntil(clock, this.changes, () => this.#seen >= revision, catchUpMs);
+    const isCurrent = await waitUntil(
+      clock,
+      catchUpMs,
+      () => this.#seen >= revision,
+      (look) => this.changes.add(look),
+    );
     if (this.#fault !== undefined) throw this.#fault;
     if (!isCurrent) throw new ClusterError('unavailable', 'this node has not read the newest resources yet: try again');
     return { log: this.#log, headRevision: this.#headRevision };

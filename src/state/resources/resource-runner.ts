@@ -1,13 +1,13 @@
 import type { CancelTimer, Clock, MonotonicMs } from '../../core/clock.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { createYield } from '../../core/time/turns.js';
 import type { ResourceKind, ResourceStage } from '../../host/resource-kind.js';
 import type { ResourceState } from './api.js';
 import type { Startup } from '../../host/startup.js';
 import { LocalResource } from './local-resource.js';
 import { sortByNeeds } from './sort-by-needs.js';
 import { isSelected, type ResourceSet, type SelectableNode } from './stored-resource.js';
-import { createYield } from './waiting.js';
 
 /** What running resources needs. */
 export interface RunnerDeps {

@@ -1,5 +1,5 @@
-import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
+import { sleep } from '../../core/time/waiting.js';
 import type { AppendReceipt } from './api.js';
 import type { NodeStreamParts } from './stream-context.js';
 import type { AppendResult, NewRecord } from './stream-host.js';
@@ -88,7 +88,7 @@ export class AppendLine {
       } catch (error) {
         if (!isRepeated(error)) throw error;
       }
-      await new Promise<void>((resolve) => clock.setTimer(after(clock.now(), retryMs), resolve));
+      await sleep(clock, retryMs);
     }
   }
 

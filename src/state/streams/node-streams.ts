@@ -1,8 +1,9 @@
-import { after, type Clock } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { waitFor } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { EventStream, LaterOptions, StreamDefinition, StreamInfo, Streams } from './api.js';
 import { checkAppendOptions } from './append-options.js';
@@ -213,18 +214,8 @@ export class NodeStreams implements Streams {
     await this.#parts.checkSources?.(name, definition);
   }
 
-  #whenKnown(): Promise<void> {
-    const { directory, clock } = this.#parts;
-    return new Promise((resolve) => {
-      const cancel = clock.setTimer(after(clock.now(), claimWaitMs), () => {
-        unlisten();
-        resolve();
-      });
-      const unlisten = directory.whenKnown(() => {
-        cancel();
-        resolve();
-      });
-    });
+  #whenKnown(): Promise<boolean> {
+    return waitFor(this.#parts.clock, claimWaitMs, (done) => this.#parts.directory.whenKnown(done));
   }
 
   /** A stream may be removed while this node is away. It is remembered here, and its home says that there is none. */

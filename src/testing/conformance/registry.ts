@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after } from '../../core/clock.js';
 import { SeededRandom } from '../../core/random.js';
-import { pause } from '../../state/registry/client/waiting.js';
+import { sleep } from '../../core/time/waiting.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';
@@ -258,7 +258,7 @@ const loadCases: Cases = {
       await progress();
       for (const fault of fixture.faults) {
         await fault.begin();
-        await pause(clock, fixture.sessionMs);
+        await sleep(clock, fixture.sessionMs);
         await fault.end();
         await progress();
       }

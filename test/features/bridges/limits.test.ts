@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { pause } from '../../../src/features/bridges/timing.js';
+import { sleep } from '../../../src/core/time/waiting.js';
 import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.js';
 import { showResource } from '../../../src/state/resources/open-document.js';
 import type { StoredResource } from '../../../src/state/resources/stored-resource.js';
@@ -34,7 +34,7 @@ describe('the limits of a bridge', function () {
     const lab = await new BridgeLab().open();
     const batches = await useOwnEnd(lab, {}, async (url) => {
       if (url === 'own://t1') return;
-      await pause(lab.node.parts.clock, 10_000);
+      await sleep(lab.node.parts.clock, 10_000);
       throw new Error('status 504');
     });
     lab.publish(1);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { pause } from '../../../src/features/bridges/timing.js';
+import { sleep } from '../../../src/core/time/waiting.js';
 import type { ReceivedMessage } from '../../../src/features/bridges/api/bridge.js';
 import { BridgeLab } from './bridge-lab.js';
 
@@ -70,7 +70,7 @@ describe('the subscriptions of a bridge', function () {
     const seen: unknown[] = [];
     node.startup.add(
       'rules',
-      pause(node.parts.clock, 10_000).then(() => node.bus.subscribe('/in', ({ value }) => seen.push(value))),
+      sleep(node.parts.clock, 10_000).then(() => node.bus.subscribe('/in', ({ value }) => seen.push(value))),
     );
     await cluster.settle(deliver([message('5')]));
     assert.deepEqual(seen, [5]);

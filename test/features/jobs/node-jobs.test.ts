@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { must } from '../../../src/core/assert.js';
 import { silentLogger } from '../../../src/core/logger.js';
-import { pause } from '../../../src/state/registry/client/waiting.js';
+import { sleep } from '../../../src/core/time/waiting.js';
 import type { DefinedJob, JobHandler, JobOptions, JobRun, JobStatus } from '../../../src/features/jobs/api.js';
 import { jobScenario } from '../../../src/features/jobs/sim/job-scenario.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
@@ -35,7 +35,7 @@ const start = (id: string, input?: unknown): Promise<boolean> =>
   sim.settle(sim.node('a').jobs.start('work', { id, input }));
 const wait = (id: string): Promise<JobStatus> => sim.settle(sim.node('a').jobs.wait('work', id));
 const status = (id?: string): Promise<JobStatus | undefined> => sim.settle(sim.node('a').jobs.status('work', id));
-const workLong = (): Promise<void> => pause(sim.simulator, 1e9);
+const workLong = (): Promise<void> => sleep(sim.simulator, 1e9);
 
 /** The run `x` works on b, and a is ready to take it. */
 async function runOnB(handler: JobHandler = workLong, options: JobOptions = {}): Promise<JobRun> {
@@ -95,7 +95,7 @@ describe('jobs that are started', () => {
 
   it('are refused while too many wait', async () => {
     await startNodes('a');
-    await define('a', {}, () => pause(sim.simulator, 500));
+    await define('a', {}, () => sleep(sim.simulator, 500));
     const flood = async (): Promise<void> => {
       for (let index = 0; index < 200; index += 1) await start(String(index), 'x'.repeat(16_000));
     };
@@ -143,7 +143,7 @@ describe('a job whose node fails', () => {
   });
 
   it('ends on a stopping node if it is short', async () => {
-    await runOnB(() => pause(sim.simulator, 300));
+    await runOnB(() => sleep(sim.simulator, 300));
     await sim.settle(sim.stop('b'));
     assert.equal((await wait('x')).node, 'b');
   });

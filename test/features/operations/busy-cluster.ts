@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
+import { sleep } from '../../../src/core/time/waiting.js';
 import { call, type ClusterNode, defineObject, defineService } from '../../../src/index.js';
-import { pause } from '../../../src/state/registry/client/waiting.js';
 import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import type { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -91,7 +91,7 @@ export class BusyCluster {
       await stream.append(this.done, { id: String(this.done) });
       await registry.put('/count', String(this.done + 1));
       this.writer.publish('n', String(this.done), 2);
-      await pause(parts.clock, 20);
+      await sleep(parts.clock, 20);
     }
   }
 }

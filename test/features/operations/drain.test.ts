@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
+import { sleep } from '../../../src/core/time/waiting.js';
 import { operate } from '../../../src/features/operations/operations-contract.js';
-import { pause } from '../../../src/state/registry/client/waiting.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { startVoters } from '../../state/registry/embedded/voter-cluster.js';
 import { BusyCluster } from './busy-cluster.js';
@@ -63,7 +63,7 @@ describe('drain', () => {
     const taken: unknown[] = [];
     for (const name of ['a', 'b', 'c']) {
       const { bus, parts } = cluster.node(name);
-      const subscription = bus.subscribe('/n', ({ value }) => pause(parts.clock, 3).then(() => taken.push(value)), {
+      const subscription = bus.subscribe('/n', ({ value }) => sleep(parts.clock, 3).then(() => taken.push(value)), {
         group: { name: 'rule', strategy: 'random' },
         concurrencyMax: 1,
       });
@@ -85,7 +85,7 @@ describe('drain', () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.startAll({ drainMs: 2000 });
     const { bus, parts } = cluster.node('a');
-    bus.subscribe('/n', () => pause(parts.clock, 100), {
+    bus.subscribe('/n', () => sleep(parts.clock, 100), {
       group: { name: 'work', strategy: 'random' },
       concurrencyMax: 1,
     });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { pause } from '../../../src/state/registry/client/waiting.js';
+import { sleep } from '../../../src/core/time/waiting.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
@@ -71,7 +71,7 @@ class Recording {
         const { confirmed, missing } = await bus.publishConfirmed('/q', number, { level: 'handled' });
         if (confirmed.length > 0 && missing.length === 0) this.handled.push(number);
       }
-      await pause(parts.clock, 1);
+      await sleep(parts.clock, 1);
     }
   }
 }

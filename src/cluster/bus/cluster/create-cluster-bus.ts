@@ -1,9 +1,9 @@
 import { assert } from '../../../core/assert.js';
-import { after, type Clock } from '../../../core/clock.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import { after } from '../../../core/clock.js';
 import { silentLogger } from '../../../core/logger.js';
 import type { LaneCodec } from '../../../io/codec/api.js';
 import type { Startable } from '../../../core/life-cycle.js';
+import { sleep, waitFor } from '../../../core/time/waiting.js';
 import type { Links } from '../../link/api.js';
 import type { Membership } from '../../membership/api.js';
 import type { Metrics } from '../../../io/metrics/api.js';
@@ -78,30 +78,27 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
     },
     async withdraw(timeoutMs: number): Promise<void> {
       outlet.withdraw();
-      await within(clock, timeoutMs, (done) => outlet.whenKnown(done));
+      await waitFor(clock, timeoutMs, (done) => outlet.whenKnown(done));
     },
     async leaveGroups(timeoutMs: number): Promise<void> {
       const members = core.subscribers().filter(({ options }) => options.group !== undefined);
       if (members.length === 0 || outlet.peers().length === 0) return;
       const deadline = after(clock.now(), timeoutMs);
       outlet.leaveGroups();
-      await within(clock, timeoutMs, (done) => outlet.whenKnown(done));
+      await waitFor(clock, timeoutMs, (done) => outlet.whenKnown(done));
       // Events leave a peer at the end of its turn, so they can follow its answer.
-      do await pause(clock, settleCheckMs);
+      do await sleep(clock, settleCheckMs);
       while (members.some(({ queued }) => queued > 0) && clock.now() < deadline);
     },
     async finish(drainMs: number): Promise<void> {
       const deadline = after(clock.now(), drainMs);
-      await within(clock, drainMs, (done) => {
-        whenIdle(core, done);
-        return () => undefined;
-      });
-      while (!outlet.isSettled && clock.now() < deadline) await pause(clock, settleCheckMs);
+      await waitFor(clock, drainMs, (done) => whenIdle(core, done));
+      while (!outlet.isSettled && clock.now() < deadline) await sleep(clock, settleCheckMs);
     },
     async sayFinal(timeoutMs: number): Promise<void> {
       const deadline = after(clock.now(), timeoutMs);
       outlet.sayFinal();
-      while (!outlet.isSettled && clock.now() < deadline) await pause(clock, settleCheckMs);
+      while (!outlet.isSettled && clock.now() < deadline) await sleep(clock, settleCheckMs);
     },
     stop(reason?: string): Promise<void> {
       gauges.stop();
@@ -122,24 +119,4 @@ function whenIdle(core: BusCore, done: () => void): void {
   }
   barrier.whenOpen(done);
   barrier.settle(true);
-}
-
-function within(clock: Clock, timeoutMs: number, start: (done: () => void) => Unlisten): Promise<void> {
-  return new Promise((resolve) => {
-    let give: Unlisten | undefined;
-    const cancelTimer = clock.setTimer(after(clock.now(), timeoutMs), () => {
-      give?.();
-      resolve();
-    });
-    give = start(() => {
-      cancelTimer();
-      resolve();
-    });
-  });
-}
-
-function pause(clock: Clock, ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    clock.setTimer(after(clock.now(), ms), resolve);
-  });
 }

@@ -1,4 +1,4 @@
-import { after } from '../../../core/clock.js';
+import { sleep } from '../../../core/time/waiting.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { BusSubscription } from '../api.js';
 import type { BusChecker, CheckedSubscription } from './bus-checker.js';
@@ -24,9 +24,7 @@ export class EventNode {
   /** Waits on the clock of this process. It never continues if the process was killed. */
   pause(ms: number): Promise<void> {
     const { clock } = this.node.parts;
-    return new Promise((resolve) => {
-      clock.setTimer(after(clock.now(), ms), resolve);
-    });
+    return sleep(clock, ms);
   }
 }
 

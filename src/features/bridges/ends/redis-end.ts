@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import type * as Redis from '@redis/client';
 import { after } from '../../../core/clock.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
+import { within } from '../../../core/time/waiting.js';
 import type {
   BridgeContext,
   BridgeEnd,
@@ -12,7 +13,6 @@ import type {
   BridgeServer,
   ReceivedMessage,
 } from '../api/bridge.js';
-import { within } from '../timing.js';
 import { firstHost, headersOf, notInstalled, requireOneHost, requireText, routeOf, toBuffer } from './clients.js';
 import { Outcome } from './outcome.js';
 

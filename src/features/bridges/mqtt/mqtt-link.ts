@@ -1,10 +1,11 @@
 import { ClusterError } from '../../../core/errors.js';
 import { LimitedLog } from '../../../core/limited-log.js';
+import { Pending } from '../../../core/pending.js';
+import { Alarm } from '../../../core/time/alarm.js';
 import { type ClientEffects, ClientMachine } from '../../../io/mqtt/machine/client/client-machine.js';
 import { type ClientLogin, serverCodeToText } from '../../../io/mqtt/machine/client/client-packets.js';
 import type { BridgeContext, BridgeFailure, BridgeLink, BridgeMessage, ReceivedMessage } from '../api/bridge.js';
 import type { Connection } from '../../../io/transport/connections.js';
-import { Alarm, Pending } from '../timing.js';
 import { MqttInbox } from './mqtt-inbox.js';
 import { type LinkHistory, MqttOutbox, type Ticket } from './mqtt-outbox.js';
 import type { MqttSettings } from './mqtt-settings.js';

@@ -1,3 +1,4 @@
+import { Pending } from '../../../core/pending.js';
 import { utf8Length } from '../../../core/text.js';
 import { idHeader } from '../machine/marks.js';
 import type { ClientMachine } from '../../../io/mqtt/machine/client/client-machine.js';
@@ -6,7 +7,6 @@ import { headersToProperties } from '../../broker/api/event-message.js';
 import type { Properties } from '../../../io/mqtt/machine/packets.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { BridgeFailure, BridgeMessage } from '../api/bridge.js';
-import { Pending } from '../timing.js';
 import { isTopic, type MqttSettings } from './mqtt-settings.js';
 
 /**

@@ -1,9 +1,10 @@
 import { type Address, addressToText } from '../../../core/address.js';
 import { assert } from '../../../core/assert.js';
-import { after, type Clock } from '../../../core/clock.js';
+import type { Clock } from '../../../core/clock.js';
 import { LimitedLog } from '../../../core/limited-log.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Random } from '../../../core/random.js';
+import { waitFor } from '../../../core/time/waiting.js';
 import type { Connection, Connections, ConnectionServer } from '../../../io/transport/connections.js';
 import type { DeviceClient, NetworkComponent } from '../../devices/api/device.js';
 import type { PacketOwner } from '../../../io/mqtt/packet-owner.js';
@@ -119,18 +120,8 @@ export class MqttServer implements NetworkComponent {
     // Connections without a CONNACK get no reason.
     for (const channel of this.#channels) channel.end();
     if (this.#channels.size === 0) return;
-    const { clock } = this.#deps;
-    await new Promise<void>((resolve) => {
-      const at = after(clock.now(), this.#options.stopTimeoutMs);
-      const cancel = clock.setTimer(at, () => {
-        for (const channel of this.#channels) channel.destroy();
-        resolve();
-      });
-      this.#onEmpty = () => {
-        cancel();
-        resolve();
-      };
-    });
+    await waitFor(this.#deps.clock, this.#options.stopTimeoutMs, (done) => void (this.#onEmpty = done));
+    for (const channel of this.#channels) channel.destroy();
   }
 
   #onConnection(connection: Connection): void {

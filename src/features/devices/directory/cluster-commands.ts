@@ -2,6 +2,7 @@ import { findDataFault } from '../../../core/data.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../core/option-checks.js';
 import { PushQueue } from '../../../core/collections/push-queue.js';
+import { sleep } from '../../../core/time/waiting.js';
 import type { DeviceCommandOptions, DeviceCommandOutcome } from '../api.js';
 import { callErrorToOutcome, canWait, failure, gatewayErrorToOutcome } from './command-outcome.js';
 import { CommandSender } from './command-sender.js';
@@ -10,7 +11,7 @@ import { checkFilter, listDevices } from './device-lists.js';
 import { nameToRef } from './device-name.js';
 import type { Order } from './device-record.js';
 import type { Holders, Owners } from './directory-calls.js';
-import { type DirectoryContext, reportRetry, wait } from './directory-context.js';
+import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
 
 /** A command with checked options. */
@@ -126,7 +127,7 @@ export class ClusterCommands {
           failure('unknown-answer', `the record of device ${name} has no command ${id}`)
         );
       }
-      await wait(this.#context.clock, pauseMs);
+      await sleep(this.#context.clock, pauseMs);
     }
   }
 

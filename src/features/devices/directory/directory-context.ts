@@ -1,4 +1,4 @@
-import { after, type Clock } from '../../../core/clock.js';
+import type { Clock } from '../../../core/clock.js';
 import type { NodeId } from '../../../core/ids.js';
 import type { Logger } from '../../../core/logger.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
@@ -44,11 +44,4 @@ export function announce({ bus, logger }: DirectoryContext, topic: string, key: 
 export function reportRetry({ count, logger }: DirectoryContext, error: unknown): void {
   count('retried');
   logger.debug('work of the device directory failed and will be repeated', { error });
-}
-
-/** Resolves after a time. */
-export function wait(clock: Clock, durationMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    clock.setTimer(after(clock.now(), durationMs), resolve);
-  });
 }

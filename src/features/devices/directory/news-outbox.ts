@@ -1,8 +1,8 @@
 import { hashText } from '../../../core/hash.js';
 import { SplitMap } from '../../../core/collections/split-map.js';
-import { after } from '../../../core/clock.js';
 import { isData } from '../../../core/data.js';
 import { readField } from '../../../core/errors.js';
+import { sleep, waitFor } from '../../../core/time/waiting.js';
 import type { Claim } from '../machine/presence.js';
 import {
   type Activity,
@@ -16,7 +16,7 @@ import {
 } from './activity.js';
 import { DelayedNames } from './delayed-names.js';
 import type { DeviceNews, Eviction, Owners } from './directory-calls.js';
-import { type DirectoryContext, reportRetry, wait } from './directory-context.js';
+import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { devicesPerTurn } from './pacer.js';
 
 /** What the owner of a device's record has not confirmed yet. */
@@ -124,14 +124,7 @@ export class NewsOutbox {
     this.#leaving.clear();
     this.#active.clear();
     for (const name of this.#unsent.keys()) this.#send(name);
-    await new Promise<void>((resolve) => {
-      const cancel = clock.setTimer(after(clock.now(), stopMsMax), resolve);
-      this.#onIdle = () => {
-        cancel();
-        resolve();
-      };
-      if (this.#due.size === 0) this.#onIdle();
-    });
+    if (this.#due.size > 0) await waitFor(clock, stopMsMax, (done) => void (this.#onIdle = done));
     this.#isStopped = true;
   }
 
@@ -174,7 +167,7 @@ export class NewsOutbox {
         // A value that cannot be encoded must not hold back the states of its slot.
         if (readField(error, 'code') === 'invalid-value') this.#dropValues(news);
         for (const { name } of news) names.add(name);
-        await wait(clock, readField(error, 'code') === 'overloaded' ? 1000 : 100);
+        await sleep(clock, readField(error, 'code') === 'overloaded' ? 1000 : 100);
       }
     }
     this.#due.delete(slot);

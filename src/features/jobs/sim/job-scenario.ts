@@ -1,8 +1,9 @@
 import { ClusterError } from '../../../core/errors.js';
 import { silentLogger } from '../../../core/logger.js';
 import type { Random } from '../../../core/random.js';
+import { sleep } from '../../../core/time/waiting.js';
 import { RegistryClient } from '../../../state/registry/client/registry-client.js';
-import { pause, repeat } from '../../../state/registry/client/waiting.js';
+import { repeat } from '../../../state/registry/client/waiting.js';
 import { NodeJobs } from '../node-jobs.js';
 import type { JobRun } from '../api.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
@@ -96,7 +97,7 @@ class JobStory {
     const { clock } = worker.host;
     await worker.jobs.define('work', { at: '*/3 * * * * *', concurrency: 2 }, async (run) => {
       this.#check(run);
-      await pause(clock, this.#random.below(1500));
+      await sleep(clock, this.#random.below(1500));
       return run.token;
     });
     return worker;
@@ -120,7 +121,7 @@ class JobStory {
     const options = testClientOptions(nodeName, clock, sessionMs);
     const backend = this.#registry.connect(options);
     const commit: RegistryBackend['commit'] = async (given) => {
-      const result = pause(clock, this.#random.below(50)).then(() => backend.commit(given));
+      const result = sleep(clock, this.#random.below(50)).then(() => backend.commit(given));
       if (this.#random.below(10) > 0) return result;
       // The commit still happens, after its caller got the error.
       void Promise.allSettled([result]);
@@ -134,6 +135,6 @@ class JobStory {
   }
 
   #pass(maxMs: number): Promise<void> {
-    return pause(this.#simulator, 1 + this.#random.below(maxMs));
+    return sleep(this.#simulator, 1 + this.#random.below(maxMs));
   }
 }

@@ -1,8 +1,9 @@
 import { RsocketLink } from '../../../cluster/link/rsocket-link.js';
 import { must } from '../../../core/assert.js';
-import { after, toMonotonicMs } from '../../../core/clock.js';
+import { toMonotonicMs } from '../../../core/clock.js';
 import { silentLogger } from '../../../core/logger.js';
 import { findRandom, type Random } from '../../../core/random.js';
+import { sleep } from '../../../core/time/waiting.js';
 import type { CompiledRule } from '../rule-reader.js';
 import { RuleRunner } from '../rule-runner.js';
 import { stateKeyOf } from '../state/alarm-topic.js';
@@ -126,7 +127,7 @@ class RulesRun {
         (message) => {
           const run = { id: message.id ?? '', key: stateKeyOf(message), output: message.output, atMs: simulator.now() };
           (bus === this.#bus ? this.#reference : this.#runs).push(run);
-          return new Promise((resolve) => void clock.setTimer(after(clock.now(), 20), resolve));
+          return sleep(clock, 20);
         },
     };
   }

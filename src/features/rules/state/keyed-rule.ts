@@ -1,6 +1,7 @@
 import { must } from '../../../core/assert.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { sleep } from '../../../core/time/waiting.js';
 import { KeyState } from '../machine/key-state.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import type { RulePlan } from '../machine/rule-plan.js';
@@ -135,7 +136,7 @@ export class KeyedRule {
     const { state } = this;
     const untilMs = after(clock.now(), drainMs);
     while ((!this.#forwarder.isIdle || state.outbox.size > 0) && clock.now() < untilMs) {
-      await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), 10), resolve));
+      await sleep(clock, 10);
     }
     state.outbox.stop();
     state.time.stop();

@@ -1,5 +1,5 @@
-import { after } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { waitFor } from '../../../core/time/waiting.js';
 import type { RuleOutput, RuleServices } from '../api/rule-services.js';
 import type { RuleContext, RuleField, RuleFieldMap, RuleMessage, RuleNode, RuleValue } from '../api.js';
 import { countHop } from '../rule-hops.js';
@@ -77,15 +77,7 @@ export function readSecretText(field: RuleField, readPlain: (field: RuleField) =
 }
 
 /** Waits. Rejects with `cancelled` when the rule stops. */
-export function wait({ clock, cancel }: RuleContext, waitMs: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const cancelTimer = clock.setTimer(after(clock.now(), waitMs), () => {
-      unlisten();
-      resolve();
-    });
-    const unlisten = cancel.listen(() => {
-      cancelTimer();
-      reject(new ClusterError('cancelled', 'the rule stopped while a step waited'));
-    });
-  });
+export async function wait({ clock, cancel }: RuleContext, waitMs: number): Promise<void> {
+  const isCancelled = await waitFor(clock, waitMs, (done) => cancel.listen(done));
+  if (isCancelled) throw new ClusterError('cancelled', 'the rule stopped while a step waited');
 }

@@ -1,6 +1,7 @@
-import { after, type Clock } from '../../../core/clock.js';
+import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
+import { sleep } from '../../../core/time/waiting.js';
 import type { RoleContext } from '../machine/role-context.js';
 import type { SlotContents } from '../machine/slot-contents.js';
 import type { SlotState } from '../machine/slot-state.js';
@@ -179,7 +180,7 @@ export class RoleStore {
           logger.error('records cannot be stored, so their changes wait: check the disk', { role: this.#role, error });
           this.#isFailing = true;
         }
-        await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), retryMs), resolve));
+        await sleep(clock, retryMs);
       }
     }
   }

@@ -1,8 +1,8 @@
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { sleep } from '../../../core/time/waiting.js';
 import type { RegistryListing, RegistryWrite } from '../api/registry-backend.js';
 import type { Registry } from '../api.js';
-import { pause } from './waiting.js';
 
 /** How a registry is copied. */
 export interface CopyOptions {
@@ -43,7 +43,7 @@ export async function copyRegistry(source: Registry, target: Registry, options: 
       }
       [copied, revision] = [values, listing.revision];
     }
-    if (!isLast) await pause(clock, followPauseMs);
+    if (!isLast) await sleep(clock, followPauseMs);
   }
 }
 

@@ -1,20 +1,15 @@
-import { after } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { within } from '../../../core/time/waiting.js';
 import type { RegistryBackend, RegistryContext } from '../api/registry-backend.js';
 import { checkCommit, checkPath, checkRoot } from './registry-checks.js';
 
 /** Checks the input of each call, gives it a deadline, and refuses calls after `close`. So no back end has to do that. */
 export function guardBackend(backend: RegistryBackend, { clock, timeoutMs }: RegistryContext): RegistryBackend {
   let isClosed = false;
-  const call = <T>(run: () => Promise<T>): Promise<T> =>
-    new Promise((resolve, reject) => {
-      if (isClosed) throw new ClusterError('stopped', 'the node has stopped', { ran: false });
-      const running = run();
-      const cancel = clock.setTimer(after(clock.now(), timeoutMs), () => {
-        reject(new ClusterError('deadline-exceeded', `the registry did not answer within ${timeoutMs} ms`));
-      });
-      running.then(resolve, reject).then(cancel, cancel);
-    });
+  const call = async <T>(run: () => Promise<T>): Promise<T> => {
+    if (isClosed) throw new ClusterError('stopped', 'the node has stopped', { ran: false });
+    return within(clock, timeoutMs, run(), 'the registry did not answer');
+  };
   return {
     get: (path, stale) =>
       call(() => {

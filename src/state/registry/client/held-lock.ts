@@ -1,11 +1,11 @@
 import { Subscription } from 'rxjs/internal/Subscription';
+import { onAbort } from '../../../core/abort-listener.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { RegistryCondition } from '../api/registry-backend.js';
 import type { RegistryLock } from '../api.js';
 import type { ClientContext } from './client-context.js';
 import type { QueuePlace } from './queue-place.js';
-import { onAbort } from './waiting.js';
 import { watchPath } from './watch-path.js';
 
 /** An operator may delete the key of a lock. A lock that is held longer than this watches for it. */

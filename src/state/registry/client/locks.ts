@@ -2,16 +2,18 @@ import type { Observable } from 'rxjs/internal/Observable';
 import { defer } from 'rxjs/internal/observable/defer';
 import { distinctUntilChanged } from 'rxjs/internal/operators/distinctUntilChanged';
 import { map } from 'rxjs/internal/operators/map';
+import { onAbort, unlessAborted } from '../../../core/abort-listener.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { checkNumber, checkOptionNames, optionError } from '../../../core/option-checks.js';
+import { endsInTime } from '../../../core/time/waiting.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
 import type { Leader, LockOptions, RegistryLock, RegistrySession } from '../api.js';
 import type { ClientContext } from './client-context.js';
 import { HeldLock } from './held-lock.js';
 import { QueuePlace } from './queue-place.js';
 import { nameToPath } from './registry-checks.js';
-import { onAbort, pause, repeat, retryMs, unlessAborted } from './waiting.js';
+import { repeat, retryMs } from './waiting.js';
 import { applyEvent, watchPath } from './watch-path.js';
 
 const optionNames = new Set(['signal', 'waitMs']);
@@ -87,7 +89,7 @@ export class Locks {
       }
     } catch (error) {
       // Usually the place is gone when the caller continues. A registry that does not answer must not delay the caller.
-      await Promise.race([place.leave(), pause(this.#context.clock, retryMs)]);
+      await endsInTime(this.#context.clock, retryMs, place.leave());
       throw signal.aborted ? signal.reason : error;
     }
   }

@@ -1,8 +1,10 @@
+import { onAbort, unlessAborted } from '../../../core/abort-listener.js';
 import { ClusterError, mayHaveRun } from '../../../core/errors.js';
+import { sleep } from '../../../core/time/waiting.js';
 import type { RegistryEntry, RegistryListing, RegistryWrite } from '../api/registry-backend.js';
 import type { RegistrySession } from '../api.js';
 import type { ClientContext } from './client-context.js';
-import { onAbort, pause, repeat, retryMs, unlessAborted } from './waiting.js';
+import { repeat, retryMs } from './waiting.js';
 
 /** One place in the queue of a lock: an ephemeral key. The oldest key of the queue holds the lock, and its revision is the token. */
 export class QueuePlace {
@@ -67,7 +69,7 @@ export class QueuePlace {
     const changed = new Promise<void>((resolve) => {
       unfollow = backend.follow(path, revision, {
         changed: (_revision, changes) => (changes.length > 0 ? resolve() : undefined),
-        failed: () => resolve(pause(clock, retryMs)),
+        failed: () => resolve(sleep(clock, retryMs)),
       });
     });
     await unlessAborted(changed, signal).finally(unfollow);

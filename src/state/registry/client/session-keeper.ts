@@ -1,9 +1,11 @@
+import { unlessAborted } from '../../../core/abort-listener.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError, notRun } from '../../../core/errors.js';
+import { sleep } from '../../../core/time/waiting.js';
 import type { RegistrySession, RegistryState } from '../api.js';
 import type { ClientContext } from './client-context.js';
 import { TimedSession } from './timed-session.js';
-import { pause, retryMs, unlessAborted } from './waiting.js';
+import { retryMs } from './waiting.js';
 
 /** Times of the sessions, and what their keeper reports. */
 export interface SessionKeeperOptions {
@@ -58,7 +60,7 @@ export class SessionKeeper {
       } catch (error) {
         logger.debug('no session with the registry', { error });
       }
-      await pause(clock, retryMs);
+      await sleep(clock, retryMs);
     }
   }
 
@@ -94,7 +96,7 @@ export class SessionKeeper {
     if (old === undefined) return;
     old.end();
     const marginMs = Math.min(old.remainingMs, old.sessionMs / 5);
-    if (marginMs > 0) await unlessAborted(pause(clock, marginMs), stopped);
+    if (marginMs > 0) await unlessAborted(sleep(clock, marginMs), stopped);
     await backend.closeSession(old.id);
     this.#session = undefined;
   }
@@ -106,7 +108,7 @@ export class SessionKeeper {
       if (session.isValid) this.#change(from, to);
     };
     const suspend = (): void => change(['connected', 'reconnected'], 'suspended');
-    await pause(clock, heartbeatMs);
+    await sleep(clock, heartbeatMs);
     while (session.isValid) {
       const sentAt = clock.now();
       const cancel = clock.setTimer(after(sentAt, heartbeatMs), suspend);
@@ -114,11 +116,11 @@ export class SessionKeeper {
         if (await backend.renewSession(session.id).finally(cancel)) session.renewed(sentAt);
         else session.end();
         change(['suspended'], 'reconnected');
-        await pause(clock, Math.max(0, sentAt + heartbeatMs - clock.now()));
+        await sleep(clock, Math.max(0, sentAt + heartbeatMs - clock.now()));
       } catch (error) {
         logger.debug('the session with the registry was not renewed', { error });
         suspend();
-        await pause(clock, Math.min(retryMs, heartbeatMs));
+        await sleep(clock, Math.min(retryMs, heartbeatMs));
       }
     }
   }

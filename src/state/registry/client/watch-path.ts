@@ -1,11 +1,12 @@
 import { Observable } from 'rxjs/internal/Observable';
+import { onAbort } from '../../../core/abort-listener.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { ChangeFollower, RegistryEntry } from '../api/registry-backend.js';
 import type { RegistryEvent } from '../api.js';
 import type { ClientContext } from './client-context.js';
 import { checkRoot } from './registry-checks.js';
-import { isOutage, onAbort, retryMs } from './waiting.js';
+import { isOutage, retryMs } from './waiting.js';
 
 /** See `Registry.watch`. */
 export function watchPath(context: ClientContext, path: string, afterRevision?: number): Observable<RegistryEvent> {

@@ -1,5 +1,6 @@
 import { must } from '../../../core/assert.js';
 import { after, type CancelTimer } from '../../../core/clock.js';
+import { sleep } from '../../../core/time/waiting.js';
 import { defaultRaftRules, type RaftEffects, type RaftSnapshot } from '../machine/raft/raft-effects.js';
 import { type RaftEntry, type Voter, votersToBytes } from '../machine/raft/raft-entry.js';
 import { RaftMachine } from '../machine/raft/raft-machine.js';
@@ -118,9 +119,7 @@ export class VoterDriver {
       this.#flush();
       // The successor may need the vote of this voter.
       while ((machine.leader ?? machine.self) === machine.self && clock.now() < deadline) {
-        await new Promise<void>((resolve) => {
-          clock.setTimer(after(clock.now(), 5), resolve);
-        });
+        await sleep(clock, 5);
       }
     }
     const marking = this.#isStopped ? undefined : this.#mark();

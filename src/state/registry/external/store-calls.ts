@@ -1,5 +1,6 @@
 import { after, type Clock } from '../../../core/clock.js';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
+import { within } from '../../../core/time/waiting.js';
 import type { RegistryCommit, RegistryContext } from '../api/registry-backend.js';
 
 /** Certificates for the connection to a store, as PEM texts. `{}` uses the authorities of the system. */
@@ -19,12 +20,9 @@ export function resultUnknown(store: string, cause: unknown): ClusterError {
   return new ClusterError('link-lost', `${store}: ${withoutCode(errorText(cause))}`, { cause });
 }
 
-/** Rejects if the promise does not settle in time. A server that hangs closes no connection. */
-export function within<T>(clock: Clock, timeoutMs: number, promise: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const late = (): void => reject(new Error(`no answer within ${timeoutMs} ms`));
-    promise.finally(clock.setTimer(after(clock.now(), timeoutMs), late)).then(resolve, reject);
-  });
+/** A server that hangs closes no connection. The error has no code, because only the caller knows whether the call may have run. */
+export function awaitStore<T>(clock: Clock, timeoutMs: number, answer: Promise<T>): Promise<T> {
+  return within(clock, timeoutMs, answer, () => new Error(`no answer within ${timeoutMs} ms`));
 }
 
 /** Repeats background work with pauses between. Returns a function that stops it. */

@@ -1,6 +1,7 @@
 import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import { Listeners, type Unlisten } from '../../../core/listeners.js';
+import { nextTurn } from '../../../core/time/waiting.js';
 import { KeyStore } from '../machine/key-store.js';
 import { RegistryClient } from '../client/registry-client.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
@@ -42,9 +43,7 @@ export class MemoryRegistry implements RegistryProvider {
     const store = this.#store;
     // The turn is on the clock of the node, so a simulated node that is paused or killed does nothing.
     const call = async <T>(run: () => T): Promise<T> => {
-      await new Promise<void>((resolve) => {
-        context.clock.afterTurn(resolve);
-      });
+      await nextTurn(context.clock);
       if (this.#cutOff.has(context.nodeName)) throw cutOffError();
       return run();
     };

@@ -1,8 +1,9 @@
 import type { Observable } from 'rxjs';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { sleep } from '../../../core/time/waiting.js';
 import { RegistryClient } from '../client/registry-client.js';
-import { pause, repeat } from '../client/waiting.js';
+import { repeat } from '../client/waiting.js';
 import type { RegistryBackend, RegistryProvider } from '../api/registry-backend.js';
 import { testClientOptions } from './test-client.js';
 
@@ -54,7 +55,7 @@ export class RegistryTest {
     const end = this.clock.now() + patienceMs;
     while (!(await condition())) {
       if (this.clock.now() > end) throw new Error(`not within ${patienceMs} ms: ${String(condition)}`);
-      await pause(this.clock, 10);
+      await sleep(this.clock, 10);
     }
   }
 

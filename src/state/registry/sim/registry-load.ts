@@ -2,7 +2,8 @@ import type { Subscription } from 'rxjs/internal/Subscription';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, mayHaveRun } from '../../../core/errors.js';
 import type { Random } from '../../../core/random.js';
-import { isOutage, pause } from '../client/waiting.js';
+import { sleep } from '../../../core/time/waiting.js';
+import { isOutage } from '../client/waiting.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
 import type { Registry, RegistryEvent, RegistryLock } from '../api.js';
 import { checkLinearizable, type HistoryCall, type RegisterCall, registerModel } from './linearizability.js';
@@ -89,7 +90,7 @@ export class RegistryLoad {
         if (!isOutage(error)) this.#faults.push(`a call failed: ${String(error)}`);
         this.counts[mayHaveRun(ClusterError.from(error, 'internal')) ? 'unknown' : 'refused'] += 1;
       });
-      await pause(clock, 1 + this.#random.below(this.#pauseMsMax));
+      await sleep(clock, 1 + this.#random.below(this.#pauseMsMax));
     }
   }
 
@@ -136,7 +137,7 @@ export class RegistryLoad {
     }
     this.counts.locks += 1;
     try {
-      await pause(clock, this.#random.below(2 * this.#pauseMsMax));
+      await sleep(clock, this.#random.below(2 * this.#pauseMsMax));
       this.#guarded.push({ token, revision: await registry.put('/load/guarded', String(token), { lock }) });
     } catch (error) {
       if (ClusterError.from(error, 'internal').code !== 'conflict') throw error;

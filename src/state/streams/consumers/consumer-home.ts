@@ -1,6 +1,7 @@
-import { after, type CancelTimer, type Clock, toMonotonicMs } from '../../../core/clock.js';
+import { after, type Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
+import { Alarm } from '../../../core/time/alarm.js';
 import { type ConsumerEffects, ConsumerMachine, type ConsumerRules } from '../machine/consumer-machine.js';
 import { bytesToConsumerState, consumerStateToBytes } from '../machine/consumer-state.js';
 import type { Log, RecordBatch } from '../../../io/storage/log.js';
@@ -56,12 +57,12 @@ export class ConsumerHome {
   #isTurnPlanned = false;
   #isChanged = false;
   #isStopped = false;
-  #timerAt = Number.POSITIVE_INFINITY;
-  #cancelTimer: CancelTimer = () => undefined;
+  readonly #alarm: Alarm;
 
   constructor(parts: ConsumerParts) {
     this.name = parts.name;
     this.#parts = parts;
+    this.#alarm = new Alarm(parts.clock, () => this.#run());
     const stored = parts.states.get(parts.name);
     const known = stored === undefined ? { position: parts.start, open: [] } : bytesToConsumerState(stored);
     if (known === undefined) {
@@ -148,7 +149,7 @@ export class ConsumerHome {
   stop(error: ClusterError): void {
     if (this.#isStopped) return;
     this.#isStopped = true;
-    this.#cancelTimer();
+    this.#alarm.stop();
     this.#reader.close();
     if (this.#isChanged) this.#save();
     for (const { sink } of this.#members.values()) sink.end(error);
@@ -221,7 +222,7 @@ export class ConsumerHome {
     if (this.#reader.offer(this.#machine)) void this.#load();
     this.#machine.deliver(now, this.#effects);
     for (const member of this.#members.values()) flush(member, this.#machine.readPosition);
-    this.#setTimer();
+    this.#alarm.set(this.#machine.nextMs);
   }
 
   async #load(): Promise<void> {
@@ -273,17 +274,6 @@ export class ConsumerHome {
   /** A method, because the answer can change while another one waits. */
   #isRunning(): boolean {
     return !this.#isStopped;
-  }
-
-  #setTimer(): void {
-    const { nextMs } = this.#machine;
-    if (nextMs >= this.#timerAt) return;
-    this.#cancelTimer();
-    this.#timerAt = nextMs;
-    this.#cancelTimer = this.#parts.clock.setTimer(toMonotonicMs(nextMs), () => {
-      this.#timerAt = Number.POSITIVE_INFINITY;
-      this.#run();
-    });
   }
 
   #now(): number {

@@ -4,6 +4,7 @@
  */
 import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { waitUntil } from '../../../core/time/waiting.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import { type EarlyFeed, type FeedSink, RecorderFeed } from '../recorder-feed.js';
 import type { HostedStream } from '../hosted-stream.js';
@@ -142,18 +143,10 @@ class Markers {
     return true;
   }
 
-  waitFor(members: readonly string[]): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const missing = (): readonly string[] => members.filter((member) => !this.has(member));
-      const cancel = this.#clock.setTimer(after(this.#clock.now(), markerWaitMs), () =>
-        reject(new ClusterError('deadline-exceeded', `the last events of ${missing().join(', ')} have not arrived`)),
-      );
-      this.#onMarker = () => {
-        if (missing().length > 0) return;
-        cancel();
-        resolve();
-      };
-      this.#onMarker();
-    });
+  async waitFor(members: readonly string[]): Promise<void> {
+    const missing = (): readonly string[] => members.filter((member) => !this.has(member));
+    const hasAll = (): boolean => missing().length === 0;
+    if (await waitUntil(this.#clock, markerWaitMs, hasAll, (look) => void (this.#onMarker = look))) return;
+    throw new ClusterError('deadline-exceeded', `the last events of ${missing().join(', ')} have not arrived`);
   }
 }

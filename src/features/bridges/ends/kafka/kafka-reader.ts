@@ -1,7 +1,7 @@
 import type { Broker, ConnectionPool, Consumer, fetchV12, KafkaRecord } from '@platformatic/kafka';
 import { ClusterError } from '../../../../core/errors.js';
+import { sleep } from '../../../../core/time/waiting.js';
 import type { ReceivedMessage } from '../../api/bridge.js';
-import { pause } from '../../timing.js';
 import { groupBy } from '../outcome.js';
 import { committedBatches } from './committed-batches.js';
 import { destroyOnCancel, explain, type KafkaClient } from './kafka-client.js';
@@ -112,7 +112,7 @@ export class KafkaReader {
         ({ topic, partition }) => topics.get(topic)?.partitions[partition]?.leader ?? -1,
       );
       if (byLeader.size === 0) {
-        await pause(clock, idleWaitMs);
+        await sleep(clock, idleWaitMs);
       }
       const moved = await Promise.all(
         Array.from(byLeader, async ([leader, positions]) => {

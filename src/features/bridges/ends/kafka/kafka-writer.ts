@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
 import type { Broker, CompressionAlgorithmValue, Producer, ProducerInfo } from '@platformatic/kafka';
 import { ClusterError, errorText, readField, withoutCode } from '../../../../core/errors.js';
+import { sleep } from '../../../../core/time/waiting.js';
 import type { BridgeFailure, BridgeMessage } from '../../api/bridge.js';
-import { pause } from '../../timing.js';
 import { positionPrefixOf } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
 import { type Expression, valueToText } from '../values.js';
@@ -180,7 +180,7 @@ export class KafkaWriter {
       const failed = results.find((result) => result.status === 'rejected');
       if (failed === undefined) return requests.map(({ result }) => (result === 'stored' ? undefined : result));
       if (attempt === attemptsMax || context.cancel.cancelled) throw failed.reason;
-      await pause(context.clock, retryMs);
+      await sleep(context.clock, retryMs);
     }
   }
 

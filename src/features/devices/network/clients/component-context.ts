@@ -1,9 +1,10 @@
-import { after, type Clock } from '../../../../core/clock.js';
+import type { Clock } from '../../../../core/clock.js';
 import { errorText } from '../../../../core/errors.js';
 import { LimitedLog } from '../../../../core/limited-log.js';
 import { Listeners } from '../../../../core/listeners.js';
 import type { Logger } from '../../../../core/logger.js';
 import { forkNext, type Random } from '../../../../core/random.js';
+import { within } from '../../../../core/time/waiting.js';
 import type { Admission, Authenticate, ConnectAttempt, DeviceClient, MessageOutcome } from '../../api/device.js';
 
 /** The limits of a listener. They can change while it runs. */
@@ -103,22 +104,15 @@ export class ComponentContext {
   /** Asks the hook, within the time limit. Reports a refusal and never rejects. */
   async admit(attempt: ConnectAttempt): Promise<Admission> {
     const { authenticate = () => admitAll, connectTimeoutMs } = this.#settings;
-    let cancel: (() => void) | undefined;
     try {
-      const admission = await new Promise<Admission>((resolve, reject) => {
-        cancel = this.clock.setTimer(after(this.clock.now(), connectTimeoutMs), () =>
-          reject(new Error('it took too long')),
-        );
-        Promise.resolve(authenticate(attempt)).then(resolve, reject);
-      });
+      const asked = Promise.resolve(authenticate(attempt));
+      const admission = await within(this.clock, connectTimeoutMs, asked, () => new Error('it took too long'));
       if (admission.kind === 'admitted') return { kind: 'admitted', allows: this.#guard(admission.allows, attempt) };
       this.report('notAuthorized', attempt.remote, admission.reason);
       return { kind: 'refused', reason: admission.reason };
     } catch (error) {
       this.report('notAuthorized', attempt.remote, `authenticate failed: ${errorText(error)}`);
       return { kind: 'refused', reason: 'unavailable' };
-    } finally {
-      cancel?.();
     }
   }
 

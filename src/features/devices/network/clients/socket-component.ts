@@ -1,5 +1,5 @@
 import type { Address } from '../../../../core/address.js';
-import { after } from '../../../../core/clock.js';
+import { sleep } from '../../../../core/time/waiting.js';
 import type { Connection, Connections } from '../../../../io/transport/connections.js';
 import type { Datagrams, DatagramSocket } from '../../../../io/transport/datagrams.js';
 import type { DeviceClient, NetworkComponent } from '../../api/device.js';
@@ -83,7 +83,7 @@ export class SocketComponent implements NetworkComponent {
     const stepSize = Math.max(50, Math.ceil(clients.size / 50));
     for (const [index, client] of [...clients].entries()) {
       if (index > 0 && index % stepSize === 0) {
-        await new Promise<void>((resolve) => void clock.setTimer(after(clock.now(), 100), resolve));
+        await sleep(clock, 100);
       }
       client.close('stopping');
     }

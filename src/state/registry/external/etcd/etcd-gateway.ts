@@ -5,7 +5,7 @@ import type { Address } from '../../../../core/address.js';
 import { ClusterError, errorText, readField } from '../../../../core/errors.js';
 import type { RegistryContext } from '../../api/registry-backend.js';
 import { ServerList, type ServerListOptions } from '../server-list.js';
-import { resultUnknown, unavailable, within } from '../store-calls.js';
+import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
 
 /** Calls the JSON gateway of etcd 3.4 or later. It repeats a call only if the server surely did not run it. */
 export class EtcdGateway {
@@ -46,7 +46,7 @@ export class EtcdGateway {
     request.setSocketKeepAlive(true, 10_000);
     this.#watches.add(request);
     try {
-      const input = await within(this.#context.clock, this.#context.timeoutMs, responseOf(request, body));
+      const input = await awaitStore(this.#context.clock, this.#context.timeoutMs, responseOf(request, body));
       for await (const line of linesOf(input)) {
         const result = readField(this.#parse(line), 'result');
         const reason = readField(result, 'cancel_reason');
@@ -79,7 +79,7 @@ export class EtcdGateway {
     const request = this.#request(server, path, { agent: this.#agent });
     try {
       const response = responseOf(request, body);
-      const answer = this.#parse(await within(this.#context.clock, timeoutMs, response.then(text)));
+      const answer = this.#parse(await awaitStore(this.#context.clock, timeoutMs, response.then(text)));
       const { statusCode } = await response;
       if (statusCode !== 200) throw new Error(`HTTP status ${statusCode}`);
       return answer;

@@ -1,7 +1,7 @@
 import { Socket } from 'node:net';
 import { ClusterError } from '../../../../core/errors.js';
 import type { RegistryContext } from '../../api/registry-backend.js';
-import { createSerializer, resultUnknown, unavailable, within } from '../store-calls.js';
+import { awaitStore, createSerializer, resultUnknown, unavailable } from '../store-calls.js';
 import type { SqlQuery } from './dialects.js';
 
 /** One connection to a database, used by one task at a time. After any error, the next task gets a new connection. */
@@ -31,8 +31,8 @@ export class SqlConnection {
         this.#open = { socket, query: this.#connect(socket) };
       }
       try {
-        const query = await within(clock, timeoutMs, this.#open.query);
-        return await task((sql, values) => within(clock, timeoutMs, query(sql, values)));
+        const query = await awaitStore(clock, timeoutMs, this.#open.query);
+        return await task((sql, values) => awaitStore(clock, timeoutMs, query(sql, values)));
       } catch (error) {
         // This also rolls an open transaction back.
         this.#open.socket.destroy();

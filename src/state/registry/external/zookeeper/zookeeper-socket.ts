@@ -3,7 +3,7 @@ import { connect as connectTls } from 'node:tls';
 import type { ByteReader } from '../../../../core/bytes.js';
 import type { Clock } from '../../../../core/clock.js';
 import type { ServerList } from '../server-list.js';
-import { resultUnknown, unavailable, within } from '../store-calls.js';
+import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
 import { type Field, PacketSplitter, readInt, writePacket } from './zookeeper-wire.js';
 
 /** The request number of a packet that reports a watch. */
@@ -50,7 +50,7 @@ export class ZookeeperSocket {
     if (!this.isOpen) throw unavailable('ZooKeeper', 'the connection is closed');
     const answer = new Promise<ByteReader>((resolve, reject) => void this.#waiting.push({ resolve, reject }));
     this.#socket.write(writePacket(fields));
-    within(this.#clock, timeoutMs, answer).catch((error: Error) => this.#socket.destroy(error));
+    awaitStore(this.#clock, timeoutMs, answer).catch((error: Error) => this.#socket.destroy(error));
     return answer;
   }
 

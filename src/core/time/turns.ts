@@ -1,4 +1,5 @@
-import { after, type Clock } from '../../core/clock.js';
+import { nextTurn } from './waiting.js';
+import { after, type Clock } from '../clock.js';
 
 const turnMs = 0.5;
 /** Items between two looks at the clock. */
@@ -19,11 +20,21 @@ export function shareTurns(clock: Clock): VisitInTurns {
   return async (items, visit) => {
     for (const item of items) {
       if (count % stepSize === 0 && clock.now() >= pauseAt) {
-        await new Promise<void>((resolve) => clock.afterTurn(resolve));
+        await nextTurn(clock);
         pauseAt = after(clock.now(), turnMs);
       }
       count += 1;
       visit(item);
     }
+  };
+}
+
+/** Lets a long loop pause every 10 ms, so that the node still answers probes and events. */
+export function createYield(clock: Clock): () => Promise<void> {
+  let since = clock.now();
+  return async () => {
+    if (clock.now() - since < 10) return;
+    await nextTurn(clock);
+    since = clock.now();
   };
 }

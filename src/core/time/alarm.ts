@@ -1,0 +1,30 @@
+import { type CancelTimer, type Clock, toMonotonicMs } from '../clock.js';
+
+/** One timer, which fires at the earliest time that was asked for. */
+export class Alarm {
+  readonly #clock: Clock;
+  readonly #fire: () => void;
+  #atMs = Infinity;
+  #cancel: CancelTimer | undefined;
+
+  constructor(clock: Clock, fire: () => void) {
+    this.#clock = clock;
+    this.#fire = fire;
+  }
+
+  set(atMs: number): void {
+    if (atMs >= this.#atMs) return;
+    this.#cancel?.();
+    this.#atMs = atMs;
+    this.#cancel = this.#clock.setTimer(toMonotonicMs(Math.max(atMs, this.#clock.now())), () => {
+      this.#atMs = Infinity;
+      this.#fire();
+    });
+  }
+
+  /** It cannot be set again. */
+  stop(): void {
+    this.#cancel?.();
+    this.#atMs = -Infinity;
+  }
+}

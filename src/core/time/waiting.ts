@@ -1,0 +1,75 @@
+import { after, type Clock } from '../clock.js';
+import { ClusterError } from '../errors.js';
+import type { Unlisten } from '../listeners.js';
+
+/** Begins to listen. It may call the listener at once, and may return a function that ends the listening. */
+export type Listen = (listener: () => void) => Unlisten | void;
+
+/** Resolves after a time. */
+export function sleep(clock: Clock, durationMs: number): Promise<void> {
+  return new Promise((resolve) => void clock.setTimer(after(clock.now(), durationMs), resolve));
+}
+
+/** Resolves after the other events of this turn of the event loop. */
+export function nextTurn(clock: Clock): Promise<void> {
+  return new Promise((resolve) => clock.afterTurn(resolve));
+}
+
+/**
+ * Settles like the work, or rejects when the time is over; the work goes on then. If `late` is a text, it says what is missing, and the
+ * error is `deadline-exceeded`.
+ */
+export function within<Value>(
+  clock: Clock,
+  timeoutMs: number,
+  work: Promise<Value>,
+  late: string | (() => Error) = 'no answer',
+): Promise<Value> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.setTimer(after(clock.now(), timeoutMs), () =>
+      reject(typeof late === 'string' ? new ClusterError('deadline-exceeded', `${late} within ${timeoutMs} ms`) : late()),
+    );
+    work.finally(cancel).then(resolve, reject);
+  });
+}
+
+/** Resolves with false when the time is over before the work; the work goes on then. Rejects if the work fails in time. */
+export function endsInTime(clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.setTimer(after(clock.now(), timeoutMs), () => resolve(false));
+    work.finally(cancel).then(() => resolve(true), reject);
+  });
+}
+
+/** Resolves with true at the first event of any source, or with false when the time is over. It leaves no timer and no listener. */
+export function waitFor(clock: Clock, timeoutMs: number, ...sources: readonly Listen[]): Promise<boolean> {
+  return new Promise((resolve) => {
+    const ends: Unlisten[] = [];
+    let isOver = false;
+    const end = (hasHappened: boolean): void => {
+      isOver = true;
+      for (const one of ends.splice(0)) one();
+      resolve(hasHappened);
+    };
+    const keep = (unlisten: Unlisten | void): void => {
+      if (isOver) unlisten?.();
+      else if (unlisten !== undefined) ends.push(unlisten);
+    };
+    keep(clock.setTimer(after(clock.now(), timeoutMs), () => end(false)));
+    for (const listen of sources) keep(listen(() => end(true)));
+  });
+}
+
+/** Tests a condition now and at each event of the sources. Resolves with true when it holds, or with false when the time is over. */
+export function waitUntil(
+  clock: Clock,
+  timeoutMs: number,
+  holds: () => boolean,
+  ...sources: readonly Listen[]
+): Promise<boolean> {
+  if (holds()) return Promise.resolve(true);
+  const filter = (listen: Listen): Listen => {
+    return (done) => listen(() => (holds() ? done() : undefined));
+  };
+  return waitFor(clock, timeoutMs, ...sources.map(filter));
+}
