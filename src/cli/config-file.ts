@@ -3,7 +3,7 @@ import { dirname, resolve } from 'node:path';
 import { type Document, isAlias, isMap, isScalar, isSeq, LineCounter, type Node, parseDocument, visit } from 'yaml';
 import { ClusterError } from '../core/errors.js';
 import { decodeTextFile } from '../config/text-file.js';
-import type { RulePlace } from '../expression/rule-fault.js';
+import type { TextPlace } from '../expression/api.js';
 import { findYamlHabit, repairYaml } from '../config/yaml-text.js';
 
 /** The keys of a config file, with what each of them may hold. */
@@ -243,6 +243,6 @@ function readText(path: string): string {
   throw unreadable(path, read, `expected ${read.expected}; found ${read.found}`);
 }
 
-function unreadable(path: string, { line, column }: RulePlace, why: string): ClusterError {
+function unreadable(path: string, { line, column }: TextPlace, why: string): ClusterError {
   return new ClusterError('invalid-options', `config file ${path}:${line}:${column}: ${why}`);
 }

@@ -1,7 +1,9 @@
+import { base64ToBytes } from '../core/base64.js';
+import { isMap } from '../core/data.js';
 import { bytesToText } from '../core/text.js';
 
-/** Functions that every expression has. A name stands once for each number of parameters. A program's own function of that name wins. */
-export const builtInFunctions: readonly (readonly [name: string, run: (...values: unknown[]) => unknown])[] = [
+/** Functions that get plain data, like those of a program. A name stands once for each number of parameters. */
+export const dataFunctions: readonly (readonly [name: string, run: (...values: unknown[]) => unknown])[] = [
   ['abs', (value) => Math.abs(toNumber(value))],
   ['round', (value) => round(value, 0)],
   ['round', round],
@@ -9,6 +11,63 @@ export const builtInFunctions: readonly (readonly [name: string, run: (...values
   ['inPolygon', inPolygon],
   ['json', json],
 ];
+
+/** Functions that get the values of the language, by their signatures. `number` is the type that their numbers have for the compiler. */
+export function typedFunctions(number: 'double' | 'dyn'): readonly TypedFunction[] {
+  return [
+    ['fromBase64(string): bytes', base64ToBytes],
+    ['fromHex(string): bytes', hexToBytes],
+    [`bits(dyn, int, int): ${number}`, bits],
+    ['merge(map, map): map', (left: object, right: object) => ({ ...toObject(left), ...toObject(right) })],
+    ['without(map, string): map', without],
+    ['toMap(list, dyn): map', toMap],
+    ...numberTypes.flatMap((type) => [numberReader(type, '', number), numberReader(type, 'le', number)]),
+  ];
+}
+
+type TypedFunction = readonly [signature: string, run: (...values: never[]) => unknown];
+
+const numberTypes = ['Int8', 'Uint8', 'Int16', 'Uint16', 'Int32', 'Uint32', 'Float32', 'Float64'] as const;
+
+function numberReader(type: (typeof numberTypes)[number], order: '' | 'le', number: string): TypedFunction {
+  const length = Number(type.replace(/\D+/, '')) / 8;
+  const getter = `get${type}` as const;
+  return [
+    `bytes.${type.toLowerCase()}${order}(dyn): ${number}`,
+    (bytes: Uint8Array, at: number | bigint) => viewAt(bytes, Number(at), length)[getter](0, order === 'le'),
+  ];
+}
+
+function viewAt(bytes: Uint8Array, at: number, length: number): DataView {
+  if (!(at >= 0 && at + length <= bytes.length)) throw new RangeError(`the payload has only ${bytes.length} bytes`);
+  return new DataView(bytes.buffer, bytes.byteOffset + at, length);
+}
+
+/** Reads hexadecimal text as tools print it: `0a1b`, `0A 1B`, `0a:1b` or `0x0a, 0x1b`. Throws for other text. */
+export function hexToBytes(text: string): Uint8Array {
+  const groups = text.split(/[\s,:-]+|\\x/).map((group) => group.replace(/^0x/i, ''));
+  if (groups.some((group) => group.length % 2 !== 0 || /[^\da-f]/i.test(group))) {
+    throw new RangeError('give two hexadecimal digits for each byte, such as 0a 1b');
+  }
+  return Uint8Array.from(groups.join('').match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+}
+
+function bits(value: unknown, lowest: bigint, count: bigint): number {
+  return Math.floor(Number(value) / 2 ** Number(lowest)) % 2 ** Number(count);
+}
+
+function without(fields: object, name: string): object {
+  return Object.fromEntries(Object.entries(toObject(fields)).filter(([key]) => key !== name));
+}
+
+function toMap(names: readonly string[], value: unknown): object {
+  return Object.fromEntries(names.map((name) => [name, value]));
+}
+
+/** An event that has a field `constructor` comes as a `Map`. */
+function toObject(fields: object): object {
+  return fields.constructor !== Object && isMap(fields) ? Object.fromEntries(fields) : fields;
+}
 
 /** Reads bytes or a text, such as the payload of an MQTT client. Other values are data already. */
 function json(value: unknown): unknown {

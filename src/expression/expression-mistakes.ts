@@ -1,11 +1,4 @@
-/** What the compiler of the expression language reports. `code` is missing for an expression that it accepts. */
-export interface CompilerFault {
-  readonly code?: string;
-  readonly summary?: string;
-  readonly offset: number;
-  /** The names that the expression can use. */
-  readonly names: readonly string[];
-}
+import type { TypeCheckResult } from '@marcbachmann/cel-js';
 
 /** A mistake in an expression, for the person who wrote it. */
 export interface Mistake {
@@ -16,13 +9,10 @@ export interface Mistake {
 
 /**
  * Finds what a person probably meant. People know other languages better than this one, so the most frequent habits have an answer that says
- * what to write; for everything else the compiler's own words are used. Returns `undefined` for a correct expression.
+ * what to write; for everything else the compiler's own words are used. `names` are those that the expression can use.
  */
-export function findMistake(text: string, fault: CompilerFault): Mistake | undefined {
-  const date = findDate(text);
-  if (date !== undefined) return date;
-  const { code, summary = '', offset, names } = fault;
-  if (code === undefined) return undefined;
+export function explainMistake(text: string, error: TypeCheckResult['error'], names: readonly string[]): Mistake {
+  const [code, summary, offset] = [error?.code, error?.summary ?? 'something else', error?.range?.start ?? 0];
   if (code === 'unknown_variable') return nameMistake(text, offset, summary, names);
   if (code === 'no_such_overload' && /string \+|\+ string/.test(summary)) {
     return { offset, expected: 'string(…) around a number that is added to a text', found: summary };
@@ -48,7 +38,7 @@ export function runtimeHint(why: string, value?: unknown): string {
 }
 
 /** `2024-01-01` is a subtraction, with 2022 as the result. */
-function findDate(text: string): Mistake | undefined {
+export function findDate(text: string): Mistake | undefined {
   const match = /(?<![\w.-])\d{4}-\d\d-\d\d(?![\d.])/.exec(withoutTexts(text));
   if (match === null) return undefined;
   const [date] = match;
@@ -59,7 +49,7 @@ function findDate(text: string): Mistake | undefined {
 function nameMistake(text: string, offset: number, summary: string, names: readonly string[]): Mistake {
   const name = /^\w+/.exec(text.slice(offset))?.[0] ?? '';
   const lower = name.toLowerCase();
-  if (['key', 'previous', 'published', 'elapsedMs'].includes(name) && !names.includes('key')) {
+  if (['key', 'previous', 'published', 'elapsedMs'].includes(name) && isRuleWithoutKey(names)) {
     return { offset, expected: `a field such as "each: device" in a rule that uses ${name}`, found: summary };
   }
   if (literals.has(lower)) return { offset, expected: lower, found: name };
@@ -68,6 +58,10 @@ function nameMistake(text: string, offset: number, summary: string, names: reado
     expected: `one of ${names.join(', ')} (a text is written with quotes of its own: '"text"')`,
     found: summary,
   };
+}
+
+function isRuleWithoutKey(names: readonly string[]): boolean {
+  return names.includes('nowMs') && !names.includes('key');
 }
 
 const literals: ReadonlySet<string> = new Set(['true', 'false', 'null']);

@@ -1,5 +1,5 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
-import type { RuleMessage } from '../features/rules/api.js';
+import type { RuleMessage } from './api.js';
 
 /** Gives what the library would give, or `undefined`: then the library decides, and finds the words for an error. */
 export type FastValue = (message: RuleMessage) => unknown;

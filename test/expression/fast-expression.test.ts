@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { matchesSegments, parsePattern, readCaptures, segmentToText } from '../../src/core/topic.js';
 import { createCaptureReader } from '../../src/features/rules/rule-captures.js';
-import { ExpressionCompiler } from '../../src/expression/rule-expression.js';
+import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 const simulator = new Simulator({ seed: 1 });

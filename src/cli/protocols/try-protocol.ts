@@ -5,7 +5,7 @@ import { toJson } from '../../core/plain-json.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { GuardedProtocol } from '../../features/devices/gateway/guarded-protocol.js';
 import { CheckedProduct } from '../../features/devices/models/checked-product.js';
-import { hexToBytes } from '../../expression/profile-functions.js';
+import { hexToBytes } from '../../expression/built-in-functions.js';
 import { silentLogger } from '../../core/logger.js';
 import { Framer } from '../../features/devices/network/framing/framer.js';
 import { readProductFiles } from '../../features/devices/products/product-files.js';

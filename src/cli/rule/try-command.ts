@@ -5,7 +5,7 @@ import { toJson } from '../../core/plain-json.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import { textToBytes } from '../../core/text.js';
 import { resourceFields } from '../../features/rules/rule-compiler.js';
-import { faultsToError } from '../../expression/rule-fault.js';
+import { faultsToError } from '../../features/rules/rule-fault.js';
 import type { RuleActivity, TrialEvent } from '../../features/rules/rule-view.js';
 import { findDurationMs } from '../../features/rules/yaml-reader.js';
 import { readProductFiles } from '../../features/devices/products/product-files.js';

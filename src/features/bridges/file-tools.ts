@@ -5,10 +5,9 @@ import { SecretKeeper, type SecretSource } from './file/secret-keeper.js';
 import { must } from '../../core/assert.js';
 import type { Clock } from '../../core/clock.js';
 import { decodeTextFile } from '../../config/text-file.js';
-import { ExpressionCompiler } from '../../expression/rule-expression.js';
-import type { PlacedText, ReportFault } from '../../expression/rule-fault.js';
-import { TemplateCompiler } from '../../expression/rule-template.js';
-import type { RuleFunctions } from '../rules/api.js';
+import { ExpressionCompiler } from '../../expression/expression-compiler.js';
+import type { PlacedText, ReportFault, RuleFunctions } from '../../expression/api.js';
+import { TemplateCompiler } from '../../expression/template-compiler.js';
 
 /** The rule language and the secrets for one bridge file. `isApplied`: it is a resource, not a part of the program. */
 export function createFileTools(clock: Clock, functions: RuleFunctions, isApplied: boolean): FieldTools {

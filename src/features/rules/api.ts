@@ -1,24 +1,10 @@
 import type { CancelToken } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
 import type { BusApi } from '../../cluster/bus/api.js';
+import type { RuleMessage, RuleValue } from '../../expression/api.js';
 import type { RuleServices } from './api/rule-services.js';
 
-/** A message on its way through a rule: a value with the topic that it came on. Steps share it, so it is read-only. */
-export interface RuleMessage {
-  readonly topic: string;
-  readonly value: unknown;
-  readonly headers: Readonly<Record<string, string>>;
-  /** The node that published the event. */
-  readonly source: string;
-  /** The names that the rule's pattern captured, unescaped. */
-  readonly captures: Readonly<Record<string, string>>;
-  /** Further names that expressions know, such as `key`, `previous` and the aggregates of a window. */
-  readonly variables?: Readonly<Record<string, unknown>> | undefined;
-  /** Rules with state give each output an id. If an action is repeated after a failure, it gets the same one. */
-  readonly id?: string;
-  /** What a rule with state publishes. `RuleContext.select` returns it. */
-  readonly output?: unknown;
-}
+export type { RuleFunctions, RuleMessage, RuleValue } from '../../expression/api.js';
 
 /**
  * A running step of a rule. It takes a message and calls `output` for each message that goes on to the next steps. It MUST NOT call `output`
@@ -60,15 +46,6 @@ export interface RuleStep<Settings = unknown> {
 
 /** Steps by the name of their field. */
 export type RuleSteps = Readonly<Record<string, RuleStep>>;
-
-/**
- * Functions for the expressions of rules, by name. They get and return plain data: texts, numbers, booleans, null, lists and maps. They
- * MUST return at once, without a promise, and MUST declare all parameters without defaults, because the number of parameters is checked.
- */
-export type RuleFunctions = Readonly<Record<string, (...values: never[]) => unknown>>;
-
-/** Computes a value from a message. Throws `handler-failed` if the message lacks something that the expression needs. */
-export type RuleValue<T = unknown> = (message: RuleMessage) => T;
 
 /**
  * One field of a rule file, as a step reads it. `what` tells a person what the field needs, such as `'the name of a file'`. A method that

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { ClusterError } from '../../core/errors.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import type { RuleExtensions, RuleSource } from './rule-compiler.js';
-import type { RuleFault } from '../../expression/rule-fault.js';
+import type { RuleFault } from './rule-fault.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleRunnerOptions, RuleStats } from './runner-options.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
@@ -69,7 +69,7 @@ async function compileFiles(
   // The libraries for YAML and CEL are loaded only by nodes that have rules.
   const [{ compileRules }, { faultsToError }] = await Promise.all([
     import('./rule-compiler.js'),
-    import('../../expression/rule-fault.js'),
+    import('./rule-fault.js'),
   ]);
   const sources: RuleSource[] = [];
   const faults: RuleFault[] = [];

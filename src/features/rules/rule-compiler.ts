@@ -2,7 +2,7 @@ import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { RuleFunctions, RuleSteps } from './api.js';
 import type { FindModel } from './check/model-check.js';
-import type { RuleFault } from '../../expression/rule-fault.js';
+import type { RuleFault } from './rule-fault.js';
 import { RuleFile, type RuleSource } from './rule-file.js';
 import { type CompiledRule, RuleReader } from './rule-reader.js';
 import { builtInSteps, fixedSteps } from './steps/built-in-steps.js';

@@ -3,7 +3,8 @@ import { findYamlHabit, repairYaml } from '../../config/yaml-text.js';
 import { findExample, ruleExample } from './check/field-examples.js';
 import { type FindModel, ModelCheck } from './check/model-check.js';
 import { findChild, pairsOf, scalarsOf, textOf } from './check/yaml-tree.js';
-import type { ReportFault, RuleFault } from '../../expression/rule-fault.js';
+import type { ReportFault } from '../../expression/api.js';
+import type { RuleFault } from './rule-fault.js';
 import { type CompiledRule, RuleReader, type RuleReaderDeps } from './rule-reader.js';
 import { YamlReader } from './yaml-reader.js';
 

@@ -8,12 +8,12 @@ import { type ExplainCondition, explainCondition } from './check/explain-conditi
 import { type CreateNode, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
-import { builtInNames, ExpressionCompiler } from '../../expression/rule-expression.js';
-import type { PlacedText, ReportFault } from '../../expression/rule-fault.js';
+import { builtInNames, ExpressionCompiler } from '../../expression/expression-compiler.js';
+import type { PlacedText, ReportFault } from '../../expression/api.js';
 import { PlanReader, type RuleMemory, stateFields } from './fields/plan-reader.js';
 import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
-import { TemplateCompiler } from '../../expression/rule-template.js';
+import { TemplateCompiler } from '../../expression/template-compiler.js';
 import { YamlField, type FieldScope } from './yaml-field.js';
 import type { YamlFields, YamlReader } from './yaml-reader.js';
 

@@ -1,9 +1,9 @@
 import { isMap, isScalar, isSeq, type ParsedNode } from 'yaml';
 import { matchesSegments, type TopicPattern, topicToSegments } from '../../core/topic.js';
 import type { RuleField, RuleFieldMap, RuleValue } from './api.js';
-import type { ExpressionCompiler } from '../../expression/rule-expression.js';
-import type { PlacedText, ReportFault, RulePlace } from '../../expression/rule-fault.js';
-import { TemplateCompiler } from '../../expression/rule-template.js';
+import type { ExpressionCompiler } from '../../expression/expression-compiler.js';
+import type { PlacedText, ReportFault, TextPlace } from '../../expression/api.js';
+import { TemplateCompiler } from '../../expression/template-compiler.js';
 import { describe, type YamlReader } from './yaml-reader.js';
 
 /** What all fields of one rule share. */
@@ -185,10 +185,10 @@ const reservedNames =
 class MissingField implements RuleField {
   readonly isMap = false;
   readonly #name: string;
-  readonly #place: RulePlace;
+  readonly #place: TextPlace;
   readonly #report: ReportFault;
 
-  constructor(name: string, place: RulePlace, report: ReportFault) {
+  constructor(name: string, place: TextPlace, report: ReportFault) {
     this.#name = name;
     this.#place = place;
     this.#report = report;

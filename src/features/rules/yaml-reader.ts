@@ -1,10 +1,10 @@
 import { isAlias, isMap, isScalar, isSeq, type LineCounter, type ParsedNode, Scalar } from 'yaml';
 import { findSpelling, suggestName } from './check/similar-names.js';
-import type { PlacedText, ReportFault, RulePlace } from '../../expression/rule-fault.js';
+import type { PlacedText, ReportFault, TextPlace } from '../../expression/api.js';
 
 /** The fields of a map in a YAML file. */
 export interface YamlFields {
-  readonly place: RulePlace;
+  readonly place: TextPlace;
   find(name: string): ParsedNode | undefined;
 }
 
@@ -87,18 +87,18 @@ export class YamlReader {
   }
 
   /** The position where a node begins; the beginning of the file for no node. */
-  place(node: ParsedNode | null | undefined): RulePlace {
+  place(node: ParsedNode | null | undefined): TextPlace {
     return this.placeAt(node?.range[0] ?? 0);
   }
 
   /** The line and column of an offset in the file. */
-  placeAt(offset: number): RulePlace {
+  placeAt(offset: number): TextPlace {
     const { line, col } = this.#lines.linePos(offset);
     return { line: Math.max(1, line), column: Math.max(1, col) };
   }
 
   /** Exact unless an escape comes before the offset. */
-  #placeIn(node: ParsedNode, text: string, offset: number): RulePlace {
+  #placeIn(node: ParsedNode, text: string, offset: number): TextPlace {
     const [begin] = node.range;
     const isQuoted = isScalar(node) && (node.type === Scalar.QUOTE_DOUBLE || node.type === Scalar.QUOTE_SINGLE);
     const start = isQuoted ? begin + 1 : begin;

@@ -1,5 +1,5 @@
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { faultsToError } from '../../../src/expression/rule-fault.js';
+import { faultsToError } from '../../../src/features/rules/rule-fault.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
 import { type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
 import type { RuleSteps } from '../../../src/features/rules/api.js';

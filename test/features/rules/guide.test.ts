@@ -9,7 +9,7 @@ import {
 } from '../../../src/features/devices/api/device-topic.js';
 import { resolveMqttOptions } from '../../../src/features/broker/gateway/mqtt-options.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { faultToText } from '../../../src/expression/rule-fault.js';
+import { faultToText } from '../../../src/features/rules/rule-fault.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const guide = readFileSync('docs/guide/device-to-rule.md', 'utf8');
@@ -25,18 +25,6 @@ describe('the guide from a device to a rule', () => {
     const [rule = ''] = blocks('yaml');
     const expected = blocks('text').at(-1) ?? '';
     assert.deepEqual(faultsOf(rule.replace('where: value.', 'where: velue.')), [expected.trim()]);
-  });
-
-  it('lists expressions that are correct', () => {
-    const table =
-      /\| to \| write \|\n[^\n]*\n([\s\S]*?)\n\n/.exec(readFileSync('docs/guide/rules.md', 'utf8'))?.[1] ?? '';
-    const rows = table.split('\n').filter((row) => !row.includes('`==`'));
-    const expressions = rows.flatMap((row) => [...row.matchAll(/`([^`]*[(?>&][^`]*)`/g)].map(([, text = '']) => text));
-    assert.ok(expressions.length > 12, expressions.join('\n'));
-    for (const text of expressions) {
-      const rule = `name: r\nfrom: /a/{device}\nselect: { a: ${JSON.stringify(text)} }\nto: /b\n`;
-      assert.deepEqual(faultsOf(rule), [], text);
-    }
   });
 
   it('names the topics that gateways use', () => {

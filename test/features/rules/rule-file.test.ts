@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { ClusterError } from '../../../src/core/errors.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { faultsToError, faultToText } from '../../../src/expression/rule-fault.js';
+import { faultsToError, faultToText } from '../../../src/features/rules/rule-fault.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const good = 'name: r\nfrom: /a/{x}\nto: /b\n';

@@ -1,6 +1,8 @@
 import { type Environment, Optional } from '@marcbachmann/cel-js';
 import { isBytes, isDate, isPlainObject } from '../../../core/data.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
+import { firstLine } from '../../../expression/environment.js';
+import { explainMistake, repairSpaces } from '../../../expression/expression-mistakes.js';
 import { type DocumentField, isRecord } from '../models/document-field.js';
 
 /** The values of the names that an expression can use. */
@@ -33,7 +35,7 @@ export class ProfileExpressions {
   /** A text is an expression. Maps and lists hold expressions, and a field whose value is `null` is left out. */
   compile(field: DocumentField): Expression {
     const { value } = field;
-    if (typeof value === 'string') return this.#compileText(value.replaceAll('\u00a0', ' ').trim(), field);
+    if (typeof value === 'string') return this.#compileText(value, field);
     if (Array.isArray(value)) {
       const items = field.items().map((item) => this.compile(item));
       return (scope) => items.map((item) => item(scope));
@@ -47,20 +49,20 @@ export class ProfileExpressions {
       Object.fromEntries(fields.map(([name, run]) => [name, run(scope)]).filter(([, result]) => result !== null));
   }
 
-  #compileText(text: string, field: DocumentField): Expression {
+  #compileText(given: string, field: DocumentField): Expression {
+    const text = repairSpaces(given.replaceAll('\u00a0', ' ')).trim();
     if (text !== 'payload' && this.#names.includes(text)) return (scope) => scope[text];
     const { valid, error } = this.#environment.check(text);
     if (!valid) {
-      const hint =
-        error?.code === 'unknown_variable' ? `; use ${this.#names.join(', ')}, or write a text as '"text"'` : '';
-      throw field.error(`${error?.summary ?? 'the expression is wrong'}${hint}`);
+      const { expected, found } = explainMistake(text, error, this.#names);
+      throw field.error(`expected ${expected}, found ${found}`);
     }
     const run = this.#environment.parse(text);
     return (scope) => {
       try {
         return toData(run(scope));
       } catch (cause) {
-        throw new ClusterError('protocol', `${text}: ${errorText(cause).replace(/\n.*/s, '').slice(0, 200)}`, {
+        throw new ClusterError('protocol', `${text}: ${firstLine(cause).slice(0, 200)}`, {
           cause,
         });
       }

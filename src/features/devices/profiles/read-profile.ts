@@ -1,7 +1,7 @@
 import type { Environment } from '@marcbachmann/cel-js';
 import { DocumentField } from '../models/document-field.js';
 import { type Expression, ProfileExpressions } from './profile-expressions.js';
-import { createEnvironment } from '../../../expression/profile-functions.js';
+import { createEnvironment } from '../../../expression/environment.js';
 import { TopicTemplate } from './topic-template.js';
 
 const expressionNames = [
@@ -63,7 +63,7 @@ export function readProfile(document: unknown, typed?: unknown): Profile {
     'commands',
     'ignore',
   ]);
-  const environment = createEnvironment();
+  const environment = createEnvironment({ arithmetic: 'profiles' });
   const product = root.at('product').given?.text();
   const fields = root.at('topics').items();
   const topics = fields.map((field) => readTopic(field, environment, product));

@@ -1,18 +1,17 @@
-import { type ASTNode, parse, serialize } from '@marcbachmann/cel-js';
+import { type ASTNode, serialize } from '@marcbachmann/cel-js';
 import { isScalar, type ParsedNode } from 'yaml';
 import { toJson } from '../../../core/plain-json.js';
 import type { RuleMessage, RuleValue } from '../api.js';
-import { repairSpaces } from '../../../expression/expression-mistakes.js';
-import type { ExpressionCompiler } from '../../../expression/rule-expression.js';
+import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 
 /** The part of a condition that is false for a message, with its values: `29 > 30`. `undefined` if the condition is not false. */
 export type ExplainCondition = (message: RuleMessage) => string | undefined;
 
 /** The parts of the condition are compiled when somebody first asks. */
 export function explainCondition(field: ParsedNode | undefined, expressions: ExpressionCompiler): ExplainCondition {
-  const text = isScalar(field) ? repairSpaces(String(field.value)) : 'true';
+  const text = isScalar(field) ? String(field.value) : 'true';
   let explain: ExplainCondition | undefined;
-  return (message) => (explain ??= explainNode(parse(text).ast, expressions))(message);
+  return (message) => (explain ??= explainNode(expressions.parse(text), expressions))(message);
 }
 
 function explainNode(node: ASTNode, expressions: ExpressionCompiler): ExplainCondition {

@@ -1,7 +1,7 @@
 import type { ParsedNode } from 'yaml';
 import { segmentToText } from '../../../core/topic.js';
 import type { ThingModel, ValueModel } from '../../devices/api/product.js';
-import type { ReportFault, RulePlace } from '../../../expression/rule-fault.js';
+import type { ReportFault, TextPlace } from '../../../expression/api.js';
 import type { YamlReader } from '../yaml-reader.js';
 import { suggestName } from './similar-names.js';
 import { findChild, itemsOf, pairsOf, scalarsOf, textOf } from './yaml-tree.js';
@@ -77,7 +77,7 @@ export class ModelCheck {
     }
   }
 
-  #expect(place: RulePlace, what: string, name: string, known: object | undefined): void {
+  #expect(place: TextPlace, what: string, name: string, known: object | undefined): void {
     if (known === undefined || Object.hasOwn(known, name)) return;
     const names = Object.keys(known);
     this.#report(

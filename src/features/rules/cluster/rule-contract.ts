@@ -5,7 +5,7 @@ import {
   type ServiceContract,
   stream,
 } from '../../../cluster/rpc/contract.js';
-import type { RuleFault } from '../../../expression/rule-fault.js';
+import type { RuleFault } from '../rule-fault.js';
 import type { RuleActivity, RuleFlow, TrialEvent } from '../rule-view.js';
 import type { RuleKeyInfo } from '../api/rule-state.js';
 

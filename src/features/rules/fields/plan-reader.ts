@@ -2,7 +2,7 @@ import { hashText } from '../../../core/hash.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import { dayMs } from '../machine/window-calendar.js';
 import type { RuleField, RuleValue } from '../api.js';
-import { builtInNames, type ExpressionCompiler } from '../../../expression/rule-expression.js';
+import { builtInNames, type ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { readAlarm } from './read-alarm.js';
 import { type JoinPlan, readJoins, readKey } from './read-joins.js';
 import { readEventTime, readSchedule, readTimeZone } from './read-times.js';

@@ -1,7 +1,7 @@
 import { assert, must } from '../../../core/assert.js';
 import type { Clock } from '../../../core/clock.js';
 import { compileRules } from '../rule-compiler.js';
-import { faultsToError } from '../../../expression/rule-fault.js';
+import { faultsToError } from '../rule-fault.js';
 import type { CompiledRule } from '../rule-reader.js';
 import type { RuleRunner } from '../rule-runner.js';
 import type { RuleHost } from '../state/rule-host.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../core/errors.js';
+import { ClusterError } from '../../core/errors.js';
 
 /** A mistake in a rule file, with its position. Lines and columns begin at 1, as in editors. */
 export interface RuleFault {
@@ -12,22 +12,6 @@ export interface RuleFault {
   /** A line that works, for the field that has the mistake. */
   readonly example?: string;
 }
-
-/** A position in a rule file. */
-export interface RulePlace {
-  readonly line: number;
-  readonly column: number;
-}
-
-/** A text of a rule file that knows the position of each of its characters. */
-export interface PlacedText {
-  readonly text: string;
-  /** The position of the character at `offset`. Where the form of the text hides it, the position where the text begins. */
-  place(offset: number): RulePlace;
-}
-
-/** Takes a fault. Reading goes on after it, so that a person sees all faults at once. */
-export type ReportFault = (place: RulePlace, expected: string, found: string) => void;
 
 /** One line, such as `cool.yaml:4:8: expected a condition, found a number`. Editors make a link of it. */
 export function faultToText(fault: RuleFault): string {

@@ -1,15 +1,13 @@
-import { Environment } from '@marcbachmann/cel-js';
+import type { ASTNode, Environment } from '@marcbachmann/cel-js';
 import type { Clock } from '../core/clock.js';
-import { ClusterError, errorText } from '../core/errors.js';
-import { isThenable } from '../core/thenable.js';
-import type { RuleFunctions, RuleMessage, RuleValue } from '../features/rules/api.js';
-import { builtInFunctions } from './built-in-functions.js';
+import { ClusterError } from '../core/errors.js';
+import type { PlacedText, ReportFault, RuleFunctions, RuleMessage, RuleValue } from './api.js';
+import { createEnvironment, firstLine } from './environment.js';
 import { collectNames, compileFast, type FastValue, isScalar } from './fast-expression.js';
-import { findMistake, repairSpaces, runtimeHint } from './expression-mistakes.js';
-import type { PlacedText, ReportFault } from './rule-fault.js';
-import { toData, toReadable } from './rule-values.js';
+import { explainMistake, findDate, repairSpaces, runtimeHint } from './expression-mistakes.js';
+import { toData, toReadable } from './plain-values.js';
 
-/** What the expressions of one rule can use. */
+/** What the expressions of one rule or bridge can use. */
 export interface ExpressionScope {
   /** Names that every pattern of the rule captures; `undefined` if a pattern is wrong: then every name is accepted. */
   readonly captures: readonly string[] | undefined;
@@ -20,7 +18,7 @@ export interface ExpressionScope {
 }
 
 /**
- * Compiles the expressions of one rule. The language is CEL, the Common Expression Language. An expression knows `value`, `topic`, `headers`,
+ * Compiles the expressions of one rule or bridge. The language is CEL, the Common Expression Language. An expression knows `value`, `topic`, `headers`,
  * `source`, `nowMs` and the names that the rule's patterns capture.
  */
 export class ExpressionCompiler {
@@ -39,12 +37,16 @@ export class ExpressionCompiler {
     this.#report = report;
     this.#clock = clock;
     this.#names = [...new Set([...builtInNames, ...captures, ...variables])];
-    this.#environment = createEnvironment(scope.captures === undefined);
+    const acceptsEveryName = scope.captures === undefined;
+    this.#environment = createEnvironment({ arithmetic: 'rules', functions, acceptsEveryName })
+      .registerVariable('value', 'dyn')
+      .registerVariable('topic', 'string')
+      .registerVariable('headers', 'map<string, string>')
+      .registerVariable('source', 'string')
+      .registerVariable('nowMs', 'double');
     for (const name of this.#names.slice(builtInNames.length)) {
       this.#environment.registerVariable(name, variables.includes(name) ? 'dyn' : 'string');
     }
-    const builtIn = builtInFunctions.filter(([name]) => !Object.hasOwn(functions, name));
-    for (const [name, run] of [...builtIn, ...Object.entries(functions)]) addFunction(this.#environment, name, run);
   }
 
   /** The names that expressions can use. */
@@ -83,12 +85,15 @@ export class ExpressionCompiler {
     };
   }
 
+  /** The parts of a correct expression. */
+  parse(text: string): ASTNode {
+    return this.#environment.parse(repairSpaces(text)).ast;
+  }
+
   /** The type of a correct expression. */
   #check(placed: PlacedText): string | undefined {
-    const { text } = placed;
-    const { valid, error, type = 'dyn' } = this.#environment.check(text);
-    const fault = valid ? undefined : { code: error?.code ?? '', summary: error?.summary ?? 'something else' };
-    const mistake = findMistake(text, { ...fault, offset: error?.range?.start ?? 0, names: this.#names });
+    const { valid, error, type = 'dyn' } = this.#environment.check(placed.text);
+    const mistake = findDate(placed.text) ?? (valid ? undefined : explainMistake(placed.text, error, this.#names));
     if (mistake === undefined) return type;
     this.#report(placed.place(mistake.offset), mistake.expected, mistake.found);
     return undefined;
@@ -145,56 +150,6 @@ export class ExpressionCompiler {
 /** Names that a pattern may not capture, because expressions use them already. */
 export const builtInNames: readonly string[] = ['value', 'topic', 'headers', 'source', 'nowMs'];
 
-function createEnvironment(acceptsEveryName: boolean): Environment {
-  const environment = new Environment({
-    homogeneousAggregateLiterals: false,
-    unlistedVariablesAreDyn: acceptsEveryName,
-    limits: { maxAstNodes: 2000, maxDepth: 64 },
-  })
-    .registerVariable('value', 'dyn')
-    .registerVariable('topic', 'string')
-    .registerVariable('headers', 'map<string, string>')
-    .registerVariable('source', 'string')
-    .registerVariable('nowMs', 'double');
-  for (const [sign, calculate] of Object.entries(numberOperators)) {
-    environment.registerOperator(`double ${sign} int: double`, calculate);
-    environment.registerOperator(`int ${sign} double: double`, calculate);
-  }
-  environment.registerOperator('double % double: double', numberOperators['%']);
-  return environment;
-}
-
-/** Numbers in messages are doubles, whole numbers in expressions are integers, and CEL has no operators between the two. */
-const numberOperators = {
-  '+': (left: Operand, right: Operand) => Number(left) + Number(right),
-  '-': (left: Operand, right: Operand) => Number(left) - Number(right),
-  '*': (left: Operand, right: Operand) => Number(left) * Number(right),
-  '/': (left: Operand, right: Operand) => Number(left) / Number(right),
-  '%': (left: Operand, right: Operand) => Number(left) % Number(right),
-} as const;
-
-type Operand = number | bigint;
-
-/** Throws `invalid-options` for a name that the language does not allow or already has. */
-function addFunction(environment: Environment, name: string, run: (...values: never[]) => unknown): void {
-  const call = (...values: unknown[]): unknown => {
-    const result: unknown = Reflect.apply(
-      run,
-      undefined,
-      values.map((value) => toData(value)),
-    );
-    if (isThenable(result)) throw new Error(`${name} returned a promise; a function of rules returns at once`);
-    return result ?? null;
-  };
-  const parameters = Array.from({ length: run.length }, () => 'dyn').join(', ');
-  try {
-    environment.registerFunction(`${name}(${parameters}): dyn`, call);
-  } catch (cause) {
-    const why = `option functions: ${JSON.stringify(name)} cannot be a function of expressions: ${firstLine(cause)}`;
-    throw new ClusterError('invalid-options', why, { cause });
-  }
-}
-
 function toContext(message: RuleMessage, clock: Clock): Record<string, unknown> {
   const { value, topic, headers, source, captures } = message;
   return { ...captures, ...message.variables, value, topic, headers, source, nowMs: clock.wallMs() };
@@ -207,10 +162,4 @@ function toFailure(text: string, cause: unknown, value?: unknown): ClusterError 
     `${text}: ${why}${runtimeHint(why, /\bvalue\b(?!\))/.test(text) ? value : undefined)}`,
     { cause },
   );
-}
-
-/** The first line says what is wrong; the others repeat the expression. */
-function firstLine(error: unknown): string {
-  const text = errorText(error);
-  return text.split('\n', 1)[0] ?? text;
 }

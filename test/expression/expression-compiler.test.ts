@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
-import { ExpressionCompiler } from '../../src/expression/rule-expression.js';
-import { TemplateCompiler } from '../../src/expression/rule-template.js';
+import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
+import { TemplateCompiler } from '../../src/expression/template-compiler.js';
 import type { RuleMessage } from '../../src/features/rules/api.js';
 import { ruleMessage } from '../../src/testing/conformance/rule-node.js';
 import { Simulator } from '../../src/testing/simulator.js';

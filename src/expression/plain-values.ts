@@ -1,3 +1,4 @@
+import { Optional } from '@marcbachmann/cel-js';
 import { isDate, isMap, isPlainObject, isSet } from '../core/data.js';
 import { ClusterError } from '../core/errors.js';
 
@@ -19,8 +20,9 @@ export function toData(value: unknown, depth = 0): unknown {
   return converted.some(([, field], index) => field !== entries[index]?.[1]) ? Object.fromEntries(converted) : value;
 }
 
-/** Dates and bytes are data already. A duration becomes milliseconds. */
+/** Dates and bytes are data already. A duration becomes milliseconds, and a missing optional value `null`. */
 function instanceToData(value: object, depth: number): unknown {
+  if (value instanceof Optional) return value.hasValue() ? toData(value.value(), depth + 1) : null;
   if (isMap(value)) {
     return Object.fromEntries([...value].map(([name, field]) => [String(name), toData(field, depth + 1)]));
   }

@@ -1,8 +1,7 @@
 import { ClusterError } from '../core/errors.js';
 import { findTopicFault, topicSegment } from '../core/topic.js';
-import type { RuleMessage, RuleValue } from '../features/rules/api.js';
-import type { ExpressionCompiler } from './rule-expression.js';
-import type { PlacedText, ReportFault } from './rule-fault.js';
+import type { PlacedText, ReportFault, RuleMessage, RuleValue } from './api.js';
+import type { ExpressionCompiler } from './expression-compiler.js';
 
 /**
  * Compiles texts that may contain `{expressions}`, such as `/alarm/{device}`. In a topic the value of an expression is escaped, so it is always

@@ -1,0 +1,77 @@
+import { Environment } from '@marcbachmann/cel-js';
+import { ClusterError, errorText } from '../core/errors.js';
+import { isThenable } from '../core/thenable.js';
+import type { RuleFunctions } from './api.js';
+import { dataFunctions, typedFunctions } from './built-in-functions.js';
+import { toData } from './plain-values.js';
+
+/** What differs between the users of expressions. */
+export interface EnvironmentOptions {
+  /** Bridges calculate like rules. */
+  readonly arithmetic: keyof typeof ownOperators;
+  /** Each replaces all built-in functions of its name, so that a new built-in function breaks no program. */
+  readonly functions?: RuleFunctions;
+  readonly acceptsEveryName?: boolean;
+}
+
+/** CEL with all functions, and no variables yet. Throws `invalid-options` for a function whose name the language does not allow. */
+export function createEnvironment({ arithmetic, functions = {}, acceptsEveryName }: EnvironmentOptions): Environment {
+  const environment = new Environment({
+    homogeneousAggregateLiterals: false,
+    enableOptionalTypes: true,
+    unlistedVariablesAreDyn: acceptsEveryName === true,
+    limits: { maxAstNodes: 2000, maxDepth: 64 },
+  });
+  // Rules have no == between a double and an integer, but compare a value of unknown type with both.
+  for (const [signature, run] of typedFunctions(arithmetic === 'rules' ? 'dyn' : 'double')) {
+    if (!Object.hasOwn(functions, signature.replace(/\(.*/, ''))) environment.registerFunction(signature, run);
+  }
+  const builtIn = dataFunctions.filter(([name]) => !Object.hasOwn(functions, name));
+  for (const [name, run] of [...builtIn, ...Object.entries(functions)]) addFunction(environment, name, run);
+  for (const [sign, calculate] of Object.entries(mixedOperators)) {
+    environment.registerOperator(`double ${sign} int: double`, calculate);
+    environment.registerOperator(`int ${sign} double: double`, calculate);
+  }
+  const [signature, calculate] = ownOperators[arithmetic];
+  return environment.registerOperator(signature, calculate);
+}
+
+/** The first line of an error of the library says what is wrong; the others repeat the expression. */
+export function firstLine(error: unknown): string {
+  return errorText(error).replace(/\n.*/s, '');
+}
+
+type Operand = number | bigint;
+
+/** Numbers in messages are doubles, whole numbers in expressions are integers, and CEL has no operators between the two. */
+const mixedOperators = {
+  '+': (left: Operand, right: Operand) => Number(left) + Number(right),
+  '-': (left: Operand, right: Operand) => Number(left) - Number(right),
+  '*': (left: Operand, right: Operand) => Number(left) * Number(right),
+  '/': (left: Operand, right: Operand) => Number(left) / Number(right),
+  '%': (left: Operand, right: Operand) => Number(left) % Number(right),
+} as const;
+
+const ownOperators = {
+  rules: ['double % double: double', mixedOperators['%']],
+  profiles: ['double == int', (left: Operand, right: Operand) => left === Number(right)],
+} as const;
+
+function addFunction(environment: Environment, name: string, run: (...values: never[]) => unknown): void {
+  const call = (...values: unknown[]): unknown => {
+    const result: unknown = Reflect.apply(
+      run,
+      undefined,
+      values.map((value) => toData(value)),
+    );
+    if (isThenable(result)) throw new Error(`${name} returned a promise; a function of rules returns at once`);
+    return result ?? null;
+  };
+  const parameters = Array.from({ length: run.length }, () => 'dyn').join(', ');
+  try {
+    environment.registerFunction(`${name}(${parameters}): dyn`, call);
+  } catch (cause) {
+    const why = `option functions: ${JSON.stringify(name)} cannot be a function of expressions: ${firstLine(cause)}`;
+    throw new ClusterError('invalid-options', why, { cause });
+  }
+}

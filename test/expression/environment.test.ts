@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import type { RuleFunctions } from '../../src/expression/api.js';
+import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
+import { ruleMessage } from '../../src/testing/conformance/rule-node.js';
+import { Simulator } from '../../src/testing/simulator.js';
+import { speak } from '../features/devices/protocols/speaker.js';
+
+const value = { t: 31.26, flags: 0b11_0000, list: [1, 40], data: 'CP0=', id: 7, properties: {} };
+
+describe('the functions of expressions', () => {
+  it('give the same in a rule and in a profile, for each example of the reference', async () => {
+    const page = readFileSync('docs/reference/expressions.md', 'utf8');
+    const rows = /\| to \| write \|\n.*\n.*\n([\s\S]*?)\n\n/.exec(page)?.[1] ?? '';
+    const texts = [...rows.matchAll(/`([^`]*)`/g)].map(([, text = '']) => text).filter((text) => /[(?]/.test(text));
+    assert.ok(texts.length > 25, texts.join('\n'));
+    for (const text of texts) {
+      const given = inRule(text);
+      assert.deepEqual(await inProfile(text), [given instanceof Date ? given.getTime() : given], text);
+    }
+  });
+
+  it('read bits and bytes in a rule, and compare them with whole numbers', () => {
+    assert.equal(inRule('bits(value.flags, 4, 2) == 3'), true);
+    assert.equal(inRule('fromBase64(value.data).uint16(0) / 10'), 230.1);
+    assert.equal(inRule('fromHex("fd 08").uint16le(0) == 2301'), true);
+    assert.equal(inRule('value.?battery'), null);
+    assert.equal(inRule('value.?t'), 31.26);
+  });
+
+  it('round and read JSON in a profile', async () => {
+    assert.deepEqual(await inProfile('round(json(text).t, 1)'), [31.3]);
+  });
+
+  it('merge an event that has a field called constructor', () => {
+    const event = { constructor: 1, b: 2 };
+    assert.deepEqual(inRule('merge(value, {"c": 3})', {}, event), { ...event, c: 3 });
+    assert.deepEqual(inRule('without(value, "b")', {}, event), { constructor: 1 });
+  });
+
+  it('give way to a function of the program', () => {
+    const functions = { bits: (a: number, b: number, c: number) => a + b + c, merge: (text: string) => `${text}!` };
+    assert.deepEqual(inRule('[bits(1, 2, 3), merge("a")]', functions), [6, 'a!']);
+  });
+
+  it('leave rules and profiles their own arithmetic', async () => {
+    assert.equal(inRule('7.5 % 2.0'), 1.5);
+    await assert.rejects(inProfile('7.5 % 2.0'), /no such overload/);
+    assert.throws(() => inRule('double(value.id) == 7'), /no such overload/);
+    assert.deepEqual(await inProfile('double(value.id) == 7'), [true]);
+  });
+});
+
+function inRule(text: string, functions: RuleFunctions = {}, given: object = value): unknown {
+  const scope = { captures: ['device'], functions, clock: new Simulator({ seed: 1 }) };
+  const compiler = new ExpressionCompiler(scope, (_place, expected, found) => assert.fail(`${expected}: ${found}`));
+  const run = compiler.compile({ text, place: () => ({ line: 1, column: 1 }) });
+  return run?.(ruleMessage(given, { captures: { device: 'b1' } }));
+}
+
+async function inProfile(text: string): Promise<unknown> {
+  const topics = [{ topic: 'a/{device}', event: '"e"', data: [text] }];
+  const { hear } = await speak({ file: 'p.json', text: JSON.stringify({ product: 'p', topics }) });
+  return hear('a/b1', value)[0]?.at(-1);
+}
