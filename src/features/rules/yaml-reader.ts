@@ -1,5 +1,5 @@
 import { isAlias, isMap, isScalar, isSeq, type LineCounter, type ParsedNode, Scalar } from 'yaml';
-import { findSpelling, suggestName } from './check/similar-names.js';
+import { findSpelling, suggestName } from '../../config/similar-names.js';
 import type { PlacedText, ReportFault, TextPlace } from '../../expression/api.js';
 
 /** The fields of a map in a YAML file. */

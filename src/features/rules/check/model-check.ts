@@ -3,7 +3,7 @@ import { segmentToText } from '../../../core/topic.js';
 import type { ThingModel, ValueModel } from '../../devices/api/product.js';
 import type { ReportFault, TextPlace } from '../../../expression/api.js';
 import type { YamlReader } from '../yaml-reader.js';
-import { suggestName } from './similar-names.js';
+import { suggestName } from '../../../config/similar-names.js';
 import { findChild, itemsOf, pairsOf, scalarsOf, textOf } from './yaml-tree.js';
 
 /** Finds the model of a product. */

@@ -1,5 +1,5 @@
 import { isMap, isScalar, isSeq, type ParsedNode, type Scalar } from 'yaml';
-import { findSpelling } from './similar-names.js';
+import { findSpelling } from '../../../config/similar-names.js';
 
 /** The fields of a map; none for anything else. */
 export function pairsOf(node: ParsedNode | null | undefined): readonly (readonly [string, ParsedNode])[] {

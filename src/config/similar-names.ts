@@ -6,11 +6,17 @@ export function findSpelling(given: string, known: readonly string[]): string | 
 /** The given name in quotes, with the known name that a person probably meant. */
 export function suggestName(given: string, known: readonly string[]): string {
   const shown = given.slice(0, 80);
-  const meant = findSpelling(shown, known) ?? known.find((name) => isTypo(simplify(shown), simplify(name)));
+  const meant = findMeant(shown, known);
   return `${JSON.stringify(shown)}${meant === undefined ? '' : `; did you mean ${meant}?`}`;
 }
 
-function simplify(name: string): string {
+/** The known name that a person probably meant. */
+export function findMeant(given: string, known: readonly string[]): string | undefined {
+  return findSpelling(given, known) ?? known.find((name) => isTypo(simplify(given), simplify(name)));
+}
+
+/** A name without letter case, `_` and `-`. */
+export function simplify(name: string): string {
   return name.normalize().toLowerCase().replaceAll(/[_-]/g, '');
 }
 

@@ -1,0 +1,78 @@
+import { describeGiven } from '../core/option-checks.js';
+import { type Field, type FieldFault, type FieldPath, formOf, holdsSecret, type Reading } from './field.js';
+import { durationToText, sizeToText } from './units.js';
+
+/** `retry.backoff` or `logins[0].kind`. */
+export function pathToText(path: FieldPath): string {
+  return path.map((step, index) => (typeof step === 'number' ? `[${step}]` : index === 0 ? step : `.${step}`)).join('');
+}
+
+/** Notes a mistake in a value. */
+export function report(
+  { path, options, faults }: Reading,
+  todo: string,
+  about: FieldFault['about'] = 'value',
+): undefined {
+  const { of } = options;
+  const name = pathToText([...(options.path ?? []), ...path]);
+  const subject = of === undefined ? name : name === '' ? `the options of ${of}` : `option ${name}`;
+  faults.push({ path, about, message: subject === '' ? todo : `${subject}: ${todo}` });
+  return undefined;
+}
+
+/** Notes that a value is not what its field takes. */
+export function reportExpected(field: Field, reading: Reading, about: FieldFault['about']): undefined {
+  return report(reading, `give ${expectedOf(field)}, not ${describe(field, reading)}`, about);
+}
+
+function describe(field: Field, { value, typed, options }: Reading): string {
+  if (value === null && options.from === 'file') return 'nothing';
+  if (typeof value === 'object' || value === undefined || value === '') return describeGiven(value);
+  // A secret may also stand in the wrong field: in a URL, or as the content of a file.
+  const isRisky = typeof value === 'string' && (/:\/\/.*[@?]|\n/.test(value) || (typed ?? value) !== value);
+  return isRisky || holdsSecret(field) ? `a value of type ${typeof value}` : describeGiven(value);
+}
+
+/** What a field takes, as errors and the reference say it. */
+export function expectedOf(field: Field): string {
+  if (field.traits.expected !== undefined) return field.traits.expected;
+  const form = formOf(field);
+  if ('least' in form) return expectedInRange(form);
+  if (form.kind === 'choice') return form.words.length === 1 ? form.words.join('') : `one of ${form.words.join(', ')}`;
+  if (form.kind === 'path') return form.takesPem ? 'a PEM text, or a path such as ./node.pem' : 'a path';
+  if (form.kind === 'group') return `an object of ${Object.keys(form.shape).join(', ')}`;
+  if (form.kind === 'union') return `an object whose ${form.tag} is one of ${Object.keys(form.groups).join(', ')}`;
+  if (form.kind === 'either') return form.choices.map(expectedOf).join(', or ');
+  return plainWords[form.kind];
+}
+
+const plainWords = {
+  name: 'a name',
+  boolean: 'true or false',
+  address: 'host:port, or [ipv6]:port',
+  data: 'a value',
+  lazy: 'a value',
+  code: 'a value of a program',
+  map: 'an object of names and values',
+};
+
+function expectedInRange(form: Extract<Field['form'], { readonly least: number }>): string {
+  const { kind, least } = form;
+  const most = 'most' in form && form.most < Number.MAX_SAFE_INTEGER ? form.most : undefined;
+  const range = (lowest: number, show: (limit: number) => string = String, unit = ''): string => {
+    if (most !== undefined) return ` from ${show(least)} to ${show(most)}${unit}`;
+    return least > lowest ? ` of at least ${show(least)}${unit}` : '';
+  };
+  if (kind === 'count') return `a whole number${range(Number.MIN_SAFE_INTEGER)}`;
+  if (kind === 'number') return `a number${range(-Number.MAX_VALUE)}`;
+  if (kind === 'duration') return `a time${range(0, durationToText)}, with a unit such as ms, s, m, h or d`;
+  if (kind === 'size') return `a size${range(0, sizeToText)}, in bytes or with a unit such as KiB, MiB or GiB`;
+  if (form.kind === 'list') return `a list${range(0, String, ' items')}, each item ${expectedOf(form.item)}`;
+  const pattern = form.kind === 'text' && form.pattern !== undefined ? ` that matches ${form.pattern.source}` : '';
+  return `a text${range(1, String, ' characters')}${pattern}`;
+}
+
+/** Whether a value has named fields. */
+export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);
+}

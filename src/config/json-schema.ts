@@ -1,0 +1,153 @@
+import { toJsonSchema } from '@valibot/to-json-schema';
+import { type Field, type Form, formOf, type LeafForm, type Shape, unitNameOf } from './field.js';
+import { schemaOf } from './leaf-schema.js';
+import { durationToText, sizeToText } from './units.js';
+
+/** A JSON Schema of draft 7, which editors know best. */
+export type JsonSchema = Readonly<Record<string, unknown>>;
+
+/** Where a schema stands, and what it describes. */
+export interface SchemaPlace {
+  /** A file may use every spelling, and write numbers for texts. JSON in a request has one name and one type for each field. */
+  readonly isFile: boolean;
+  /** The JSON pointer of this schema in its document. Further spellings refer to the first one by it. @defaultValue '#' */
+  readonly pointer?: string;
+  /** The fields around this one, with their pointers, for fields that contain themselves. */
+  readonly outer?: ReadonlyMap<Form, string>;
+}
+
+/** The JSON Schema of a field, with its descriptions and defaults. What only a program can give is left out. */
+export function fieldToSchema(field: Field, { isFile, pointer = '#', outer = new Map() }: SchemaPlace): JsonSchema {
+  const form = formOf(field);
+  const description = descriptionOf(field);
+  const usual = usualOf(field, isFile);
+  const known = outer.get(form);
+  const place = { isFile, pointer, outer: new Map([...outer, [form, pointer]]) };
+  return {
+    ...(description === '' ? {} : { description }),
+    ...(known === undefined ? formToSchema(form, place) : { $ref: known }),
+    ...(usual === undefined ? {} : { default: usual }),
+  };
+}
+
+/** What a field means, in one line. */
+export function descriptionOf({ traits: { doc, about } }: Field): string {
+  return (doc ?? about ?? '').replace(/\s*@defaultValue\s+/, ' Default: ');
+}
+
+/** The default of a field; with `hasUnits`, as people write it. */
+export function usualOf(field: Field, hasUnits: boolean): unknown {
+  const { usual } = field.traits;
+  const form = formOf(field);
+  if (form.kind === 'group') return undefined;
+  if (!hasUnits || typeof usual !== 'number') return usual;
+  if (form.kind === 'duration') return durationToText(form.bare === 's' ? usual * 1000 : usual);
+  return form.kind === 'size' && usual % 1024 === 0 ? sizeToText(usual) : usual;
+}
+
+/** Whether a file can give a field. */
+export function isData(field: Field): boolean {
+  const form = formOf(field);
+  if (form.kind === 'list' || form.kind === 'map') return isData(form.item);
+  return form.kind === 'either' ? form.choices.some(isData) : form.kind !== 'code';
+}
+
+type Place = Required<SchemaPlace>;
+
+function formToSchema(form: ReturnType<typeof formOf>, place: Place): JsonSchema {
+  const below = (steps: string): Place => ({ ...place, pointer: `${place.pointer}/${steps}` });
+  if (form.kind === 'lazy') return fieldToSchema(form.get(), place);
+  if (form.kind === 'group') return groupToSchema(form.shape, place);
+  if (form.kind === 'map') {
+    return { type: 'object', additionalProperties: fieldToSchema(form.item, below('additionalProperties')) };
+  }
+  if (form.kind === 'either') {
+    return {
+      anyOf: form.choices.filter(isData).map((choice, index) => fieldToSchema(choice, below(`anyOf/${index}`))),
+    };
+  }
+  if (form.kind === 'union') {
+    const allOf = Object.entries(form.groups).map(([word, { shape }], index) =>
+      selectedBy(form.tag, word, groupToSchema(shape, below(`allOf/${index}/then`), { [form.tag]: {} })),
+    );
+    return {
+      type: 'object',
+      required: [form.tag],
+      properties: { [form.tag]: { enum: Object.keys(form.groups) } },
+      allOf,
+    };
+  }
+  if (form.kind !== 'list') return leafToSchema(form, place.isFile);
+  if (form.single === false) return { type: 'array', items: fieldToSchema(form.item, below('items')) };
+  const one = fieldToSchema(form.item, below('anyOf/0'));
+  return { anyOf: [one, { type: 'array', items: { $ref: `${place.pointer}/anyOf/0` } }] };
+}
+
+/** A schema that holds only for objects whose field `tag` is `word`. */
+export function selectedBy(tag: string, word: string, schema: JsonSchema): JsonSchema {
+  return Object.fromEntries([
+    ['if', { required: [tag], properties: { [tag]: { const: word } } }],
+    ['then', schema],
+  ]);
+}
+
+function groupToSchema(shape: Shape, place: Place, given: JsonSchema = {}): JsonSchema {
+  const properties: Record<string, unknown> = { ...given };
+  const needed: (readonly string[])[] = [];
+  for (const [name, field] of Object.entries(shape).filter(([, part]) => isData(part))) {
+    const first = place.isFile ? (unitNameOf(shape, name, field) ?? name) : name;
+    const spellings = place.isFile ? [first, name, ...(field.traits.aliases ?? [])].flatMap(bothCases) : [name];
+    const pointer = `${place.pointer}/properties/${first}`;
+    // Editors accept the other spellings, but do not offer them.
+    for (const other of spellings) properties[other] = { $ref: pointer, doNotSuggest: true };
+    properties[first] = fieldToSchema(field, { ...place, pointer });
+    if (field.traits.required === true) needed.push([...new Set(spellings)]);
+  }
+  const required = needed.filter((names) => names.length === 1).flat();
+  const allOf = needed.filter((names) => names.length > 1).map((names) => ({ anyOf: names.map(requiring) }));
+  return {
+    type: 'object',
+    properties,
+    ...(required.length === 0 ? {} : { required }),
+    ...(allOf.length === 0 ? {} : { allOf }),
+    additionalProperties: false,
+  };
+}
+
+function requiring(name: string): JsonSchema {
+  return { required: [name] };
+}
+
+function bothCases(name: string): readonly string[] {
+  return [
+    name.replaceAll(/_([a-z\d])/g, (_, next: string) => next.toUpperCase()),
+    name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
+  ];
+}
+
+const numberText = String.raw`^\d+(\.\d+)?`;
+const namedSecret = ['env', 'file'].map((source) => ({
+  type: 'object',
+  properties: { [source]: { type: 'string' } },
+  required: [source],
+  additionalProperties: false,
+}));
+
+function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
+  if (form.kind === 'choice') return { enum: form.words };
+  const own = Object.entries(toJsonSchema(schemaOf(form), { errorMode: 'ignore' }));
+  const isLimit = (value: unknown): boolean => typeof value !== 'number' || Math.abs(value) < Number.MAX_SAFE_INTEGER;
+  const schema = Object.fromEntries(own.filter(([name, value]) => name !== '$schema' && isLimit(value)));
+  if (form.kind === 'duration') {
+    const bare = form.bare === 's' ? { type: 'number', minimum: 0 } : schema;
+    return { anyOf: [{ type: 'string', pattern: `${numberText} ?[A-Za-z]*$` }, bare] };
+  }
+  if (form.kind === 'size')
+    return { anyOf: [{ type: 'string', pattern: `${numberText} ?([KMGTkmgt]i?)?[Bb]?$` }, schema] };
+  if (!isFile) return schema;
+  // A placeholder may be shorter than the secret must be.
+  if (form.kind === 'secret' || (form.kind === 'path' && form.isSecret)) {
+    return { anyOf: [{ type: ['string', 'number'] }, ...namedSecret] };
+  }
+  return form.kind === 'text' || form.kind === 'name' ? { ...schema, type: ['string', 'number', 'boolean'] } : schema;
+}

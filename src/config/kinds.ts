@@ -1,0 +1,249 @@
+import { readField } from '../core/errors.js';
+import type {
+  Field,
+  Given,
+  GivenShape,
+  Group,
+  Presence,
+  PresenceIn,
+  PresenceOf,
+  Range,
+  Reading,
+  Resolved,
+  ResolvedShape,
+  Shape,
+  Traits,
+} from './field.js';
+import type { LateSecret } from './secret-text.js';
+import { type BareUnit, type Duration, findDurationMs, findSizeBytes, type Size } from './units.js';
+
+/** Refuses a misspelt trait, which a type parameter alone would let through. */
+type Only<T, Known> = T & Readonly<Record<Exclude<keyof T, keyof Known>, never>>;
+
+interface Limited<In, Limit = number> extends Traits<In> {
+  readonly least?: Limit;
+  readonly most?: Limit;
+}
+
+interface TextTraits extends Limited<string> {
+  readonly pattern?: RegExp;
+}
+
+interface DurationTraits extends Limited<number | Duration, number | Duration> {
+  /** What a number without a unit means. @defaultValue milliseconds, but refused under the name without `Ms` */
+  readonly bare?: BareUnit;
+}
+
+interface ListTraits<Item> extends Limited<readonly Item[]> {
+  /** One item counts as a list of one. With `commas`, a text is also divided at its commas. */
+  readonly single?: boolean | 'commas';
+}
+
+const noLimit = Number.MAX_SAFE_INTEGER;
+
+/** Named fields. They are read in camelCase and in snake_case. A group inside another gets its defaults only with `usual: {}`. */
+export function fields<S extends Shape, const T extends Traits<GivenShape<S>> = Traits<never>>(
+  shape: S,
+  traits?: Only<T, Traits>,
+): Group<S, PresenceOf<T>> {
+  return { form: { kind: 'group', shape }, traits: traits ?? {}, shape };
+}
+
+/** A text, as it was typed: `0123` keeps its zero. `least` and `most` count characters. It may be empty only with `least: 0`. */
+export function text<const T extends TextTraits = Traits<never>>(
+  traits?: Only<T, TextTraits>,
+): Field<string, string, PresenceOf<T>> {
+  return { form: { kind: 'text', pattern: traits?.pattern, ...rangeOf(traits, 1) }, traits: traits ?? {} };
+}
+
+/** A text that names something, so that logs may show it. */
+export function name<const T extends Traits<string> = Traits<never>>(
+  traits?: Only<T, Traits>,
+): Field<string, string, PresenceOf<T>> {
+  return { form: { kind: 'name' }, traits: traits ?? {} };
+}
+
+/** A whole number, from 1 unless `least` is given. */
+export function count<const T extends Limited<number> = Traits<never>>(
+  traits?: Only<T, Limited<number>>,
+): Field<number, number, PresenceOf<T>> {
+  return { form: { kind: 'count', ...rangeOf(traits, 1) }, traits: traits ?? {} };
+}
+
+/** A finite number. */
+export function number<const T extends Limited<number> = Traits<never>>(
+  traits?: Only<T, Limited<number>>,
+): Field<number, number, PresenceOf<T>> {
+  const { least = -Number.MAX_VALUE, most = Number.MAX_VALUE }: Limited<number> = traits ?? {};
+  return { form: { kind: 'number', least, most }, traits: traits ?? {} };
+}
+
+/** True or false. */
+export function boolean<const T extends Traits<boolean> = Traits<never>>(
+  traits?: Only<T, Traits>,
+): Field<boolean, boolean, PresenceOf<T>> {
+  return { form: { kind: 'boolean' }, traits: traits ?? {} };
+}
+
+/** One of a few words or numbers. Files and flags may write a word in any letter case. */
+export function choice<const Word extends string | number | boolean, const T extends Traits<Word> = Traits<never>>(
+  words: readonly Word[],
+  traits?: Only<T, Traits>,
+): Field<Word, Word, PresenceOf<T>> {
+  return { form: { kind: 'choice', words }, traits: traits ?? {} };
+}
+
+/** A time, read as milliseconds, from 1 unless `least` is given. A field `drainMs` is also read as `drain: 5s`. */
+export function duration<const T extends DurationTraits = Traits<never>>(
+  traits?: Only<T, DurationTraits>,
+): Field<number | Duration, number, PresenceOf<T>> {
+  return {
+    form: { kind: 'duration', bare: traits?.bare, ...rangeOf(traits, 1, findDurationMs) },
+    traits: traits ?? {},
+  };
+}
+
+/** A size, read as bytes, from 1 unless `least` is given. A field `packetBytesMax` is also read as `packetMax: 1MiB`. */
+export function size<const T extends Limited<number | Size, number | Size> = Traits<never>>(
+  traits?: Only<T, Limited<number>>,
+): Field<number | Size, number, PresenceOf<T>> {
+  return { form: { kind: 'size', ...rangeOf(traits, 1, findSizeBytes) }, traits: traits ?? {} };
+}
+
+/** The path of a file or folder. In a file, a relative path begins at the folder of that file. */
+export function path<const T extends Traits<string> = Traits<never>>(
+  traits?: Only<T, Traits>,
+): Field<string, string, PresenceOf<T>> {
+  return { form: { kind: 'path', takesPem: false, isSecret: false }, traits: traits ?? {} };
+}
+
+/** A certificate or key: a PEM text, or a path. With `secret`, files may also give it as they give a secret. */
+export function pem<const T extends Traits<string> & { readonly secret?: boolean } = Traits<never>>(
+  traits?: Only<T, Traits & { readonly secret?: boolean }>,
+): Field<string, string, PresenceOf<T>> {
+  return { form: { kind: 'path', takesPem: true, isSecret: traits?.secret === true }, traits: traits ?? {} };
+}
+
+/** `host:port` or `[ipv6]:port`. It stays a text. */
+export function address<const T extends Traits<string> = Traits<never>>(
+  traits?: Only<T, Traits>,
+): Field<string, string, PresenceOf<T>> {
+  return { form: { kind: 'address' }, traits: traits ?? {} };
+}
+
+/** A text that no error shows. Files may give `${NAME}`, `{ env: NAME }` or `!file`, which are resolved when the field is read. */
+export function secret<const T extends Omit<Limited<string>, 'most'> = Traits<never>>(
+  traits?: Only<T, Omit<Limited<string>, 'most'>>,
+): Field<string, string, PresenceOf<T>> {
+  return { form: { kind: 'secret', least: traits?.least ?? 1, isLate: false }, traits: traits ?? {} };
+}
+
+/** A secret that is resolved at each use, so that it can change while the node runs. It also takes `{ file: NAME }`. */
+export function lateSecret<const T extends Traits<string> = Traits<never>>(
+  traits?: Only<T, Traits>,
+): Field<string | { readonly env: string } | { readonly file: string }, LateSecret, PresenceOf<T>> {
+  return { form: { kind: 'secret', least: 0, isLate: true }, traits: traits ?? {} };
+}
+
+/** Any data of the user. It is passed on as it is. */
+export function data<const T extends Traits = Traits<never>>(
+  traits?: Only<T, Traits>,
+): Field<unknown, unknown, PresenceOf<T>> {
+  return { form: { kind: 'data' }, traits: traits ?? {} };
+}
+
+/** A value that only a program can give, such as a function. Files refuse it, and schemas leave it out. `having` adds traits. */
+export function code<Value>(expected: string, holds: (value: unknown) => boolean): Field<Value, Value, 'optional'> {
+  return { form: { kind: 'code', holds }, traits: { expected } };
+}
+
+/** A function of the program. */
+export function callback<Value extends (...args: never[]) => unknown>(): Field<Value, Value, 'optional'> {
+  return code('a function', (value) => typeof value === 'function');
+}
+
+/** An object of the program that has these methods. */
+export function withMethods<Value>(expected: string, methods: readonly string[]): Field<Value, Value, 'optional'> {
+  return code(expected, (value) => methods.every((method) => typeof readField(value, method) === 'function'));
+}
+
+/** Bytes of the program. */
+export function bytes(): Field<Uint8Array, Uint8Array, 'optional'> {
+  return code('a Uint8Array', (value) => value instanceof Uint8Array);
+}
+
+/** A list. `least` and `most` count its items. */
+export function list<Item extends Field, const T extends ListTraits<Given<Item>> = Traits<never>>(
+  item: Item,
+  traits?: Only<T, ListTraits<unknown>>,
+): Field<
+  readonly Given<Item>[] | (T extends { readonly single: true | 'commas' } ? Given<Item> : never),
+  readonly Resolved<Item>[],
+  PresenceOf<T>
+> {
+  return { form: { kind: 'list', item, single: traits?.single ?? false, ...rangeOf(traits, 0) }, traits: traits ?? {} };
+}
+
+/** Values under names that the user chooses, such as tags. The names stay as they were typed. */
+export function map<Item extends Field, const T extends Traits<Readonly<Record<string, Given<Item>>>> = Traits<never>>(
+  item: Item,
+  traits?: Only<T, Traits>,
+): Field<Readonly<Record<string, Given<Item>>>, Readonly<Record<string, Resolved<Item>>>, PresenceOf<T>> {
+  return { form: { kind: 'map', item }, traits: traits ?? {} };
+}
+
+/** One of several groups. The field `tag` says which: `union('kind', { jwt: fields({…}), sql: fields({…}) })`. */
+export function union<const Tag extends string, Groups extends Readonly<Record<string, Group>>>(
+  tag: Tag,
+  groups: Groups,
+): Field<
+  { [Word in keyof Groups]: Readonly<Record<Tag, Word>> & GivenShape<Groups[Word]['shape']> }[keyof Groups],
+  { [Word in keyof Groups]: Readonly<Record<Tag, Word>> & ResolvedShape<Groups[Word]['shape']> }[keyof Groups],
+  'optional'
+> {
+  return { form: { kind: 'union', tag, groups }, traits: {} };
+}
+
+/** The first of several fields that takes the value, such as a short form and a long one. */
+export function either<const Choices extends readonly Field[], const T extends Traits = Traits<never>>(
+  choices: Choices,
+  traits?: Only<T, Traits>,
+): Field<Given<Choices[number]>, Resolved<Choices[number]>, PresenceOf<T>> {
+  return { form: { kind: 'either', choices }, traits: traits ?? {} };
+}
+
+/**
+ * Checks or converts what a field has read. `convert` refuses a value by throwing an `Error` that says what to give; the reader adds the name and
+ * the place. A `ClusterError` with another code than `invalid-options` is passed on as it is.
+ */
+export function converted<F extends Field, Out>(
+  from: F,
+  convert: (value: Resolved<F>, reading: Reading) => Out,
+): Field<Given<F>, Out, PresenceIn<F>> {
+  return { form: { kind: 'converted', from, convert }, traits: from.traits };
+}
+
+/** A field that contains itself. `get` returns the same field each time. */
+export function lazy<In, Out>(get: () => Field<In, Out>): Field<In, Out, 'optional'> {
+  return { form: { kind: 'lazy', get }, traits: {} };
+}
+
+/** The same field with more traits, such as a default or a flag. */
+export function having<F extends Field, const T extends Traits<Given<F>>>(
+  field: F,
+  traits: Only<T, Traits>,
+): Field<Given<F>, Resolved<F>, PresenceAfter<F, T>> {
+  return { form: field.form, traits: { ...field.traits, ...traits } };
+}
+
+type PresenceAfter<F extends Field, T> = Presence & (PresenceOf<T> extends 'optional' ? PresenceIn<F> : PresenceOf<T>);
+
+function rangeOf(
+  traits: Limited<unknown, number | string> | undefined,
+  lowest: number,
+  find: (text: string) => number | undefined = Number,
+): Range {
+  const toNumber = (limit: number | string): number =>
+    typeof limit === 'number' ? limit : (find(limit) ?? Number.NaN);
+  return { least: toNumber(traits?.least ?? lowest), most: toNumber(traits?.most ?? noLimit) };
+}

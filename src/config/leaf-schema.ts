@@ -1,0 +1,63 @@
+import {
+  boolean,
+  check,
+  custom,
+  type GenericSchema,
+  integer,
+  literal,
+  maxLength,
+  maxValue,
+  minLength,
+  minValue,
+  number,
+  pipe,
+  regex,
+  string,
+  union,
+  unknown,
+} from 'valibot';
+import { findAddress } from '../core/address.js';
+import type { LeafForm } from './field.js';
+
+const schemas = new WeakMap<LeafForm, GenericSchema>();
+
+/** The check of a value after its text has been read. It is built at the first use. */
+export function schemaOf(form: LeafForm): GenericSchema {
+  const schema = schemas.get(form) ?? createSchema(form);
+  schemas.set(form, schema);
+  return schema;
+}
+
+function createSchema(form: LeafForm): GenericSchema {
+  switch (form.kind) {
+    case 'text': {
+      const text = pipe(string(), minLength(form.least), maxLength(form.most));
+      return form.pattern === undefined ? text : pipe(text, regex(form.pattern));
+    }
+    case 'name':
+    case 'path':
+      return pipe(string(), minLength(1));
+    case 'secret':
+      return pipe(string(), minLength(form.least));
+    case 'address':
+      return pipe(
+        string(),
+        check((text) => findAddress(text) !== undefined),
+      );
+    case 'count':
+    case 'duration':
+    case 'size':
+      return pipe(number(), integer(), minValue(form.least), maxValue(form.most));
+    case 'number':
+      return pipe(number(), minValue(form.least), maxValue(form.most));
+    case 'boolean':
+      return boolean();
+    case 'choice':
+      return union(form.words.map((word) => literal(word)));
+    case 'code':
+      return custom(form.holds);
+    case 'data':
+      break;
+  }
+  return unknown();
+}

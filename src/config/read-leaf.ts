@@ -1,0 +1,137 @@
+import { is } from 'valibot';
+import { errorText, withoutCode } from '../core/errors.js';
+import type { Field, LeafForm, Reading, ReadOptions } from './field.js';
+import { schemaOf } from './leaf-schema.js';
+import { expectedOf, isRecord, report, reportExpected } from './faults.js';
+import {
+  checkVariablePrefix,
+  findPlaceholderWarning,
+  type LateSecret,
+  type SecretPart,
+  splitSecret,
+} from './secret-text.js';
+import { findDurationMs, findSizeBytes } from './units.js';
+
+/** Reads a value that has no parts. After a mistake it returns `undefined`. */
+export function readLeaf(field: Field, form: LeafForm, reading: Reading): unknown {
+  const { options } = reading;
+  if (form.kind === 'code' && options.from === 'file') {
+    return report(reading, 'only a program can give this, not a file', 'type');
+  }
+  const isSecret = form.kind === 'secret' || (form.kind === 'path' && form.isSecret);
+  const value = isSecret ? readSecret(field, form, reading) : fromText(form, reading);
+  if (isSecret && typeof value !== 'string') return value;
+  if (is(schemaOf(form), value)) {
+    const isPath = form.kind === 'path' && typeof value === 'string' && !value.includes('-----BEGIN');
+    return isPath ? (options.toPath?.(value) ?? value) : value;
+  }
+  if (!isSecret) return reportExpected(field, reading, 'type');
+  return report(reading, `give ${expectedOf(field)}, not ${String(value).length} characters`);
+}
+
+/** The value in the type of its field, if it is written in another one. */
+function fromText(form: LeafForm, reading: Reading): unknown {
+  const { value, options } = reading;
+  const isCode = (options.from ?? 'code') === 'code';
+  if (form.kind === 'duration') return toMs(form, reading, isCode);
+  if (form.kind === 'size' && typeof value === 'string' && !(isCode && /\d$/.test(value))) return findSizeBytes(value);
+  const text = isCode ? undefined : findTyped(reading);
+  if (text === undefined || form.kind === 'data' || form.kind === 'code') return value;
+  if (form.kind === 'boolean') return switches.get(text.trim().toLowerCase());
+  if (form.kind === 'choice') {
+    const isSame = (word: unknown): boolean => String(word).toLowerCase() === text.toLowerCase();
+    return form.words.find((word) => word === value) ?? form.words.find(isSame);
+  }
+  return ['count', 'number', 'size'].includes(form.kind) ? findNumber(value) : text;
+}
+
+const switches: ReadonlyMap<string, boolean> = new Map([
+  ['true', true],
+  ['1', true],
+  ['false', false],
+  ['0', false],
+]);
+
+function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: Reading, isCode: boolean): unknown {
+  const bare = form.bare ?? (needsUnit === true ? 'refused' : 'ms');
+  const amount = isCode ? value : (findNumber(value) ?? value);
+  if (typeof amount === 'string') return findDurationMs(amount);
+  if (typeof amount !== 'number' || amount === 0 || bare === 'ms') return amount;
+  return bare === 's' ? Math.round(amount * 1000) : undefined;
+}
+
+/** A scalar as it was typed. */
+function findTyped({ value, typed }: Reading): string | undefined {
+  if (typeof value === 'string') return value;
+  if (typeof value !== 'number' && typeof value !== 'boolean') return undefined;
+  return typeof typed === 'string' ? typed : String(value);
+}
+
+/** A finite number, also from decimal text, as some programs write every number. */
+export function findNumber(value: unknown): number | undefined {
+  const isDecimal = typeof value === 'string' && /^\s*[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?\s*$/i.test(value);
+  const number = isDecimal ? Number(value) : value;
+  return typeof number === 'number' && Number.isFinite(number) ? number : undefined;
+}
+
+function readSecret(field: Field, form: LeafForm, reading: Reading): string | LateSecret | undefined {
+  const { options } = reading;
+  const isLate = form.kind === 'secret' && form.isLate;
+  try {
+    const parts = findParts(reading, isLate);
+    if (parts === undefined) return reportExpected(field, reading, 'type');
+    for (const part of parts) {
+      if (typeof part === 'string' || part.source === 'file') continue;
+      checkVariablePrefix(part.name, options.variablePrefix ?? '');
+    }
+    return isLate ? parts : parts.map((part) => resolvePart(part, options)).join('');
+  } catch (error) {
+    return report(reading, withoutCode(errorText(error)));
+  }
+}
+
+function findParts(reading: Reading, isLate: boolean): LateSecret | undefined {
+  const { value, typed, options } = reading;
+  const { from = 'code' } = options;
+  if (isRecord(value)) return from === 'file' || isLate ? findNamed(value) : undefined;
+  const text = from === 'code' ? value : findTyped(reading);
+  if (typeof text !== 'string') return undefined;
+  if (from !== 'file') return [text];
+  // It came by `!file`. The line break at the end of a file is not part of the secret.
+  if (typeof typed === 'string' && typed !== text) return [withoutLineEnd(text)];
+  if (options.keepsPlaceholders !== true) return splitSecret(text);
+  const warning = findPlaceholderWarning(text);
+  if (warning !== undefined) options.warn?.(`${reading.path.join('.')}: ${warning}`);
+  return [text];
+}
+
+function findNamed(value: Readonly<Record<string, unknown>>): LateSecret | undefined {
+  const [first, ...others] = Object.entries(value);
+  const source = first?.[0].toLowerCase();
+  const name = first?.[1];
+  if (others.length > 0 || (source !== 'env' && source !== 'file')) return undefined;
+  if (typeof name === 'string' && name !== '') return [{ source, name }];
+  throw new Error('give a text, { env: NAME } or { file: PATH }');
+}
+
+function resolvePart(part: SecretPart, { variables, readFile }: ReadOptions): string {
+  if (typeof part === 'string') return part;
+  if (part.source === 'file') {
+    if (readFile === undefined) throw new Error('give a text, { env: NAME } or !file PATH');
+    return withoutLineEnd(readFile(part.name));
+  }
+  if (variables === undefined) return standIn;
+  const value = Object.hasOwn(variables, part.name) ? variables[part.name] : undefined;
+  // Shells and CI systems write a variable that is not set as an empty one.
+  if (value === undefined || value === '') throw new Error(`set the variable ${part.name} on this node`);
+  return value;
+}
+
+/** The value of every variable when a file is only checked. It is long enough for every key. */
+const standIn = 'stand-in-for-the-value-of-a-variable';
+
+function withoutLineEnd(text: string): string {
+  let end = text.length;
+  while (end > 0 && '\r\n'.includes(text.charAt(end - 1))) end -= 1;
+  return text.slice(0, end);
+}

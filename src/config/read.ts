@@ -1,0 +1,224 @@
+import { ClusterError, errorText, withoutCode } from '../core/errors.js';
+import {
+  type Field,
+  type FieldFault,
+  type Reading,
+  type ReadOptions,
+  type Form,
+  formOf,
+  holdsSecret,
+  type Resolved,
+  type Shape,
+  unitNameOf,
+} from './field.js';
+import { readLeaf } from './read-leaf.js';
+import { expectedOf, isRecord, pathToText, report, reportExpected } from './faults.js';
+import { findMeant, findSpelling, simplify } from './similar-names.js';
+
+/**
+ * Checks a value, converts it and fills in the defaults. Throws `invalid-options` with a line for each mistake. The `details` of the error are
+ * the mistakes with their paths, from which the reader of a file finds the lines.
+ */
+export function read<F extends Field>(field: F, value: unknown, options?: ReadOptions): Resolved<F>;
+export function read(field: Field, value: unknown, options: ReadOptions = {}): unknown {
+  const faults: FieldFault[] = [];
+  const result = readValue(field, { value, typed: options.typed, path: [], options, faults });
+  if (faults.length === 0) return result;
+  const lines = faults.slice(0, linesMax).map(({ message }) => message);
+  if (faults.length > linesMax) lines.push(`and ${faults.length - linesMax} more mistakes`);
+  const details = faults.slice(0, faultsMax);
+  // Node prints `details` with an error, and a program has no lines to find.
+  throw new ClusterError('invalid-options', lines.join('\n'), options.of === undefined ? { details } : {});
+}
+
+const linesMax = 10;
+const faultsMax = 100;
+
+/** The parts of a resource that are read. */
+interface Document {
+  readonly fields: unknown;
+  readonly texts: unknown;
+  readonly keepsPlaceholders?: boolean;
+}
+
+/** Reads the fields of a resource. Its secrets may name only variables that begin with `variablePrefix`. */
+export function readDocument<F extends Field>(
+  field: F,
+  { fields, texts, keepsPlaceholders }: Document,
+  options: ReadOptions = {},
+): Resolved<F> {
+  return read(field, fields, {
+    from: 'file',
+    typed: texts,
+    keepsPlaceholders,
+    variablePrefix: 'RESOURCE_',
+    ...options,
+  });
+}
+
+/** Reads a part of a value, for a conversion that reads its own parts. Mistakes go to `reading.faults`. */
+export function readValue(field: Field, reading: Reading): unknown {
+  const { form } = field;
+  if (form.kind === 'lazy') return readValue(form.get(), reading);
+  if (form.kind === 'group') return readGroup(field, form.shape, reading);
+  if (form.kind === 'list') return readList(field, form, reading);
+  if (form.kind === 'union') return readUnion(field, form, reading);
+  if (form.kind === 'either') return readEither(field, form.choices, reading);
+  if (form.kind === 'converted') return readConverted(field, form, reading);
+  if (form.kind !== 'map') return readLeaf(field, form, reading);
+  const { value } = reading;
+  if (!isRecord(value) || Symbol.iterator in value) return reportExpected(field, reading, 'type');
+  return Object.fromEntries(Object.keys(value).map((name) => [name, readValue(form.item, stepInto(reading, name))]));
+}
+
+/** The reading of a field or an item of a value. */
+export function stepInto({ value, typed, path, options, faults }: Reading, step: string | number): Reading {
+  return { value: partOf(value, step), typed: partOf(typed, step), path: [...path, step], options, faults };
+}
+
+function partOf(whole: unknown, step: string | number): unknown {
+  return typeof whole === 'object' && whole !== null && Object.hasOwn(whole, step)
+    ? Reflect.get(whole, step)
+    : undefined;
+}
+
+function readGroup(field: Field, shape: Shape, reading: Reading, tag?: string): unknown {
+  const { value, options, faults } = reading;
+  if (!isRecord(value)) return reportExpected(field, reading, 'type');
+  const result: Record<string, unknown> = {};
+  const givenAs = new Map<string, string>();
+  for (const key of Object.keys(value)) {
+    if (key === tag) continue;
+    const spelling = findField(shape, key, options);
+    if (spelling === undefined) {
+      if (options.allowsUnknown !== true) faults.push(unknownFault(shape, key, reading));
+      continue;
+    }
+    const part = { ...stepInto(reading, key), needsUnit: spelling.needsUnit };
+    if (part.value === undefined || (part.value === null && options.allowsEmpty === true)) continue;
+    const first = givenAs.get(spelling.name);
+    givenAs.set(spelling.name, key);
+    if (first === undefined) result[spelling.name] = readValue(spelling.field, part);
+    else report(part, `${first} is the same field; give only one of them`, 'name');
+  }
+  // The order of the result is that of the declaration, so equal definitions give equal texts.
+  const entries = Object.entries(shape).map(([name, part]): [string, unknown] => [
+    name,
+    givenAs.has(name) ? result[name] : readMissing(part, name, reading),
+  ]);
+  return Object.fromEntries(entries.filter(([, item]) => item !== undefined));
+}
+
+function readMissing(field: Field, name: string, group: Reading): unknown {
+  const { usual, required } = field.traits;
+  if (required === true) return report(stepInto(group, name), `it is missing; give ${expectedOf(field)}`);
+  if (usual === undefined || group.options.withoutDefaults === true) return undefined;
+  return readValue(field, { ...stepInto(group, name), value: usual, typed: undefined, options: {} });
+}
+
+/** One way to write the name of a field. */
+interface Spelling {
+  readonly name: string;
+  readonly field: Field;
+  readonly needsUnit: boolean;
+}
+
+const spellingTables = new WeakMap<Shape, ReadonlyMap<string, Spelling>>();
+
+function findField(shape: Shape, key: string, { from = 'code' }: ReadOptions): Spelling | undefined {
+  const field = Object.hasOwn(shape, key) ? shape[key] : undefined;
+  if (field !== undefined) return { name: key, field, needsUnit: false };
+  const spellings = spellingTables.get(shape) ?? createSpellings(shape);
+  spellingTables.set(shape, spellings);
+  // Only files and flags may differ in letter case too.
+  const isKnown =
+    from !== 'code' || spellings.has(key.replaceAll(/_([a-z\d])/g, (_, next: string) => next.toUpperCase()));
+  return spellings.get(key) ?? (isKnown ? spellings.get(simplify(key)) : undefined);
+}
+
+function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
+  const spellings = new Map<string, Spelling>();
+  for (const [name, field] of Object.entries(shape)) {
+    const add = (key: string, needsUnit: boolean): void => {
+      for (const form of [key, simplify(key)]) spellings.set(form, { name, field, needsUnit });
+    };
+    const unitName = unitNameOf(shape, name, field);
+    if (unitName !== undefined) add(unitName, true);
+    for (const key of [name, ...(field.traits.aliases ?? [])]) add(key, false);
+  }
+  return spellings;
+}
+
+function unknownFault(shape: Shape, key: string, { value, path, options }: Reading): FieldFault {
+  const isFile = options.from === 'file';
+  const usable = Object.entries(shape).filter(([, field]) => !isFile || formOf(field).kind !== 'code');
+  const unitNames = usable.map(([name, field]) => unitNameOf(shape, name, field) ?? name);
+  const names = isFile ? unitNames : Object.keys(shape);
+  const meant = findMeant(key, [...Object.keys(shape), ...unitNames]);
+  const todo = `${meant === undefined ? '' : `did you mean ${meant}? Or `}give ${names.join(', ') || 'no fields'}`;
+  const owner = pathToText([...(options.path ?? []), ...path]);
+  const fault = (message: string): FieldFault => ({ path: [...path, key], about: 'name', message });
+  const within = owner === '' ? '' : `${owner}: `;
+  // In both cases YAML has made a name of a value, which may be a secret.
+  if (key.includes(':')) return fault(`${within}a colon needs a space after it`);
+  if (meant === undefined && partOf(value, key) === null && Object.values(shape).some(holdsSecret)) {
+    return fault(`${within}a field has an unknown name and no value; put a text with a comma in quotes, or ${todo}`);
+  }
+  const shown = key.slice(0, 80);
+  if (options.of !== undefined) return fault(`${owner || options.of} takes no option ${shown}; ${todo}`);
+  return fault(`${owner === '' ? '' : `${owner}.`}${shown}: there is no such field; ${todo}`);
+}
+
+function readList(field: Field, { item, single, least, most }: Form & { kind: 'list' }, reading: Reading): unknown {
+  const { value } = reading;
+  let parts: readonly Reading[];
+  if (Array.isArray(value)) parts = Array.from(value, (_, index) => stepInto(reading, index));
+  else if (single === false) return reportExpected(field, reading, 'type');
+  else if (single === true || typeof value !== 'string') parts = [reading];
+  else parts = splitList(value).map((text) => ({ ...reading, value: text, typed: undefined }));
+  if (parts.length >= least && parts.length <= most) return parts.map((part) => readValue(item, part));
+  return report(reading, `give ${expectedOf(field)}, not ${parts.length} items`);
+}
+
+/** The items of a text with commas between them. */
+export function splitList(text: string): readonly string[] {
+  return text
+    .split(',')
+    .map((part) => part.trim())
+    .filter((part) => part !== '');
+}
+
+function readUnion(field: Field, { tag, groups }: Form & { kind: 'union' }, reading: Reading): unknown {
+  const { value } = reading;
+  if (!isRecord(value)) return reportExpected(field, reading, 'type');
+  const key = findSpelling(tag, Object.keys(value)) ?? tag;
+  const word = readValue({ form: { kind: 'choice', words: Object.keys(groups) }, traits: {} }, stepInto(reading, key));
+  const group = typeof word === 'string' ? groups[word] : undefined;
+  return group === undefined ? undefined : Object.assign({ [tag]: word }, readGroup(group, group.shape, reading, key));
+}
+
+/** If no choice takes the value, the mistakes are those of the first one that is of the right kind. */
+function readEither(field: Field, choices: readonly Field[], reading: Reading): unknown {
+  let closest: readonly FieldFault[] | undefined;
+  for (const choice of choices) {
+    const faults: FieldFault[] = [];
+    const value = readValue(choice, { ...reading, faults });
+    if (faults.length === 0) return value;
+    if (!faults.some(({ about, path }) => about === 'type' && path.length === reading.path.length)) closest ??= faults;
+  }
+  if (closest === undefined) return reportExpected(field, reading, 'type');
+  for (const fault of closest) reading.faults.push(fault);
+  return undefined;
+}
+
+function readConverted({ traits }: Field, form: Form & { kind: 'converted' }, reading: Reading): unknown {
+  const before = reading.faults.length;
+  const value = readValue({ form: form.from.form, traits }, reading);
+  if (reading.faults.length > before) return undefined;
+  try {
+    return form.convert(value, reading);
+  } catch (error) {
+    if (error instanceof ClusterError && error.code !== 'invalid-options') throw error;
+    return report(reading, withoutCode(errorText(error)));
+  }
+}

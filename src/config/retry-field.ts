@@ -1,0 +1,32 @@
+import type { Field, Group } from './field.js';
+import { count, duration, fields } from './kinds.js';
+import type { Duration } from './units.js';
+
+/** The defaults of one user of `retry`. */
+export interface RetryDefaults {
+  readonly attempts: number;
+  readonly backoff: Duration;
+  readonly backoffMax: Duration;
+  /** @defaultValue 1000000 */
+  readonly attemptsMax?: number;
+}
+
+type Pause = Field<number | Duration, number, 'usual'>;
+
+/** The one shape in which work is tried again: `{ attempts: 5, backoff: 500ms, backoffMax: 30s }`. */
+export function retry({
+  attempts,
+  backoff,
+  backoffMax,
+  attemptsMax = 1_000_000,
+}: RetryDefaults): Group<{ attempts: Field<number, number, 'usual'>; backoffMs: Pause; backoffMaxMs: Pause }, 'usual'> {
+  const shape = {
+    /** How often the work is tried. The first try counts too. */
+    attempts: count({ usual: attempts, most: attemptsMax }),
+    /** The pause after the first failure. It doubles with each further one. */
+    backoffMs: duration({ usual: backoff, most: '1d' }),
+    /** The longest pause between two tries. */
+    backoffMaxMs: duration({ usual: backoffMax, most: '1d' }),
+  };
+  return fields(shape, { usual: {} });
+}

@@ -1,0 +1,47 @@
+/** A time with its unit, such as `500ms`, `30s`, `5m`, `2h` or `30d`. */
+export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
+
+/** A size with its unit, such as `64KiB` or `1GB`. Each unit is 1024 times the one before it, with or without the `i`. */
+export type Size = `${number}${'B' | `${'K' | 'M' | 'G' | 'T'}${'B' | 'iB'}`}`;
+
+/** What a number without a unit means. */
+export type BareUnit = 'ms' | 's' | 'refused';
+
+const timeUnits = [
+  ['d', 86_400_000, /^(?:d|days?)$/i],
+  ['h', 3_600_000, /^(?:h|hours?)$/i],
+  ['m', 60_000, /^(?:m|mins?|minutes?)$/i],
+  ['s', 1000, /^(?:s|secs?|seconds?)$/i],
+  ['ms', 1, /^ms$/i],
+] as const;
+
+/** The whole milliseconds of a time such as `30s`, `1.5h` or `2 min`; `undefined` if the text is no time. */
+export function findDurationMs(text: string, bare: BareUnit = 'refused'): number | undefined {
+  const [, amount, given = bare] = /^(\d+(?:\.\d+)?)\s?([a-z]+)?$/i.exec(text.trim()) ?? [];
+  // `M` may mean months.
+  if (amount === undefined || given === 'M') return undefined;
+  const unitMs = timeUnits.find(([, , spelling]) => spelling.test(given))?.[1];
+  const ms = Math.round(Number(amount) * (unitMs ?? Number.NaN));
+  return Number.isSafeInteger(ms) ? ms : undefined;
+}
+
+/** The bytes of a size such as `64KiB`, `1.5 GB` or `4096`; `undefined` if the text is no size. */
+export function findSizeBytes(text: string): number | undefined {
+  const [, amount, unit = ' '] = /^(\d+(?:\.\d+)?)\s?(?:([kmgt])i?)?b?$/.exec(text.trim().toLowerCase()) ?? [];
+  // `1.024` may be a thousand and twenty-four, as many countries write it.
+  if (amount === undefined || (unit === ' ' && amount.includes('.'))) return undefined;
+  const bytes = Math.round(Number(amount) * 1024 ** ' kmgt'.indexOf(unit));
+  return Number.isSafeInteger(bytes) ? bytes : undefined;
+}
+
+/** Writes a time with the largest unit that needs no fraction. */
+export function durationToText(ms: number): string {
+  const [unit, unitMs] = timeUnits.find(([, length]) => ms >= length && ms % length === 0) ?? ['ms', 1];
+  return `${ms / unitMs}${unit}`;
+}
+
+/** Writes a size with the largest unit that needs no fraction. */
+export function sizeToText(bytes: number): string {
+  const power = [4, 3, 2, 1].find((exponent) => bytes > 0 && bytes % 1024 ** exponent === 0);
+  return power === undefined ? String(bytes) : `${bytes / 1024 ** power}${' KMGT'.charAt(power)}iB`;
+}

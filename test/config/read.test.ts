@@ -1,0 +1,215 @@
+import assert from 'node:assert/strict';
+import { Ajv } from 'ajv';
+import type { Field, Given, ReadOptions, Resolved } from '../../src/config/field.js';
+import { fieldToSchema } from '../../src/config/json-schema.js';
+import {
+  boolean,
+  callback,
+  choice,
+  converted,
+  count,
+  duration,
+  either,
+  fields,
+  lateSecret,
+  lazy,
+  list,
+  map,
+  path,
+  secret,
+  size,
+  text,
+  union,
+} from '../../src/config/kinds.js';
+import { read } from '../../src/config/read.js';
+import { retry } from '../../src/config/retry-field.js';
+import { resolveSecret } from '../../src/config/secret-text.js';
+import { parseYaml } from '../../src/config/yaml.js';
+import { ClusterError, withoutCode } from '../../src/core/errors.js';
+
+const sample = fields({
+  slots: count({ usual: 256, most: 16_384 }),
+  drainMs: duration({ usual: '5s', least: 0, most: '10m' }),
+  age: duration({ bare: 's' }),
+  packetBytesMax: size(),
+  queueMax: count(),
+  queueBytesMax: size(),
+  label: text({ aliases: ['title'] }),
+  isOn: boolean(),
+  mode: choice(['fast', 'safe']),
+  aclFile: path(),
+  key: secret({ least: 4 }),
+  token: lateSecret(),
+  tags: map(text()),
+  hook: callback<() => void>(),
+  retry: retry({ attempts: 3, backoff: '1s', backoffMax: '1m' }),
+  logins: list(union('kind', { file: fields({ file: path({ required: true }) }), jwt: fields({ secret: secret() }) })),
+  users: map(either([secret(), fields({ password: secret({ required: true }) })])),
+});
+
+function readText(yaml: string, options: ReadOptions = {}): Resolved<typeof sample> {
+  const [document] = parseYaml(yaml);
+  assert.ok(document);
+  assert.equal(document.findFault(), undefined);
+  const { value, typed } = document.values((name) => `content of ${name}\n`);
+  try {
+    return read(sample, value, { from: 'file', typed, withoutDefaults: true, variables: {}, ...options });
+  } catch (error) {
+    const lines = document.locate(error)?.map(({ line, column, message }) => `${line}:${column}: ${message}`);
+    throw new Error(lines?.join('\n'), { cause: error });
+  }
+}
+
+function refusalOf(work: () => unknown): string {
+  try {
+    work();
+  } catch (error) {
+    assert.ok(error instanceof Error);
+    return withoutCode(error.message);
+  }
+  return assert.fail('it was not refused');
+}
+
+describe('declared options in code', () => {
+  it('fills in defaults and reads units', () => {
+    const given: Given<typeof sample> = { drain: '2m', packetMax: '64KiB', queueBytesMax: '1GB', age: 90 };
+    const resolved = read(sample, given);
+    const slots: number = resolved.slots;
+    assert.equal(slots, 256);
+    assert.deepEqual(resolved, {
+      slots: 256,
+      drainMs: 120_000,
+      age: 90_000,
+      packetBytesMax: 65_536,
+      queueBytesMax: 2 ** 30,
+      retry: { attempts: 3, backoffMs: 1000, backoffMaxMs: 60_000 },
+    });
+  });
+
+  it('names the option and its owner, and every mistake', () => {
+    const message = refusalOf(() => read(sample, { slot: 1, drainMs: -1, queueMax: '5' }, { of: 'createThing' }));
+    assert.match(message, /^createThing takes no option slot; did you mean slots\?/);
+    assert.match(message, /\noption drainMs: give a time from 0ms to 10m.*not -1\n/);
+    assert.match(message, /option queueMax: give a whole number of at least 1, not '5'$/);
+  });
+
+  it('refuses two spellings of one field, and a bare number under the name without its unit', () => {
+    assert.throws(() => read(sample, { drainMs: 1, drain: '1s' }), /drain: drainMs is the same field/);
+    assert.throws(() => read(sample, { drain: 5 }), /with a unit/);
+  });
+
+  it('takes a secret as it is', () => {
+    assert.equal(read(sample, { key: '${NAME}' }).key, '${NAME}');
+  });
+
+  it('drops unknown fields if it is asked to', () => {
+    assert.deepEqual(read(sample, { later: 1, slots: 2 }, { allowsUnknown: true, withoutDefaults: true }), {
+      slots: 2,
+    });
+  });
+
+  it('names the field of a conversion that throws, and keeps another code', () => {
+    const failing = (error: Error): Field =>
+      fields({
+        a: converted(text(), () => {
+          throw error;
+        }),
+      });
+    assert.throws(() => read(failing(new Error('give more')), { a: 'x' }), /\[invalid-options\] a: give more/);
+    assert.throws(() => read(failing(new ClusterError('invalid-topic', 'no')), { a: 'x' }), { code: 'invalid-topic' });
+  });
+});
+
+describe('declared options in files', () => {
+  it('reads both spellings, but not in the names of the user', () => {
+    const yaml = 'drain_ms: "70"\nis_on: TRUE\ntitle: 0123\nmode: Safe\ntags: { my_Tag: 1.10 }\nacl_file: a';
+    assert.deepEqual(readText(yaml, { toPath: (name) => `/etc/${name}` }), {
+      drainMs: 70,
+      label: '0123',
+      isOn: true,
+      mode: 'safe',
+      aclFile: '/etc/a',
+      tags: { my_Tag: '1.10' },
+    });
+  });
+
+  it('gives line and column of each mistake', () => {
+    const lines = refusalOf(() => readText('slots: 0\nlogins:\n  - kind: file\n    fiel: a\nhook: a\nlabel:')).split(
+      '\n',
+    );
+    assert.deepEqual(lines, [
+      '1:8: slots: give a whole number from 1 to 16384, not 0',
+      '4:5: logins[0].fiel: there is no such field; did you mean file? Or give file',
+      '3:5: logins[0].file: it is missing; give a path',
+      '5:7: hook: only a program can give this, not a file',
+      '6:7: label: give a text, not nothing',
+    ]);
+  });
+
+  it('resolves every form of a secret', () => {
+    const variables = { A: 'value of a' };
+    const keyOf = (yaml: string): unknown => readText(`key: ${yaml}`, { variables }).key;
+    assert.deepEqual(['${A}', '{ env: A }', 'x-${A}-y', '$${A}', '!file f', '0123', '$abc${'].map(keyOf), [
+      'value of a',
+      'value of a',
+      'x-value of a-y',
+      '${A}',
+      'content of f',
+      '0123',
+      '$abc${',
+    ]);
+  });
+
+  it('never takes a placeholder as the secret', () => {
+    assert.throws(() => readText('key: ${B}'), /1:6: key: set the variable B/);
+    assert.throws(() => readText('key: ${B}', { variables: { B: '' } }), /set the variable B/);
+    assert.throws(() => readText('users: { a: { env: B } }'), /users\.a: set the variable B/);
+    assert.throws(() => readText('key: ${B:-usual}'), /write a variable as \$\{B\}/);
+    assert.throws(() => readText('token: ${B}', { variablePrefix: 'RULE_' }), /begin with RULE_, not B/);
+  });
+
+  it('keeps the placeholder of a stored document, and warns', () => {
+    const warnings: string[] = [];
+    assert.equal(readText('key: ${B}', { keepsPlaceholders: true, warn: (line) => warnings.push(line) }).key, '${B}');
+    assert.match(warnings.join(), /^key: the stored text \$\{B\}/);
+  });
+
+  it('resolves a late secret at its use', async () => {
+    const { token = [] } = readText('token: Bearer ${T}');
+    assert.equal(await resolveSecret(token, (source, name) => Promise.resolve(`${source} ${name}`)), 'Bearer env T');
+  });
+
+  it('shows no secret in an error', () => {
+    const texts = ['key: zzz', 'users: zzz', 'logins: [zzz]', '{ key: abcd,zzz }', '{ key:zzz }', 'slots: a://b:zzz@c'];
+    for (const yaml of texts)
+      assert.doesNotMatch(
+        refusalOf(() => readText(yaml)),
+        /zzz/,
+      );
+  });
+});
+
+describe('the JSON Schema of declared options', () => {
+  const compile = (field: Field) => new Ajv({ strict: false }).compile(fieldToSchema(field, { isFile: true }));
+
+  it('takes both spellings, units and secrets, and nothing else', () => {
+    const holds = compile(sample);
+    const right = [{ drain: '5s' }, { drain_ms: 5 }, { retry: { backoff_max: '1m' } }, { key: { env: 'A' } }];
+    const wrong = [{ slots: 0 }, { hook: 1 }, { logins: [{ kind: 'file' }] }, { retry: { wait: 1 } }, { drain: 'x' }];
+    assert.deepEqual(
+      right.filter((value) => !holds(value)),
+      [],
+    );
+    assert.deepEqual(
+      wrong.filter((value) => holds(value)),
+      [],
+    );
+  });
+
+  it('describes a field that contains itself', () => {
+    const tree: Field = fields({ size: count(), parts: list(lazy(() => tree)) });
+    assert.ok(compile(tree)({ parts: [{ parts: [{ size: 1 }] }] }));
+    assert.ok(!compile(tree)({ parts: [{ parts: [{ size: 0 }] }] }));
+    assert.throws(() => read(tree, { parts: [{ size: 0 }] }), /parts\[0\]\.size/);
+  });
+});
