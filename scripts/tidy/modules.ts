@@ -65,7 +65,11 @@ export const permits: readonly Permit[] = [
   ...featuresWithNode.map((files) => ({ name: /^node:/, files })),
   { name: /^msgpackr$/, files: /^io\/codec\// },
   { name: /^ws$/, files: /^(io\/transport|console|features\/devices\/network\/http)\// },
-  { name: /^yaml$/, files: /^(cli|state\/(registry\/external|resources)|features\/(rules|devices\/products))\// },
+  {
+    name: /^yaml$/,
+    files: /^(config|cli|state\/(registry\/external|resources)|features\/(rules|devices\/products))\//,
+  },
+  { name: /^(valibot|@valibot\/to-json-schema)$/, files: /^config\// },
   { name: /^rsocket-(core|tcp-client|tcp-server|flowable)(\/|$)/, files: /^cluster\/link\/rsocket-js/, dynamic: true },
   { name: /^@opentelemetry\/api$/, files: /^(cluster\/rpc|node\/telemetry)\// },
   { name: /^@standard-schema\/spec$/, files: /^cluster\/rpc\// },

@@ -68,7 +68,7 @@ function formToSchema(form: ReturnType<typeof formOf>, place: Place): JsonSchema
   }
   if (form.kind === 'union') {
     const allOf = Object.entries(form.groups).map(([word, { shape }], index) =>
-      selectedBy(form.tag, word, groupToSchema(shape, below(`allOf/${index}/then`), { [form.tag]: {} })),
+      selectedBy(form.tag, word, groupToSchema(shape, below(`allOf/${index}/else`), { [form.tag]: {} })),
     );
     return {
       type: 'object',
@@ -83,12 +83,10 @@ function formToSchema(form: ReturnType<typeof formOf>, place: Place): JsonSchema
   return { anyOf: [one, { type: 'array', items: { $ref: `${place.pointer}/anyOf/0` } }] };
 }
 
-/** A schema that holds only for objects whose field `tag` is `word`. */
+/** A schema that holds only for objects whose field `tag` is `word`. It stands under `else`. */
 export function selectedBy(tag: string, word: string, schema: JsonSchema): JsonSchema {
-  return Object.fromEntries([
-    ['if', { required: [tag], properties: { [tag]: { const: word } } }],
-    ['then', schema],
-  ]);
+  // An object with `then` would count as a promise.
+  return { if: { not: { required: [tag], properties: { [tag]: { const: word } } } }, else: schema };
 }
 
 function groupToSchema(shape: Shape, place: Place, given: JsonSchema = {}): JsonSchema {
@@ -133,17 +131,21 @@ const namedSecret = ['env', 'file'].map((source) => ({
   additionalProperties: false,
 }));
 
+function isLimit(value: unknown): boolean {
+  return typeof value !== 'number' || Math.abs(value) < Number.MAX_SAFE_INTEGER;
+}
+
 function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
   if (form.kind === 'choice') return { enum: form.words };
   const own = Object.entries(toJsonSchema(schemaOf(form), { errorMode: 'ignore' }));
-  const isLimit = (value: unknown): boolean => typeof value !== 'number' || Math.abs(value) < Number.MAX_SAFE_INTEGER;
   const schema = Object.fromEntries(own.filter(([name, value]) => name !== '$schema' && isLimit(value)));
   if (form.kind === 'duration') {
     const bare = form.bare === 's' ? { type: 'number', minimum: 0 } : schema;
     return { anyOf: [{ type: 'string', pattern: `${numberText} ?[A-Za-z]*$` }, bare] };
   }
-  if (form.kind === 'size')
+  if (form.kind === 'size') {
     return { anyOf: [{ type: 'string', pattern: `${numberText} ?([KMGTkmgt]i?)?[Bb]?$` }, schema] };
+  }
   if (!isFile) return schema;
   // A placeholder may be shorter than the secret must be.
   if (form.kind === 'secret' || (form.kind === 'path' && form.isSecret)) {

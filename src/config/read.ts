@@ -170,12 +170,12 @@ function unknownFault(shape: Shape, key: string, { value, path, options }: Readi
 }
 
 function readList(field: Field, { item, single, least, most }: Form & { kind: 'list' }, reading: Reading): unknown {
-  const { value } = reading;
+  const { value, path, options, faults } = reading;
   let parts: readonly Reading[];
   if (Array.isArray(value)) parts = Array.from(value, (_, index) => stepInto(reading, index));
   else if (single === false) return reportExpected(field, reading, 'type');
   else if (single === true || typeof value !== 'string') parts = [reading];
-  else parts = splitList(value).map((text) => ({ ...reading, value: text, typed: undefined }));
+  else parts = splitList(value).map((text) => ({ value: text, typed: text, path, options, faults }));
   if (parts.length >= least && parts.length <= most) return parts.map((part) => readValue(item, part));
   return report(reading, `give ${expectedOf(field)}, not ${parts.length} items`);
 }

@@ -119,10 +119,9 @@ export class YamlDocument {
     let node: unknown = this.tree.contents;
     let offset = this.tree.contents?.range[0] ?? 0;
     for (const [index, step] of path.entries()) {
-      const whole = isAlias(node) ? node.resolve(this.tree) : node;
-      const pair = isMap(whole) ? whole.items.find(({ key }) => isScalar(key) && key.value === step) : undefined;
-      node = isSeq(whole) ? whole.items[Number(step)] : pair?.value;
-      const shown = part === 'name' || index < path.length - 1 || !isNode(node) ? (pair?.key ?? node) : node;
+      const { key, value } = findPart(isAlias(node) ? node.resolve(this.tree) : node, step);
+      node = value;
+      const shown = part === 'name' || index < path.length - 1 || !isNode(value) ? key : value;
       if (!isNode(shown)) break;
       offset = shown.range?.[0] ?? offset;
     }
@@ -141,6 +140,11 @@ export class YamlDocument {
     });
     return faults.length === details.length ? faults : undefined;
   }
+}
+
+function findPart(whole: unknown, step: string | number): { readonly key?: unknown; readonly value?: unknown } {
+  if (isSeq(whole)) return { key: whole.items[Number(step)], value: whole.items[Number(step)] };
+  return (isMap(whole) ? whole.items.find(({ key }) => isScalar(key) && key.value === step) : undefined) ?? {};
 }
 
 interface Fault {

@@ -181,11 +181,12 @@ describe('declared options in files', () => {
 
   it('shows no secret in an error', () => {
     const texts = ['key: zzz', 'users: zzz', 'logins: [zzz]', '{ key: abcd,zzz }', '{ key:zzz }', 'slots: a://b:zzz@c'];
-    for (const yaml of texts)
+    for (const yaml of texts) {
       assert.doesNotMatch(
         refusalOf(() => readText(yaml)),
         /zzz/,
       );
+    }
   });
 });
 

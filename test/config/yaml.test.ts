@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { stringify } from 'yaml';
+import { parseYaml, type YamlDocument } from '../../src/config/yaml.js';
+
+function parseOne(text: string): YamlDocument {
+  const [document] = parseYaml(text);
+  assert.ok(document);
+  return document;
+}
+
+describe('the reader of YAML', () => {
+  it('reads what another program wrote, with any line end', () => {
+    const values = fc.dictionary(fc.stringMatching(/^[a-z]{1,5}$/), fc.jsonValue({ maxDepth: 2 }), { minKeys: 1 });
+    fc.assert(
+      fc.property(values, fc.constantFrom('\n', '\r\n', '\r'), (value, end) => {
+        const json = JSON.stringify(value);
+        const document = parseOne(stringify(JSON.parse(json)).replaceAll('\n', end));
+        assert.equal(document.findFault(), undefined);
+        assert.deepEqual(document.values().value, JSON.parse(json));
+      }),
+      { seed: 1 },
+    );
+  });
+
+  it('keeps each scalar as it was typed', () => {
+    fc.assert(
+      fc.property(fc.stringMatching(/^0?[0-9][0-9xeo.]{0,6}$/), (text) => {
+        assert.deepEqual(parseOne(`a: ${text}`).values().typed, { a: text });
+      }),
+      { seed: 1 },
+    );
+  });
+
+  it('either reads a damaged file or names a line of it, without quoting it', () => {
+    const pieces = fc.constantFrom(
+      'a: ',
+      'zzz',
+      '\n',
+      '  ',
+      '- ',
+      '*',
+      '&',
+      '!',
+      '"',
+      '\\',
+      '{',
+      '}',
+      '[',
+      '|',
+      '\t',
+      '@',
+      '%',
+      '${',
+    );
+    fc.assert(
+      fc.property(fc.string({ unit: pieces, maxLength: 10 }), (text) => {
+        for (const document of parseYaml(`b: 1\n${text}`)) {
+          const fault = document.findFault();
+          if (fault === undefined) assert.ok(document.values().value !== undefined);
+          else assert.ok(fault.line <= text.split('\n').length + 1 && !fault.message.includes('zzz'), fault.message);
+        }
+      }),
+      { seed: 1, numRuns: 2000 },
+    );
+  });
+
+  it('says that a placeholder in braces needs quotes', () => {
+    assert.match(parseOne('users: { anna: ${PASSWORD} }').findFault()?.message ?? '', /needs quotes/);
+  });
+});
