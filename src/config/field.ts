@@ -157,7 +157,7 @@ export interface ReadOptions {
   /** The document was stored before placeholders were resolved, so they stay its text. */
   readonly keepsPlaceholders?: boolean | undefined;
   /** Gets a line for each placeholder that is kept. */
-  readonly warn?: (message: string) => void;
+  readonly warn?: ((message: string) => void) | undefined;
 }
 
 /** One mistake. The message begins with the name of the field. */

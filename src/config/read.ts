@@ -38,19 +38,21 @@ const faultsMax = 100;
 interface Document {
   readonly fields: unknown;
   readonly texts: unknown;
-  readonly keepsPlaceholders?: boolean;
+  readonly keepsPlaceholders?: boolean | undefined;
+  readonly warn?: ((message: string) => void) | undefined;
 }
 
 /** Reads the fields of a resource. Its secrets may name only variables that begin with `variablePrefix`. */
 export function readDocument<F extends Field>(
   field: F,
-  { fields, texts, keepsPlaceholders }: Document,
+  { fields, texts, keepsPlaceholders, warn }: Document,
   options: ReadOptions = {},
 ): Resolved<F> {
   return read(field, fields, {
     from: 'file',
     typed: texts,
     keepsPlaceholders,
+    warn,
     variablePrefix: 'RESOURCE_',
     ...options,
   });
