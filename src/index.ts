@@ -129,7 +129,7 @@ export type {
 } from './features/broker/access.js';
 export type { DenyRule, DenyTarget } from './features/broker/access/deny-list.js';
 export type { DenyReport } from './features/broker/deny-contract.js';
-export type { MqttListener, MqttTls } from './io/tls/listener-options.js';
+export type { MqttListener, MqttTls } from './features/broker/listener-options.js';
 export type { MqttLogin } from './features/broker/logins/login-options.js';
 export type { BrokerCounters } from './features/broker/broker-counters.js';
 export type { BrokerLimits } from './features/broker/broker-options.js';

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { ClusterError } from '../core/errors.js';
 import type { TlsOptions } from '../node/options/node-options.js';
+import { isPem } from '../io/tls/tls-options.js';
 
 /** The files for TLS on links, or `undefined` if none is given. Throws `invalid-options` if only some are. */
 export function toLinkTls(
@@ -18,5 +19,5 @@ export function toLinkTls(
 
 /** A variable may also hold the PEM text itself. */
 function toPath(given: string): string {
-  return given.includes('-----BEGIN ') ? given : resolve(given);
+  return isPem(given) ? given : resolve(given);
 }

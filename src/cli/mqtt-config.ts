@@ -1,7 +1,7 @@
 import { ClusterError } from '../core/errors.js';
 import { withoutUndefined } from '../core/option-checks.js';
 import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
-import { findListenerPlace, listenerForms } from '../io/tls/listener-options.js';
+import { findListenerPlace, listenerForms } from '../features/broker/listener-options.js';
 import type { MqttBrokerOptions } from '../features/broker/mqtt-broker-options.js';
 import type { ConfigFile, TextTree } from './config-file.js';
 
@@ -92,7 +92,7 @@ function toValue(tree: TextTree, name: string, file: ConfigFile): unknown {
     return Object.fromEntries(Object.entries(tree).map(([key, item]) => [key, toValue(item, key, file)]));
   }
   if (/(?:Max|Ms|Copies|PerSecond)$/.test(name) && /^\d+$/.test(tree)) return Number(tree);
-  if (/^(?:insecure|mutual|devices)$/.test(name) && /^(?:true|false)$/i.test(tree)) {
+  if (/^(?:insecure|mutual|verify|devices)$/.test(name) && /^(?:true|false)$/i.test(tree)) {
     return tree.toLowerCase() === 'true';
   }
   const isPath = /^(?:file|aclFile|cert|key|ca|crl|publicKey)$/.test(name) && !tree.includes('-----BEGIN ');

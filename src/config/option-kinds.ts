@@ -260,7 +260,7 @@ export function checkTlsNames(tls: object): void {
   checkOptionNames(tls, tlsNames, 'tls');
 }
 
-const tlsNames: ReadonlySet<string> = new Set(['key', 'cert', 'ca', 'mutual']);
+const tlsNames: ReadonlySet<string> = new Set(['key', 'cert', 'ca', 'mutual', 'passphrase', 'crl']);
 
 function kindOf(todo: string, holds: (value: unknown) => boolean): Check {
   return (option, value) => {

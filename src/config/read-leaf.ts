@@ -128,7 +128,7 @@ function resolvePart(part: SecretPart, { variables, readFile }: ReadOptions): st
 }
 
 /** The value of every variable when a file is only checked. It is long enough for every key. */
-const standIn = 'stand-in-for-the-value-of-a-variable';
+export const standIn = 'stand-in-for-the-value-of-a-variable';
 
 function withoutLineEnd(text: string): string {
   let end = text.length;

@@ -1,6 +1,7 @@
 import type { ConsoleAccount, ConsoleLogin } from './access/logins.js';
 import type { ConsoleAuthenticate } from './access/request-guard.js';
 import type { FixedAccess } from '../cluster/access/api.js';
+import type { ServerTls } from '../io/tls/tls-options.js';
 
 /** How a node shows its cluster over HTTP. */
 export interface ConsoleOptions {
@@ -21,8 +22,8 @@ export interface ConsoleOptions {
   readonly origins?: readonly string[];
   /** WebSocket clients at a time. @defaultValue 10000 */
   readonly socketsMax?: number;
-  /** Certificate and key, as PEM texts or as paths of files that are read again when they change. The console then speaks HTTPS. */
-  readonly tls?: { readonly cert: string; readonly key: string };
+  /** The console then speaks HTTPS. It asks browsers for a certificate of `ca` only with `mutual: true`. */
+  readonly tls?: ServerTls;
 }
 
 /** Says whether the options, or the rights of some accounts, ask for a login. */

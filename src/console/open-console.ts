@@ -20,6 +20,7 @@ import { serveConsole } from './console-service.js';
 import { readPackedPage } from './packed-page.js';
 import { auditOf } from '../host/node-audit.js';
 import { productRoutes } from './product-routes.js';
+import { watchCertificates } from '../io/tls/certificates.js';
 
 /** A console that can answer requests. */
 export interface OpenConsole {
@@ -105,9 +106,10 @@ async function createServer(tls: ConsoleOptions['tls'], files: WatchedFiles): Pr
     keepAliveTimeout: 5000,
   };
   if (tls === undefined) return createHttpServer(limits);
-  const given: readonly unknown[] = [tls.cert, tls.key];
-  if (given.includes(undefined)) throw new ClusterError('invalid-options', 'option tls: give cert and key');
-  const server = createHttpsServer({ ...limits, handshakeTimeout: requestMs });
-  await files.watchPem(given.map(String), (cert, key) => server.setSecureContext({ cert, key }));
+  if (!tls.cert || !tls.key) throw new ClusterError('invalid-options', 'option tls: give cert and key');
+  const { mutual = false, ca, crl: _crl, ...own } = tls;
+  if (mutual && !ca) throw new ClusterError('invalid-options', 'option tls: give ca with mutual');
+  const server = createHttpsServer({ ...limits, handshakeTimeout: requestMs, requestCert: mutual });
+  await watchCertificates(files, mutual ? tls : own, (certificates) => server.setSecureContext(certificates));
   return server;
 }

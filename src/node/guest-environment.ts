@@ -6,7 +6,6 @@ import { createNodeEnvironment } from './node-environment.js';
 export async function createGuestEnvironment(options: ResolvedNodeOptions): Promise<NodeEnvironment> {
   const { tls } = options;
   if (tls === undefined) return createNodeEnvironment({}, options);
-  const { readPem } = await import('../io/nodejs/watched-files.js');
-  const texts = { cert: await readPem(tls.cert), key: await readPem(tls.key), ca: await readPem(tls.ca) };
-  return createNodeEnvironment({}, { ...options, tls: { ...tls, ...texts } });
+  const { readCertificates } = await import('../io/tls/certificates.js');
+  return createNodeEnvironment({}, { ...options, tls: { ...tls, ...(await readCertificates(tls)) } });
 }

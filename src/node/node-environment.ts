@@ -2,7 +2,6 @@ import { createHash } from 'node:crypto';
 import { arch, availableParallelism, hostname, platform, totalmem } from 'node:os';
 import { AwakeLoop } from '../io/transport/awake-loop.js';
 import { TcpConnections } from '../io/transport/tcp-connections.js';
-import { TlsConnections } from '../io/transport/tls-connections.js';
 import { UdpDatagrams } from '../io/transport/udp-datagrams.js';
 import type { Clock } from '../core/clock.js';
 import type { Logger } from '../core/logger.js';
@@ -20,9 +19,9 @@ import { hostTagPrefix } from './options/node-tags.js';
 import { protectMetrics } from '../io/metrics/safe-metrics.js';
 import { NodeLogger } from './telemetry/node-logger.js';
 import { ProcessMetrics } from '../io/metrics/process-metrics.js';
-import { createRenewedConnections } from '../io/nodejs/renewed-connections.js';
 import { findPublicHost, hostSources } from '../io/nodejs/public-host.js';
 import { deviceReading } from '../io/transport/transport-defaults.js';
+import { createLinkConnections } from '../io/tls/link-connections.js';
 
 /** The environment of this process: real sockets, time and random numbers. */
 export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeOptions): NodeEnvironment {
@@ -89,12 +88,9 @@ function createConnections(
 ): Connections {
   const awake = awakeMaxUs === 0 ? undefined : new AwakeLoop({ clock: parts.clock, awakeMaxUs });
   if (tls === undefined) return new TcpConnections({ ...parts, awake });
-  const { key, cert, ca, mutual } = tls;
+  const { mutual, ...certificates } = tls;
   // Hello compares the names in the certificate with the name of the node. The address does not matter.
-  const options = { ...parts, awake, mutual, checkHost: false };
-  return [cert, key, ca].every((text) => text.includes('-----BEGIN'))
-    ? new TlsConnections({ ...options, key, certificate: cert, authorities: ca })
-    : createRenewedConnections(options, [cert, key, ca]);
+  return createLinkConnections({ ...parts, awake, mutual, checkHost: false }, certificates);
 }
 
 function readHostTags(): Readonly<Record<string, string>> {

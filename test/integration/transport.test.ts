@@ -56,21 +56,21 @@ for (const host of hosts) {
 }
 
 checkConnections(runner, 'TLS', async () => {
-  const authorities = tlsFile('cluster-ca.pem');
+  const ca = tlsFile('cluster-ca.pem');
   return {
     ...realWaiter,
     connections: new TlsConnections({
       clock,
       lingerMs: 300,
-      authorities,
-      certificate: tlsFile('node-b.pem'),
+      ca,
+      cert: tlsFile('node-b.pem'),
       key: tlsFile('node-b-key.pem'),
     }),
     other: new TlsConnections({
       clock,
       lingerMs: 300,
-      authorities,
-      certificate: tlsFile('node-a.pem'),
+      ca,
+      cert: tlsFile('node-a.pem'),
       key: tlsFile('node-a-key.pem'),
     }),
     otherLocal: { host: '127.0.0.1', port: 0 },
@@ -245,12 +245,12 @@ describe('TCP', function suite() {
 describe('TLS', function suite() {
   this.timeout(20_000);
   const opened = new Opened();
-  const authorities = tlsFile('cluster-ca.pem');
-  const nodeA = { certificate: tlsFile('node-a.pem'), key: tlsFile('node-a-key.pem') };
-  const nodeB = { certificate: tlsFile('node-b.pem'), key: tlsFile('node-b-key.pem') };
-  const stranger = { certificate: tlsFile('stranger.pem'), key: tlsFile('stranger-key.pem') };
+  const ca = tlsFile('cluster-ca.pem');
+  const nodeA = { cert: tlsFile('node-a.pem'), key: tlsFile('node-a-key.pem') };
+  const nodeB = { cert: tlsFile('node-b.pem'), key: tlsFile('node-b-key.pem') };
+  const stranger = { cert: tlsFile('stranger.pem'), key: tlsFile('stranger-key.pem') };
   const make = (options: Partial<TlsConnectionsOptions>): Connections =>
-    opened.watch(new TlsConnections({ clock, authorities, ...options }));
+    opened.watch(new TlsConnections({ clock, ca, ...options }));
 
   afterEach(() => opened.close());
 
@@ -261,7 +261,7 @@ describe('TLS', function suite() {
       accepted.push(one),
     );
     const protocolOf = async (maxVersion: SecureVersion): Promise<string> => {
-      const client = connectTls({ host: '127.0.0.1', port: server.local.port, ca: authorities, maxVersion });
+      const client = connectTls({ host: '127.0.0.1', port: server.local.port, ca, maxVersion });
       opened.onClose(() => client.destroy());
       const told = once(client, 'secureConnect').then(() => String(client.getProtocol()));
       return told.catch((error: unknown) => (isCoded(error) ? String(error.code) : String(error)));
@@ -271,7 +271,7 @@ describe('TLS', function suite() {
     assert.equal(accepted.length, 0);
     assert.equal(await protocolOf('TLSv1.3'), 'TLSv1.3');
 
-    const old = createTlsServer({ cert: nodeA.certificate, key: nodeA.key, maxVersion: 'TLSv1.2' });
+    const old = createTlsServer({ cert: nodeA.cert, key: nodeA.key, maxVersion: 'TLSv1.2' });
     opened.onClose(() => old.close());
     await once(old.listen(0, '127.0.0.1'), 'listening');
     const { port } = old.address() as AddressInfo;
@@ -330,7 +330,7 @@ describe('TLS', function suite() {
 
   it('throws for a certificate or key that cannot be used', async () => {
     const wrong = { code: 'invalid-options' };
-    assert.throws(() => make({ certificate: 'no', key: 'no' }), wrong);
+    assert.throws(() => make({ cert: 'no', key: 'no' }), wrong);
     assert.throws(() => make({ ...nodeA, key: nodeB.key }), wrong);
     await assert.rejects(
       make({}).listen({ host: '127.0.0.1', port: 0 }, () => undefined),

@@ -41,7 +41,19 @@ async function writeTables(type: 'mysql' | 'postgresql', port: number): Promise<
   const socket = new Socket();
   const query = await (
     await load()
-  ).connect({ host: '127.0.0.1', port, database, user: 'shop', password: '123456', schema: undefined }, socket);
+  ).connect(
+    {
+      host: '127.0.0.1',
+      port,
+      database,
+      user: 'shop',
+      password: '123456',
+      schema: undefined,
+      tls: undefined,
+      checksName: true,
+    },
+    socket,
+  );
   for (const table of ['old_keys', 'old_changes']) {
     await query(
       `CREATE TABLE ${table} (revision BIGINT, path ${text}, value ${bytes}, created BIGINT, session_id ${text})`,

@@ -11,7 +11,7 @@ import type { RuleFunctions } from '../rules/api.js';
 import type { Secrets } from '../../core/secrets.js';
 import { checkDefinition } from '../../state/streams/definition.js';
 import type { NodeStreams } from '../../state/streams/node-streams.js';
-import { TlsConnections } from '../../io/transport/tls-connections.js';
+import { createTlsDialer } from '../../io/transport/tls-connections.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import { checkRunning } from '../../host/running-node.js';
 import { bridgeEnds } from './bridge-ends.js';
@@ -164,7 +164,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     sendReceipts: (to, name, receipts) => peers.sendReceipts(to, name, receipts),
     dial: ({ hosts, tls }, defaultPort, timeoutMs) => {
       const { host, port = defaultPort } = must(hosts[0], 'the host of a server');
-      const connections = tls === undefined ? deviceConnections : new TlsConnections({ clock, outside: tls });
+      const connections = tls === undefined ? deviceConnections : createTlsDialer(clock, tls);
       return connections.dial({ host, port }, { timeoutMs });
     },
   };

@@ -11,14 +11,9 @@ import {
   type Kinds,
   sharedGatewayKinds,
 } from '../../config/option-kinds.js';
-import {
-  isExposed,
-  listenerToUrl,
-  type MqttTls,
-  type ResolvedListener,
-  resolveListener,
-} from '../../io/tls/listener-options.js';
+import { isExposed, listenerToUrl, type MqttTls, type ResolvedListener, resolveListener } from './listener-options.js';
 import type { MqttLogin } from './logins/login-options.js';
+import { findDatabaseKind } from '../../io/sql/database-kind.js';
 
 /** The options of a broker after all checks. */
 export interface BrokerSettings {
@@ -64,7 +59,7 @@ function resolveListeners({ listen = '127.0.0.1:1883', tls }: MqttBrokerOptions)
 
 function checkTls(tls: MqttTls | undefined): void {
   if (tls === undefined) return;
-  checkFields(tls, 'tls', { cert: text, key: text }, { ca: text, crl: text, mutual: checkFlag });
+  checkFields(tls, 'tls', { cert: text, key: text }, { ca: text, crl: text, passphrase: text, mutual: checkFlag });
   if (tls.mutual === true) text('option ca of a mutual tls', tls.ca);
 }
 
@@ -105,8 +100,13 @@ const url = expecting('a URL with http:// or https://, without a password', (val
 );
 const database = expecting(
   'a URL with postgres:// or mysql://, or a function',
-  (value) => typeof value === 'function' || isUrl(value, /^(?:postgres|postgresql|mysql):/),
+  (value) => typeof value === 'function' || (typeof value === 'string' && findDatabaseKind(value) !== undefined),
 );
+const clientTls: Check = (option, value) => {
+  object(option, value);
+  const kinds = { ca: text, cert: text, key: text, passphrase: text, crl: text, servername: text, verify: checkFlag };
+  checkKinds(Object(value), kinds, 'tls');
+};
 
 const listenerKinds: Kinds = {
   advertise: text,
@@ -125,9 +125,18 @@ const loginKinds = {
   'password-file': [{ file: text }, {}],
   jwt: [
     {},
-    { secret: text, publicKey: text, jwksUrl: url, issuer: text, audience: text, userClaim: text, clientIdClaim: text },
+    {
+      tls: clientTls,
+      secret: text,
+      publicKey: text,
+      jwksUrl: url,
+      issuer: text,
+      audience: text,
+      userClaim: text,
+      clientIdClaim: text,
+    },
   ],
-  http: [{ url }, { headers: object, timeoutMs: count }],
+  http: [{ url }, { headers: object, timeoutMs: count, tls: clientTls }],
   sql: [
     { database, query: text },
     {
@@ -135,6 +144,7 @@ const loginKinds = {
       hash: oneOf('plain', 'md5', 'sha1', 'sha256', 'sha512'),
       saltPosition: oneOf('prefix', 'suffix'),
       timeoutMs: count,
+      tls: clientTls,
     },
   ],
 } as const;

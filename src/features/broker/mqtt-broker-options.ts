@@ -1,6 +1,6 @@
 import type { BrokerAuthenticate, BrokerAuthMethod } from './access.js';
 import type { BrokerLimits } from './broker-options.js';
-import type { MqttListener, MqttTls } from '../../io/tls/listener-options.js';
+import type { MqttListener, MqttTls } from './listener-options.js';
 import type { MqttLogin } from './logins/login-options.js';
 import type { NodeGatewayOptions } from '../devices/gateway.js';
 

@@ -11,13 +11,10 @@ import { TlsLayer } from '../../io/transport/tls-layer.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import type { NodeParts } from '../../host/node-parts.js';
 import type { BrokerSettings } from './broker-settings.js';
-import {
-  clientCertificates,
-  listenerToUrl,
-  type MqttTls,
-  type ResolvedListener,
-} from '../../io/tls/listener-options.js';
-import { isPem, type WatchedFiles } from '../../io/nodejs/watched-files.js';
+import { listenerToUrl, type MqttTls, type ResolvedListener } from './listener-options.js';
+import type { WatchedFiles } from '../../io/nodejs/watched-files.js';
+import { watchCertificates } from '../../io/tls/certificates.js';
+import { clientCertificates } from '../../io/tls/tls-options.js';
 
 /** What the listeners of a broker share. */
 export interface ListenerDeps {
@@ -106,14 +103,7 @@ async function createLayers(
 
 async function createTlsLayer(tls: MqttTls, files: WatchedFiles): Promise<Layer> {
   const secure = new TlsLayer(clientCertificates(tls));
-  const given = [tls.cert, tls.key, tls.ca, tls.crl];
-  const paths = given.filter((value) => value !== undefined).filter((value) => !isPem(value));
-  await files.watch(paths, (...texts) => {
-    // For an empty `ca`, Node would trust all public authorities.
-    if (!texts.every(isPem)) throw new TypeError('expected PEM text, which begins with -----BEGIN');
-    const [cert, key, ca, crl] = given.map((value) => texts[paths.indexOf(value ?? '')] ?? value);
-    secure.use({ cert, key, ca, crl });
-  });
+  await watchCertificates(files, tls, (certificates) => secure.use(certificates));
   return secure.layer;
 }
 

@@ -1,75 +1,162 @@
 import http from 'node:http';
 import https from 'node:https';
+import { promisify } from 'node:util';
+import { brotliDecompress, inflateRaw, unzip } from 'node:zlib';
+import type { Address } from '../../core/address.js';
 import { ClusterError, readField } from '../../core/errors.js';
-import type { BridgeServer } from '../../features/bridges/api/bridge.js';
-import { firstHost } from '../../features/bridges/ends/clients.js';
+import { bytesToText } from '../../core/text.js';
+import type { ConnectTls } from '../tls/tls-options.js';
 
-/** One request. */
-export interface HttpRequest {
+/** One request. With `tls` it is HTTPS. */
+export interface HttpRequest extends Address {
+  readonly tls: ConnectTls | undefined;
   readonly method: string;
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
-  readonly body?: Uint8Array;
+  readonly body?: string | Uint8Array | undefined;
+  /** Ends the request and its connection. Give the deadline here, unless `close` is called at the deadline. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** One answer. */
 export interface HttpAnswer {
   readonly status: number;
+  readonly contentType: string;
   readonly text: string;
 }
 
-const answerBytesMax = 32 * 1024 * 1024;
+/** How a client works. */
+export interface HttpClientOptions {
+  /** A larger answer fails with `too-large`. The limit also holds after decompression. */
+  readonly answerBytesMax: number;
+  /** The client has its own connections, at most this number, until `close`. @defaultValue it shares those of the process */
+  readonly socketsMax?: number;
+  /** Sends a request again if the server has closed an idle connection just then. It may run twice. @defaultValue false */
+  readonly resends?: boolean;
+}
 
-/** Sends requests to one server over a connection that stays open. It follows no redirects, which could take the login elsewhere. */
+/** Sends requests over connections that stay open. It follows no redirects, which could take a login elsewhere. */
 export class HttpClient {
-  readonly #server: BridgeServer;
-  readonly #agent: http.Agent;
+  readonly #options: HttpClientOptions;
+  readonly #agents: { readonly plain: http.Agent; readonly secure: https.Agent } | undefined;
   #isClosed = false;
 
-  constructor(server: BridgeServer) {
-    this.#server = server;
-    this.#agent =
-      server.tls === undefined
-        ? new http.Agent({ keepAlive: true })
-        : new https.Agent({ keepAlive: true, ...server.tls });
+  constructor(options: HttpClientOptions) {
+    this.#options = options;
+    if (options.socketsMax === undefined) return;
+    const own = { keepAlive: true, maxSockets: options.socketsMax };
+    this.#agents = { plain: new http.Agent(own), secure: new https.Agent(own) };
   }
 
+  /** Resolves with the whole answer, whatever its status is. Rejects with the reason of the signal, or with the error of the socket. */
   async request(request: HttpRequest): Promise<HttpAnswer> {
-    const response = await this.#start(request);
-    const chunks: Uint8Array[] = [];
-    let size = 0;
-    for await (const chunk of response as AsyncIterable<Uint8Array>) {
-      size += chunk.length;
-      if (size > answerBytesMax) {
-        throw new ClusterError('too-large', `the answer of the server has more than ${answerBytesMax} bytes`);
-      }
-      chunks.push(chunk);
+    const { answerBytesMax } = this.#options;
+    try {
+      const response = await this.#send(
+        request,
+        request.tls === undefined ? this.#agents?.plain : this.#agents?.secure,
+      );
+      const { 'content-type': contentType = '', 'content-encoding': encoding = '' } = response.headers;
+      const bytes = await decompress(await readAll(response, answerBytesMax), encoding, answerBytesMax);
+      return { status: response.statusCode ?? 0, contentType, text: bytesToText(bytes) };
+    } catch (error) {
+      request.signal?.throwIfAborted();
+      throw error;
     }
-    return { status: response.statusCode ?? 0, text: Buffer.concat(chunks).toString() };
+  }
+
+  /** Opens a connection for an answer that does not end. The signal of the request closes it. */
+  async stream(request: HttpRequest & { readonly signal: AbortSignal }): Promise<http.IncomingMessage> {
+    const response = await this.#send(request, false);
+    // A firewall may drop an idle connection without a word.
+    response.socket.setKeepAlive(true, 10_000);
+    return response;
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#agent.destroy();
+    this.#agents?.plain.destroy();
+    this.#agents?.secure.destroy();
   }
 
-  #start(request: HttpRequest): Promise<http.IncomingMessage> {
-    const { body, ...head } = request;
-    const [library, port] = this.#server.tls === undefined ? [http, 80] : [https, 443];
+  #send(request: HttpRequest, agent: http.Agent | false | undefined): Promise<http.IncomingMessage> {
+    const { body, tls, ...head } = request;
+    // Node.js gives no length to the body of a DELETE.
+    const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw new ClusterError('cancelled', 'the connection was closed');
       let isAnswered = false;
-      const sent = library.request({ ...head, ...firstHost(this.#server, port), agent: this.#agent }, (response) => {
+      const options = { ...head, ...tls, headers: { ...head.headers, ...length }, agent };
+      const sent = (tls === undefined ? http : https).request(options, (response) => {
         isAnswered = true;
         resolve(response);
       });
       sent.on('error', (error) => {
-        // The server may close an idle connection just when it is used again.
-        if (!isAnswered && sent.reusedSocket && readField(error, 'code') === 'ECONNRESET') {
-          resolve(this.#start(request));
-        } else reject(error);
+        const wasIdle = !isAnswered && sent.reusedSocket && readField(error, 'code') === 'ECONNRESET';
+        if (wasIdle && this.#options.resends === true) resolve(this.#send(request, agent));
+        else reject(error);
       });
       sent.end(body);
     });
   }
+}
+
+/**
+ * The place and the headers of a request to a URL. `tls` counts only for `https://`. Throws `invalid-value`, without the URL or a header,
+ * which may be secret.
+ */
+export function urlToRequest(
+  text: string,
+  given: Readonly<Record<string, string>>,
+  tls: ConnectTls = {},
+): Omit<HttpRequest, 'method'> {
+  if (!/^https?:\/\//i.test(text))
+    throw new ClusterError('invalid-value', 'the URL must begin with http:// or https://');
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  const pairs = Object.entries(given).map(([name, value]) => [name.toLowerCase(), String(value).trim()] as const);
+  const isValid = pairs.every(
+    ([name, value]) => /^[\w!#$%&'*+.^`|~-]+$/.test(name) && /^[\t -~\x80-\xff]*$/.test(value),
+  );
+  if (url === undefined || `${url.username}${url.password}` !== '' || !isValid) {
+    throw new ClusterError('invalid-value', 'the URL or a header has characters that HTTP does not allow there');
+  }
+  const isSecure = url.protocol === 'https:';
+  return {
+    host: url.hostname.replaceAll(/[[\]]/g, ''),
+    port: Number(url.port === '' ? (isSecure ? 443 : 80) : url.port),
+    tls: isSecure ? tls : undefined,
+    path: `${url.pathname}${url.search}`,
+    // The URL alone says which server is meant.
+    headers: { ...usualHeaders, ...Object.fromEntries(pairs.filter(([name]) => name !== 'host')) },
+  };
+}
+
+/** Some servers refuse a request without these. */
+const usualHeaders = { accept: '*/*', 'accept-encoding': 'gzip, deflate', 'user-agent': 'node' };
+
+async function readAll(response: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of response) {
+    size += chunk.length;
+    if (size > bytesMax) throw tooLarge(bytesMax);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+async function decompress(bytes: Uint8Array, encoding: string, bytesMax: number): Promise<Uint8Array> {
+  const name = encoding.toLowerCase();
+  const [first] = bytes;
+  if (first === undefined || !/^(?:gzip|x-gzip|deflate|br)$/.test(name)) return bytes;
+  // Some servers leave out the header that `deflate` should have.
+  const isRaw = name === 'deflate' && (first & 0x0f) !== 8;
+  const run = name === 'br' ? promisify(brotliDecompress) : promisify(isRaw ? inflateRaw : unzip);
+  return run(bytes, { maxOutputLength: bytesMax }).catch((error: unknown) => {
+    throw readField(error, 'code') === 'ERR_BUFFER_TOO_LARGE' ? tooLarge(bytesMax) : error;
+  });
+}
+
+function tooLarge(bytesMax: number): ClusterError {
+  return new ClusterError('too-large', `the answer has more than ${bytesMax} bytes`);
 }

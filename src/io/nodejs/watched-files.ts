@@ -23,21 +23,12 @@ export class WatchedFiles {
   /** Calls `read` with the texts of files, now and after each change. The result gives its last good value. Rejects with `invalid-options`. */
   async watch<T>(paths: readonly string[], read: (...texts: string[]) => T): Promise<() => T> {
     const stamp = await stampOf(paths);
-    let value = await load(paths, read);
+    let value = await readFiles(paths, read);
     const reload = async (): Promise<void> => {
-      value = await load(paths, read);
+      value = await readFiles(paths, read);
     };
-    if (this.#watches.push({ paths, reload, loaded: stamp, seen: stamp }) === 1) this.#plan();
+    if (paths.length > 0 && this.#watches.push({ paths, reload, loaded: stamp, seen: stamp }) === 1) this.#plan();
     return () => value;
-  }
-
-  /** Calls `use` with certificates and keys, now and after each change. Each is given as a PEM text or as a path. */
-  async watchPem(given: readonly string[], use: (...texts: string[]) => void): Promise<void> {
-    const paths = given.filter((value) => !isPem(value));
-    await this.watch(paths, (...texts) => {
-      for (const text of texts) checkPem(text);
-      use(...given.map((value) => texts[paths.indexOf(value)] ?? value));
-    });
   }
 
   /** Reads all files now. Rejects with `invalid-options`; what could not be read keeps its value. */
@@ -88,7 +79,8 @@ async function stampOf(paths: readonly string[]): Promise<string> {
   return (await Promise.all(stamps)).join();
 }
 
-async function load<T>(paths: readonly string[], read: (...texts: string[]) => T): Promise<T> {
+/** Calls `read` with the texts of files, once. Rejects with `invalid-options`. */
+export async function readFiles<T>(paths: readonly string[], read: (...texts: string[]) => T): Promise<T> {
   try {
     return read(...(await Promise.all(paths.map(readText))));
   } catch (cause) {
@@ -101,20 +93,4 @@ async function readText(path: string): Promise<string> {
   const file = decodeTextFile(await readFile(path));
   if (file.kind === 'text') return file.text;
   throw new ClusterError('invalid-options', `line ${file.line}: expected ${file.expected}`);
-}
-
-/** Reads a certificate or key once, unless it is given as a PEM text. Rejects with `invalid-options`. */
-export async function readPem(given: string): Promise<string> {
-  return isPem(given) ? given : load([given], checkPem);
-}
-
-/** For an empty list of authorities, Node would trust all public ones. */
-function checkPem(text: string): string {
-  if (isPem(text)) return text;
-  throw new TypeError('expected PEM text, which begins with -----BEGIN');
-}
-
-/** Says whether an option holds a certificate or key itself, and not the path of its file. */
-export function isPem(text: string): boolean {
-  return text.includes('-----BEGIN ');
 }

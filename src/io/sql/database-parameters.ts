@@ -1,13 +1,96 @@
-/** The parameters of a database URL, with names in small letters and without `-` and `_`. */
-export function readDatabaseParameters(query: Iterable<readonly [string, string]>): ReadonlyMap<string, string> {
-  return new Map([...query].map(([name, value]) => [name.toLowerCase().replaceAll(/[-_]/g, ''), value]));
+import { withoutUndefined } from '../../core/option-checks.js';
+import type { ClientTls } from '../tls/tls-options.js';
+
+/** What the parameters of a database address say, in the spellings of PostgreSQL, MySQL, MariaDB and their Java drivers. */
+export interface DatabaseParameters {
+  readonly user: string | undefined;
+  readonly password: string | undefined;
+  readonly schema: string | undefined;
+  /** `false`: TLS is turned off. `undefined`: nothing asks for it. Certificates are paths. */
+  readonly tls: ClientTls | false | undefined;
+  /** `false`: a certificate of `tls.ca` may have any name. */
+  readonly checksName: boolean;
+  /** Names of parameters about TLS that have no effect here. */
+  readonly unused: readonly string[];
 }
 
-/** `undefined`: no TLS. Otherwise it says whether the certificate is checked. An unknown mode gets the safe answer. */
-export function findTlsMode(parameters: ReadonlyMap<string, string>): boolean | undefined {
-  const mode = parameters.get('sslmode')?.toLowerCase();
-  if (mode !== undefined) return /^(?:disable|prefer|allow)/.test(mode) ? undefined : !/^(?:require|trust)/.test(mode);
-  const isOn = (name: string): boolean => !/^(?:false|0|no|off)$/i.test(parameters.get(name) ?? 'false');
-  if (isOn('ssl') || isOn('tls') || isOn('verifyservercertificate')) return true;
-  return isOn('usessl') || isOn('requiressl') ? false : undefined;
+/** Reads the query of an address. The fields of the option `tls` win over it, and with that option the certificate is checked. */
+export function readDatabaseParameters(query: URLSearchParams, option?: ClientTls): DatabaseParameters {
+  const values = new Map([...query].map(([name, value]) => [toPlainName(name), value]));
+  const find = (names: readonly string[]): string | undefined => names.map((name) => values.get(name)).find(Boolean);
+  const ca = find(tlsNames.ca);
+  const files = withoutUndefined({
+    ca: ca === 'system' ? undefined : ca,
+    cert: find(tlsNames.cert),
+    key: find(tlsNames.key),
+    passphrase: find(tlsNames.passphrase),
+    crl: find(tlsNames.crl),
+  });
+  const mode = option === undefined ? findMode(values, ca, Object.keys(files).length > 0) : 'full';
+  return {
+    user: values.get('user'),
+    password: values.get('password'),
+    schema: values.get('currentschema'),
+    tls:
+      mode === undefined
+        ? undefined
+        : mode !== 'off' && { ...files, ...(mode === 'encrypt' && { verify: false }), ...option },
+    checksName: mode !== 'authority',
+    unused: mode === 'off' ? [] : [...query.keys()].filter((name) => aboutTls.test(name) && !isDatabaseParameter(name)),
+  };
+}
+
+/** Says whether `readDatabaseParameters` reads this parameter. */
+export function isDatabaseParameter(name: string): boolean {
+  return knownNames.has(toPlainName(name));
+}
+
+/** What the users of an address log for `unused`. */
+export const unusedWarning = 'parameters of a database address have no effect: give the option tls instead';
+
+/** `encrypt` accepts every certificate, `authority` checks who signed it, and `full` also checks its name. */
+type Mode = 'off' | 'encrypt' | 'authority' | 'full';
+
+const tlsNames = {
+  ca: ['sslrootcert', 'sslca', 'serversslcert'],
+  cert: ['sslcert'],
+  key: ['sslkey'],
+  passphrase: ['sslpassword'],
+  crl: ['sslcrl'],
+  checked: ['ssl', 'tls', 'verifyservercertificate'],
+  unchecked: ['usessl', 'requiressl'],
+};
+const knownNames = new Set([
+  ...Object.values(tlsNames).flat(),
+  'sslmode',
+  'sslaccept',
+  'user',
+  'password',
+  'currentschema',
+]);
+const aboutTls = /ssl|tls|cert|(?:key|trust)store|channel_?binding/i;
+
+function toPlainName(name: string): string {
+  return name.toLowerCase().replaceAll(/[-_]/g, '');
+}
+
+/** An unknown word gets the safe answer. */
+function findMode(values: ReadonlyMap<string, string>, ca: string | undefined, hasFiles: boolean): Mode | undefined {
+  const isOn = (name: string): boolean => !/^(?:false|0|no|off)$/i.test(values.get(name) ?? 'false');
+  const word = (values.get('sslmode') ?? values.get('sslaccept'))?.toLowerCase();
+  // As in the client of PostgreSQL, an authority that the address names is always checked.
+  const ofAuthority = ca === undefined || ca === 'system' ? 'full' : 'authority';
+  const required = ca === undefined ? 'encrypt' : ofAuthority;
+  if (word === 'no-verify' || word === 'accept_invalid_certs' || values.get('ssl') === 'no-verify') return 'encrypt';
+  if (word !== undefined) {
+    if (word.startsWith('disable')) return 'off';
+    // The drivers cannot try TLS first and then go without.
+    if (/^(?:prefer|allow)/.test(word)) return undefined;
+    if (/^(?:require|trust)/.test(word)) return required;
+    return /^verify.ca$/.test(word) ? ofAuthority : 'full';
+  }
+  if (tlsNames.checked.some(isOn)) return 'full';
+  if (tlsNames.unchecked.some(isOn)) return required;
+  if (['ssl', 'tls', 'usessl'].some((name) => values.has(name))) return 'off';
+  return hasFiles || ca !== undefined ? 'full' : undefined;
 }

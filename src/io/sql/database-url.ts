@@ -1,6 +1,9 @@
-import { findTlsMode, readDatabaseParameters } from './database-parameters.js';
+/** Reads addresses of databases. Errors never show an address, which may have a password. */
+import { parseIntoClientConfig } from 'pg-connection-string';
 import { ClusterError } from '../../core/errors.js';
-import type { StoreTls } from '../../state/registry/external/store-calls.js';
+import type { ClientTls } from '../tls/tls-options.js';
+import { findDatabaseKind, withoutJdbc } from './database-kind.js';
+import { type DatabaseParameters, isDatabaseParameter, readDatabaseParameters } from './database-parameters.js';
 
 /** Where a MySQL, MariaDB or PostgreSQL database is. */
 export interface DatabaseOptions {
@@ -15,51 +18,84 @@ export interface DatabaseOptions {
   /** Time between two reads of the changes of other nodes, in milliseconds. 1 to 10000. @defaultValue 100 */
   readonly pollMs?: number;
   /** @defaultValue as the URL says */
-  readonly tls?: StoreTls;
+  readonly tls?: ClientTls;
 }
 
-/** What the client libraries need to connect. */
-export interface DatabaseAddress {
+/** What an address says. An empty text leaves the value to the driver. */
+export interface DatabaseAddress extends DatabaseParameters {
   readonly host: string;
-  readonly port?: number;
+  readonly port: number | undefined;
   readonly database: string;
   readonly user: string;
   readonly password: string;
-  readonly schema: string | undefined;
-  readonly ssl?: StoreTls & { readonly rejectUnauthorized: boolean };
+  /** The address with the parameters that are left for the driver. */
+  readonly driverUrl?: string;
 }
 
-/** Reads a plain or JDBC URL. Parameters that only tune a Java driver are ignored. Errors never show the URL, which may have a password. */
-export function readDatabaseUrl({ url: text, username, password, tls }: DatabaseOptions): DatabaseAddress {
-  const url = parseUrl(text);
-  const parameters = readDatabaseParameters(url.searchParams);
-  const verifies = tls === undefined ? findTlsMode(parameters) : true;
+/** Reads an address with one host and a database. Parameters that tune a driver are ignored, because we tune these connections. */
+export function readDatabaseUrl(
+  options: Pick<DatabaseOptions, 'url' | 'username' | 'password' | 'tls'>,
+): DatabaseAddress {
+  const url = findDatabaseKind(options.url) === undefined ? undefined : new URL(withoutJdbc(options.url));
+  if (url === undefined || !/^[^,]+$/.test(url.hostname) || url.pathname.length < 2) {
+    const text = 'the url of a database needs one host and a database, such as jdbc:mysql://db:3306/shop';
+    throw new ClusterError('invalid-options', text);
+  }
+  const parameters = readDatabaseParameters(url.searchParams, options.tls);
   return {
+    ...parameters,
     host: url.hostname.replaceAll(/[[\]]/g, ''),
-    ...(url.port === '' ? {} : { port: Number(url.port) }),
+    port: url.port === '' ? undefined : Number(url.port),
     database: decode(url.pathname.slice(1)),
-    user: username ?? parameters.get('user') ?? decode(url.username),
-    password: String(password ?? parameters.get('password') ?? decode(url.password)),
-    schema: parameters.get('currentschema'),
-    ...(verifies === undefined ? {} : { ssl: { ...tls, rejectUnauthorized: verifies } }),
+    user: options.username ?? parameters.user ?? decode(url.username),
+    password: String(options.password ?? parameters.password ?? decode(url.password)),
   };
 }
 
-function parseUrl(text: string): URL {
-  const plain = text.trim().replace(/^jdbc:/i, '');
-  const url =
-    /^(?:mysql|mariadb|postgres(?:ql)?):\/\//i.test(plain) && URL.canParse(plain) ? new URL(plain) : undefined;
-  if (url !== undefined && /^[^,]+$/.test(url.hostname) && url.pathname.length > 1) return url;
-  throw new ClusterError(
-    'invalid-options',
-    'the url of the registry needs one host and a database, such as jdbc:mysql://db:3306/shop',
-  );
+/** Reads the address of a pool. Unless it is a JDBC address, it may have all that the driver reads, such as a Unix socket. */
+export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseAddress {
+  if (/^\s*jdbc:/i.test(text)) return readDatabaseUrl({ url: text, ...(tls && { tls }) });
+  const url = new URL(text);
+  const query = new URLSearchParams(url.search);
+  const isMysql = findDatabaseKind(text) === 'mysql';
+  const read = readDatabaseParameters(query, tls);
+  // mysql2 reads `ssl` as JSON, or as the name of a list of authorities.
+  const hasOwnTls = isMysql && tls === undefined && /^\s*\{|^Amazon RDS$/.test(query.get('ssl') ?? '');
+  for (const name of query.keys()) {
+    if (isDatabaseParameter(name) && !(hasOwnTls && name === 'ssl')) url.searchParams.delete(name);
+  }
+  const driverUrl = url.href;
+  const unused = read.unused.filter((name) => isMysql || name !== 'sslnegotiation');
+  const { host = '', port, database = '', user = '', password = '' } = parseIntoClientConfig(driverUrl);
+  const address = {
+    ...read,
+    unused,
+    driverUrl,
+    host,
+    port,
+    database,
+    user: read.user ?? user,
+    password: read.password ?? String(password),
+  };
+  if (isMysql) return { ...address, database: decode(url.pathname.slice(1)), tls: hasOwnTls ? undefined : read.tls };
+  return tls === undefined ? { ...address, ...findModeOfPg(query) } : address;
+}
+
+/** `pg` is stricter than the client of PostgreSQL: unless `uselibpqcompat` is true, even `prefer` demands TLS and checks the certificate. */
+function findModeOfPg(query: URLSearchParams): Pick<DatabaseAddress, 'tls' | 'checksName'> | undefined {
+  const mode = query.get('sslmode');
+  const isLibpq = query.get('uselibpqcompat') === 'true';
+  const isStricter =
+    mode === 'allow' || mode === 'prefer' || (!isLibpq && (mode === 'require' || mode === 'verify-ca'));
+  if (!isStricter) return undefined;
+  const { tls } = readDatabaseParameters(query, isLibpq && mode === 'prefer' ? { verify: false } : {});
+  return { tls, checksName: true };
 }
 
 function decode(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch (cause) {
-    throw new ClusterError('invalid-options', 'write % as %25 in the url of the registry', { cause });
+    throw new ClusterError('invalid-options', 'write % as %25 in the url of a database', { cause });
   }
 }

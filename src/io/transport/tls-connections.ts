@@ -4,9 +4,11 @@ import {
   type ConnectionOptions,
   createSecureContext,
   createServer,
+  DEFAULT_MIN_VERSION,
   type PeerCertificate as NodeCertificate,
   type SecureContext,
   type SecureContextOptions,
+  type SecureVersion,
   type Server,
   type TLSSocket,
 } from 'node:tls';
@@ -15,7 +17,6 @@ import { after, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { FaultLog } from '../../core/fault-log.js';
 import { type Logger, silentLogger } from '../../core/logger.js';
-import type { BridgeTls } from '../../features/bridges/api/bridge.js';
 import type { Connection, Connections, ConnectionServer, DialOptions, PeerCertificate } from './connections.js';
 import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
@@ -27,27 +28,21 @@ import { type ListenFailures, startListening } from './socket-listening.js';
 import { countAcceptFailures, remoteOf, resetSocket } from './tcp-connections.js';
 import { findTlsFault } from './tls-faults.js';
 import { lingerDefaultMs, pausedBytesMax, readingMsMax } from './transport-defaults.js';
+import type { Certificates, ConnectTls } from '../tls/tls-options.js';
+import { withoutUndefined } from '../../core/option-checks.js';
 
 /** Options of TLS connections. Certificates and keys are PEM text. */
-export interface TlsConnectionsOptions {
+export interface TlsConnectionsOptions extends ConnectTls {
   readonly clock: Clock;
-  /** This side's certificate with its chain. Needed to listen, and to dial a server that asks for a certificate. */
-  readonly certificate?: string;
-  /** The private key of `certificate`. */
-  readonly key?: string;
-  /** The authorities that the other side's certificate must come from. @defaultValue those that Node trusts */
-  readonly authorities?: string;
-  /** Asks clients for a certificate, and refuses those without one from `authorities`. @defaultValue true */
+  /** Asks clients for a certificate, and refuses those without one from `ca`. @defaultValue true */
   readonly mutual?: boolean;
   /**
    * When this side dials: requires a certificate that names the dialed host. False checks only the authorities, for clusters whose
    * certificates name nodes instead of addresses; the caller then compares `certificate.names`. @defaultValue true
    */
   readonly checkHost?: boolean;
-  /** For dialing a server outside of the cluster, which may have only TLS 1.2. */
-  readonly outside?: BridgeTls;
-  /** Many devices have nothing newer than TLS 1.2. @defaultValue 'TLSv1.3' */
-  readonly minVersion?: 'TLSv1.2' | 'TLSv1.3';
+  /** @defaultValue 'TLSv1.3' */
+  readonly minVersion?: SecureVersion;
   /** Time that a client has to finish the handshake. @defaultValue 10000 */
   readonly handshakeMs?: number;
   /** How long an ended connection waits for the other side. @defaultValue 5000 */
@@ -76,7 +71,7 @@ export class TlsConnections implements Connections {
   constructor(options: TlsConnectionsOptions) {
     this.#options = options;
     this.#reading = new ReadingShare(options.clock, readingMsMax);
-    this.#context = createContext(options.outside ?? secureOptions(options));
+    this.#context = createContext(secureOptions(options));
     const metrics = options.metrics ?? noMetrics;
     this.#faults = new FaultLog(options.clock, options.logger ?? silentLogger);
     this.#failures = { counter: countAcceptFailures(metrics), faults: this.#faults };
@@ -87,7 +82,7 @@ export class TlsConnections implements Connections {
   }
 
   /** Uses these certificates for new connections. Throws `invalid-options`, and keeps the earlier ones, if they cannot be used. */
-  renew(certificates: Pick<TlsConnectionsOptions, 'certificate' | 'key' | 'authorities'>): void {
+  renew(certificates: Certificates): void {
     const options = { ...this.#options, ...certificates };
     this.#context = createContext(secureOptions(options));
     this.#options = options;
@@ -95,8 +90,8 @@ export class TlsConnections implements Connections {
   }
 
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
-    const { mutual = true, handshakeMs = 10_000, certificate, key } = this.#options;
-    if (certificate === undefined || key === undefined) {
+    const { mutual = true, handshakeMs = 10_000, cert, key } = this.#options;
+    if (cert === undefined || key === undefined) {
       throw new ClusterError('invalid-options', 'listening with TLS needs a certificate and its key');
     }
     const server = createServer(
@@ -158,9 +153,10 @@ export class TlsConnections implements Connections {
       // The name that the certificate must have. An IP address is compared too, but must not be sent as server name (RFC 6066).
       host: to.host,
     };
+    const { servername, rejectUnauthorized, checkHost } = this.#options;
     if (isIP(to.host) === 0) options.servername = to.host;
-    if (this.#options.checkHost === false) options.checkServerIdentity = () => undefined;
-    return { ...options, ...this.#options.outside };
+    if (checkHost === false) options.checkServerIdentity = () => undefined;
+    return { ...options, ...withoutUndefined({ servername, rejectUnauthorized }) };
   }
 
   #wrap(socket: TLSSocket, remote: string, reset: () => void): SocketConnection {
@@ -183,18 +179,13 @@ export class TlsConnections implements Connections {
   }
 }
 
-function secureOptions({
-  certificate,
-  key,
-  authorities,
-  minVersion = 'TLSv1.3',
-}: TlsConnectionsOptions): SecureContextOptions {
-  return {
-    minVersion,
-    ...(certificate === undefined ? {} : { cert: certificate }),
-    ...(key === undefined ? {} : { key }),
-    ...(authorities === undefined ? {} : { ca: authorities }),
-  };
+/** Dials servers outside of the cluster. Unlike links, it accepts TLS 1.2, because many of them have nothing newer. */
+export function createTlsDialer(clock: Clock, tls: ConnectTls): Pick<Connections, 'dial'> {
+  return new TlsConnections({ ...tls, clock, minVersion: DEFAULT_MIN_VERSION });
+}
+
+function secureOptions({ ca, cert, key, passphrase, crl, minVersion }: TlsConnectionsOptions): SecureContextOptions {
+  return { ca, cert, key, passphrase, crl, minVersion: minVersion ?? 'TLSv1.3' };
 }
 
 function createContext(options: SecureContextOptions): SecureContext {

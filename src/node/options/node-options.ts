@@ -22,6 +22,7 @@ import { checkTags } from './node-tags.js';
 import { type RegistryOptions, type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.js';
 import { checkResourceOptions, type ResourceOptions } from '../../state/resources/resource-options.js';
 import { resolveTelemetry, type TelemetryOptions } from '../telemetry/telemetry-options.js';
+import type { ServerTls } from '../../io/tls/tls-options.js';
 
 /** Options of `createNode`. All are optional: two processes on one machine find each other without any. */
 export interface NodeOptions {
@@ -157,9 +158,7 @@ export type EngineName = 'scalebus' | 'rsocket-js';
 
 /** Certificates of a node, as PEM texts or as paths of files that are read again when they change.
  * The common name or an alternative name of the certificate MUST be the name of the node. */
-export interface TlsOptions {
-  readonly key: string;
-  readonly cert: string;
+export interface TlsOptions extends ServerTls {
   /** Certificates of the authorities that other nodes' certificates must come from. */
   readonly ca: string;
   /** Asks other nodes for a certificate too. @defaultValue true */
@@ -180,7 +179,7 @@ export interface ResolvedNodeOptions {
   readonly label: string;
   readonly key: Uint8Array | undefined;
   readonly acceptedKeys: readonly Uint8Array[];
-  readonly tls: Required<TlsOptions> | undefined;
+  readonly tls: (TlsOptions & { readonly mutual: boolean }) | undefined;
   readonly authenticate: RsocketAuthenticator | undefined;
   readonly engine: EngineName;
   readonly tags: Readonly<Record<string, string>>;
@@ -368,7 +367,7 @@ function checkRpc(rpc: RpcOptions): RpcOptions {
   return rpc;
 }
 
-function resolveTls(tls: TlsOptions | undefined): Required<TlsOptions> | undefined {
+function resolveTls(tls: TlsOptions | undefined): ResolvedNodeOptions['tls'] {
   if (tls === undefined) return undefined;
   checkTlsNames(tls);
   for (const part of ['key', 'cert', 'ca'] as const) {

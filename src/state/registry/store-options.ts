@@ -64,9 +64,11 @@ function checkServers(name: string, options: ZookeeperOptions | undefined, more:
   throw optionError(`option ${name}.namespace`, 'give a name or a path such as apps/shop', namespace);
 }
 
+const tlsNames = new Set(['ca', 'cert', 'key', 'passphrase', 'crl', 'servername', 'verify']);
+
 function checkCommon(name: string, options: DatabaseOptions | ServerListOptions, own: readonly string[]): void {
   checkOptionNames(options, new Set([...own, 'namespace', 'username', 'password', 'tls']), name);
-  if (options.tls !== undefined) checkOptionNames(options.tls, new Set(['ca', 'cert', 'key']), `${name}.tls`);
+  if (options.tls !== undefined) checkOptionNames(options.tls, tlsNames, `${name}.tls`);
   for (const field of ['namespace', 'username', 'password']) {
     const value = readField(options, field);
     const isDigits = field === 'password' && Number.isSafeInteger(value);

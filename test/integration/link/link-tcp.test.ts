@@ -146,8 +146,8 @@ function withTls(name: string): NodeChoice {
     connections: new TlsConnections({
       clock: new NodeClock(),
       lingerMs: 300,
-      authorities: tlsFile('cluster-ca.pem'),
-      certificate: tlsFile(`${file}.pem`),
+      ca: tlsFile('cluster-ca.pem'),
+      cert: tlsFile(`${file}.pem`),
       key: tlsFile(`${file}-key.pem`),
       checkHost: false,
     }),

@@ -1,11 +1,21 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { readDatabaseUrl } from '../../../src/io/sql/database-url.js';
+import { type DatabaseAddress, readDatabaseUrl, readPoolUrl } from '../../../src/io/sql/database-url.js';
 
 describe('the URL of a database', () => {
   it('is read as Java applications write it', () => {
     const url = 'jdbc:mysql://[::1]:3307/shop?useUnicode=true&useSSL=false&serverTimezone=GMT%2B8&user=ada';
-    const expected = { host: '::1', port: 3307, database: 'shop', user: 'ada', password: '123456', schema: undefined };
+    const expected = {
+      host: '::1',
+      port: 3307,
+      database: 'shop',
+      user: 'ada',
+      password: '123456',
+      schema: undefined,
+      tls: false,
+      checksName: true,
+      unused: [],
+    };
     assert.deepEqual(readDatabaseUrl({ url, password: 123_456 }), expected);
   });
 
@@ -31,8 +41,66 @@ describe('the URL of a database', () => {
       'ssl=1',
       'tls',
     ];
-    const checks = queries.map((query) => readDatabaseUrl({ url: `mysql://db/shop?${query}` }).ssl?.rejectUnauthorized);
-    assert.deepEqual(checks, [undefined, false, false, true, true, true, false, true, true]);
+    const checks = queries.map((query) => describeTls(readDatabaseUrl({ url: `mysql://db/shop?${query}` })));
+    assert.deepEqual(checks, ['none', 'encrypt', 'encrypt', 'full', 'full', 'full', 'encrypt', 'full', 'full']);
+  });
+
+  it('names files of certificates as the clients of PostgreSQL and MySQL do', () => {
+    const query = 'sslmode=verify-full&sslrootcert=/ca&sslcert=/cert&sslkey=/key&sslpassword=x&sslcrl=/crl';
+    const files = { ca: '/ca', cert: '/cert', key: '/key', passphrase: 'x', crl: '/crl' };
+    assert.deepEqual(readDatabaseUrl({ url: `postgres://db/shop?${query}` }).tls, files);
+    const modes = {
+      'sslrootcert=/ca': 'full',
+      'sslmode=require&sslrootcert=/ca': 'authority',
+      'ssl-mode=VERIFY_CA&ssl-ca=/ca': 'authority',
+      'sslmode=verify-ca': 'full',
+      'sslmode=require&sslrootcert=system': 'full',
+      'sslmode=disable&sslrootcert=/ca': 'none',
+      'sslmode=prefer': 'none',
+      'sslaccept=strict': 'full',
+    };
+    for (const [one, mode] of Object.entries(modes)) {
+      assert.equal(describeTls(readDatabaseUrl({ url: `postgres://db/shop?${one}` })), mode, one);
+    }
+  });
+
+  it('gives way to the option tls, which checks the certificate unless it says otherwise', () => {
+    const url = 'mysql://db/shop?sslmode=require&ssl-ca=/ca&ssl-cert=/cert';
+    assert.equal(describeTls(readDatabaseUrl({ url, tls: {} })), 'full');
+    assert.equal(describeTls(readDatabaseUrl({ url: 'mysql://db/shop?useSSL=false', tls: {} })), 'full');
+    const tls = { ca: '/own', verify: false };
+    assert.deepEqual(readDatabaseUrl({ url, tls }).tls, { ...tls, cert: '/cert' });
+  });
+
+  it('names each parameter about TLS that has no effect', () => {
+    const url =
+      'jdbc:mysql://db/shop?useSSL=true&trustCertificateKeyStoreUrl=file:x&enabledTLSProtocols=1&useUnicode=true';
+    assert.deepEqual(readDatabaseUrl({ url }).unused, ['trustCertificateKeyStoreUrl', 'enabledTLSProtocols']);
+  });
+
+  it('has in a pool the modes that pg documents', () => {
+    const modes = {
+      'sslmode=disable': 'none',
+      'sslmode=no-verify': 'encrypt',
+      'ssl=no-verify': 'encrypt',
+      'sslmode=prefer': 'full',
+      'sslmode=require': 'full',
+      'sslmode=verify-ca&sslrootcert=/ca': 'full',
+      'uselibpqcompat=true&sslmode=prefer': 'encrypt',
+      'uselibpqcompat=true&sslmode=require': 'encrypt',
+      'uselibpqcompat=true&sslmode=require&sslrootcert=/ca': 'authority',
+      'uselibpqcompat=true&sslmode=verify-full': 'full',
+    };
+    for (const [query, mode] of Object.entries(modes)) {
+      assert.equal(describeTls(readPoolUrl(`postgres://db/shop?${query}`, undefined)), mode, query);
+    }
+  });
+
+  it('leaves the other parameters of a pool to its driver, unless they are for Java', () => {
+    const query = 'db/shop?useSSL=true&connectionLimit=3';
+    assert.equal(readPoolUrl(`mysql://${query}`, undefined).driverUrl, 'mysql://db/shop?connectionLimit=3');
+    assert.equal(readPoolUrl(`jdbc:mysql://${query}`, undefined).driverUrl, undefined);
+    assert.equal(readPoolUrl('postgres:///shop?host=/run/postgresql', undefined).host, '/run/postgresql');
   });
 
   it('is never shown in an error', () => {
@@ -41,3 +109,9 @@ describe('the URL of a database', () => {
     }
   });
 });
+
+function describeTls({ tls, checksName }: DatabaseAddress): string {
+  if (tls === undefined || tls === false) return 'none';
+  if (tls.verify === false) return 'encrypt';
+  return checksName ? 'full' : 'authority';
+}

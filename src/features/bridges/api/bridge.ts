@@ -5,6 +5,7 @@ import type { BusEvent } from '../../../cluster/bus/api.js';
 import type { Connection } from '../../../io/transport/connections.js';
 import type { ReadDeviceHistory } from '../../devices/api.js';
 import type { BridgeFailure } from './bridge-results.js';
+import type { ConnectTls } from '../../../io/tls/tls-options.js';
 
 export type { BridgeFailure } from './bridge-results.js';
 
@@ -82,17 +83,12 @@ export interface BridgeServer {
   readonly path: string;
   readonly username: string | undefined;
   readonly password: string | undefined;
-  /** Present if the file has `ssl`, or the scheme means TLS. */
+  /** Present if the file has `tls`, or the scheme means TLS. */
   readonly tls: BridgeTls | undefined;
 }
 
 /** Options for `tls.connect` of Node. */
-export interface BridgeTls {
-  readonly ca?: string;
-  readonly cert?: string;
-  readonly key?: string;
-  readonly passphrase?: string;
-  readonly servername?: string;
+export interface BridgeTls extends ConnectTls {
   readonly rejectUnauthorized: boolean;
 }
 

@@ -97,13 +97,14 @@ function readTls(fields: Fields): Login['tls'] {
     return isOn === undefined ? undefined : () => Promise.resolve(isOn ? { rejectUnauthorized: true } : undefined);
   }
   const group = fields.section(name);
-  const rejectUnauthorized = group.flag('verify_peer') ?? true;
+  const rejectUnauthorized = group.flag('verify') ?? group.flag('verify_peer') ?? true;
   const parts = Object.entries({
     ca: group.source('ca') ?? group.outside('cacertfile', 'file'),
     cert: group.source('cert') ?? group.outside('certfile', 'file'),
     key: group.secret('key') ?? group.outside('keyfile', 'file'),
-    passphrase: group.secret('key_password'),
-    servername: group.source('server_name'),
+    passphrase: group.secret('passphrase') ?? group.secret('key_password'),
+    crl: group.source('crl'),
+    servername: group.source('servername') ?? group.source('server_name'),
   });
   return async () => {
     const texts: Record<string, string> = {};

@@ -1,24 +1,30 @@
 import { allRights, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
 import { aclToRights } from '../access/topic-rules.js';
 import { findAddress } from '../../../core/address.js';
-import { ByteWriter, emptyBytes } from '../../../core/bytes.js';
+import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { bytesToText } from '../../../core/text.js';
 import type { HttpLogin } from './login-options.js';
+import { type HttpAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
+import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
 /** Asks a service about each client. Request and answer have the fields that services for EMQX use. */
-export function createHttpLogin({ url, headers, timeoutMs = 5000 }: HttpLogin): BrokerAuthenticate {
+export async function createHttpLogin(login: HttpLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
+  const { url, timeoutMs = 5000 } = login;
+  const headers = { 'content-type': 'application/json', ...login.headers };
+  const tls = await watchLoginTls(login.tls ?? {}, deps);
   return async ({ clientId, user, password = emptyBytes, remote }) => {
     const peerhost = findAddress(remote)?.host;
-    const response = await fetch(url, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json', ...headers },
-      body: JSON.stringify({ clientid: clientId, username: user ?? '', password: bytesToText(password), peerhost }),
-      // A redirect would take the password to another server.
-      redirect: 'error',
-      signal: AbortSignal.timeout(timeoutMs),
+    const body = JSON.stringify({
+      clientid: clientId,
+      username: user ?? '',
+      password: bytesToText(password),
+      peerhost,
     });
-    const answer = await readAnswer(response);
+    const signal = AbortSignal.timeout(timeoutMs);
+    const answer = readAnswer(
+      await client.request({ ...urlToRequest(url, headers, tls()), method: 'POST', body, signal }),
+    );
     const [result, acl, expiry] = ['result', 'acl', 'expire_at'].map((name) => readField(answer, name) ?? undefined);
     if (result === 'ignore') return nextLogin;
     if (result === 'deny') return badCredentials;
@@ -29,19 +35,14 @@ export function createHttpLogin({ url, headers, timeoutMs = 5000 }: HttpLogin): 
   };
 }
 
-const answerBytesMax = 262_144;
+/** Asking twice does no harm. */
+const client = new HttpClient({ answerBytesMax: 262_144, resends: true });
 
-async function readAnswer({ status, body }: Response): Promise<unknown> {
-  const bytes = new ByteWriter(256);
-  const chunks: AsyncIterable<Uint8Array> | readonly Uint8Array[] = body ?? [];
-  for await (const chunk of chunks) {
-    bytes.bytes(chunk);
-    if (bytes.length > answerBytesMax) throw fault(`more than ${answerBytesMax} bytes`);
-  }
+function readAnswer({ status, text }: HttpAnswer): unknown {
   if (status === 204) return { result: 'allow' };
   if (status === 401 || status === 403) return { result: 'deny' };
   if (status !== 200) throw fault(`the status ${status}`);
-  return JSON.parse(bytesToText(bytes.view()));
+  return JSON.parse(text);
 }
 
 function fault(what: string): ClusterError {

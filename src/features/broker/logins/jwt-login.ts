@@ -1,17 +1,19 @@
 import { createPublicKey, createSecretKey } from 'node:crypto';
-import { createRemoteJWKSet, errors, type JWTPayload, jwtVerify, type JWTVerifyGetKey } from 'jose';
+import { createRemoteJWKSet, customFetch, errors, type JWTPayload, jwtVerify, type JWTVerifyGetKey } from 'jose';
 import { badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
 import { aclToRights } from '../access/topic-rules.js';
-import type { Clock } from '../../../core/clock.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import { bytesToText } from '../../../core/text.js';
 import type { JwtLogin } from './login-options.js';
-import { isPem, type WatchedFiles } from '../../../io/nodejs/watched-files.js';
+import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
+import { isPem } from '../../../io/tls/tls-options.js';
+import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
 /** Admits clients whose password is a valid token. A token of another key is left to the next login, so that keys can be changed. */
-export async function createJwtLogin(login: JwtLogin, files: WatchedFiles, clock: Clock): Promise<BrokerAuthenticate> {
+export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
   const { issuer, audience, userClaim = 'sub', clientIdClaim } = login;
-  const key = await openKey(login, files);
+  const key = await openKey(login, deps);
+  const { clock } = deps.parts;
   const checks = withoutUndefined({ issuer, audience, algorithms: login.secret === undefined ? signatures : hmacs });
   return async ({ clientId, password }) => {
     const token = password === undefined ? '' : bytesToText(password);
@@ -50,11 +52,24 @@ const tokenFaults = [
   errors.JWSSignatureVerificationFailed,
 ];
 
-async function openKey({ secret, publicKey = '', jwksUrl }: JwtLogin, files: WatchedFiles): Promise<JWTVerifyGetKey> {
-  if (jwksUrl !== undefined) return createRemoteJWKSet(new URL(jwksUrl));
+async function openKey(login: JwtLogin, deps: LoginDeps): Promise<JWTVerifyGetKey> {
+  const { secret, publicKey = '', jwksUrl } = login;
+  if (jwksUrl !== undefined) return openKeyServer(jwksUrl, login, deps);
   if (secret === undefined) {
-    return files.watch(isPem(publicKey) ? [] : [publicKey], (text = publicKey) => createPublicKey(text));
+    return deps.files.watch(isPem(publicKey) ? [] : [publicKey], (text = publicKey) => createPublicKey(text));
   }
   const key = createSecretKey(secret, 'utf8');
   return () => key;
+}
+
+async function openKeyServer(url: string, login: JwtLogin, deps: LoginDeps): Promise<JWTVerifyGetKey> {
+  const tls = await watchLoginTls(login.tls ?? {}, deps);
+  const client = new HttpClient({ answerBytesMax: 4_194_304, resends: true });
+  return createRemoteJWKSet(new URL(url), {
+    [customFetch]: async (_url, { headers, signal }) => {
+      const place = urlToRequest(url, Object.fromEntries(headers), tls());
+      const { status, text } = await client.request({ ...place, method: 'GET', signal });
+      return new Response(status === 200 ? text : null, { status });
+    },
+  });
 }

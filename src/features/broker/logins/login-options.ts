@@ -1,4 +1,5 @@
 import type { BrokerAuthenticate } from '../access.js';
+import type { ClientTls } from '../../../io/tls/tls-options.js';
 
 /** One way to log in. The first one that knows a client decides. */
 export type MqttLogin =
@@ -17,6 +18,8 @@ export interface JwtLogin {
   /** PEM text, or the path of its file. */
   readonly publicKey?: string;
   readonly jwksUrl?: string;
+  /** For a `jwksUrl` with `https://`. */
+  readonly tls?: ClientTls;
   readonly issuer?: string;
   readonly audience?: string;
   /** The claim with the name of the user. @defaultValue 'sub' */
@@ -29,6 +32,8 @@ export interface JwtLogin {
 export interface HttpLogin {
   readonly kind: 'http';
   readonly url: string;
+  /** For a `url` with `https://`. */
+  readonly tls?: ClientTls;
   readonly headers?: Readonly<Record<string, string>>;
   /** @defaultValue 5000 */
   readonly timeoutMs?: number;
@@ -40,8 +45,10 @@ export type RunQuery = (sql: string, values: readonly string[]) => readonly unkn
 /** Users are rows of a table. `${username}` and `${clientid}` in a query become parameters. */
 export interface SqlLogin {
   readonly kind: 'sql';
-  /** `postgres://…` with the package `pg`, `mysql://…` with `mysql2`, or a function for any other database. */
+  /** `postgres://…` with the package `pg`, `mysql://…` or `mariadb://…` with `mysql2`, or a function for any other database. */
   readonly database: string | RunQuery;
+  /** @defaultValue as the address says */
+  readonly tls?: ClientTls;
   /** Selects `password_hash`, and if needed `salt` and `is_superuser`. */
   readonly query: string;
   /** Selects `permission`, `action` and `topic` of the rules of a client. @defaultValue none */

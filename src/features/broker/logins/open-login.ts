@@ -3,39 +3,21 @@ import { accountToRights } from '../access/account-rights.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import type { Access } from '../../../cluster/access/api.js';
 import { createDeviceLogin } from './broker-login.js';
-import type { NodeParts } from '../../../host/node-parts.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
 import { createHttpLogin } from './http-login.js';
 import type { MqttLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.js';
-import { createSqlLogin, openDatabase } from './sql-login.js';
-import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
-
-/** What logins need. */
-export interface LoginDeps {
-  readonly parts: NodeParts;
-  readonly node: ClusterNode;
-  readonly files: WatchedFiles;
-  /** Disconnects the clients of users whose password or rights have changed. */
-  readonly revoke: (users: ReadonlySet<string>) => void;
-  /** Registers what ends with the broker. */
-  readonly onStop: (stop: () => void | Promise<void>) => void;
-}
+import type { LoginDeps } from './login-deps.js';
 
 /** Makes the hook for one entry of the option `logins`. Rejects with `invalid-options`. */
 export async function openLogin(login: MqttLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
-  const { parts, files, onStop, revoke } = deps;
+  const { parts, onStop, revoke } = deps;
   if (typeof login === 'function') return login;
   if (login.kind === 'password-file') return openPasswordFile(login.file, deps);
-  if (login.kind === 'jwt') return (await import('./jwt-login.js')).createJwtLogin(login, files, parts.clock);
+  if (login.kind === 'jwt') return (await import('./jwt-login.js')).createJwtLogin(login, deps);
   if (login.kind === 'jetlinks') return createJetLinksLogin(deps.node);
-  if (login.kind === 'http') return createHttpLogin(login);
-  if (login.kind === 'sql') {
-    const database = await openDatabase(login, parts.logger);
-    onStop(database.close);
-    return createSqlLogin(login, database);
-  }
+  if (login.kind === 'http') return createHttpLogin(login, deps);
+  if (login.kind === 'sql') return (await import('./sql-login.js')).createSqlLogin(login, deps);
   if (login.kind === 'anonymous') return ({ user }) => (user === undefined ? { kind: 'admitted' } : nextLogin);
   if (login.kind === 'devices') return createDeviceLogin(deps.node.devices);
   if (login.kind === 'certificate') return byCertificate;

@@ -2,20 +2,20 @@ import { createHash } from 'node:crypto';
 import { allRights, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
 import { aclToRights, type ClientNames } from '../access/topic-rules.js';
 import { ClusterError, readField } from '../../../core/errors.js';
-import type { Logger } from '../../../core/logger.js';
 import type { RunQuery, SqlLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret } from './password-hashes.js';
+import { findDatabaseKind } from '../../../io/sql/database-kind.js';
+import { unusedWarning } from '../../../io/sql/database-parameters.js';
+import { readPoolUrl } from '../../../io/sql/database-url.js';
+import { type DatabasePool, openPool } from '../../../io/sql/sql-drivers.js';
+import { must } from '../../../core/assert.js';
+import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
-/** Connections to a database. */
-export interface Database {
-  readonly run: RunQuery;
-  /** How a statement names its parameter of this number. */
-  readonly mark: (number: number) => string;
-  readonly close: () => Promise<void>;
-}
+type Database = Pick<DatabasePool, 'mark'> & { readonly run: RunQuery };
 
-/** Admits the users of a table. */
-export function createSqlLogin(login: SqlLogin, { run, mark }: Database): BrokerAuthenticate {
+/** Admits the users of a table. Rejects with `invalid-options` if the driver is not installed. */
+export async function createSqlLogin(login: SqlLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
+  const { run, mark } = await openDatabase(login, deps);
   const select = async (query: string, { clientId, user = '' }: ClientNames): Promise<readonly unknown[]> => {
     const values: string[] = [];
     const sql = query.replaceAll(/('?)\$\{(username|clientid)\}\1/g, (_all, _quote, name) =>
@@ -60,29 +60,22 @@ async function isPassword(
   return isSameSecret(createHash(hash).update(first).update(second).digest('hex'), stored.toLowerCase());
 }
 
-/** Loads the driver of a database. The first query connects. Rejects with `invalid-options` if the driver is not installed. */
-export async function openDatabase({ database, timeoutMs = 5000 }: SqlLogin, logger: Logger): Promise<Database> {
-  if (typeof database === 'function') return { run: database, mark: () => '?', close: () => Promise.resolve() };
-  if (database.startsWith('mysql:')) {
-    const { createPool } = await import('mysql2/promise').catch(explain('mysql2'));
-    const pool = createPool({ uri: database, connectTimeout: timeoutMs, queueLimit: 10_000 });
-    const run: RunQuery = async (sql, values) =>
-      [(await pool.execute({ sql, timeout: timeoutMs }, [...values]))[0]].flat();
-    return { run, mark: () => '?', close: () => pool.end() };
-  }
-  const { default: pg } = await import('pg').catch(explain('pg'));
-  const pool = new pg.Pool({
-    connectionString: database,
-    connectionTimeoutMillis: timeoutMs,
-    query_timeout: timeoutMs,
-  });
-  pool.on('error', (error) => logger.warn('a connection to the database of an SQL login was lost', { error }));
-  const run: RunQuery = async (sql, values) => (await pool.query<object>(sql, [...values])).rows;
-  return { run, mark: (number) => `$${number}`, close: () => pool.end() };
-}
-
-function explain(name: string): (cause: unknown) => never {
-  return (cause) => {
-    throw new ClusterError('invalid-options', `an SQL login needs its driver: npm install ${name}`, { cause });
-  };
+async function openDatabase({ database, tls, timeoutMs = 5000 }: SqlLogin, deps: LoginDeps): Promise<Database> {
+  if (typeof database === 'function') return { run: database, mark: () => '?' };
+  const { logger } = deps.parts;
+  const address = readPoolUrl(database, tls);
+  if (address.unused.length > 0) logger.warn(unusedWarning, { parameters: address.unused.join(', ') });
+  const current = address.tls && (await watchLoginTls(address.tls, deps));
+  const pool = await openPool(
+    must(findDatabaseKind(database), 'a checked address'),
+    { ...address, tls: current && current() },
+    {
+      user: 'an SQL login',
+      timeoutMs,
+      ...(current && { currentTls: current }),
+      onError: (error) => logger.warn('a connection to the database of an SQL login was lost', { error }),
+    },
+  );
+  deps.onStop(() => pool.close());
+  return pool;
 }

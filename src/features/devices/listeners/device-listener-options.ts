@@ -2,7 +2,7 @@ import type { GatewayOptions } from '../gateway/device-gateway.js';
 import type { ListenerLimits } from '../network/clients/component-context.js';
 import type { ModbusRegister } from '../network/modbus/register-table.js';
 import type { Authenticate, DeviceProtocol, Framing } from '../api/device.js';
-import type { MqttTls } from '../../../io/tls/listener-options.js';
+import type { Tls } from '../../../io/tls/tls-options.js';
 
 /** How a node exchanges messages with devices. It has either `listen` or `connect`. */
 export interface DeviceListenerOptions extends GatewayOptions, Partial<ListenerLimits> {
@@ -15,7 +15,7 @@ export interface DeviceListenerOptions extends GatewayOptions, Partial<ListenerL
   /** How TCP bytes are cut into frames. @defaultValue that of the protocol; lines for a protocol with topics */
   readonly frame?: Framing;
   /** With `listen` it needs `cert` and `key`. With `connect`, `ca` names the authorities of the server. */
-  readonly tls?: Partial<MqttTls>;
+  readonly tls?: Tls;
   /** Decides which clients are admitted. `directory` takes `product/id` and the device's password. */
   readonly authenticate?: Authenticate | 'directory';
   /** Allows a listener without logins on an address that other machines can reach. @defaultValue false */

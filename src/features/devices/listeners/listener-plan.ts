@@ -230,11 +230,8 @@ const table: Check = (option, value) => checkObject(option, 'give an object', va
 function checkTls({ listen }: DeviceListenerOptions): Check {
   return (option, value) => {
     if (typeof value !== 'object' || value === null) throw secretOptionError(option, 'give { cert, key, ca }', value);
-    checkKinds(
-      value,
-      { cert: text, key: text, ca: text, ...(listen === undefined ? {} : { crl: text, mutual: checkFlag }) },
-      'tls',
-    );
+    const own = listen === undefined ? { servername: text, verify: checkFlag } : { mutual: checkFlag };
+    checkKinds(value, { cert: text, key: text, ca: text, crl: text, passphrase: text, ...own }, 'tls');
   };
 }
 

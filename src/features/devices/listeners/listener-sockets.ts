@@ -1,13 +1,13 @@
 import { must } from '../../../core/assert.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
 import type { Connections } from '../../../io/transport/connections.js';
 import { LayeredListener } from '../../../io/transport/layered-listener.js';
-import { TlsConnections } from '../../../io/transport/tls-connections.js';
 import { TlsLayer } from '../../../io/transport/tls-layer.js';
-import { clientCertificates, type MqttTls } from '../../../io/tls/listener-options.js';
-import { isPem, WatchedFiles } from '../../../io/nodejs/watched-files.js';
 import type { NodeParts } from '../../../host/node-parts.js';
 import { defaultLimits, type ListenerPlan } from './listener-plan.js';
+import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
+import { watchCertificates } from '../../../io/tls/certificates.js';
+import { clientCertificates, toConnectTls } from '../../../io/tls/tls-options.js';
+import { TlsConnections } from '../../../io/transport/tls-connections.js';
 
 /** The TCP connections of one listener, with TLS if its URL says so. New certificates apply to new connections. */
 export class ListenerSockets implements Connections {
@@ -28,22 +28,14 @@ export class ListenerSockets implements Connections {
     const { tls = {}, connectTimeoutMs = defaultLimits.connectTimeoutMs } = options;
     const files = new WatchedFiles(this.#parts);
     if (options.listen === undefined) {
-      this.#client = await watch(
-        files,
-        tls,
-        ([certificate, key, authorities]) =>
-          new TlsConnections({
-            clock,
-            logger,
-            metrics,
-            minVersion: 'TLSv1.2',
-            ...withoutUndefined({ certificate, key, authorities }),
-          }),
-      );
+      this.#client = await watchCertificates(files, tls, (certificates) => {
+        const secure = toConnectTls({ ...tls, ...certificates });
+        return new TlsConnections({ ...secure, clock, logger, metrics, minVersion: 'TLSv1.2' });
+      });
     } else {
-      this.#server = await watch(files, tls, ([cert = '', key = '', ca, crl]) => {
-        const layer = new TlsLayer(clientCertificates({ ...tls, cert, key }));
-        layer.use({ cert, key, ca, crl });
+      this.#server = await watchCertificates(files, tls, (certificates) => {
+        const layer = new TlsLayer(clientCertificates(tls));
+        layer.use(certificates);
         return layer;
       });
     }
@@ -68,17 +60,4 @@ export class ListenerSockets implements Connections {
   stop(): void {
     this.#files?.stop();
   }
-}
-
-function watch<T>(
-  files: WatchedFiles,
-  { cert, key, ca, crl }: Partial<MqttTls>,
-  read: (pems: readonly (string | undefined)[]) => T,
-): Promise<() => T> {
-  const given = [cert, key, ca, crl];
-  const paths = given.filter((value) => value !== undefined).filter((value) => !isPem(value));
-  return files.watch(paths, (...texts) => {
-    if (!texts.every(isPem)) throw new TypeError('expected PEM text, which begins with -----BEGIN');
-    return read(given.map((value) => texts[paths.indexOf(value ?? '')] ?? value));
-  });
 }

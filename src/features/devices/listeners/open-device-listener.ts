@@ -63,9 +63,19 @@ const changeable: ReadonlySet<string> = new Set([
 
 /** What a connection depends on: how it is read, and who was admitted. */
 function fixedPart({ options, transport, protocol }: ListenerPlan): unknown {
-  const { ca, crl, mutual } = options.tls ?? {};
+  const { ca, crl, mutual, servername, verify } = options.tls ?? {};
   const rest = Object.fromEntries(Object.entries(options).filter(([name]) => !changeable.has(name)));
-  return [rest, transport, ca, crl, mutual, protocol.needsLogin === true, protocol.hostState?.topic];
+  return [
+    rest,
+    transport,
+    ca,
+    crl,
+    mutual,
+    servername,
+    verify,
+    protocol.needsLogin === true,
+    protocol.hostState?.topic,
+  ];
 }
 
 function toSettings(node: ClusterNode, { options, protocol, transport }: ListenerPlan): ComponentSettings {

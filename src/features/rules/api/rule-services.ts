@@ -1,5 +1,6 @@
 import type { CancelToken } from '../../../core/cancel.js';
 import type { RpcApi } from '../../../cluster/rpc/api.js';
+import type { ConnectTls } from '../../../io/tls/tls-options.js';
 
 /** What the built-in actions of rules take from their node. A trial has services that only record. Every promise MUST settle in a limited time. */
 export interface RuleServices {
@@ -66,6 +67,8 @@ export interface HttpRequest {
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array | undefined;
+  /** For a URL with `https://`. */
+  readonly tls?: ConnectTls;
   readonly timeoutMs: number;
 }
 
@@ -81,6 +84,8 @@ export interface Mail {
   readonly server: string;
   readonly user: string | undefined;
   readonly password: string | undefined;
+  /** With it, the mail leaves only with TLS. */
+  readonly tls?: ConnectTls;
   readonly from: string;
   readonly to: readonly string[];
   readonly subject: string;

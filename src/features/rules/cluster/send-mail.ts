@@ -9,7 +9,7 @@ export async function sendMail(mail: Mail, signal: AbortSignal): Promise<void> {
     throw new ClusterError('invalid-options', 'mail needs a package; run: npm install nodemailer@10', { cause });
   });
   signal.throwIfAborted();
-  const { user, password = '', from, to, subject, text, id } = mail;
+  const { user, password = '', tls, from, to, subject, text, id } = mail;
   const server = readServer(mail.server);
   // A password leaves this machine only with TLS.
   const requireTLS = !['localhost', '127.0.0.1', '::1'].includes(server.host);
@@ -18,7 +18,7 @@ export async function sendMail(mail: Mail, signal: AbortSignal): Promise<void> {
   signal.addEventListener('abort', () => socket.destroy(), { once: true });
   const identity =
     id === undefined ? {} : { messageId: `<${createHash('sha256').update(id).digest('hex').slice(0, 32)}@scalebus>` };
-  const { rejected } = await createTransport({ ...server, ...login, socket })
+  const { rejected } = await createTransport({ ...server, ...login, ...(tls && { tls, requireTLS: true }), socket })
     .sendMail({ from, to: [...to], subject, text, ...identity })
     .catch((error: unknown) => {
       const code = Number(readField(error, 'responseCode')) >= 500 ? 'rejected' : 'unavailable';

@@ -12,11 +12,12 @@ import {
   servicesOf,
 } from './step-parts.js';
 import { UsedSecrets } from './used-secrets.js';
+import { readStepTls, type StepTls } from './step-tls.js';
 
 /** `http`: sends a request and hands on `{ status, body }`. A status outside 200 to 299 fails the step. */
 export const http: RuleStep<HttpTarget & { readonly body: RuleValue | undefined }> = {
   read: (field) => {
-    const fields = field.fields('a request: a map with url', ['url', 'method', 'headers', 'body', 'timeoutMs']);
+    const fields = field.fields('a request: a map with url', ['url', 'method', 'headers', 'body', 'timeoutMs', 'tls']);
     const method = fields.optional('method')?.choice(['POST', 'GET', 'PUT', 'PATCH', 'DELETE']) ?? 'POST';
     if (method === 'GET') fields.optional('body')?.refuse('no body with the method GET', 'one');
     return { ...readHttpTarget(fields, 'url'), method, body: fields.optional('body')?.value() };
@@ -34,9 +35,10 @@ export interface HttpTarget {
   readonly url: SecretText;
   readonly headers: readonly (readonly [string, SecretText])[];
   readonly timeoutMs: number;
+  readonly tls: StepTls;
 }
 
-/** Reads the URL, `headers` and `timeoutMs` of a POST. */
+/** Reads the URL, `headers`, `timeoutMs` and `tls` of a POST. */
 export function readHttpTarget(fields: RuleFieldMap, urlName: string): HttpTarget {
   const headers = (fields.optional('headers')?.entries('a map of headers') ?? []).map(([name, field]) => {
     if (!/^[\w.-]+$/.test(name)) field.refuse('a header name of letters, digits and -', JSON.stringify(name));
@@ -47,6 +49,7 @@ export function readHttpTarget(fields: RuleFieldMap, urlName: string): HttpTarge
     url: readSecretText(fields.required(urlName), readUrl),
     headers,
     timeoutMs: readTimeout(fields),
+    tls: readStepTls(fields.optional('tls')),
   };
 }
 
@@ -67,7 +70,8 @@ export async function sendRequest(
   const secrets = new UsedSecrets(services);
   for (const [name, text] of target.headers) headers[name] = await text(message, secrets);
   const url = await target.url(message, secrets);
-  const answer = await services.fetch({ method, url, headers, body, timeoutMs }, context.cancel);
+  const secure = await target.tls(message, services);
+  const answer = await services.fetch({ method, url, headers, body, timeoutMs, ...secure }, context.cancel);
   const { status } = answer;
   if (status >= 200 && status < 300) return answer;
   const code = status >= 500 || status === 408 || status === 429 ? 'unavailable' : 'rejected';

@@ -4,6 +4,7 @@ import type { RuleContext, RuleField, RuleFieldMap, RuleMessage, RuleStep, RuleV
 import { readHttpTarget, sendRequest } from './http.js';
 import { RepeatLimit } from './repeat-limit.js';
 import { findActionId, readSecretText, readTimeout, type SecretText, servicesOf } from './step-parts.js';
+import { readStepTls } from './step-tls.js';
 
 /** `notify`: sends a text to people, by mail or webhook. It hands on the text, or nothing if the repeat limit held it back. */
 export const notify: RuleStep<NotifySettings> = {
@@ -46,7 +47,7 @@ interface NotifySettings {
 
 type Send = (context: RuleContext, message: RuleMessage, text: string) => Promise<unknown>;
 
-const fieldNames = ['mail', 'webhook', 'subject', 'text', 'body', 'headers', 'every', 'key', 'timeoutMs'];
+const fieldNames = ['mail', 'webhook', 'subject', 'text', 'body', 'headers', 'every', 'key', 'timeoutMs', 'tls'];
 
 /** The message about a raised alarm must not hold back the one about its end, or about a higher severity. */
 function defaultKey({ key }: RuleContext, message: RuleMessage): unknown {
@@ -74,12 +75,14 @@ function readMail(field: RuleField, outer: RuleFieldMap): Send {
     .map((item) => readAddress(item));
   const subject = outer.optional('subject')?.text('the subject, which may hold {expressions}');
   const timeoutMs = readTimeout(outer);
+  const tls = readStepTls(outer.optional('tls'));
   return async (context, message, text) => {
     const services = servicesOf(context);
     const mail = {
       server: await server(message, services),
       user: await user?.(message, services),
       password: await password?.(message, services),
+      ...(await tls(message, services)),
       from: from(message),
       to: to.map((address) => address(message)),
       subject: (subject?.(message) ?? text).replaceAll(/\s+/g, ' ').trim().slice(0, 200),

@@ -1,7 +1,7 @@
 import { type Address, addressToText, findAddress } from '../../../core/address.js';
 import { must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
-import type { StoreTls } from './store-calls.js';
+import type { ClientTls } from '../../../io/tls/tls-options.js';
 
 /** Where the servers of ZooKeeper or etcd are. */
 export interface ServerListOptions {
@@ -14,14 +14,14 @@ export interface ServerListOptions {
   /** A number counts as its digits. */
   readonly password?: string | number;
   /** @defaultValue no TLS, unless the servers begin with `https://` */
-  readonly tls?: StoreTls;
+  readonly tls?: ClientTls;
 }
 
 /** The servers of a store. One is used until it fails, then the next one. */
 export class ServerList {
   /** The path of the namespace, such as `/apps/scalebus`. */
   readonly root: string;
-  readonly tls: StoreTls | undefined;
+  readonly tls: ClientTls | undefined;
   readonly #addresses: readonly Address[];
   #index = 0;
 

@@ -3,13 +3,6 @@ import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { within } from '../../../core/time/waiting.js';
 import type { RegistryCommit, RegistryContext } from '../api/registry-backend.js';
 
-/** Certificates for the connection to a store, as PEM texts. `{}` uses the authorities of the system. */
-export interface StoreTls {
-  readonly ca?: string;
-  readonly cert?: string;
-  readonly key?: string;
-}
-
 /** The error of a call that surely had no effect. */
 export function unavailable(store: string, cause: unknown): ClusterError {
   return new ClusterError('unavailable', `${store}: ${withoutCode(errorText(cause))}`, { cause });

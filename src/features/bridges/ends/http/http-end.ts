@@ -2,9 +2,9 @@ import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { ClusterError } from '../../../../core/errors.js';
 import type { BridgeContext, BridgeEnd, BridgeLink, BridgePlan, BridgeServer } from '../../api/bridge.js';
-import { requireNoSubscriptions, requireOneHost } from '../clients.js';
+import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
 import { type Item, Outcome, type Refusal } from '../outcome.js';
-import { type HttpAnswer, HttpClient } from '../../../../io/http-client/http-client.js';
+import { type HttpAnswer, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
 import { createInfluxFormat } from './influx-format.js';
 import { signWebhook } from './webhook-signature.js';
@@ -37,7 +37,7 @@ export const httpEnd: BridgeEnd = {
       async connect(server, context) {
         // A webhook may expect nothing but its posts.
         if (settings.healthPath === undefined) {
-          (await context.dial(server, server.tls === undefined ? 80 : 443)).destroy();
+          (await context.dial(server, placeOf(server).port)).destroy();
         } else await checkHealth(settings, server, context);
         return openLink(settings, server, context);
       },
@@ -76,13 +76,24 @@ async function readHeaders(
   return headers;
 }
 
+/** The bridge cancels a link at its deadlines. */
+function openClient({ cancel }: BridgeContext): HttpClient {
+  const client = new HttpClient({ answerBytesMax: 32 * 1024 * 1024, socketsMax: Infinity, resends: true });
+  cancel.listen(() => client.close());
+  return client;
+}
+
+function placeOf(server: BridgeServer): Pick<HttpRequest, 'host' | 'port' | 'tls'> {
+  return { ...firstHost(server, server.tls === undefined ? 80 : 443), tls: server.tls };
+}
+
 async function checkHealth(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<void> {
   const { healthPath } = settings;
-  const client = new HttpClient(server);
-  context.cancel.listen(() => client.close());
+  const client = openClient(context);
   try {
     const headers = await readHeaders(settings, server);
     const answer = await client.request({
+      ...placeOf(server),
       method: healthPath === undefined ? 'HEAD' : 'GET',
       path: escapePath(healthPath ?? server.path),
       headers,
@@ -101,8 +112,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
   const secret = await settings.secret?.();
   const path = escapePath(server.path);
   const query = new URLSearchParams(path.split('?')[1]);
-  const client = new HttpClient(server);
-  context.cancel.listen(() => client.close());
+  const client = openClient(context);
 
   const post = async (items: readonly Item<string>[], outcome: Outcome): Promise<Refusal | undefined> => {
     const plain = Buffer.from(format.join(items.map(({ data }) => data)));
@@ -116,7 +126,13 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
             context.clock.wallMs(),
           );
     const body = isCompressed ? await compress(plain) : plain;
-    const answer = await client.request({ method: 'POST', path, headers: { ...headers, ...signature }, body });
+    const answer = await client.request({
+      ...placeOf(server),
+      method: 'POST',
+      path,
+      headers: { ...headers, ...signature },
+      body,
+    });
     if (answer.status >= 300) return toRefusal(answer);
     for (const [at, refusal] of format.readResults?.(answer.text, items.length).entries() ?? []) {
       if (refusal !== undefined) outcome.fail(items.slice(at, at + 1), refusal);

@@ -1,23 +1,12 @@
 import type { Socket } from 'node:net';
-import type { BridgeTls } from '../../api/bridge.js';
 import type { Refusal } from '../outcome.js';
+import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.js';
 
 /** A parameter of a statement. */
 export type Cell = string | number | boolean | Uint8Array | null;
 
 /** The types of columns whose values need a conversion. Only a `binary` column reads bytes as they are. */
 export type ColumnKind = 'time' | 'json' | 'number' | 'binary' | 'other';
-
-/** Where a database is. */
-export interface DatabaseLogin {
-  readonly host: string;
-  readonly port: number;
-  readonly database: string;
-  readonly user: string;
-  readonly password: string;
-  readonly schema: string | undefined;
-  readonly tls: BridgeTls | undefined;
-}
 
 /** An open connection. Its time zone is UTC. */
 export interface Database {

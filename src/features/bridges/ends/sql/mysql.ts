@@ -1,8 +1,8 @@
 import type { FieldPacket } from 'mysql2/promise';
 import { ClusterError, readField } from '../../../../core/errors.js';
-import { notInstalled } from '../clients.js';
 import { timeToText } from '../values.js';
 import type { ColumnKind, Database, Dialect } from './database.js';
+import { databasePorts, loadMysqlDriver } from '../../../../io/sql/sql-drivers.js';
 
 /** TIMESTAMP, DATE and DATETIME. */
 const timeTypes = new Set([7, 10, 12]);
@@ -14,23 +14,12 @@ const valueErrors = new Set<unknown>([1265, 1366, 1526, 3819]);
 
 /** Loads `mysql2`, for MySQL and MariaDB. */
 export async function loadMysql(): Promise<Dialect> {
-  const { createConnection } = await import('mysql2/promise').catch(notInstalled('mysql2@3'));
+  const connect = await loadMysqlDriver('this bridge');
   return {
-    defaultPort: 3306,
+    defaultPort: databasePorts.mysql,
     quote: '`',
-    async connect({ host, port, database, user, password, tls }, socket, onError) {
-      const client = await createConnection({
-        host: tls?.servername ?? host,
-        database,
-        user,
-        password,
-        stream: socket.connect(port, host),
-        charset: 'utf8mb4',
-        timezone: 'Z',
-        rowsAsArray: true,
-        ...(tls === undefined ? {} : { ssl: { ...tls, verifyIdentity: tls.rejectUnauthorized } }),
-      });
-      client.on('error', onError);
+    async connect(login, socket, onError) {
+      const client = await connect(login, socket, onError, { charset: 'utf8mb4', timezone: 'Z', rowsAsArray: true });
       const query: Database['query'] = async (sql, cells = []) => {
         const [result, fields]: [unknown, FieldPacket[]] = await client.query(sql, [...cells]);
         return Array.isArray(result) ? { rows: result, kinds: fields.map(kindOf) } : { rows: [], kinds: [] };

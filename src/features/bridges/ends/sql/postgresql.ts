@@ -1,48 +1,33 @@
 import { ClusterError, readField } from '../../../../core/errors.js';
-import { notInstalled } from '../clients.js';
 import { timeToText } from '../values.js';
 import type { ColumnKind, Dialect } from './database.js';
+import { databasePorts, loadPostgresqlDriver } from '../../../../io/sql/sql-drivers.js';
+
+/** By the fixed numbers of the built-in types. */
+const kinds = new Map<number, ColumnKind>([
+  // DATE, TIMESTAMP and TIMESTAMPTZ
+  ...[1082, 1114, 1184].map((type) => [type, 'time'] as const),
+  // JSON and JSONB
+  ...[114, 3802].map((type) => [type, 'json'] as const),
+  // INT8, INT2, INT4, FLOAT4, FLOAT8 and NUMERIC
+  ...[20, 21, 23, 700, 701, 1700].map((type) => [type, 'number'] as const),
+  // BYTEA
+  [17, 'binary'],
+]);
 
 /** Loads `pg`, for PostgreSQL and TimescaleDB. */
 export async function loadPostgresql(): Promise<Dialect> {
-  const { default: pg } = await import('pg').catch(notInstalled('pg@8'));
-  const {
-    DATE,
-    TIMESTAMP,
-    TIMESTAMPTZ,
-    JSON: json,
-    JSONB,
-    INT2,
-    INT4,
-    INT8,
-    FLOAT4,
-    FLOAT8,
-    NUMERIC,
-  } = pg.types.builtins;
-  const kinds = new Map<number, ColumnKind>([
-    ...[DATE, TIMESTAMP, TIMESTAMPTZ].map((type) => [type, 'time'] as const),
-    ...[json, JSONB].map((type) => [type, 'json'] as const),
-    ...[INT2, INT4, INT8, FLOAT4, FLOAT8, NUMERIC].map((type) => [type, 'number'] as const),
-    [pg.types.builtins.BYTEA, 'binary'],
-  ]);
+  const connect = await loadPostgresqlDriver('this bridge');
   return {
-    defaultPort: 5432,
+    defaultPort: databasePorts.postgresql,
     quote: '"',
-    async connect({ tls, schema, password, ...login }, socket, onError) {
+    async connect(login, socket, onError) {
       // A function, because for an empty password the client would send that of this machine's environment.
-      const client = new pg.Client({
-        ...login,
-        password: () => password,
-        ssl: tls === undefined ? false : { host: login.host, ...tls },
-        stream: () => socket,
-      });
-      client.on('error', onError);
-      await client.connect();
+      const client = await connect(login, socket, onError, { password: () => login.password });
       const state = await client.query(
         "SELECT set_config('TimeZone', 'UTC', false), current_setting('transaction_read_only') AS copy",
       );
       if (readField(state.rows[0], 'copy') === 'on') throw new ClusterError('unavailable', 'this server is read-only');
-      if (schema !== undefined) await client.query("SELECT set_config('search_path', $1, false)", [schema]);
       return {
         statementBytesMax: 2 ** 29,
         async query(sql, cells = []) {

@@ -1,5 +1,5 @@
 import { Socket } from 'node:net';
-import { findTlsMode, readDatabaseParameters } from '../../../../io/sql/database-parameters.js';
+import { readDatabaseParameters, unusedWarning } from '../../../../io/sql/database-parameters.js';
 import { ClusterError, errorText } from '../../../../core/errors.js';
 import type {
   BridgeConnector,
@@ -11,11 +11,16 @@ import type {
 } from '../../api/bridge.js';
 import { firstHost, requireNoSubscriptions, requireOneHost, routeOf } from '../clients.js';
 import { groupBy, Outcome } from '../outcome.js';
-import type { Database, DatabaseLogin, Dialect } from './database.js';
+import type { Database, Dialect } from './database.js';
 import { loadMysql } from './mysql.js';
 import { loadPostgresql } from './postgresql.js';
 import { readRowMapping, type RowMapping } from './row-mapping.js';
 import { SqlTable } from './sql-table.js';
+import type { Logger } from '../../../../core/logger.js';
+import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.js';
+import { readCertificates } from '../../../../io/tls/certificates.js';
+import type { ClientTls, ConnectTls } from '../../../../io/tls/tls-options.js';
+import { withoutUndefined } from '../../../../core/option-checks.js';
 
 /** Writes rows to PostgreSQL or TimescaleDB. */
 export const postgresqlEnd: BridgeEnd = createSqlEnd(loadPostgresql);
@@ -62,11 +67,12 @@ async function open(
   dialect: Dialect,
   mappings: readonly RowMapping[],
   server: BridgeServer,
-  context: Pick<BridgeContext, 'cancel' | 'onLost'>,
+  context: Pick<BridgeContext, 'cancel' | 'onLost'> & { readonly logger?: Logger },
 ): Promise<{ database: Database; tables: SqlTable[] }> {
+  const login = await toLogin(server, dialect, context.logger);
   const socket = new Socket().setNoDelay().setKeepAlive(true, 30_000);
   try {
-    const connecting = dialect.connect(toLogin(server, dialect), socket, context.onLost);
+    const connecting = dialect.connect(login, socket, context.onLost);
     context.cancel.listen(() => socket.destroy());
     const database = await connecting;
     const tables = mappings.map((mapping) => new SqlTable(mapping, database, dialect));
@@ -80,18 +86,29 @@ async function open(
   }
 }
 
-function toLogin(server: BridgeServer, dialect: Dialect): DatabaseLogin {
+async function toLogin(server: BridgeServer, dialect: Dialect, logger: Logger | undefined): Promise<DatabaseLogin> {
   const [path = '', query] = server.path.split('?');
-  const parameters = readDatabaseParameters(new URLSearchParams(query));
-  const verifies = findTlsMode(parameters);
+  const read = readDatabaseParameters(new URLSearchParams(query), server.tls && {});
+  if (read.unused.length > 0) logger?.warn(unusedWarning, { parameters: read.unused.join(', ') });
   return {
+    ...read,
     ...firstHost(server, dialect.defaultPort),
     database: decodeURIComponent(path.slice(1)),
-    user: server.username ?? parameters.get('user') ?? '',
-    password: server.password ?? parameters.get('password') ?? '',
-    schema: parameters.get('currentschema'),
-    tls: server.tls ?? (verifies === undefined ? undefined : { rejectUnauthorized: verifies }),
+    user: server.username ?? read.user ?? '',
+    password: server.password ?? read.password ?? '',
+    // With `false`, the environment of this machine does not count.
+    tls: read.tls ? await joinTls(read.tls, server.tls) : false,
   };
+}
+
+/** The author of a bridge may use only its secrets, so the address may name no file with a key. Authorities never leave the node. */
+async function joinTls(ofAddress: ClientTls, own: BridgeServer['tls']): Promise<ConnectTls> {
+  if ((ofAddress.cert ?? ofAddress.key) !== undefined && own?.cert === undefined) {
+    throw new ClusterError('invalid-options', 'a bridge does not read sslcert and sslkey: give cert and key in tls');
+  }
+  const ca = own?.ca === undefined ? ofAddress.ca : undefined;
+  const files = await readCertificates(withoutUndefined({ ca, crl: ofAddress.crl, passphrase: ofAddress.passphrase }));
+  return { ...files, rejectUnauthorized: ofAddress.verify ?? true, ...own };
 }
 
 async function write(

@@ -1,11 +1,12 @@
-import * as http from 'node:http';
-import * as https from 'node:https';
-import { text } from 'node:stream/consumers';
+import type { IncomingMessage } from 'node:http';
 import type { Address } from '../../../../core/address.js';
 import { ClusterError, errorText, readField } from '../../../../core/errors.js';
 import type { RegistryContext } from '../../api/registry-backend.js';
 import { ServerList, type ServerListOptions } from '../server-list.js';
 import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
+import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
+import { WatchedTls } from '../../../../io/tls/certificates.js';
+import { onAbort } from '../../../../core/abort-listener.js';
 
 /** Calls the JSON gateway of etcd 3.4 or later. It repeats a call only if the server surely did not run it. */
 export class EtcdGateway {
@@ -13,8 +14,10 @@ export class EtcdGateway {
   readonly #context: RegistryContext;
   readonly #options: ServerListOptions;
   readonly #servers: ServerList;
-  readonly #agent: http.Agent;
-  readonly #watches = new Set<http.ClientRequest>();
+  readonly #tls: WatchedTls | undefined;
+  /** The limit is near the longest text of JavaScript. */
+  readonly #client = new HttpClient({ answerBytesMax: 500_000_000, socketsMax: 128 });
+  readonly #watches = new Set<AbortController>();
   #token: string | undefined;
   #login: Promise<void> | undefined;
 
@@ -23,7 +26,7 @@ export class EtcdGateway {
     this.#options = options;
     this.#servers = new ServerList(options, 2379);
     this.root = this.#servers.root;
-    this.#agent = new (this.#servers.tls === undefined ? http : https).Agent({ keepAlive: true, maxSockets: 128 });
+    this.#tls = this.#servers.tls && new WatchedTls(this.#servers.tls, context);
   }
 
   /** A server that hangs is left after `timeoutMs`. */
@@ -41,12 +44,13 @@ export class EtcdGateway {
   /** Reports each message of a watch. It ends only by rejecting. */
   async watch(body: object, signal: AbortSignal, onResult: (result: unknown) => void): Promise<never> {
     await this.#logIn();
-    const request = this.#request(this.#servers.current, 'watch', { agent: false, signal });
-    // A firewall may drop an idle connection without a word.
-    request.setSocketKeepAlive(true, 10_000);
-    this.#watches.add(request);
+    const request = await this.#toRequest(this.#servers.current, 'watch', body);
+    const ended = new AbortController();
+    const unlisten = onAbort(signal, () => ended.abort(signal.reason));
+    this.#watches.add(ended);
     try {
-      const input = await awaitStore(this.#context.clock, this.#context.timeoutMs, responseOf(request, body));
+      const opened = this.#client.stream({ ...request, signal: ended.signal });
+      const input = await awaitStore(this.#context.clock, this.#context.timeoutMs, opened);
       for await (const line of linesOf(input)) {
         const result = readField(this.#parse(line), 'result');
         const reason = readField(result, 'cancel_reason');
@@ -54,15 +58,20 @@ export class EtcdGateway {
         onResult(result);
       }
       throw unavailable('etcd', 'the watch has ended');
+    } catch (error) {
+      ended.signal.throwIfAborted();
+      throw error;
     } finally {
-      this.#watches.delete(request);
-      request.destroy();
+      unlisten();
+      this.#watches.delete(ended);
+      ended.abort();
     }
   }
 
   close(): void {
     this.#endWatches();
-    this.#agent.destroy();
+    this.#client.close();
+    this.#tls?.stop();
   }
 
   async #logIn(): Promise<void> {
@@ -76,16 +85,17 @@ export class EtcdGateway {
 
   async #post(path: string, body: object, timeoutMs: number): Promise<unknown> {
     const server = this.#servers.current;
-    const request = this.#request(server, path, { agent: this.#agent });
+    const request = await this.#toRequest(server, path, body);
+    const ended = new AbortController();
     try {
-      const response = responseOf(request, body);
-      const answer = this.#parse(await awaitStore(this.#context.clock, timeoutMs, response.then(text)));
-      const { statusCode } = await response;
-      if (statusCode !== 200) throw new Error(`HTTP status ${statusCode}`);
+      const answered = this.#client.request({ ...request, signal: ended.signal });
+      const { status, text } = await awaitStore(this.#context.clock, timeoutMs, answered);
+      const answer = this.#parse(text);
+      if (status !== 200) throw new Error(`HTTP status ${status}`);
       return answer;
     } catch (error) {
       if (error instanceof ClusterError) throw error;
-      request.destroy();
+      ended.abort();
       // A watch cannot see that its server hangs.
       this.#endWatches();
       const wasRefused = /^(?:connect|getaddrinfo) |: no leader$/.test(errorText(error));
@@ -93,21 +103,14 @@ export class EtcdGateway {
     }
   }
 
-  #request(server: Address, path: string, options: http.RequestOptions): http.ClientRequest {
-    const { tls } = this.#servers;
+  async #toRequest(server: Address, path: string, body: object): Promise<HttpRequest> {
+    const tls = await this.#tls?.current();
     // With this header, a server without a leader refuses calls and ends watches.
     const headers = {
       'grpc-metadata-hasleader': 'true',
       ...(this.#token === undefined ? {} : { authorization: this.#token }),
     };
-    return (tls === undefined ? http : https).request({
-      ...server,
-      ...tls,
-      ...options,
-      method: 'POST',
-      path: `/v3/${path}`,
-      headers,
-    });
+    return { ...server, tls, method: 'POST', path: `/v3/${path}`, headers, body: JSON.stringify(body) };
   }
 
   #parse(json: string): unknown {
@@ -130,11 +133,11 @@ export class EtcdGateway {
   }
 
   #endWatches(): void {
-    for (const watch of this.#watches) watch.destroy(unavailable('etcd', 'the server has failed'));
+    for (const watch of this.#watches) watch.abort(unavailable('etcd', 'the server has failed'));
   }
 }
 
-async function* linesOf(response: http.IncomingMessage): AsyncGenerator<string> {
+async function* linesOf(response: IncomingMessage): AsyncGenerator<string> {
   let rest = '';
   for await (const chunk of response.setEncoding('utf8')) {
     const lines = String(chunk).split('\n');
@@ -142,10 +145,4 @@ async function* linesOf(response: http.IncomingMessage): AsyncGenerator<string> 
     rest = lines.pop() ?? '';
     yield* lines;
   }
-}
-
-function responseOf(request: http.ClientRequest, body: object): Promise<http.IncomingMessage> {
-  return new Promise((resolve, reject) => {
-    request.on('error', reject).once('response', resolve).end(JSON.stringify(body));
-  });
 }

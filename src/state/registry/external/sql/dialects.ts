@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import { ClusterError, readField } from '../../../../core/errors.js';
-import type { DatabaseAddress } from '../../../../io/sql/database-url.js';
+import { readField } from '../../../../core/errors.js';
+import { type DatabaseLogin, loadMysqlDriver, loadPostgresqlDriver } from '../../../../io/sql/sql-drivers.js';
 
 /** A parameter of a statement. */
 export type SqlValue = string | number | Uint8Array | null;
@@ -24,7 +24,7 @@ export interface SqlDialect {
   /** The database's clock, in milliseconds since 1970. */
   readonly now: string;
   /** The caller closes the connection by destroying the socket. */
-  connect(address: DatabaseAddress, socket: Socket): Promise<SqlQuery>;
+  connect(login: DatabaseLogin, socket: Socket): Promise<SqlQuery>;
 }
 
 /** The server ends the transaction of a client that is silent for this time. Otherwise a paused node would block all writers. */
@@ -32,18 +32,15 @@ const idleSeconds = 2;
 
 /** Loads `mysql2`. Throws `invalid-options` if it is not installed. */
 export async function loadMysql(): Promise<SqlDialect> {
-  const { createConnection } = await import('mysql2/promise').catch(notInstalled('mysql2@3'));
+  const connect = await loadMysqlDriver('this registry');
   return {
     name: 'MySQL',
     textType: 'VARBINARY(700)',
     bytesType: 'MEDIUMBLOB',
     tableOptions: 'ENGINE=InnoDB',
     now: "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000)",
-    async connect({ host, port = 3306, database, user, password, ssl }, socket) {
-      const secure = ssl === undefined ? {} : { ssl: { ...ssl, verifyIdentity: ssl.rejectUnauthorized } };
-      const stream = socket.connect(port, host);
-      const client = await createConnection({ host, database, user, password, stream, rowsAsArray: true, ...secure });
-      client.on('error', () => socket.destroy());
+    async connect(login, socket) {
+      const client = await connect(login, socket, () => socket.destroy(), { rowsAsArray: true });
       await client.query(
         `SET SESSION wait_timeout = ${idleSeconds}, net_read_timeout = ${idleSeconds}, autocommit = 1`,
       );
@@ -60,20 +57,17 @@ export async function loadMysql(): Promise<SqlDialect> {
 
 /** Loads `pg`. Throws `invalid-options` if it is not installed. */
 export async function loadPostgresql(): Promise<SqlDialect> {
-  const { default: pg } = await import('pg').catch(notInstalled('pg@8'));
+  const connect = await loadPostgresqlDriver('this registry');
   return {
     name: 'PostgreSQL',
     textType: 'TEXT COLLATE "C"',
     bytesType: 'BYTEA',
     tableOptions: '',
     now: '(EXTRACT(EPOCH FROM clock_timestamp()) * 1000)::BIGINT',
-    async connect({ schema, ...address }, socket) {
-      const client = new pg.Client({ port: 5432, ...address, stream: () => socket });
-      client.on('error', () => socket.destroy());
-      await client.connect();
+    async connect(login, socket) {
+      const client = await connect(login, socket, () => socket.destroy(), {});
       await client.query(`SET idle_in_transaction_session_timeout = '${idleSeconds}s'`);
       await client.query("SET default_transaction_isolation = 'read committed'");
-      if (schema !== undefined) await client.query("SELECT set_config('search_path', $1, false)", [schema]);
       const toLiteral = (value: SqlValue = null): string => {
         if (value instanceof Uint8Array) return `decode('${Buffer.from(value).toString('hex')}', 'hex')`;
         return typeof value === 'string' ? client.escapeLiteral(value) : String(value);
@@ -86,11 +80,5 @@ export async function loadPostgresql(): Promise<SqlDialect> {
         return { rows, count: rowCount ?? 0 };
       };
     },
-  };
-}
-
-function notInstalled(name: string): (cause: unknown) => never {
-  return (cause) => {
-    throw new ClusterError('invalid-options', `this registry needs a client library: npm install ${name}`, { cause });
   };
 }

@@ -12,11 +12,13 @@ import type {
 } from '../../api/registry-backend.js';
 import { Batches } from '../batches.js';
 import { Followers } from '../followers.js';
-import { commitSize, repeatEvery } from '../store-calls.js';
+import { commitSize, repeatEvery, unavailable } from '../store-calls.js';
 import { type DatabaseOptions, readDatabaseUrl } from '../../../../io/sql/database-url.js';
 import { loadMysql, loadPostgresql, type SqlDialect, type SqlQuery } from './dialects.js';
 import { SqlConnection } from './sql-connection.js';
 import { columnToText, SqlTables } from './sql-tables.js';
+import { unusedWarning } from '../../../../io/sql/database-parameters.js';
+import { WatchedTls } from '../../../../io/tls/certificates.js';
 
 const sweepPauseMs = 500;
 
@@ -47,8 +49,13 @@ class SqlBackend implements RegistryBackend {
   constructor(context: RegistryContext, dialect: SqlDialect, options: DatabaseOptions) {
     const { namespace = 'scalebus', pollMs = 100 } = options;
     const address = readDatabaseUrl(options);
+    if (address.unused.length > 0) context.logger.warn(unusedWarning, { parameters: address.unused.join(', ') });
+    const watched = address.tls && new WatchedTls(address.tls, context);
     const connect = async (socket: Socket): Promise<SqlQuery> => {
-      const query = await dialect.connect(address, socket);
+      const tls = watched && (await watched.current());
+      // Connecting would open a destroyed socket again.
+      if (socket.destroyed) throw unavailable(dialect.name, 'the connection was closed');
+      const query = await dialect.connect({ ...address, tls }, socket);
       await this.#tables.prepare(query);
       return query;
     };
@@ -65,6 +72,7 @@ class SqlBackend implements RegistryBackend {
     });
     this.#commits = new Batches(context, 200_000, (commits) => this.#change(() => Promise.resolve(commits)));
     this.#stops = [
+      () => void (watched && watched.stop()),
       repeatEvery(context, pollMs, () => this.#followers.poll()),
       repeatEvery(context, sweepPauseMs, () => this.#sweep()),
       // MySQL closes our idle connections. The sweep keeps the writer busy.

@@ -19,6 +19,7 @@ import type { ZnodeMirror } from './znode-mirror.js';
 import { ZnodeStore } from './znode-store.js';
 import { ZookeeperClient, type ZookeeperClientDeps } from './zookeeper-client.js';
 import { anyVersion, operations, readBytes, results } from './zookeeper-wire.js';
+import { WatchedTls } from '../../../../io/tls/certificates.js';
 
 /** Where ZooKeeper is. */
 export interface ZookeeperOptions extends ServerListOptions {
@@ -52,7 +53,8 @@ export class ZookeeperBackend implements RegistryBackend {
     const login = username === undefined ? undefined : `${username}:${password}`;
     const onWatch = (): void => void this.#followers.poll();
     this.#context = context;
-    this.#deps = { clock: context.clock, servers, login, sessionMs: context.timeoutMs * 2, onWatch };
+    const tls = servers.tls && new WatchedTls(servers.tls, context);
+    this.#deps = { clock: context.clock, servers, tls, login, sessionMs: context.timeoutMs * 2, onWatch };
     this.#sessionsPath = `${servers.root}/sessions`;
     this.#client = new ZookeeperClient(this.#deps);
     this.#store = new ZnodeStore(this.#client, servers.root, requestBytesMax);
@@ -115,6 +117,7 @@ export class ZookeeperBackend implements RegistryBackend {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#stop();
+    this.#deps.tls?.stop();
     for (const client of [this.#client, ...this.#sessions.values()]) client.close();
   }
 

@@ -15,11 +15,13 @@ import {
   readTexts,
   results,
 } from './zookeeper-wire.js';
+import type { WatchedTls } from '../../../../io/tls/certificates.js';
 
 /** What a client needs. */
 export interface ZookeeperClientDeps {
   readonly clock: Clock;
   readonly servers: ServerList;
+  readonly tls?: WatchedTls | undefined;
   /** `user:password` for the digest scheme. */
   readonly login: string | undefined;
   readonly sessionMs: number;
@@ -121,9 +123,10 @@ export class ZookeeperClient {
 
   async #connect(): Promise<ZookeeperSocket> {
     const { clock, servers, onWatch } = this.#deps;
+    const tls = await this.#deps.tls?.current();
     for (let attempt = 0; ; attempt += 1) {
       if (this.#isClosed) throw unavailable('ZooKeeper', 'the client is closed');
-      const socket = new ZookeeperSocket(clock, servers, onWatch);
+      const socket = new ZookeeperSocket(clock, servers, tls, onWatch);
       this.#socket = socket;
       try {
         await this.#greet(socket);

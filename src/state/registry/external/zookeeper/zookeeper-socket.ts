@@ -5,6 +5,7 @@ import type { Clock } from '../../../../core/clock.js';
 import type { ServerList } from '../server-list.js';
 import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
 import { type Field, PacketSplitter, readInt, writePacket } from './zookeeper-wire.js';
+import type { ConnectTls } from '../../../../io/tls/tls-options.js';
 
 /** The request number of a packet that reports a watch. */
 const notification = -1;
@@ -15,8 +16,8 @@ export class ZookeeperSocket {
   readonly #socket: Socket;
   readonly #waiting: { resolve(packet: ByteReader): void; reject(error: unknown): void }[] = [];
 
-  constructor(clock: Clock, servers: ServerList, onWatch: () => void) {
-    const { current: server, tls } = servers;
+  constructor(clock: Clock, servers: ServerList, tls: ConnectTls | undefined, onWatch: () => void) {
+    const server = servers.current;
     const splitter = new PacketSplitter();
     const socket = (tls === undefined ? connect(server) : connectTls({ ...server, ...tls })).setNoDelay();
     let cause: unknown = 'the server closed the connection';

@@ -1,22 +1,23 @@
 import type { Logger } from '../../core/logger.js';
 import type { Connections } from '../transport/connections.js';
 import { TlsConnections, type TlsConnectionsOptions } from '../transport/tls-connections.js';
+import { type Certificates, listTlsFiles } from './tls-options.js';
 
-/** TLS connections whose certificates are in files. The files are watched while the node listens; a node listens before it dials. */
-export function createRenewedConnections(
+/** TLS connections between nodes. Files of certificates are watched while the node listens; a node listens before it dials. */
+export function createLinkConnections(
   options: TlsConnectionsOptions & { readonly logger: Logger },
-  files: readonly [cert: string, key: string, ca: string],
+  tls: Certificates,
 ): Connections {
+  if (listTlsFiles(tls).length === 0) return new TlsConnections({ ...options, ...tls });
   const connections = new TlsConnections(options);
   return {
     dial: (to, dialOptions) => connections.dial(to, dialOptions),
     listen: async (local, accept) => {
-      const { WatchedFiles } = await import('./watched-files.js');
+      const { WatchedFiles } = await import('../nodejs/watched-files.js');
+      const { watchCertificates } = await import('./certificates.js');
       const watched = new WatchedFiles(options);
       try {
-        await watched.watchPem(files, (certificate, key, authorities) =>
-          connections.renew({ certificate, key, authorities }),
-        );
+        await watchCertificates(watched, tls, (certificates) => connections.renew(certificates));
         const server = await connections.listen(local, accept);
         return {
           ...server,

@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import { type Address, addressToText, findAddress, isLoopbackHost } from '../../core/address.js';
 import { findIpRange, type IpRange } from '../../core/ip-range.js';
 import { optionError } from '../../core/option-checks.js';
+import { clientCertificates, type ServerTls } from '../../io/tls/tls-options.js';
 
 /** One address on which a broker accepts clients. */
 export interface MqttListener {
@@ -17,17 +18,8 @@ export interface MqttListener {
   readonly origins?: readonly string[];
 }
 
-/** Certificates as PEM texts, or as paths of files. Files are read again when they change. */
-export interface MqttTls {
-  readonly cert: string;
-  readonly key: string;
-  /** The authorities of the certificates of clients. With it, clients are asked for a certificate. */
-  readonly ca?: string;
-  /** Certificates of clients that are revoked. */
-  readonly crl?: string;
-  /** Refuses clients without a certificate of `ca`. @defaultValue true, if there is a `ca` */
-  readonly mutual?: boolean;
-}
+/** The certificates of a listener. */
+export interface MqttTls extends ServerTls {}
 
 /** A listener whose options are checked. */
 export interface ResolvedListener {
@@ -74,12 +66,6 @@ export function findListenerPlace(url: string): Pick<ResolvedListener, 'scheme' 
 /** The URL of a listener that has this address. */
 export function listenerToUrl({ scheme, path = '' }: ResolvedListener, address: Address): string {
   return scheme === 'unix' ? `unix:${address.host}` : `${scheme}://${addressToText(address)}${path}`;
-}
-
-/** Says whether a listener asks its clients for a certificate. */
-export function clientCertificates(tls: MqttTls | undefined): 'none' | 'optional' | 'required' {
-  if (tls?.ca === undefined) return 'none';
-  return tls.mutual === false ? 'optional' : 'required';
 }
 
 /** Says whether strangers on other machines can send a CONNECT. */

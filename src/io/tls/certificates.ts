@@ -1,0 +1,70 @@
+/** The one place that reads files of certificates and keys. All failures are `invalid-options`, and name the files. */
+import { createSecureContext } from 'node:tls';
+import type { Clock } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import { readFiles, WatchedFiles } from '../nodejs/watched-files.js';
+import {
+  type Certificates,
+  type ClientTls,
+  type ConnectTls,
+  isPem,
+  listTlsFiles,
+  pemFields,
+  toConnectTls,
+} from './tls-options.js';
+
+/** Reads the files once. */
+export function readCertificates(tls: Certificates): Promise<Certificates> {
+  return readFiles(listTlsFiles(tls), (...texts) => toCertificates(tls, texts));
+}
+
+/** Calls `use` with the certificates, now and after each change of their files. The result gives its last good value. */
+export function watchCertificates<T>(
+  files: WatchedFiles,
+  tls: Certificates,
+  use: (certificates: Certificates) => T,
+): Promise<() => T> {
+  return files.watch(listTlsFiles(tls), (...texts) => use(toCertificates(tls, texts)));
+}
+
+/** The TLS of a client that connects again and again. It watches its files from the first use until `stop`. */
+export class WatchedTls {
+  readonly #tls: ClientTls;
+  readonly #files: WatchedFiles;
+  #watch: Promise<() => ConnectTls> | undefined;
+
+  constructor(tls: ClientTls, parts: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#tls = tls;
+    this.#files = new WatchedFiles(parts);
+  }
+
+  /** The options for a new connection. After a failure, the next call tries again. */
+  async current(): Promise<ConnectTls> {
+    this.#watch ??= watchCertificates(this.#files, this.#tls, (read) => toConnectTls({ ...this.#tls, ...read }));
+    try {
+      return (await this.#watch)();
+    } catch (error) {
+      this.#watch = undefined;
+      throw error;
+    }
+  }
+
+  stop(): void {
+    this.#files.stop();
+  }
+}
+
+function toCertificates(tls: Certificates, texts: readonly string[]): Certificates {
+  // For an empty `ca`, Node.js would trust all public authorities.
+  if (!texts.every(isPem)) throw new TypeError('expected PEM text, which begins with -----BEGIN');
+  const paths = listTlsFiles(tls);
+  const certificates: { -readonly [Name in keyof Certificates]: Certificates[Name] } = {};
+  for (const name of pemFields) {
+    const given = tls[name];
+    if (given !== undefined) certificates[name] = texts[paths.indexOf(given)] ?? given;
+  }
+  if (tls.passphrase !== undefined) certificates.passphrase = tls.passphrase;
+  // It throws for a wrong passphrase, and for a key of another certificate, as in the middle of a renewal.
+  createSecureContext(certificates);
+  return certificates;
+}
