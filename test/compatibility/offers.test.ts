@@ -1,6 +1,7 @@
 /** Today offers all that the recorded release offered. It may offer more. */
 import assert from 'node:assert/strict';
 import { recordedRelease, todayFolder } from './history.js';
+import { loadSources } from './product.js';
 import { listCommands } from './read-commands.js';
 import { listRoutes, listServices } from './read-node.js';
 import { assertNoLoss, type Facts, findLosses, readFacts } from './record-file.js';
@@ -11,20 +12,20 @@ describe(`today offers what ${recordedRelease} offered`, function offers() {
   it('every command, argument and flag', async () => {
     const recorded = readFacts('commands.txt');
     assert.ok(recorded.has('scalebus stream read --from'));
-    const today = await listCommands(todayFolder);
+    const today = await listCommands(await loadSources(todayFolder));
     assertNoLoss(compareInputs(recorded, new Map([...today].map(([name, words]) => [name, words.flatMap(inMs)]))));
   });
 
   it('every route with its right, input and answer', async () => {
     const recorded = readFacts('routes.txt');
     assert.ok(recorded.has('POST /api/bridges/replay body.name'));
-    assertNoLoss(compareInputs(recorded, await listRoutes(todayFolder)));
+    assertNoLoss(compareInputs(recorded, await listRoutes(await loadSources(todayFolder))));
   });
 
   it('every built-in service with its methods', async () => {
     const recorded = readFacts('services.txt');
     assert.ok(recorded.has('scalebus.bridges replay'));
-    assertNoLoss(findLosses(recorded, await listServices(todayFolder)));
+    assertNoLoss(findLosses(recorded, await listServices(await loadSources(todayFolder))));
   });
 });
 

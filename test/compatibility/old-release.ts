@@ -1,42 +1,52 @@
+/** Builds the released packages from the history. */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { rootFolder } from '../integration/process-fixture.js';
-import { UserFolder } from '../package/user-folder.js';
+import { findObstacle, type Release, todayFolder, unpackRelease } from './history.js';
 
-/** The commit that counts as released: programs written against it go on to run, and its nodes join clusters of today's. */
-export const releasedCommit = '2ec91f2';
+const cache = join(todayFolder, 'node_modules/.cache/scalebus');
 
-/** Why the old release cannot be built here; `undefined` when it can. */
-export function findObstacle(): string | undefined {
-  try {
-    execFileSync('git', ['cat-file', '-e', `${releasedCommit}^{commit}`], { cwd: rootFolder, stdio: 'ignore' });
-    return undefined;
-  } catch {
-    return `the commit ${releasedCommit} is not in this clone`;
-  }
+/** Skips the tests of a suite, and says why, if the release is not in this clone. */
+export function needRelease(context: Mocha.Context, release: Release): void {
+  const obstacle = findObstacle(release);
+  if (obstacle === undefined) return;
+  // oxlint-disable-next-line no-console -- the reason belongs to the report
+  console.log(`    skipped: ${obstacle}`);
+  context.skip();
 }
 
 /**
- * Builds the released package from the history and returns a folder where programs can import it as `scalebus`. Only its code is built,
- * by its own script; its dependencies are those of this checkout.
+ * Returns the folder of a released package, with its documents. It is built once, by its own script, and kept below `node_modules`, where it
+ * finds the dependencies of this checkout. Do not write into it.
  */
-export function buildOldRelease(): UserFolder {
-  const folder = new UserFolder();
-  const archive = execFileSync(
-    'git',
-    ['archive', releasedCommit, 'src', 'scripts', 'docs', 'README.md', 'package.json'],
-    {
-      cwd: rootFolder,
-      maxBuffer: 100_000_000,
-    },
-  );
-  execFileSync('tar', ['-x'], { cwd: folder.path, input: archive });
-  // Parts of RxJS are required as they are installed, so the folder needs packages while it is built.
-  symlinkSync(join(rootFolder, 'node_modules'), join(folder.path, 'node_modules'));
-  writeFileSync(join(folder.path, 'tsconfig.json'), '{}');
-  execFileSync(process.execPath, ['--import', 'tsx', 'scripts/bundle.ts', 'dist'], { cwd: folder.path, stdio: 'pipe' });
-  rmSync(join(folder.path, 'src'), { recursive: true });
-  mkdirSync(join(folder.path, 'programs'));
+export function buildRelease(release: Release): string {
+  const folder = join(cache, release);
+  if (existsSync(folder)) return folder;
+  mkdirSync(cache, { recursive: true });
+  const [sources, draft] = [mkdtempSync(join(tmpdir(), 'scalebus-release-')), mkdtempSync(`${folder}-`)];
+  try {
+    unpackRelease(release, sources);
+    execFileSync(process.execPath, ['--import', 'tsx', 'scripts/bundle.ts', 'dist'], { cwd: sources, stdio: 'pipe' });
+    copyPackage(sources, draft);
+    // The folder appears whole or not at all. If another process was faster, its folder stays.
+    renameSync(draft, folder);
+  } catch (error) {
+    if (!existsSync(folder)) throw error;
+  } finally {
+    for (const path of [sources, draft]) rmSync(path, { recursive: true, force: true });
+  }
   return folder;
+}
+
+/** Copies a released package into an empty folder, where programs can then import it as `scalebus`. */
+export function copyRelease(release: Release, folder: string): void {
+  copyPackage(buildRelease(release), folder);
+  symlinkSync(join(todayFolder, 'node_modules'), join(folder, 'node_modules'));
+}
+
+function copyPackage(from: string, to: string): void {
+  for (const name of ['dist', 'docs', 'README.md', 'package.json']) {
+    cpSync(join(from, name), join(to, name), { recursive: true });
+  }
 }

@@ -1,30 +1,26 @@
-/** Nodes of the old release and of this tree in one cluster, and programs of the old release on the package of today. */
+/** Nodes of 2ec91f2 and of this tree in one cluster, and programs of the old release on the package of today. */
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { findExamples, runExample } from '../docs/run-snippets.js';
 import { findAllBlocks } from '../docs/snippets.js';
 import { drawLabel, rootFolder } from '../integration/process-fixture.js';
-import { installedFolder, installTimeoutMs, type UserFolder } from '../package/user-folder.js';
-import { buildOldRelease, findObstacle } from './old-release.js';
+import { installedFolder, installTimeoutMs, UserFolder } from '../package/user-folder.js';
+import { copyRelease, needRelease } from './old-release.js';
 
 const member = join(import.meta.dirname, 'member.js');
 
-describe('the old release and this tree', function compatibility() {
+describe('2ec91f2 and this tree', function compatibility() {
   this.timeout(installTimeoutMs);
   let old: UserFolder;
   let today: UserFolder;
   const made: UserFolder[] = [];
 
   before(async function build() {
-    const obstacle = findObstacle();
-    if (obstacle !== undefined) {
-      // oxlint-disable-next-line no-console -- the reason belongs to the report
-      console.log(`    skipped: ${obstacle}`);
-      this.skip();
-    }
-    old = buildOldRelease();
+    needRelease(this, '2ec91f2');
+    old = new UserFolder();
     made.push(old);
+    copyRelease('2ec91f2', old.path);
     today = await installedFolder();
   });
   afterEach(async () => {

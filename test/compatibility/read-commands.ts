@@ -1,16 +1,15 @@
 /** Runs `scalebus … --help` in this process, and reads the command whose help is printed. So hidden flags and aliases count too. */
-import { join } from 'node:path';
 import { mock } from 'node:test';
-import { pathToFileURL } from 'node:url';
-import { type Argument, Command, CommanderError, type Option } from 'commander';
+import { type Argument, Command, type Option } from 'commander';
+import type { Product } from './product.js';
 import type { Facts } from './record-file.js';
 
-/** Describes all commands of a checkout. */
-export async function listCommands(folder: string): Promise<Facts> {
+/** Describes all commands. */
+export async function listCommands(product: Product): Promise<Facts> {
   const facts: Facts = new Map();
   const paths: Array<readonly string[]> = [[]];
   for (const path of paths) {
-    const command = await findCommand(folder, path);
+    const command = await findCommand(product, path);
     if (command === undefined) continue;
     const name = ['scalebus', ...path].join(' ');
     const needed = [
@@ -55,27 +54,13 @@ function isRepeatable(option: Option): boolean {
   }
 }
 
-let runs = 0;
-
-async function findCommand(folder: string, path: readonly string[]): Promise<Command | undefined> {
-  const { argv, exitCode } = process;
-  const help = mock.method(Command.prototype, 'outputHelp', () => {
-    throw new CommanderError(0, 'commander.helpDisplayed', 'the help is not printed');
-  });
-  // The command line listens for signals and for the end of its output, which belong to the test runner here.
-  const listeners = [
-    mock.method(process, 'on', () => process),
-    mock.method(process.stdout, 'on', () => process.stdout),
-  ];
-  process.argv = [process.execPath, 'scalebus', ...path, '--help'];
+async function findCommand(product: Product, path: readonly string[]): Promise<Command | undefined> {
+  const help = mock.method(Command.prototype, 'outputHelp');
   try {
-    // A new address makes the entry run again. The modules that it imports are loaded only once.
-    runs += 1;
-    await import(`${pathToFileURL(join(folder, 'src/cli/main.ts')).href}?run=${runs}`);
+    await product.run(...path, '--help');
     const command = help.mock.calls[0]?.this;
     return command instanceof Command ? command : undefined;
   } finally {
-    for (const one of [help, ...listeners]) one.mock.restore();
-    Object.assign(process, { argv, exitCode });
+    help.mock.restore();
   }
 }

@@ -1,12 +1,10 @@
-/** Starts nodes of a checkout through its main entry, and reads their routes and built-in services. */
+/** Starts nodes, and reads their routes and built-in services. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type * as Scalebus from '../../src/index.js';
+import { type Product, quiet } from './product.js';
 import type { Facts } from './record-file.js';
-
-type Entry = typeof Scalebus;
 
 interface Schema {
   readonly $ref?: string;
@@ -38,11 +36,8 @@ interface OpenApi {
   readonly components: { readonly schemas: Readonly<Record<string, Schema>> };
 }
 
-const quiet: Scalebus.Logger = { debug() {}, info() {}, warn() {}, error() {} };
-
 /** Describes what `/api/openapi.json` says: each route with its right, its input and its answer. */
-export async function listRoutes(folder: string): Promise<Facts> {
-  const { createConsole, createNode } = await loadEntry(folder);
+export async function listRoutes({ createConsole, createNode }: Product): Promise<Facts> {
   const node = createNode({ port: 0, seeds: [], logger: quiet });
   await node.start();
   try {
@@ -109,13 +104,12 @@ function describeSchema(subject: string, given: readonly Schema[], document: Ope
 }
 
 /** Describes the services of a node that does nothing, and of a node that uses every feature. */
-export async function listServices(folder: string): Promise<Facts> {
-  const entry = await loadEntry(folder);
+export async function listServices(product: Product): Promise<Facts> {
   const data = mkdtempSync(join(tmpdir(), 'scalebus-services-'));
   const common = { port: 0, seeds: [], logger: quiet };
   const accounts = { plant: { key: 'the key of the plant' } };
-  const plain = entry.createNode({ ...common, name: 'plain' });
-  const full = entry.createNode({
+  const plain = product.createNode({ ...common, name: 'plain' });
+  const full = product.createNode({
     ...common,
     name: 'full',
     key: 'the key of the cluster',
@@ -125,7 +119,7 @@ export async function listServices(folder: string): Promise<Facts> {
   });
   try {
     await Promise.all([plain.start(), full.start()]);
-    await useEveryFeature(entry, full);
+    await useEveryFeature(product, full);
     return new Map([
       ...plain.rpc.instances().map(({ service, id }): Fact => [`plain node has ${service.name}/${id}`, []]),
       ...full.rpc.instances().flatMap(describeInstance),
@@ -147,7 +141,7 @@ function describeInstance({ service, id, tags }: Scalebus.ServiceInstance): read
   ];
 }
 
-async function useEveryFeature(entry: Entry, node: Scalebus.ClusterNode): Promise<void> {
+async function useEveryFeature(product: Product, node: Scalebus.ClusterNode): Promise<void> {
   await node.objects.define('order', { state: 0, methods: {} });
   await node.devices.put('boiler/b1', {});
   await node.streams.define('log', { topics: ['/log/**'] });
@@ -162,11 +156,7 @@ from: /boiler/{device}
 each: device
 alarm: { raise: value > 90, clear: value < 80 }`;
   await node.resources.wait((await node.resources.apply([{ file: 'hot.yaml', text }])).revision);
-  await entry.createMqttBroker(node, { listen: '127.0.0.1:0' }).start();
-  const server = entry.createConsole(node, { listen: '127.0.0.1:0' });
+  await product.createMqttBroker(node, { listen: '127.0.0.1:0' }).start();
+  const server = product.createConsole(node, { listen: '127.0.0.1:0' });
   await server.start();
-}
-
-async function loadEntry(folder: string): Promise<Entry> {
-  return (await import(pathToFileURL(join(folder, 'src/index.ts')).href)) as Entry;
 }

@@ -7,6 +7,9 @@ import { recordedRelease } from './history.js';
 /** The words about each subject. */
 export type Facts = Map<string, readonly string[]>;
 
+/** The first line of a record. */
+export const recordHeading: string = `# Written by make-records.ts from ${recordedRelease}. Do not edit: users rely on every line.`;
+
 /** The path of a file in `records`. */
 export function recordPath(name: string): string {
   return join(import.meta.dirname, 'records', name);
@@ -21,8 +24,7 @@ export function readFacts(name: string): Facts {
 /** Writes a record, sorted by subject. */
 export function writeFacts(name: string, facts: Facts): void {
   const lines = [...facts].map(([subject, words]) => [subject, ...words].join('  ')).toSorted();
-  const heading = `# Written by make-records.ts from ${recordedRelease}. Do not edit: users rely on every line.`;
-  writeFileSync(recordPath(name), `${[heading, ...lines].join('\n')}\n`);
+  writeFileSync(recordPath(name), `${[recordHeading, ...lines].join('\n')}\n`);
 }
 
 /** Names each recorded subject or word that today lacks. Today may have more. */

@@ -1,0 +1,297 @@
+/** A node of the recorded release and a node of today in one cluster, as during an upgrade, and the command line of each against the other. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { firstValueFrom } from 'rxjs';
+import type { ClusterNode } from '../../src/index.js';
+import { eventually } from '../integration/process-fixture.js';
+import { recordedRelease, todayFolder } from './history.js';
+import { buildRelease, needRelease } from './old-release.js';
+import { Plant, readValues } from './plant.js';
+import { loadPackage, loadSources, type Product } from './product.js';
+import { assertNoLoss } from './record-file.js';
+
+const handled = { level: 'handled' } as const;
+
+describe(`${recordedRelease} and today`, function mixedCluster() {
+  this.timeout(180_000);
+  const folders: string[] = [];
+  let old: Product;
+  let today: Product;
+
+  const createFolder = (): string => {
+    const folder = mkdtempSync(join(tmpdir(), 'scalebus-mixed-'));
+    folders.push(folder);
+    return folder;
+  };
+
+  before(async function build() {
+    needRelease(this, recordedRelease);
+    [old, today] = [await loadPackage(buildRelease(recordedRelease)), await loadSources(todayFolder)];
+  });
+  after(() => {
+    for (const folder of folders) rmSync(folder, { recursive: true });
+  });
+
+  for (const isOldFirst of [true, false]) {
+    describe(`in one cluster whose registry, broker and bridge are ${isOldFirst ? 'old' : 'new'}`, () => {
+      let plant: Plant;
+      let ofA: Product;
+      let ofB: Product;
+      const bothWays = (): ReadonlyArray<readonly [ClusterNode, ClusterNode]> => [
+        [plant.a, plant.b],
+        [plant.b, plant.a],
+      ];
+
+      before(async () => {
+        [ofA, ofB] = isOldFirst ? [old, today] : [today, old];
+        plant = new Plant(ofA, ofB, createFolder());
+        await plant.start();
+        await plant.apply(plant.b);
+      });
+      after(() => plant.stop());
+
+      it('run the same resources, whichever node applies them', async () => {
+        const states = (await plant.a.resources.status()).flatMap((report) => report.resources);
+        assert.deepEqual(
+          states.filter(({ state }) => state !== 'ready'),
+          [],
+        );
+        assert.equal(new Set(states.map(({ id }) => id)).size, 12);
+        assert.deepEqual(await plant.apply(plant.a), []);
+      });
+
+      it('carry events and calls', async () => {
+        for (const [from, to] of bothWays()) {
+          const event = firstValueFrom(to.bus.observe(`/to/${to.name}`));
+          const publish = () => from.bus.publishConfirmed(`/to/${to.name}`, { n: 1 }, handled);
+          await eventually('the event is confirmed', async () => (await publish()).confirmed.includes(to.name));
+          assert.deepEqual((await event).value, { n: 1 });
+          const define = ({ defineService, call }: Product) =>
+            defineService(`echo-${to.name}`, { version: '1.0.0', methods: { say: call<string, string>() } });
+          const [served, called] = to === plant.a ? [define(ofA), define(ofB)] : [define(ofB), define(ofA)];
+          to.rpc.register(served, { say: (text) => `${to.name}: ${text}` });
+          await from.rpc.whenAvailable(called);
+          assert.equal(await from.rpc.client(called).say('hello'), `${to.name}: hello`);
+        }
+      });
+
+      it('keep copies of streams for each other', async () => {
+        for (const [home, other] of bothWays()) {
+          const [name, definition] = [`of-${home.name}`, { copies: 2, retention: { ageMs: 3_600_000 } }] as const;
+          await home.streams.define(name, definition);
+          const stream = await other.streams.define(name, definition);
+          assert.deepEqual(await stream.append('one'), { sequence: 1, repeated: false, copies: 2 });
+          for await (const delivery of stream.consumer('billing')) {
+            await delivery.done();
+            break;
+          }
+          assert.deepEqual(await readValues(home, name), ['one']);
+          assert.equal((await (await home.streams.open(name)).consumer('billing').info()).pending, 0);
+        }
+      });
+
+      it('share objects, counters and devices', async () => {
+        const keys = Array.from({ length: 24 }, (_, index) => String(index));
+        for (const [round, node] of [plant.a, plant.b].entries()) {
+          for (const key of keys) {
+            assert.equal(await node.objects.get('order', key)['pay']?.(1), round + 1);
+            assert.equal(await node.shared.counter(key).add(), round + 1);
+            assert.equal(await node.devices.put(`boiler/${key}`), round === 0 ? 'added' : 'unchanged');
+          }
+        }
+        const owners = await Promise.all(keys.map(async (key) => (await plant.a.objects.explain('order', key)).owner));
+        assert.deepEqual(new Set(owners), new Set(['a', 'b']));
+      });
+
+      it('share the state of rules, and the queue of a bridge', async () => {
+        for (let boiler = 0; boiler < 16; boiler += 1) {
+          await (boiler % 2 === 0 ? plant.a : plant.b).bus.publishConfirmed(`/heat/b${boiler}`, 90, handled);
+        }
+        for (const alarms of [ofA.clusterAlarms(plant.a), ofB.clusterAlarms(plant.b)]) {
+          await eventually('all alarms are raised', async () => (await alarms.list({})).alarms.length === 16);
+        }
+        await plant.b.bridges.send('cloud', '/cloud/up', 'one');
+        await eventually('the bridge delivers', () => plant.delivered.includes('one'));
+      });
+
+      it('take the records of an edge of the other version', async () => {
+        await plant.a.streams.define('halls', { sources: [{ edge: '*', stream: 'hall' }] });
+        const edge = await plant.startEdge(ofB, plant.a.address);
+        await (await edge.streams.define('hall')).append('sent');
+        await eventually('the hub has the record', async () => (await readValues(plant.b, 'halls')).includes('sent'));
+      });
+    });
+  }
+
+  describe('with --json', () => {
+    let expected: Session;
+
+    before(async () => {
+      expected = await typeCommands(old, old, createFolder());
+      const failed = commands.filter((line, index) => (expected[index]?.exitCode === 0) === line.startsWith('!'));
+      assert.deepEqual(failed, [], 'the old release itself must do as the list says');
+    });
+
+    it('the old command line gets the same from new nodes', async () => {
+      assertNoLoss(compareSessions(expected, await typeCommands(old, today, createFolder())));
+    });
+
+    it('the new command line prints the same for old nodes', async () => {
+      assertNoLoss(compareSessions(expected, await typeCommands(today, old, createFolder())));
+    });
+
+    it('the new command line prints the same for new nodes', async () => {
+      assertNoLoss(compareSessions(expected, await typeCommands(today, today, createFolder())));
+    });
+  });
+});
+
+/** Each line works on what the lines before it have left. A line with `!` must fail. Numbers without a unit keep their old meaning. */
+const commands = `
+members
+services
+pub /news {"n":1} --header origin=shop --timeout 20000
+request /price/pump 2
+!request /nobody/answers 1
+call echo say "hello"
+!call echo shout 1
+explain /price/pump
+stream define log --topic /log/** --max-age 90 --max-bytes 100000000 --max-events 1000 --when-full refuse --sync always
+stream append log {"n":1} --id one --topic /log/a --header origin=shop
+stream append log 2 --id one
+stream read log --until-now
+stream read log --from 1 --count 1 --topic /log/*
+stream info log
+!stream info missing
+!stream define log --max-events 5
+consumer ls jobs
+consumer reset jobs billing --from start
+consumer info jobs billing
+stream ls
+stream remove log
+registry put /plant/owner anna
+registry get /plant/owner
+registry ls /plant
+!registry put /plant/owner ben --if-revision 1
+registry delete /plant/owner
+!registry get /plant/owner
+objects call order 17 pay 30
+objects info order 17
+objects ls
+device put boiler/b1 --label site=north --setting limit=80 --secret password=p
+device command boiler/b1 fan {"on":true} --keep 7200000
+device info boiler/b1
+device ls --product boiler --label site=north
+!device command boiler/b1 fan --wait never
+device rm boiler/b1
+rule ls
+rule info hot
+rule pause resting
+rule resume resting
+alarm ls
+alarm ack hot b1 --by anna --note seen
+alarm clear hot b1 --by anna
+!alarm ack missing b1
+bridge ls
+bridge pause cloud
+bridge info cloud
+bridge resume cloud
+bridge replay cloud
+!bridge info missing
+client ls
+client info lamp
+client deny thief --for 7200 --reason stolen
+client denied
+client allow thief
+client kick lamp --end-session
+retained ls state/#
+retained rm state/door
+diff -f FILE
+apply -f FILE --wait
+get
+get config/door
+history config/door
+status
+rollback --wait
+delete config/limits
+!delete config/missing`
+  .trim()
+  .split('\n');
+
+type Session = ReadonlyArray<{ readonly exitCode: number; readonly printed: readonly unknown[] }>;
+
+/** Starts a new plant, and types all commands against the node that is not its registry. */
+async function typeCommands(commandLine: Product, nodes: Product, folder: string): Promise<Session> {
+  const plant = new Plant(nodes, nodes, folder);
+  const file = join(folder, 'door.yaml');
+  writeFileSync(file, '{ kind: config, name: door, value: open }');
+  try {
+    await prepare(plant, nodes);
+    const session = [];
+    for (const line of commands) {
+      const words = line.replace(/^!/, '').split(' ');
+      const args = [...words.map((word) => (word === 'FILE' ? file : word)), '--json', '--node', plant.b.address];
+      const { exitCode, out, errors } = await commandLine.run(...args);
+      const lines = (exitCode === 0 ? out : errors)
+        .split('\n')
+        .filter((text) => /^[[{"\d]/.test(text))
+        // Built-in services come in the order of their start. They have a record of their own.
+        .filter((text) => line !== 'services' || !text.includes('"scalebus.'));
+      session.push({
+        exitCode,
+        printed: lines.map((text): unknown => JSON.parse(text.replaceAll(folder, '.'), toStable)),
+      });
+    }
+    return session;
+  } finally {
+    await plant.stop();
+  }
+}
+
+async function prepare(plant: Plant, { call, clusterAlarms, defineService }: Product): Promise<void> {
+  await plant.start();
+  const { a, b } = plant;
+  await plant.apply(a);
+  b.bus.respond('/price/*', ({ value }) => ({ pieces: value }));
+  const echo = defineService('echo', { version: '1.0.0', methods: { say: call<string, string>() } });
+  b.rpc.register(echo, { say: (text) => text });
+  const jobs = await a.streams.define('jobs');
+  await jobs.append('one');
+  for await (const delivery of jobs.consumer('billing')) {
+    await delivery.done();
+    break;
+  }
+  await b.bus.publishConfirmed('/heat/b1', 90, handled);
+  await eventually('the alarm is raised', async () => (await clusterAlarms(b).list({})).alarms.length === 1);
+  const lamp = await plant.connect({ clientId: 'lamp', clean: false });
+  await lamp.publishAsync('state/door', 'open', { qos: 1, retain: true });
+}
+
+/** Replaces what differs from run to run. A point in time becomes the hours from now, so that a wrong unit still shows. */
+function toStable(name: string, value: unknown): unknown {
+  if (['message', 'epoch', 'home', 'oldestMs'].includes(name)) return `some ${typeof value}`;
+  if (typeof value === 'number' && value > 1e12) return `in ${Math.round((value - Date.now()) / 3_600_000)} hours`;
+  if (typeof value !== 'string') return value;
+  return value.replaceAll(/(?<=127\.0\.0\.1:)\d+|\b[\da-f]{32}\b|\b\d{13}\b|\b[ab]-\w{10}\b/g, '*');
+}
+
+function compareSessions(expected: Session, actual: Session): readonly string[] {
+  return commands.flatMap((line, index) => findDifferences(expected[index], actual[index], `${line}: `));
+}
+
+/** Today may print more fields. */
+function findDifferences(expected: unknown, actual: unknown, path: string): readonly string[] {
+  const difference = [`${path} was ${JSON.stringify(expected)}, and is ${JSON.stringify(actual)}`];
+  // The revisions of the registry also count what the nodes write for themselves.
+  const isRevision = /^registry .*revision$/i.test(path) && typeof expected === typeof actual;
+  if (expected === actual || isRevision) return [];
+  if (typeof expected !== 'object' || expected === null || typeof actual !== 'object' || actual === null) {
+    return difference;
+  }
+  if (Array.isArray(expected) && (!Array.isArray(actual) || actual.length !== expected.length)) return difference;
+  return Object.entries(expected).flatMap(([name, value]) =>
+    findDifferences(value, Reflect.get(actual, name), `${path}.${name}`),
+  );
+}
