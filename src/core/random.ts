@@ -35,7 +35,7 @@ export class SeededRandom implements Random {
 }
 
 /** A number in [0, 1). */
-export function drawUnit(random: Random): number {
+export function drawUnit(random: Pick<Random, 'below'>): number {
   return random.below(0x1_0000_0000) / 0x1_0000_0000;
 }
 

@@ -2,6 +2,7 @@ import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contrac
 import { base64ToBytes } from '../../core/base64.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { checkFunction, checkOptionNames, optionError } from '../../core/option-checks.js';
+import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 import type {
   BrowserCallOptions,
   BrowserClient,
@@ -56,7 +57,8 @@ function toSocketUrl(given: string): string {
   return `${origin.replace(/^http/, 'ws')}${pathname.replace(/\/?(?:api\/socket)?$/, '/api/socket')}`;
 }
 
-const pauseMsMax = 10_000;
+const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
+const random = { below: (bound: number): number => Math.floor(Math.random() * bound) };
 
 class Client implements BrowserClient {
   state: BrowserState = 'connected';
@@ -178,8 +180,7 @@ class Client implements BrowserClient {
       this.#close(error);
       return;
     }
-    // The random part keeps the clients of a node from coming back at the same moment.
-    const pauseMs = Math.min(pauseMsMax, 250 * 2 ** this.#failures++) * (0.5 + Math.random() / 2);
+    const pauseMs = retryDelayMs(backoff, this.#failures++, random);
     this.#timer = setTimeout(() => this.#guard(() => this.#reconnect()), pauseMs);
     if (this.state === 'connected') this.#setState('reconnecting', error);
   }

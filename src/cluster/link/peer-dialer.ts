@@ -1,6 +1,7 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
 import { jitterMs, type Random } from '../../core/random.js';
+import { retryDelayMs } from '../../core/time/backoff.js';
 import { Dial, type DialDeps, type DialOutcome } from './dial.js';
 import type { LinkOptions } from './link-options.js';
 import { isWinner } from './tie-break.js';
@@ -100,11 +101,12 @@ export class PeerDialer {
 
   #waitMs(): number {
     const { options, random, self } = this.#deps;
-    const backOff = Math.min(options.redialMaxMs, options.redialMinMs * 2 ** Math.min(this.#failures, 20));
     const spreadMs = spreadMsPerMember * this.#deps.memberCount();
     const yieldMs = isWinner(self.name, this.#target.name) ? 0 : options.dialYieldMs;
     // The first dial is spread over a short time: the nodes of a large cluster that starts must not all dial at one moment.
-    return jitterMs(random, (this.#failures === 0 ? spreadMs : backOff) + yieldMs, 0.5);
+    if (this.#failures === 0) return jitterMs(random, spreadMs + yieldMs, 0.5);
+    const backoff = { backoffMs: options.redialMinMs, backoffMaxMs: options.redialMaxMs };
+    return Math.min(options.redialMaxMs, retryDelayMs(backoff, this.#failures, random) + yieldMs);
   }
 }
 

@@ -1,5 +1,6 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { jitterMs, type Random } from '../../core/random.js';
+import { retryDelayMs } from '../../core/time/backoff.js';
 import { SeedFinder, type SeedOptions } from './seeds.js';
 
 /** What the loop needs from the membership. */
@@ -93,8 +94,8 @@ export class SeedLoop {
   #waitMs(): number {
     const { joinRetryMs, seedRetryMs } = this.#options;
     if (this.#user.isJoining) {
-      const doubled = joinRetryMs * 2 ** Math.min(this.#attempts - 1, 8);
-      return jitterMs(this.#random, Math.max(joinRetryMs, Math.min(doubled, joinRetryMaxMs)), 0.2);
+      const backoff = { backoffMs: joinRetryMs, backoffMaxMs: Math.max(joinRetryMs, joinRetryMaxMs) };
+      return retryDelayMs(backoff, Math.max(0, this.#attempts - 1), this.#random);
     }
     const slow = seedRetryMs * Math.min(slowest, 1 + this.#attempts / 10);
     return jitterMs(this.#random, this.#user.isAlone ? Math.min(slow, seedRetryMs / 10) : slow, 0.3);

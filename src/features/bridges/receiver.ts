@@ -1,6 +1,7 @@
 import { ClusterError } from '../../core/errors.js';
 import { headersBytesMax, headersMax } from '../../core/limits.js';
 import { utf8Length } from '../../core/text.js';
+import { retryDelayMs } from '../../core/time/backoff.js';
 import { sleep } from '../../core/time/waiting.js';
 import {
   fromHeader,
@@ -141,7 +142,7 @@ export class Receiver {
       if (attempt >= sending.attempts || missing.some(({ why }) => why === 'handler-failed')) {
         throw new Error(`${topic} was not handled${missing.map(({ node, why }) => `; ${node}: ${why}`).join('')}`);
       }
-      await sleep(clock, Math.min(sending.retryMaxMs, sending.retryMs * 2 ** (attempt - 1)));
+      await sleep(clock, retryDelayMs(sending, attempt - 1));
       this.#checkRunning();
     }
   }

@@ -32,7 +32,17 @@ export async function startDevices(
   };
   const members = new Map<string, number>();
   const devices = new NodeDevices(
-    { bus, clock, logger, count, members, self: node, products, pacer: new Pacer(clock) },
+    {
+      bus,
+      clock,
+      random: parts.random.fork('devices'),
+      logger,
+      count,
+      members,
+      self: node,
+      products,
+      pacer: new Pacer(clock),
+    },
     {
       placement,
       slots,

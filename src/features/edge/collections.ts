@@ -2,6 +2,7 @@ import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import type { Clock } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import type { Random } from '../../core/random.js';
 import { Follower, type FollowedSource, type PartReader } from './follower.js';
 import type { Chunk } from '../../state/streams/machine/chunk.js';
 import type { LocalStreams } from '../../state/streams/local-streams.js';
@@ -21,6 +22,7 @@ export interface CollectionsParts {
   readonly paths: SourcePaths;
   readonly hub: HubPort;
   readonly clock: Clock;
+  readonly random: Random;
   readonly logger: Logger;
 }
 
@@ -87,7 +89,7 @@ export class Collections {
   }
 
   #create(collection: Collection): Follower<Chunk> {
-    const { local, clock, logger } = this.#parts;
+    const { local, clock, random, logger } = this.#parts;
     const { target, isAtHub } = collection;
     return new Follower({
       source: isAtHub ? this.#hubSource(collection) : this.#ownSource(collection),
@@ -97,6 +99,7 @@ export class Collections {
         store: (log, from, chunk) => local.transfer(target, { log, from, ...chunk }),
       },
       clock,
+      random,
       logger,
     });
   }

@@ -1,7 +1,8 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import { drawUnit, type Random } from '../../core/random.js';
+import type { Random } from '../../core/random.js';
+import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 import type { HubConnection, OfferedStream, WantedStream } from './hub-connection.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { Metrics } from '../../io/metrics/api.js';
@@ -51,8 +52,7 @@ export interface EdgeAgentParts {
 }
 
 /** First and longest pause between two tries to reach a hub. */
-const redialMs = 500;
-const redialMsMax = 15_000;
+const redial: Backoff = { backoffMs: 500, backoffMaxMs: 15_000 };
 /** How often positions are remembered. A lost one only costs a question to the hub. */
 const saveMs = 5000;
 /**
@@ -215,7 +215,7 @@ export class EdgeAgent {
   #redial(): void {
     if (this.#isStopped) return;
     const { clock, random } = this.#parts;
-    const pause = Math.min(redialMsMax, redialMs * 2 ** this.#tries) * (0.5 + drawUnit(random) / 2);
+    const pause = retryDelayMs(redial, this.#tries, random);
     this.#tries += 1;
     this.#cancelDial = clock.setTimer(after(clock.now(), pause), () => void this.#connect());
   }
@@ -251,7 +251,14 @@ export class EdgeAgent {
     const stream = streams.find(wanted.stream);
     if (stream === undefined) return undefined;
     const { count } = this.#metrics;
-    const upstream = new Upstream(wanted, stream, { clock, logger, position, compressor, count });
+    const upstream = new Upstream(wanted, stream, {
+      clock,
+      random: this.#parts.random,
+      logger,
+      position,
+      compressor,
+      count,
+    });
     this.#upstreams.set(keyOf(wanted), upstream);
     return upstream;
   }

@@ -1,6 +1,8 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
+import type { Random } from '../../core/random.js';
+import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 
 /** A part of a stream. What is in it concerns only its source and its target. */
 interface Part {
@@ -41,18 +43,17 @@ export interface FollowerParts<P extends Part> {
   readonly source: FollowedSource<P>;
   readonly target: FollowingTarget<P>;
   readonly clock: Clock;
+  readonly random: Random;
   readonly logger: Logger;
 }
 
-/** Pause before the source is asked again; it doubles up to the longest. */
-const pauseMs = 250;
-const pauseMsMax = 10_000;
+const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
 
 /** Copies a stream into another one of this node, each record once and in order, for as long as both exist. */
 export class Follower<P extends Part> {
   readonly #parts: FollowerParts<P>;
   #reader: PartReader<P> | undefined;
-  #pause = pauseMs;
+  #pauses = 0;
   #isRunning = false;
   #isStopped = false;
   #hasWarned = false;
@@ -80,7 +81,7 @@ export class Follower<P extends Part> {
   }
 
   async #run(): Promise<void> {
-    const { source, target, clock, logger } = this.#parts;
+    const { source, target, clock, random, logger } = this.#parts;
     try {
       await this.#copy();
     } catch (error) {
@@ -94,8 +95,9 @@ export class Follower<P extends Part> {
     this.#reader = undefined;
     this.#isRunning = false;
     if (this.#isStopped) return;
-    this.#cancelTimer = clock.setTimer(after(clock.now(), this.#pause), () => this.wake());
-    this.#pause = Math.min(pauseMsMax, this.#pause * 2);
+    const pauseMs = retryDelayMs(backoff, this.#pauses, random);
+    this.#pauses += 1;
+    this.#cancelTimer = clock.setTimer(after(clock.now(), pauseMs), () => this.wake());
   }
 
   async #copy(): Promise<void> {
@@ -119,7 +121,7 @@ export class Follower<P extends Part> {
     this.#reader = reader;
     for (let part = await reader.next(); part !== undefined && !this.#isStopped; part = await reader.next()) {
       from = await target.store(log, from, part);
-      this.#pause = pauseMs;
+      this.#pauses = 0;
       this.#say(from);
     }
   }

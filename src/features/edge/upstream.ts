@@ -1,6 +1,8 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
+import type { Random } from '../../core/random.js';
+import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
 import type { HubConnection, PartLine, WantedStream } from './hub-connection.js';
@@ -41,6 +43,7 @@ export interface ReadChunk {
 /** What an upstream needs. */
 export interface UpstreamParts {
   readonly clock: Clock;
+  readonly random: Random;
   readonly logger: Logger;
   /** The hub has everything before it, as far as this edge remembers. */
   readonly position: number;
@@ -50,9 +53,7 @@ export interface UpstreamParts {
   readonly count: (what: 'sentBytes' | 'lostRecords', amount: number) => void;
 }
 
-/** Pause after a failed transfer; it doubles up to the longest. */
-const pauseMs = 250;
-const pauseMsMax = 10_000;
+const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
 
 /**
  * Sends one stream to the hub: asks where the hub is, then sends chunk after chunk, several at once. A chunk counts as sent when the hub has stored it.
@@ -104,7 +105,7 @@ export class Upstream {
     this.disconnect();
     this.#wanted = wanted;
     this.#hub = hub;
-    void this.#run(hub, (this.#round += 1), pauseMs);
+    void this.#run(hub, (this.#round += 1), 0);
   }
 
   isConnectedTo(hub: HubConnection): boolean {
@@ -125,8 +126,8 @@ export class Upstream {
     this.#unknownSinceMs ??= this.#parts.clock.wallMs();
   }
 
-  async #run(hub: HubConnection, round: number, pause: number): Promise<void> {
-    const { clock, logger } = this.#parts;
+  async #run(hub: HubConnection, round: number, pauses: number): Promise<void> {
+    const { clock, random, logger } = this.#parts;
     const { stream, target } = this.#wanted;
     let start = this.#position;
     try {
@@ -143,10 +144,9 @@ export class Upstream {
       this.#unknownSinceMs ??= clock.wallMs();
       const text = 'records of an edge do not reach the hub; they are kept and sent again';
       logger.warn(text, { stream, target, error });
-      const next = this.#position > start ? pauseMs : pause;
-      this.#cancelTimer = clock.setTimer(after(clock.now(), next), () => {
-        void this.#run(hub, round, Math.min(pauseMsMax, next * 2));
-      });
+      const earlier = this.#position > start ? 0 : pauses;
+      const retryAt = after(clock.now(), retryDelayMs(backoff, earlier, random));
+      this.#cancelTimer = clock.setTimer(retryAt, () => void this.#run(hub, round, earlier + 1));
     }
   }
 

@@ -1,6 +1,7 @@
 /** Lists of timers or reminders, the earliest first. A change makes a new list, so that it can be undone. */
 import { ClusterError } from '../../core/errors.js';
 import { checkNumber, checkOptionNames, optionError } from '../../core/option-checks.js';
+import { retryDelayMs } from '../../core/time/backoff.js';
 import type { ObjectSchedule } from './api.js';
 import { methodLengthMax } from './define-object.js';
 import type { ObjectWire, PlannedCall } from './object-wire.js';
@@ -50,7 +51,7 @@ export function afterRun(calls: readonly PlannedCall[], call: PlannedCall, nowMs
 
 /** The list after a reminder has failed: it runs again after a second, then after twice as long each time, up to a minute. */
 export function afterFailure(calls: readonly PlannedCall[], call: PlannedCall, nowMs: number): readonly PlannedCall[] {
-  const atMs = Math.ceil(nowMs + Math.min(1000 * 2 ** call.failures, 60_000));
+  const atMs = Math.ceil(nowMs + retryDelayMs({ backoffMs: 1000, backoffMaxMs: 60_000 }, call.failures));
   return withCall(calls, { ...call, atMs, failures: call.failures + 1 });
 }
 

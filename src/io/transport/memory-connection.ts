@@ -1,4 +1,5 @@
 import { after, type CancelTimer, type Clock, toMonotonicMs } from '../../core/clock.js';
+import { retryDelayMs } from '../../core/time/backoff.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers, PeerCertificate } from './connections.js';
 import { ByteQueue } from './byte-queue.js';
 import type { NetworkConditions } from './network-conditions.js';
@@ -194,7 +195,7 @@ export class MemoryConnection implements Connection {
   #retryLater(): false {
     this.#retries += 1;
     const { clock } = this.#fabric;
-    const waitMs = Math.min(retryMinMs * 2 ** (this.#retries - 1), retryMaxMs);
+    const waitMs = retryDelayMs({ backoffMs: retryMinMs, backoffMaxMs: retryMaxMs }, this.#retries - 1);
     this.#cancelRetry = clock.setTimer(after(clock.now(), waitMs), () => {
       this.#cancelRetry = undefined;
       if (this.#retries > retriesMax) this.#close('failed');

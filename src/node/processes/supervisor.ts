@@ -1,6 +1,7 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
+import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 
 /** `drain`: stop when all copies are complete. `kill`: end at once. */
 export type ProcessCommand = 'drain' | 'stop' | 'kill';
@@ -30,7 +31,7 @@ interface Supervised {
 export const drainWaitMs = 300_000;
 const startMaxMs = 600_000;
 const stopMaxMs = 90_000;
-const pauseMaxMs = 30_000;
+const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 30_000 };
 
 /** Decides when the processes of one machine start and stop. */
 export class Supervisor {
@@ -145,8 +146,8 @@ export class Supervisor {
   #restartLater(one: Supervised, before: Supervised['state'], { message: reason }: ClusterError): void {
     const { clock, logger } = this.#deps;
     if (before === 'starting') this.#abortReplacing(reason);
-    else if (clock.now() - one.readyAt > pauseMaxMs) one.failures = 0;
-    const pauseMs = Math.min(pauseMaxMs, 100 * 2 ** one.failures);
+    else if (clock.now() - one.readyAt > backoff.backoffMaxMs) one.failures = 0;
+    const pauseMs = retryDelayMs(backoff, one.failures);
     one.failures += 1;
     logger.error('a process has ended, and starts again', { process: one.number, reason, pauseMs });
     this.#enter(one, 'waiting');

@@ -1,6 +1,7 @@
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { errorText, readField, withoutCode } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
+import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 import { endsInTime } from '../../core/time/waiting.js';
 import type { ResourceKind, RunningResource } from '../../host/resource-kind.js';
 import type { ResourceState } from './api.js';
@@ -17,8 +18,7 @@ export interface LocalDeps {
 
 /** The time that a kind has for a call. After it, the other resources go on. */
 export const kindCallMs = 10_000;
-const retryMinMs = 50;
-const retryMaxMs = 30_000;
+const backoff: Backoff = { backoffMs: 50, backoffMaxMs: 30_000 };
 /** A start that waits for something counts as failed after this number of tries, which take three seconds. */
 const waitingTriesMax = 6;
 
@@ -110,7 +110,7 @@ export class LocalResource {
       if (this.#dueAt !== undefined) return;
       const isWaiting = readField(error, 'code') === 'unavailable' && this.#tries < waitingTriesMax;
       this.report(isWaiting ? 'starting' : 'failed', withoutCode(errorText(error)));
-      this.#dueAt = after(this.#deps.clock.now(), Math.min(retryMaxMs, retryMinMs * 2 ** this.#tries));
+      this.#dueAt = after(this.#deps.clock.now(), retryDelayMs(backoff, this.#tries));
       this.#tries += 1;
     }
   }

@@ -102,7 +102,17 @@ export async function startStreams(deps: StreamsDeps): Promise<RunningStreams> {
       ? undefined
       : await startCopies({ ...shared, local, logs: storage.logs, store: storage.state, registry: deps.registry });
   const collections =
-    local === undefined ? undefined : new Collections({ streams, local, paths, hub: port, clock, logger });
+    local === undefined
+      ? undefined
+      : new Collections({
+          streams,
+          local,
+          paths,
+          hub: port,
+          clock,
+          random: environment.random.fork('collections'),
+          logger,
+        });
   const live = { node: self, table: parts.streamTable, groupsOf: createGroupFinder(parts.bus, clock) };
   const edge = { ...live, environment, streams, bus: parts.bus, rpc: parts.rpc, plan, holds, codec, paths, port };
   const agent = options.edge === undefined ? undefined : startEdge(options.edge, { ...edge, devices: deps.devices });

@@ -122,7 +122,7 @@ describe('link manager', function manager() {
       const shares = waits.map((waitMs, index) => waitMs / Math.min(10_000, 100 * 2 ** (index + 1)));
       assert.ok(shares.length > 30, `${shares.length} dials`);
       const [least, most] = [Math.min(...shares), Math.max(...shares)];
-      assert.ok(least >= 0.49 && least < 0.7 && most > 1.3 && most <= 1.51, `${least} to ${most}`);
+      assert.ok(least >= 0.49 && least < 0.6 && most > 0.9 && most <= 1.001, `${least} to ${most}`);
     }
     const same = one.filter((waitMs, index) => Math.abs(waitMs - (other[index] ?? 0)) < 1);
     assert.ok(same.length < 3, `${same.length} waits are the same for two seeds`);

@@ -1,5 +1,6 @@
 import type { Clock } from '../../../src/core/clock.js';
 import { silentLogger } from '../../../src/core/logger.js';
+import { SeededRandom } from '../../../src/core/random.js';
 import { GatewayHost } from '../../../src/features/devices/directory/gateway-host.js';
 import { Pacer } from '../../../src/features/devices/directory/pacer.js';
 import type { BusApi } from '../../../src/cluster/bus/api.js';
@@ -8,7 +9,13 @@ import type { BusApi } from '../../../src/cluster/bus/api.js';
 export function createPlainHost(bus: BusApi, clock: Clock, name: string): GatewayHost {
   const node = { bus, clock, logger: silentLogger, self: { name, epoch: 1 }, members: new Map() };
   return new GatewayHost(
-    { ...node, products: { find: () => undefined }, pacer: new Pacer(clock), count: () => undefined },
+    {
+      ...node,
+      products: { find: () => undefined },
+      random: new SeededRandom(1),
+      pacer: new Pacer(clock),
+      count: () => undefined,
+    },
     { slots: [0], slotOf: () => 0, call: () => new Promise<never>(() => {}) },
   );
 }

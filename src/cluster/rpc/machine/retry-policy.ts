@@ -1,5 +1,6 @@
 import { type ErrorCode, mayHaveRun } from '../../../core/errors.js';
-import { drawUnit, type Random } from '../../../core/random.js';
+import type { Random } from '../../../core/random.js';
+import { retryDelayMs } from '../../../core/time/backoff.js';
 
 /** How failed calls are repeated. */
 export interface RetryOptions {
@@ -73,7 +74,7 @@ export class RetryPolicy {
     }
     // One node refused, others may accept: the first retry goes to another one at once.
     if (failure.code === 'not-executed' && failure.attempt === 1) return 0;
-    const full = Math.min(this.#options.delayMaxMs, this.#options.baseMs * 2 ** (failure.attempt - 1));
-    return full * (0.5 + drawUnit(this.#random) / 2);
+    const { baseMs: backoffMs, delayMaxMs: backoffMaxMs } = this.#options;
+    return retryDelayMs({ backoffMs, backoffMaxMs }, failure.attempt - 1, this.#random);
   }
 }

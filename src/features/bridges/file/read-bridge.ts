@@ -102,8 +102,8 @@ function readRules(top: Fields): BridgeRules {
     sendTimeoutMs: readTime(top, 'send_timeout', 30_000),
     ackTimeoutMs: readTime(top, 'ack_timeout', 30_000),
     failover: {
-      pauseMs: readTime(top, 'backoff', 500),
-      pauseMaxMs: readTime(top, 'backoff_max', 10_000),
+      backoffMs: readTime(top, 'backoff', 500),
+      backoffMaxMs: readTime(top, 'backoff_max', 10_000),
       probeMs: readTime(probe, 'every', 5000),
       probes: probe.integer('successes', 1, 1000) ?? 3,
       returnMs: readTime(probe, 'over', 10_000, 0),
@@ -122,8 +122,8 @@ function readSendRules(top: Fields): SendRules {
     batchWaitMs: readTime(batch, 'wait', 0, 0),
     rate: top.integer('rate', 1, 100_000_000) ?? Infinity,
     attempts: retry.integer('attempts', 1, 1_000_000) ?? 10,
-    retryMs: readTime(retry, 'backoff', 500),
-    retryMaxMs: readTime(retry, 'backoff_max', 30_000),
+    backoffMs: readTime(retry, 'backoff', 500),
+    backoffMaxMs: readTime(retry, 'backoff_max', 30_000),
   };
 }
 

@@ -1,11 +1,9 @@
-import { jitterMs, type Random } from '../../../core/random.js';
+import type { Random } from '../../../core/random.js';
+import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import type { BridgeServerInfo } from '../api/bridge-results.js';
 
-/** The times of a failover. */
-export interface FailoverRules {
-  /** The first pause after a failure. It doubles, for each server and for each round through the list. */
-  readonly pauseMs: number;
-  readonly pauseMaxMs: number;
+/** The times of a failover. The pause doubles for each server, and for each round through the list. */
+export interface FailoverRules extends Backoff {
   readonly probeMs: number;
   /** A better server is used again after this number of good probes in a row, which must span `returnMs`. */
   readonly probes: number;
@@ -107,10 +105,10 @@ export class Failover {
     server.goodProbes = 0;
     if (wasStable && !isSilent) return;
     server.isTried = true;
-    server.notBeforeMs = nowMs + this.#pause(server.failures);
+    server.notBeforeMs = nowMs + retryDelayMs(this.#rules, server.failures, this.#random);
     server.failures += 1;
     if (this.#servers.some(({ isTried }) => !isTried)) return;
-    this.#roundAtMs = nowMs + this.#pause(this.#rounds);
+    this.#roundAtMs = nowMs + retryDelayMs(this.#rules, this.#rounds, this.#random);
     this.#rounds += 1;
     for (const each of this.#servers) each.isTried = false;
   }
@@ -161,9 +159,5 @@ export class Failover {
 
   #better(): readonly Server[] {
     return this.#state === 'connected' ? this.#servers.slice(0, this.#current) : [];
-  }
-
-  #pause(failures: number): number {
-    return jitterMs(this.#random, Math.min(this.#rules.pauseMaxMs, this.#rules.pauseMs * 2 ** failures), 0.25);
   }
 }

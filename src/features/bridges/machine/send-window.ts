@@ -1,16 +1,14 @@
+import { type Retry, retryDelayMs } from '../../../core/time/backoff.js';
 import type { BridgeCounters, BridgeDropReason, BridgeFailure } from '../api/bridge-results.js';
 import { countSpans, type SendProgress, type Span } from './progress.js';
 
 /** Limits of batches, rate and attempts. */
-export interface SendRules {
+export interface SendRules extends Retry {
   readonly batchMessages: number;
   readonly batchBytes: number;
   readonly batchWaitMs: number;
   /** Messages a second; may be infinite. */
   readonly rate: number;
-  readonly attempts: number;
-  readonly retryMs: number;
-  readonly retryMaxMs: number;
 }
 
 /** A message in the window. Only the window changes its fields. */
@@ -216,10 +214,10 @@ export class SendWindow<Item extends WindowItem> {
     const held = this.#held.get(item.key);
     held?.items.push(item);
     if (held !== undefined) return true;
-    const { attempts, retryMs, retryMaxMs } = this.#rules;
-    const untilMs = nowMs + Math.min(retryMaxMs, retryMs * 2 ** item.attempts);
+    // Without jitter, the keys of a failed batch come back as one batch.
+    const untilMs = nowMs + retryDelayMs(this.#rules, item.attempts);
     item.attempts += 1;
-    if (item.attempts >= attempts) return false;
+    if (item.attempts >= this.#rules.attempts) return false;
     this.#held.set(item.key, { untilMs, items: [item] });
     this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs);
     return true;

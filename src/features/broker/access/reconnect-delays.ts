@@ -1,5 +1,6 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 import { hashText } from '../../../core/hash.js';
+import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 
 /** Slows down clients that connect in a loop. A client is its id together with its host, so nobody can slow down a client from elsewhere. */
 export class ReconnectDelays {
@@ -23,10 +24,10 @@ export class ReconnectDelays {
     const key = hashText(clientId, hashText(remote.slice(0, remote.lastIndexOf(':')))) >>> 2;
     const count = (this.#counts.get(key) ?? 0) + 1;
     this.#counts.set(key, count);
-    return count <= this.#perMinuteMax ? 0 : Math.min(delayMaxMs, 50 * 2 ** (count - this.#perMinuteMax));
+    return count <= this.#perMinuteMax ? 0 : retryDelayMs(delays, count - this.#perMinuteMax - 1);
   }
 }
 
 const clientsMax = 200_000;
-/** Shorter than the time that common clients wait for CONNACK. */
-const delayMaxMs = 3000;
+/** The longest is shorter than the time that common clients wait for CONNACK. */
+const delays: Backoff = { backoffMs: 100, backoffMaxMs: 3000 };

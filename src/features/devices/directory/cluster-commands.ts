@@ -2,6 +2,7 @@ import { findDataFault } from '../../../core/data.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../core/option-checks.js';
 import { PushQueue } from '../../../core/collections/push-queue.js';
+import { retryDelayMs } from '../../../core/time/backoff.js';
 import { sleep } from '../../../core/time/waiting.js';
 import type { DeviceCommandOptions, DeviceCommandOutcome } from '../api.js';
 import { callErrorToOutcome, canWait, failure, gatewayErrorToOutcome } from './command-outcome.js';
@@ -114,7 +115,7 @@ export class ClusterCommands {
 
   /** Waits until a kept command has ended. */
   async awaitEnd(name: string, id: string, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
-    for (let pauseMs = 50, failures = 0; ; pauseMs = Math.min(2 * pauseMs, 1000)) {
+    for (let pauses = 0, failures = 0; ; pauses += 1) {
       checkNotAborted(signal);
       const [read] = await Promise.allSettled([this.#owners.call(name, 'get', undefined)]);
       failures = read.status === 'rejected' ? failures + 1 : 0;
@@ -127,7 +128,8 @@ export class ClusterCommands {
           failure('unknown-answer', `the record of device ${name} has no command ${id}`)
         );
       }
-      await sleep(this.#context.clock, pauseMs);
+      const { clock, random } = this.#context;
+      await sleep(clock, retryDelayMs({ backoffMs: 50, backoffMaxMs: 1000 }, pauses, random));
     }
   }
 

@@ -1,6 +1,7 @@
 import type { Clock } from '../../../core/clock.js';
 import type { NodeId } from '../../../core/ids.js';
 import type { Logger } from '../../../core/logger.js';
+import type { Random } from '../../../core/random.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
 import type { Products } from '../api/product.js';
 import type { Pacer } from './pacer.js';
@@ -9,6 +10,7 @@ import type { Pacer } from './pacer.js';
 export interface DirectoryContext {
   readonly bus: BusApi;
   readonly clock: Clock;
+  readonly random: Random;
   readonly logger: Logger;
   readonly products: Pick<Products, 'find'>;
   readonly pacer: Pacer;

@@ -1,5 +1,6 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import { canWait, failure } from './command-outcome.js';
 import type { CommandSender } from './command-sender.js';
@@ -8,7 +9,7 @@ import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { OwnedRecords } from './owned-records.js';
 
 const keptMax = 16;
-const retryMsMax = 10_000;
+const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 10_000 };
 const longAttemptMs = 900;
 /** Bytes of a kept command, and of its outcome. */
 const bytesMax = 16_384;
@@ -17,7 +18,7 @@ interface Delivery {
   isRunning: boolean;
   /** The record changed while a step ran. */
   isDue: boolean;
-  retryMs: number;
+  pauses: number;
   cancel?: CancelTimer;
 }
 
@@ -53,10 +54,10 @@ export class KeptCommands {
 
   /** Looks at the commands of a device, because something may have changed. */
   wake(name: string): void {
-    const delivery = this.#deliveries.get(name) ?? { isRunning: false, isDue: false, retryMs: 0 };
+    const delivery = this.#deliveries.get(name) ?? { isRunning: false, isDue: false, pauses: 0 };
     this.#deliveries.set(name, delivery);
     delivery.isDue = true;
-    delivery.retryMs = 50;
+    delivery.pauses = 0;
     if (!delivery.isRunning) void this.#run(name, delivery);
   }
 
@@ -101,10 +102,11 @@ export class KeptCommands {
     if (!canWait(outcome)) return this.#end(name, first, outcome);
     // A device often reports before it subscribes to its commands.
     await this.#mark(name, first, false);
-    delivery.retryMs = Math.min(2 * delivery.retryMs, retryMsMax);
+    const pauseMs = retryDelayMs(backoff, delivery.pauses, this.#context.random);
+    delivery.pauses += 1;
     // An attempt that waited for the device to ask was its own pause. The device may ask only for a moment.
     const waitedMs = this.#context.clock.wallMs() - nowMs;
-    return waitedMs >= longAttemptMs ? 0 : Math.min(delivery.retryMs, expiryMs);
+    return waitedMs >= longAttemptMs ? 0 : Math.min(pauseMs, expiryMs);
   }
 
   #mark(name: string, command: KeptCommand, isSending: boolean): Promise<void> {

@@ -1,4 +1,5 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
+import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 
 const pauseMsMax = 300_000;
@@ -6,23 +7,24 @@ const pauseMsMax = 300_000;
 /** Repeats a check: soon after a change or a failure, then with doubling pauses. Two checks never run at once. */
 export class Rounds {
   readonly #context: DirectoryContext;
-  readonly #firstMs: number;
+  readonly #backoff: Backoff;
   readonly #check: () => Promise<void>;
-  #pauseMs = pauseMsMax;
+  /** Checks since the last change or failure. */
+  #quietRounds = Infinity;
   #dueAt = Infinity;
   #cancel: CancelTimer | undefined;
   #state: 'waiting' | 'running' | 'stopped' = 'waiting';
 
   constructor(context: DirectoryContext, firstMs: number, check: () => Promise<void>) {
     this.#context = context;
-    this.#firstMs = firstMs;
+    this.#backoff = { backoffMs: firstMs, backoffMaxMs: pauseMsMax };
     this.#check = check;
     this.#schedule(pauseMsMax);
   }
 
   /** Begins again with the shortest pause. */
-  restart(delayMs: number = this.#firstMs): void {
-    this.#pauseMs = this.#firstMs;
+  restart(delayMs: number = this.#backoff.backoffMs): void {
+    this.#quietRounds = 0;
     this.#schedule(delayMs);
   }
 
@@ -45,14 +47,14 @@ export class Rounds {
 
   async #run(): Promise<void> {
     this.#dueAt = Infinity;
-    this.#pauseMs = Math.min(2 * this.#pauseMs, pauseMsMax);
+    this.#quietRounds += 1;
     try {
       await this.#check();
     } catch (error) {
       reportRetry(this.#context, error);
-      this.#pauseMs = this.#firstMs;
+      this.#quietRounds = 0;
     }
     if (this.#state === 'running') this.#state = 'waiting';
-    this.#schedule(this.#pauseMs);
+    this.#schedule(retryDelayMs(this.#backoff, this.#quietRounds));
   }
 }

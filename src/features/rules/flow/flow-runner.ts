@@ -1,5 +1,6 @@
 import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.js';
 import { isThenable } from '../../../core/thenable.js';
+import { retryDelayMs } from '../../../core/time/backoff.js';
 import type { StepReport } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
 import { createRuleCounters } from '../rule-counters.js';
@@ -137,7 +138,7 @@ class FlowBuilder {
           context.counters.retried += 1;
           this.#report(plan, { outcome: 'retried', why: error.message });
         }
-        await wait(context, Math.min(waitMs * 2 ** retries, retryWaitMsMax));
+        await wait(context, retryDelayMs({ backoffMs: waitMs, backoffMaxMs: retryWaitMsMax }, retries));
       }
       return node.handle(message, output);
     };

@@ -1,5 +1,6 @@
 import { assert } from '../../../core/assert.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
+import { retryDelayMs } from '../../../core/time/backoff.js';
 import { RestHeap } from './rest-heap.js';
 import { createWorkItem, FlightList, type WorkItem, WorkList } from './work-list.js';
 
@@ -238,8 +239,8 @@ export class ConsumerMachine {
       return;
     }
     this.#flights.remove(item);
-    const pauseMs = Math.min(this.#rules.retryMaxMs, this.#rules.retryMs * 2 ** (item.attempt - 1));
-    const delayMs = why.delayMs ?? pauseMs;
+    const { retryMs: backoffMs, retryMaxMs: backoffMaxMs } = this.#rules;
+    const delayMs = why.delayMs ?? retryDelayMs({ backoffMs, backoffMaxMs }, item.attempt - 1);
     if (delayMs === 0) {
       this.#queueAgain(item);
       return;

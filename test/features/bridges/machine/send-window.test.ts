@@ -16,8 +16,8 @@ const rules = {
   batchWaitMs: 2,
   rate: Infinity,
   attempts: 3,
-  retryMs: 5,
-  retryMaxMs: 20,
+  backoffMs: 5,
+  backoffMaxMs: 20,
 };
 const end = 101;
 

@@ -1,6 +1,7 @@
 import { type Address, addressToText } from '../../../../core/address.js';
 import { after, type CancelTimer } from '../../../../core/clock.js';
 import { errorText } from '../../../../core/errors.js';
+import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
 import type { Connection, Connections } from '../../../../io/transport/connections.js';
 import type { ClientEnd, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';
@@ -31,7 +32,7 @@ export class Redialer implements NetworkComponent {
   #conversation: Conversation | undefined;
   #cancelPause: CancelTimer | undefined;
   #isDialing = false;
-  #pauseMs = firstPauseMs;
+  #pauses = 0;
 
   constructor(context: ComponentContext, target: DialTarget) {
     this.kind = target.kind;
@@ -77,7 +78,7 @@ export class Redialer implements NetworkComponent {
     const since = clock.now();
     this.#conversation = converse(connection, this.#accept, (why) => {
       this.#conversation = undefined;
-      if (clock.now() - since >= lastPauseMs) this.#pauseMs = firstPauseMs;
+      if (clock.now() - since >= backoff.backoffMaxMs) this.#pauses = 0;
       this.#retry(why);
     });
   }
@@ -86,11 +87,10 @@ export class Redialer implements NetworkComponent {
     if (!this.#isWanted()) return;
     const { clock, random } = this.#context;
     this.#context.report('dialsFailed', addressToText(this.local), why);
-    const pauseMs = this.#pauseMs - random.below(Math.floor(this.#pauseMs / 4));
-    this.#pauseMs = Math.min(2 * this.#pauseMs, lastPauseMs);
+    const pauseMs = retryDelayMs(backoff, this.#pauses, random);
+    this.#pauses += 1;
     this.#cancelPause = clock.setTimer(after(clock.now(), pauseMs), () => this.#refresh());
   }
 }
 
-const firstPauseMs = 500;
-const lastPauseMs = 30_000;
+const backoff: Backoff = { backoffMs: 500, backoffMaxMs: 30_000 };
