@@ -1,5 +1,6 @@
 import { isLoopbackHost } from '../../core/address.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText } from '../../core/text.js';
 import { within } from '../../core/time/waiting.js';
@@ -42,7 +43,7 @@ const hookMs = 10_000;
 /** Decides who may send a request. */
 export class RequestGuard {
   readonly #parts: GuardParts;
-  readonly #failures = new Map<string, number>();
+  readonly #failures = new BoundedMap<string, number>(countersMax);
   #windowEnd: MonotonicMs;
 
   constructor(parts: GuardParts) {
@@ -76,10 +77,7 @@ export class RequestGuard {
     // Guesses that were sent at the same time have all passed the first check.
     this.#checkFailures(from, pair);
     if (known !== undefined) return known;
-    for (const key of [from, pair]) {
-      this.#failures.set(key, (this.#failures.get(key) ?? 0) + 1);
-      if (this.#failures.size > countersMax) this.#failures.delete(this.#failures.keys().next().value ?? '');
-    }
+    for (const key of [from, pair]) this.#failures.set(key, (this.#failures.get(key) ?? 0) + 1);
     this.#parts.audit.record({ user: name, from, action: 'login', subject: '', result: 'unauthorized' });
     return undefined;
   }

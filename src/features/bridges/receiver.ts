@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import { headersBytesMax, headersMax } from '../../core/limits.js';
 import { utf8Length } from '../../core/text.js';
@@ -37,7 +38,7 @@ export class Receiver {
   readonly #parts: BridgeParts;
   readonly #dead: DeadLetters;
   readonly #origin: string;
-  #ids = [new Set<string>(), new Set<string>()] as const;
+  readonly #ids = new BoundedMap<string, true>(idsMax);
   #last: Promise<unknown> = Promise.resolve();
   #isStopped = false;
 
@@ -93,7 +94,7 @@ export class Receiver {
         const outcome = await this.#publish(route, message);
         received[outcome] += 1;
       } catch (error) {
-        for (const ids of this.#ids) ids.delete(id ?? '');
+        this.#ids.delete(id ?? '');
         this.#checkRunning();
         await this.#bury(message, error);
       }
@@ -174,10 +175,8 @@ export class Receiver {
 
   /** Returns false for a known id. */
   #remember(id: string): boolean {
-    const [young, old] = this.#ids;
-    if (young.has(id) || old.has(id)) return false;
-    if (id.length <= 512) young.add(id);
-    if (young.size >= idsMax) this.#ids = [new Set(), young];
+    if (this.#ids.has(id)) return false;
+    if (id.length <= 512) this.#ids.set(id, true);
     return true;
   }
 

@@ -1,4 +1,5 @@
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
@@ -33,8 +34,8 @@ export class BusRoutes {
   readonly #deps: BusRoutesDeps;
   readonly #router = new Router();
   readonly #interest: Interest;
-  /** The ids of the last messages of jobs, in two generations. */
-  #ids = [new Set<string>(), new Set<string>()] as const;
+  /** The ids of the last messages of jobs. */
+  readonly #ids = new BoundedMap<string, true>(idsMax);
   /** MQTT topics by bus topic. The router finds the same string again without hashing it. */
   readonly #topics = new Map<string, string>();
   #intake: BusSubscription | undefined;
@@ -203,9 +204,8 @@ export class BusRoutes {
   }
 
   #isRepeated(id: string): boolean {
-    const [newer, older] = this.#ids;
-    if (newer.has(id) || older.has(id)) return true;
-    if (newer.add(id).size >= idsMax) this.#ids = [new Set(), newer];
+    if (this.#ids.has(id)) return true;
+    this.#ids.set(id, true);
     return false;
   }
 }

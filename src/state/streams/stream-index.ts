@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead } from './machine/record-head.js';
 import type { Log } from '../../io/storage/log.js';
@@ -26,9 +27,7 @@ export interface IndexedRecord {
 /** The ids of the newest records. */
 export class RecentIds implements StreamIndex {
   readonly ready: Promise<void>;
-  readonly #sequences = new Map<string, number>();
-  /** One iterator for all deletions: a new one would pass every deleted entry again. */
-  #oldest: Iterator<string, undefined> | undefined;
+  readonly #sequences = new BoundedMap<string, number>(idsMax);
 
   constructor(log: Log) {
     this.ready = readStored(log, (stored) => Math.max(log.first, stored - idsMax), this);
@@ -39,11 +38,7 @@ export class RecentIds implements StreamIndex {
   }
 
   add({ id, sequence }: IndexedRecord): void {
-    if (id === undefined || this.#sequences.has(id)) return;
-    this.#sequences.set(id, sequence);
-    if (this.#sequences.size <= idsMax) return;
-    this.#oldest ??= this.#sequences.keys();
-    this.#sequences.delete(this.#oldest.next().value ?? '');
+    if (id !== undefined && !this.#sequences.has(id)) this.#sequences.set(id, sequence);
   }
 }
 

@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter } from '../../../core/bytes.js';
 import type { MonotonicMs } from '../../../core/clock.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { hashText } from '../../../core/hash.js';
 import { textToBytes } from '../../../core/text.js';
 import type { Cipher, Secrets } from '../../../core/secrets.js';
@@ -27,7 +28,7 @@ export class DatagramSeal {
   readonly #options: DatagramSealOptions;
   readonly #labelHash: number;
   readonly #labelBytes: Uint8Array;
-  readonly #sessions = new Map<number, Session>();
+  readonly #sessions: BoundedMap<number, Session>;
   readonly #head = new ByteWriter(64);
   readonly #known = new ByteWriter(64);
   #ringVersion = -1;
@@ -40,6 +41,7 @@ export class DatagramSeal {
   constructor(deps: DatagramSealDeps, options: DatagramSealOptions) {
     this.#deps = deps;
     this.#options = options;
+    this.#sessions = new BoundedMap(options.sessionsMax);
     this.#labelHash = hashText(options.label);
     this.#labelBytes = textToBytes(options.label);
     this.overheadBytes = headBytes + deps.cipher.overheadBytes;
@@ -92,7 +94,6 @@ export class DatagramSeal {
       const session = { ringKey: key, key: this.#sessionKey(key, head.id), window: new ReplayWindow() };
       const plain = this.#openWith(session, head.number, bytes);
       if (plain === undefined) continue;
-      if (this.#sessions.size >= this.#options.sessionsMax) this.#forgetOldest();
       this.#sessions.set(head.id, session);
       return plain;
     }
@@ -154,13 +155,6 @@ export class DatagramSeal {
     if (this.#tries < 1) return false;
     this.#tries -= 1;
     return true;
-  }
-
-  #forgetOldest(): void {
-    for (const id of this.#sessions.keys()) {
-      this.#sessions.delete(id);
-      return;
-    }
   }
 }
 

@@ -1,19 +1,14 @@
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
+
 /**
  * Remembers the highest epoch of each name, longer than the member table does. A node whose clock was set back learns from it that its
  * new epoch is too low.
  */
 export class LastEpochs {
-  readonly #epochs = new Map<string, number>();
+  readonly #epochs = new BoundedMap<string, number>(namesMax);
 
   note(name: string, epoch: number): void {
-    const known = this.#epochs.get(name) ?? 0;
-    this.#epochs.delete(name);
-    this.#epochs.set(name, Math.max(known, epoch));
-    if (this.#epochs.size <= namesMax) return;
-    for (const oldest of this.#epochs.keys()) {
-      this.#epochs.delete(oldest);
-      return;
-    }
+    this.#epochs.set(name, Math.max(this.find(name), epoch));
   }
 
   /** The highest epoch of a name. 0 if it is unknown. */

@@ -1,4 +1,5 @@
 import { after, type MonotonicMs } from '../../../core/clock.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import type { Random } from '../../../core/random.js';
 import { jitterMs } from '../../../core/random.js';
 import type { SwimParts } from './swim-parts.js';
@@ -12,11 +13,12 @@ import type { SwimParts } from './swim-parts.js';
 export class Reconnect {
   readonly #parts: SwimParts;
   readonly #random: Random;
-  readonly #lost = new Map<string, MonotonicMs>();
+  readonly #lost: BoundedMap<string, MonotonicMs>;
   #nextAt: MonotonicMs;
 
   constructor(parts: SwimParts, now: MonotonicMs) {
     this.#parts = parts;
+    this.#lost = new BoundedMap(parts.options.reconnectMax);
     this.#random = parts.random.fork('reconnect');
     this.#nextAt = now;
   }
@@ -27,15 +29,7 @@ export class Reconnect {
 
   /** Notes that a member failed. Its address may answer again one day. */
   lost(now: MonotonicMs, address: string): void {
-    const { reconnectMax } = this.#parts.options;
-    if (reconnectMax === 0) return;
     this.#lost.delete(address);
-    if (this.#lost.size >= reconnectMax) {
-      for (const oldest of this.#lost.keys()) {
-        this.#lost.delete(oldest);
-        break;
-      }
-    }
     if (this.#lost.size === 0) this.#nextAt = after(now, this.#waitMs(0));
     this.#lost.set(address, now);
   }

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { ClusterError } from '../../../core/errors.js';
 import { Listeners } from '../../../core/listeners.js';
 import type { Logger } from '../../../core/logger.js';
@@ -53,7 +54,7 @@ export class RpcClients implements PoolContext {
   /** The methods of clients without options. */
   readonly #methods = new WeakMap<ServiceContract, ReadonlyMap<string, ClientMethod>>();
   /** The methods that were called by name. */
-  readonly #named = new Map<string, ClientMethod>();
+  readonly #named = new BoundedMap<string, ClientMethod>(namedMax);
   /** By method, so that each warns once. */
   readonly #localChecks = new Map<string, LocalCheck>();
   readonly #rawCodec = createRawCodec();
@@ -119,10 +120,6 @@ export class RpcClients implements PoolContext {
     const key = `${wanted.name}/${name}/${wanted.version}/${kind}/${raw}`;
     const known = this.#named.get(key);
     if (known !== undefined) return known;
-    for (const oldest of this.#named.keys()) {
-      if (this.#named.size < namedMax) break;
-      this.#named.delete(oldest);
-    }
     const method = this.#createMethod(wanted, name, { retry: this.#createRetry({}) });
     this.#named.set(key, method);
     return method;

@@ -1,6 +1,7 @@
 import { assert } from '../../../core/assert.js';
 import { type ByteReader, ByteWriter } from '../../../core/bytes.js';
 import type { MonotonicMs } from '../../../core/clock.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { ClusterError } from '../../../core/errors.js';
 import { isSameNode, type NodeId } from '../../../core/ids.js';
 import type { TableDigest } from '../../membership/api.js';
@@ -22,7 +23,7 @@ export class TableMachine {
   readonly #limits: TableLimits;
   readonly #tables = new Map<string, Table>();
   readonly #links = new Map<number, LinkState>();
-  readonly #floors = new Map<string, Floor>();
+  readonly #floors = new BoundedMap<string, Floor>(floorsMax);
   readonly #writer = new ByteWriter(1024);
   readonly counts: TableCounts = { stale: 0, unknown: 0, gaps: 0, malformed: 0, repairs: 0, dropped: 0 };
 
@@ -116,7 +117,7 @@ export class TableMachine {
   /** A member has joined, perhaps again. Copies of its older epochs are dropped. */
   memberSeen(node: NodeId, out: TableEffects): void {
     const floor = this.#floors.get(node.name);
-    if (floor?.epoch === node.epoch) this.#setFloor(node.name, { epoch: node.epoch, removed: false });
+    if (floor?.epoch === node.epoch) this.#floors.set(node.name, { epoch: node.epoch, removed: false });
     else this.#raiseFloor(node, out);
     const link = this.#findLinkOf(node);
     if (link?.readable !== true) return;
@@ -128,7 +129,7 @@ export class TableMachine {
   /** A member left or failed. An old epoch changes nothing. */
   memberGone(node: NodeId, out: TableEffects): void {
     if ((this.#floors.get(node.name)?.epoch ?? 0) > node.epoch) return;
-    this.#setFloor(node.name, { epoch: node.epoch, removed: true });
+    this.#floors.set(node.name, { epoch: node.epoch, removed: true });
     for (const name of this.#tables.keys()) this.#drop(name, node, out);
   }
 
@@ -293,20 +294,10 @@ export class TableMachine {
 
   #raiseFloor(node: NodeId, out: TableEffects): void {
     if (node.epoch <= (this.#floors.get(node.name)?.epoch ?? 0)) return;
-    this.#setFloor(node.name, { epoch: node.epoch, removed: false });
+    this.#floors.set(node.name, { epoch: node.epoch, removed: false });
     for (const [name, table] of this.#tables) {
       const replica = table.replicas.get(node.name);
       if (replica !== undefined && replica.node.epoch < node.epoch) this.#drop(name, replica.node, out);
-    }
-  }
-
-  #setFloor(name: string, floor: Floor): void {
-    this.#floors.delete(name);
-    this.#floors.set(name, floor);
-    if (this.#floors.size <= floorsMax) return;
-    for (const oldest of this.#floors.keys()) {
-      this.#floors.delete(oldest);
-      return;
     }
   }
 

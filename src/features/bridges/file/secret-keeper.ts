@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { errorText, readField, withoutCode } from '../../../core/errors.js';
 
 /** Returns what reads a variable or a file of the node. Throws if the bridge may not read it. */
@@ -8,16 +9,14 @@ const secretsMax = 256;
 /** Knows the secrets that a bridge has used, because errors of servers and clients may quote them. */
 export class SecretKeeper {
   readonly source: SecretSource;
-  readonly #known = new Set<string>();
+  readonly #known = new BoundedMap<string, true>(secretsMax);
 
   constructor(source: SecretSource) {
     this.source = source;
   }
 
   keep(secret: string): string {
-    this.#known.delete(secret);
-    if (secret !== '') this.#known.add(secret);
-    if (this.#known.size > secretsMax) this.#known.delete(this.#known.values().next().value ?? '');
+    if (secret !== '') this.#known.set(secret, true);
     return secret;
   }
 
@@ -25,7 +24,7 @@ export class SecretKeeper {
   describe(error: unknown): string {
     // If all addresses of a host fail, the error of Node has only a code.
     let text = withoutCode(errorText(error)) || String(readField(error, 'code'));
-    for (const secret of this.#known) {
+    for (const [secret] of this.#known) {
       text = text.replaceAll(secret, '***').replaceAll(encodeURIComponent(secret), '***');
     }
     return text.slice(0, 500);

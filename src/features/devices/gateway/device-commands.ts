@@ -1,5 +1,6 @@
 import type { CancelToken } from '../../../core/cancel.js';
 import { after, type Clock } from '../../../core/clock.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Random } from '../../../core/random.js';
 import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../api/device.js';
@@ -51,7 +52,7 @@ export class DeviceCommands {
   readonly #pending = new Map<string, Pending>();
   readonly #bySession = new Map<DeviceSession, Set<Pending>>();
   /** Ids of commands that ended without a reply, oldest first. A reply with one of them is late; with any other id it is unknown. */
-  readonly #expired = new Set<string>();
+  readonly #expired = new BoundedMap<string, true>(expiredMax);
   #lastNumber = 0;
 
   constructor(deps: CommandDeps, limits: CommandLimits) {
@@ -203,10 +204,7 @@ export class DeviceCommands {
   }
 
   #remember({ replyId }: Pending): void {
-    if (replyId !== undefined) this.#expired.add(replyId);
-    if (this.#expired.size <= expiredMax) return;
-    const [oldest] = this.#expired;
-    if (oldest !== undefined) this.#expired.delete(oldest);
+    if (replyId !== undefined) this.#expired.set(replyId, true);
   }
 }
 

@@ -1,10 +1,11 @@
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import type { DeviceClient } from '../api/device.js';
 
 const entriesMax = 200_000;
 
 /** What a protocol remembers about the devices of each connection. It ends with the connection. */
 export class ClientMemory<T> {
-  readonly #clients = new WeakMap<DeviceClient, Map<string, T>>();
+  readonly #clients = new WeakMap<DeviceClient, BoundedMap<string, T>>();
 
   find(client: DeviceClient | undefined, key: string): T | undefined {
     return client && this.#clients.get(client)?.get(key);
@@ -12,11 +13,9 @@ export class ClientMemory<T> {
 
   /** Above the number of devices that the client can carry, the oldest entry goes. */
   set(client: DeviceClient, key: string, value: T): void {
-    let entries = this.#clients.get(client);
-    if (entries === undefined) this.#clients.set(client, (entries = new Map()));
+    const entries =
+      this.#clients.get(client) ?? new BoundedMap<string, T>(Math.min(client.devicesMax ?? 10_000, entriesMax));
+    this.#clients.set(client, entries);
     entries.set(key, value);
-    if (entries.size > Math.min(client.devicesMax ?? 10_000, entriesMax)) {
-      entries.delete(entries.keys().next().value ?? key);
-    }
   }
 }

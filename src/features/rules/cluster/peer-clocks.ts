@@ -1,6 +1,7 @@
 import type { Subscription } from 'rxjs';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { after, type CancelTimer } from '../../../core/clock.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { hashText } from '../../../core/hash.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import { peersContract } from './peers-contract.js';
@@ -21,7 +22,7 @@ export function nameToClockId(name: string): number {
 export class PeerClocks {
   readonly #node: ClusterNode;
   /** `baseMs` is the other wall clock minus this node's monotonic clock. */
-  readonly #clocks = new Map<number, { readonly baseMs: number; readonly errorMs: number }>();
+  readonly #clocks = new BoundedMap<number, { readonly baseMs: number; readonly errorMs: number }>(clocksMax);
   readonly #timers = new Map<string, CancelTimer>();
   readonly #subscription: Subscription;
 
@@ -68,10 +69,7 @@ export class PeerClocks {
         .clock(undefined, { node: name, timeoutMs: answerMsMax });
       const errorMs = (clock.now() - start) / 2;
       if (errorMs > answerMsMax) return false;
-      const id = nameToClockId(name);
-      const [oldest = id] = this.#clocks.keys();
-      if (!this.#clocks.delete(id) && this.#clocks.size >= clocksMax) this.#clocks.delete(oldest);
-      this.#clocks.set(id, { baseMs: wallMs - start - errorMs, errorMs });
+      this.#clocks.set(nameToClockId(name), { baseMs: wallMs - start - errorMs, errorMs });
       return true;
     } catch (error) {
       logger.debug('a node with rules did not tell its time, and is asked again', { peer: name, error });

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { hashText } from '../../../core/hash.js';
 import type { RuleServices } from '../api/rule-services.js';
 import type { RuleContext } from '../api.js';
@@ -18,7 +19,7 @@ export class RepeatLimit {
   readonly #periodMs: number;
   readonly #shared: ReturnType<RuleServices['map']>;
   /** By the monotonic clock; infinite while a message is on its way. */
-  readonly #closedUntil = new Map<string, number>();
+  readonly #closedUntil = new BoundedMap<string, number>(keysMax);
 
   constructor(context: RuleContext, periodMs: number) {
     this.#context = context;
@@ -54,10 +55,6 @@ export class RepeatLimit {
   }
 
   #close(key: string, forMs: number): void {
-    this.#closedUntil.delete(key);
     this.#closedUntil.set(key, this.#context.clock.now() + forMs);
-    if (this.#closedUntil.size <= keysMax) return;
-    const [oldest = ''] = this.#closedUntil.keys();
-    this.#closedUntil.delete(oldest);
   }
 }
