@@ -1,6 +1,7 @@
 import { assert, must } from '../core/assert.js';
 import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../core/clock.js';
 import { type Random, SeededRandom } from '../core/random.js';
+import { TimerQueue } from '../core/time/timer-queue.js';
 import { afterPromises, afterRealTurn } from './real-turn.js';
 
 /** Options of a simulation. */
@@ -28,7 +29,6 @@ export class Simulator implements Clock {
   readonly #heap = new EventHeap();
   readonly #instant = new EventRing();
   #now = 0;
-  #order = 0;
   #ran = 0;
   #instantRan = 0;
   #fingerprint = 0;
@@ -67,8 +67,7 @@ export class Simulator implements Clock {
   }
 
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer {
-    const event: SimEvent = { at, order: this.#order, run: fire };
-    this.#order += 1;
+    const event: SimEvent = { at, run: fire };
     if (at > this.#now) {
       this.#heap.push(event);
       return () => {
@@ -86,8 +85,7 @@ export class Simulator implements Clock {
   }
 
   afterTurn(run: () => void): void {
-    this.#instant.push({ at: this.#now, order: this.#order, run });
-    this.#order += 1;
+    this.#instant.push({ at: this.#now, run });
   }
 
   /** Runs all events of the next `durationMs` and returns their number. Only for code without promises. */
@@ -210,29 +208,23 @@ const instantEventsMax = 5_000_000;
 
 interface SimEvent {
   at: number;
-  readonly order: number;
   /** `undefined` after it ran or was cancelled. */
   run: (() => void) | undefined;
 }
 
-/** Events of the same time run in the order in which they were planned. */
-function isBefore(left: SimEvent, right: SimEvent): boolean {
-  return left.at < right.at || (left.at === right.at && left.order < right.order);
-}
-
-/** A binary heap. Cancelled events stay until they reach the top, or until half of the heap is cancelled. */
+/** Cancelled events stay until they come first, or until half of all events are cancelled. */
 class EventHeap {
-  #events: SimEvent[] = [];
+  readonly #events = new TimerQueue<SimEvent>();
   #cancelled = 0;
 
   get size(): number {
-    return this.#events.length;
+    return this.#events.size;
   }
 
   /** The time of the first event that was not cancelled, or infinity. */
   nextAt(): number {
     for (;;) {
-      const first = this.#events[0];
+      const first = this.#events.peek();
       if (first === undefined) return Number.POSITIVE_INFINITY;
       if (first.run !== undefined) return first.at;
       this.pop();
@@ -241,60 +233,19 @@ class EventHeap {
   }
 
   push(event: SimEvent): void {
-    this.#events.push(event);
-    this.#siftUp(this.#events.length - 1, event);
+    this.#events.add(event.at, event);
   }
 
   pop(): SimEvent {
-    const events = this.#events;
-    const first = must(events[0], 'an event to pop');
-    const last = must(events.pop(), 'an event to pop');
-    if (events.length > 0) this.#siftDown(0, last);
-    return first;
+    return must(this.#events.take(), 'an event to pop');
   }
 
   /** Counts a cancelled event, and removes all of them if that is worth the effort. */
   cancelOne(): void {
     this.#cancelled += 1;
-    if (this.#cancelled < 64 || this.#cancelled * 2 < this.#events.length) return;
-    this.#events = this.#events.filter((event) => event.run !== undefined);
+    if (this.#cancelled < 64 || this.#cancelled * 2 < this.#events.size) return;
+    this.#events.keep((event) => event.run !== undefined);
     this.#cancelled = 0;
-    for (let index = (this.#events.length >> 1) - 1; index >= 0; index -= 1) {
-      this.#siftDown(index, this.#events[index] as SimEvent);
-    }
-  }
-
-  #siftUp(start: number, event: SimEvent): void {
-    const events = this.#events;
-    let index = start;
-    while (index > 0) {
-      const parentIndex = (index - 1) >> 1;
-      const parent = events[parentIndex] as SimEvent;
-      if (!isBefore(event, parent)) break;
-      events[index] = parent;
-      index = parentIndex;
-    }
-    events[index] = event;
-  }
-
-  #siftDown(start: number, event: SimEvent): void {
-    const events = this.#events;
-    const count = events.length;
-    let index = start;
-    for (;;) {
-      let childIndex = index * 2 + 1;
-      if (childIndex >= count) break;
-      let child = events[childIndex] as SimEvent;
-      const right = events[childIndex + 1];
-      if (right !== undefined && isBefore(right, child)) {
-        childIndex += 1;
-        child = right;
-      }
-      if (!isBefore(child, event)) break;
-      events[index] = child;
-      index = childIndex;
-    }
-    events[index] = event;
   }
 }
 

@@ -2,6 +2,7 @@ import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
+import { TimerQueue } from '../../core/time/timer-queue.js';
 import { readRecordHead, writeRecordHead } from './machine/record-head.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Codec } from '../../io/codec/api.js';
@@ -22,12 +23,6 @@ export const scheduledMax = 100_000;
 /** Longest wait of one timer. The wall clock may change, so it is read again at least this often. */
 const lookMs = 60_000;
 
-/** An event that waits for its time. */
-interface Scheduled {
-  readonly key: string;
-  readonly atMs: number;
-}
-
 /**
  * Publishes events at a later time, by the wall clock. They are stored, so they survive a restart; those whose time came while the node was away are
  * published when it is back. One timer serves all.
@@ -35,19 +30,19 @@ interface Scheduled {
 export class Scheduler {
   readonly #parts: SchedulerParts;
   readonly #table: StateTable;
-  /** The earliest last. */
-  readonly #waiting: Scheduled[];
+  /** The keys of the table. */
+  readonly #waiting = new TimerQueue<string>();
   #lastNumber = 0;
   #cancelTimer: CancelTimer = () => undefined;
 
   constructor(parts: SchedulerParts) {
     this.#parts = parts;
     this.#table = parts.store.table('scheduled');
-    const keys = Array.from(this.#table.entries(), ([key]) => key);
-    this.#waiting = keys
-      .map((key) => ({ key, atMs: Number(key.split(' ')[0]) }))
-      .toSorted((a, b) => b.atMs - a.atMs || numberOf(b.key) - numberOf(a.key));
-    this.#lastNumber = keys.reduce((last, key) => Math.max(last, numberOf(key)), 0);
+    const keys = Array.from(this.#table.entries(), ([key]) => key).toSorted((a, b) => numberOf(a) - numberOf(b));
+    for (const key of keys) {
+      this.#waiting.add(Number(key.split(' ')[0]), key);
+      this.#lastNumber = numberOf(key);
+    }
     this.#setTimer();
   }
 
@@ -56,7 +51,7 @@ export class Scheduler {
     event: { readonly topic: string; readonly value: unknown; readonly headers: Readonly<Record<string, string>> },
     atMs: number,
   ): Promise<void> {
-    if (this.#waiting.length >= scheduledMax) {
+    if (this.#waiting.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time at this node`);
     }
     const key = `${atMs} ${(this.#lastNumber += 1)}`;
@@ -68,7 +63,7 @@ export class Scheduler {
     writer.endBlock(start);
     writer.bytes(this.#parts.codec.encode(event.value));
     this.#table.put(key, writer.view());
-    this.#insert({ key, atMs });
+    this.#waiting.add(atMs, key);
     this.#setTimer();
     await this.#parts.store.stored();
   }
@@ -77,32 +72,17 @@ export class Scheduler {
     this.#cancelTimer();
   }
 
-  #insert(scheduled: Scheduled): void {
-    let [from, to] = [0, this.#waiting.length];
-    while (from < to) {
-      const middle = (from + to) >> 1;
-      // Behind all that are later: events of one time keep their order.
-      if ((this.#waiting[middle]?.atMs ?? 0) > scheduled.atMs) from = middle + 1;
-      else to = middle;
-    }
-    this.#waiting.splice(from, 0, scheduled);
-  }
-
   #setTimer(): void {
     this.#cancelTimer();
-    const next = this.#waiting.at(-1);
-    if (next === undefined) return;
+    if (this.#waiting.size === 0) return;
     const { clock } = this.#parts;
-    const waitMs = Math.min(lookMs, Math.max(0, next.atMs - clock.wallMs()));
+    const waitMs = Math.min(lookMs, Math.max(0, this.#waiting.nextMs - clock.wallMs()));
     this.#cancelTimer = clock.setTimer(after(clock.now(), waitMs), () => this.#publishDue());
   }
 
   #publishDue(): void {
     const nowMs = this.#parts.clock.wallMs();
-    for (let next = this.#waiting.at(-1); next !== undefined && next.atMs <= nowMs; next = this.#waiting.at(-1)) {
-      this.#waiting.pop();
-      this.#publish(next.key);
-    }
+    for (let key = this.#waiting.take(nowMs); key !== undefined; key = this.#waiting.take(nowMs)) this.#publish(key);
     this.#setTimer();
   }
 

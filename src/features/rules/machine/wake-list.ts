@@ -1,11 +1,12 @@
+import { TimerQueue } from '../../../core/time/timer-queue.js';
+
 /** Deadlines are rounded up to this, so that keys share their entries. */
 const tickMs = 50;
 
 /** Keys by the time at which to look at them. It costs one reference for each key. Nothing is cancelled: the state of a key says if it is due. */
 export class WakeList {
   readonly #keys = new Map<number, string[]>();
-  /** The times of `#keys` as a binary heap. */
-  readonly #times: number[] = [];
+  readonly #queue = new TimerQueue<string[]>();
 
   /** The time at which a deadline is looked at. */
   static round(dueMs: number): number {
@@ -14,7 +15,7 @@ export class WakeList {
 
   /** `Infinity` if the list is empty. */
   get nextMs(): number {
-    return this.#times[0] ?? Infinity;
+    return this.#queue.nextMs;
   }
 
   /** Returns the rounded time. */
@@ -22,40 +23,19 @@ export class WakeList {
     const wakeMs = WakeList.round(dueMs);
     const keys = this.#keys.get(wakeMs);
     if (keys === undefined) {
-      this.#keys.set(wakeMs, [key]);
-      this.#rise(this.#times.length, wakeMs);
+      const added = [key];
+      this.#keys.set(wakeMs, added);
+      this.#queue.add(wakeMs, added);
     } else keys.push(key);
     return wakeMs;
   }
 
   /** Removes up to `countMax` keys of the earliest time. */
   take(countMax: number): readonly string[] {
-    const keys = this.#keys.get(this.nextMs) ?? [];
+    const keys = this.#queue.peek() ?? [];
     if (keys.length > countMax) return keys.splice(0, countMax);
     this.#keys.delete(this.nextMs);
-    this.#removeFirst();
+    this.#queue.take();
     return keys;
-  }
-
-  #removeFirst(): void {
-    const times = this.#times;
-    const last = times.pop();
-    if (last === undefined || times.length === 0) return;
-    let hole = 0;
-    for (let child = 1; child < times.length; child = 2 * hole + 1) {
-      if ((times[child + 1] ?? Infinity) < (times[child] ?? 0)) child += 1;
-      times[hole] = times[child] ?? 0;
-      hole = child;
-    }
-    this.#rise(hole, last);
-  }
-
-  #rise(start: number, timeMs: number): void {
-    const times = this.#times;
-    let hole = start;
-    for (; hole > 0 && (times[(hole - 1) >> 1] ?? 0) > timeMs; hole = (hole - 1) >> 1) {
-      times[hole] = times[(hole - 1) >> 1] ?? 0;
-    }
-    times[hole] = timeMs;
   }
 }

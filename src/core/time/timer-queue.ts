@@ -1,0 +1,76 @@
+/**
+ * Items by their time, the earliest first, and those of one time in the order in which they were added. It is a binary heap and sets no
+ * timer. For many deadlines that are usually cancelled, take a `TimerWheel`.
+ */
+export class TimerQueue<Item> {
+  #entries: Entry<Item>[] = [];
+  #added = 0;
+
+  get size(): number {
+    return this.#entries.length;
+  }
+
+  /** The earliest time. It is infinite if the queue is empty. */
+  get nextMs(): number {
+    return this.#entries[0]?.atMs ?? Infinity;
+  }
+
+  /** The earliest item. */
+  peek(): Item | undefined {
+    return this.#entries[0]?.item;
+  }
+
+  add(atMs: number, item: Item): void {
+    this.#rise(this.#entries.length, { atMs, order: this.#added, item });
+    this.#added += 1;
+  }
+
+  /** Removes and returns the earliest item, unless its time is after `untilMs`. */
+  take(untilMs = Infinity): Item | undefined {
+    const entries = this.#entries;
+    const first = entries[0];
+    if (first === undefined || first.atMs > untilMs) return undefined;
+    const last = entries.pop();
+    if (last === undefined || last === first) return first.item;
+    // The hole sinks to a leaf, where the last entry usually belongs.
+    let hole = 0;
+    for (let left = entries[1]; left !== undefined; left = entries[2 * hole + 1]) {
+      const right = entries[2 * hole + 2];
+      const isRight = right !== undefined && isBefore(right, left);
+      entries[hole] = isRight ? right : left;
+      hole = 2 * hole + (isRight ? 2 : 1);
+    }
+    this.#rise(hole, last);
+    return first.item;
+  }
+
+  /** Removes all items that fail the test. It looks at every item. */
+  keep(test: (item: Item) => boolean): void {
+    const kept = this.#entries.filter(({ item }) => test(item));
+    this.#entries = [];
+    for (const entry of kept) this.#rise(this.#entries.length, entry);
+  }
+
+  #rise(start: number, entry: Entry<Item>): void {
+    const entries = this.#entries;
+    let hole = start;
+    while (hole > 0) {
+      const above = (hole - 1) >> 1;
+      const parent = entries[above];
+      if (parent === undefined || isBefore(parent, entry)) break;
+      entries[hole] = parent;
+      hole = above;
+    }
+    entries[hole] = entry;
+  }
+}
+
+interface Entry<Item> {
+  readonly atMs: number;
+  readonly order: number;
+  readonly item: Item;
+}
+
+function isBefore(left: Entry<unknown>, right: Entry<unknown>): boolean {
+  return left.atMs < right.atMs || (left.atMs === right.atMs && left.order < right.order);
+}
