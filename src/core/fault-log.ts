@@ -1,4 +1,5 @@
-import { after, type Clock, type MonotonicMs } from './clock.js';
+import { KeyLimit } from './time/rate-limit.js';
+import type { Clock } from './clock.js';
 import type { LogFields, Logger } from './logger.js';
 
 /**
@@ -8,8 +9,7 @@ import type { LogFields, Logger } from './logger.js';
 export class FaultLog {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #logger: Logger;
-  /** When a text may be logged again for a subject. */
-  readonly #quietUntil = new Map<string, MonotonicMs>();
+  readonly #limit = new KeyLimit(60_000, 1024);
 
   constructor(clock: Pick<Clock, 'now'>, logger: Logger) {
     this.#clock = clock;
@@ -18,16 +18,6 @@ export class FaultLog {
 
   /** `text` MUST name the cause and the remedy. */
   warn(text: string, subject: string, fields: LogFields): void {
-    const key = `${subject} ${text}`;
-    const now = this.#clock.now();
-    const until = this.#quietUntil.get(key);
-    if (until !== undefined && now < until) return;
-    // Subjects come from outside, so their number has no limit.
-    if (this.#quietUntil.size >= subjectsMax) this.#quietUntil.clear();
-    this.#quietUntil.set(key, after(now, quietMs));
-    this.#logger.warn(text, fields);
+    if (this.#limit.take(`${subject} ${text}`, this.#clock.now())) this.#logger.warn(text, fields);
   }
 }
-
-const quietMs = 60_000;
-const subjectsMax = 1024;

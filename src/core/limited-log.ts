@@ -1,19 +1,18 @@
-import type { Clock, MonotonicMs } from './clock.js';
+import { WindowLimit } from './time/rate-limit.js';
+import type { Clock } from './clock.js';
 import type { LogFields, Logger } from './logger.js';
 
 /** Logs at most `linesMax` lines a minute, so that clients cannot fill a log. The next line says how many were left out. */
 export class LimitedLog {
   readonly #logger: Logger;
   readonly #clock: Pick<Clock, 'now'>;
-  readonly #linesMax: number;
-  #since: MonotonicMs | undefined;
-  #lines = 0;
+  readonly #limit: WindowLimit;
   #leftOut = 0;
 
   constructor(logger: Logger, clock: Pick<Clock, 'now'>, linesMax = 20) {
     this.#logger = logger;
     this.#clock = clock;
-    this.#linesMax = linesMax;
+    this.#limit = new WindowLimit(linesMax, 60_000);
   }
 
   error(text: string, fields: LogFields): void {
@@ -25,13 +24,7 @@ export class LimitedLog {
   }
 
   #take(): boolean {
-    const now = this.#clock.now();
-    if (this.#since === undefined || now - this.#since >= minuteMs) {
-      this.#since = now;
-      this.#lines = 0;
-    }
-    this.#lines += 1;
-    if (this.#lines <= this.#linesMax) return true;
+    if (this.#limit.take(this.#clock.now())) return true;
     this.#leftOut += 1;
     return false;
   }
@@ -42,5 +35,3 @@ export class LimitedLog {
     return leftOut === 0 ? fields : { ...fields, leftOut };
   }
 }
-
-const minuteMs = 60_000;

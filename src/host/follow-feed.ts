@@ -1,32 +1,9 @@
 import type { Followers } from '../cluster/bus/followers.js';
 import type { Clock } from '../core/clock.js';
+import { WindowLimit } from '../core/time/rate-limit.js';
 import type { BusApi } from '../cluster/bus/api.js';
 import type { Metrics } from '../io/metrics/api.js';
 import { traceTopicHeader } from '../io/metrics/tracing.js';
-
-/** Allows a number of things in each second. */
-export class SecondBudget {
-  readonly #clock: Clock;
-  readonly #most: number;
-  #since = -Infinity;
-  #used = 0;
-
-  constructor(clock: Clock, most: number) {
-    this.#clock = clock;
-    this.#most = most;
-  }
-
-  hasRoom(): boolean {
-    return this.#used < this.#most || this.#clock.now() - this.#since >= 1000;
-  }
-
-  take(): boolean {
-    const now = this.#clock.now();
-    if (now - this.#since >= 1000) [this.#since, this.#used] = [now, 0];
-    this.#used += 1;
-    return this.#used <= this.#most;
-  }
-}
 
 /** What a feed takes from its node. */
 export interface FeedDeps {
@@ -38,12 +15,12 @@ export interface FeedDeps {
 /** Publishes spans or log lines to those who follow them. The next entry says how many were omitted before it. */
 export class FollowFeed {
   readonly #deps: FeedDeps;
-  readonly #budget: SecondBudget;
+  readonly #budget: WindowLimit;
   #omitted = 0;
 
   constructor(deps: FeedDeps, perSecondMax: number) {
     this.#deps = deps;
-    this.#budget = new SecondBudget(deps.clock, perSecondMax);
+    this.#budget = new WindowLimit(perSecondMax, 1000);
   }
 
   get followers(): Followers {
@@ -52,7 +29,7 @@ export class FollowFeed {
 
   send(topic: string, create: () => object): void {
     if (!this.followers.wants(topic)) return;
-    if (!this.#budget.take()) return this.#omit();
+    if (!this.#budget.take(this.#deps.clock.now())) return this.#omit();
     const entry = { ...create(), ...(this.#omitted === 0 ? {} : { omitted: this.#omitted }) };
     this.#omitted = 0;
     // A line may come from the middle of the bus or of a link.

@@ -1,5 +1,6 @@
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
+import { KeyLimit } from '../../core/time/rate-limit.js';
 import type { ForeignReason } from './machine/swim-effects.js';
 
 /**
@@ -10,7 +11,7 @@ export class ForeignDatagramLog {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #logger: Logger;
   readonly #isAlone: () => boolean;
-  readonly #quietUntil = new Map<ForeignReason, MonotonicMs>();
+  readonly #limit = new KeyLimit(60_000, Object.keys(texts).length);
 
   /** `isAlone` returns true while this node knows no other member. */
   constructor(clock: Pick<Clock, 'now'>, logger: Logger, isAlone: () => boolean) {
@@ -21,16 +22,13 @@ export class ForeignDatagramLog {
 
   /** A datagram from `address` was refused. */
   refused(address: string, reason: ForeignReason): void {
-    const now = this.#clock.now();
-    if (now < (this.#quietUntil.get(reason) ?? 0)) return;
-    this.#quietUntil.set(reason, after(now, quietMs));
+    if (!this.#limit.take(reason, this.#clock.now())) return;
     // Labels exist to keep clusters apart. Only a node that found no cluster may have a wrong one.
     if (reason === 'other-label' && !this.#isAlone()) this.#logger.info(texts[reason], { address });
     else this.#logger.warn(texts[reason], { address });
   }
 }
 
-const quietMs = 60_000;
 const remedy = 'give both the same key, or another label if they belong to different clusters';
 const texts: Readonly<Record<ForeignReason, string>> = {
   'other-label':

@@ -1,5 +1,6 @@
 import { assert } from '../../core/assert.js';
 import { after, type CancelTimer, type MonotonicMs } from '../../core/clock.js';
+import { RateLimit } from '../../core/time/rate-limit.js';
 import type { Delivery } from './machine/delivery.js';
 import type { AcknowledgePacket, ConnectPacket, Properties, ReasonPacket } from '../../io/mqtt/machine/packets.js';
 import { readPacket } from '../../io/mqtt/machine/read-packet.js';
@@ -16,7 +17,6 @@ import { type ClientTerms, expiryToMs } from './client-terms.js';
 import { type ClientPartDeps, IncomingMessages } from './incoming-messages.js';
 import { SubscriptionRequests } from './subscription-requests.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
-import { RateLimit } from './access/rate-limit.js';
 import { DeviceView } from './devices/device-view.js';
 
 /** What an admitted client needs. */
@@ -39,7 +39,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   readonly #deps: BrokerClientDeps;
   readonly #aliases: OutgoingAliases | undefined;
   readonly #device: DeviceView | undefined;
-  readonly #rate: RateLimit | undefined;
+  readonly #rate: { readonly packets: RateLimit; readonly bytes: RateLimit } | undefined;
   /** Set while the client waits, because it sent more than its rate. */
   #cancelPause: CancelTimer | undefined;
   #cancelExpiry: CancelTimer | undefined;
@@ -61,7 +61,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#device = context.devices && new DeviceView(this, rights, context.devices);
     const { packetsPerSecondMax: packets = context.limits.packetsPerSecondMax } = rights;
     const { bytesPerSecondMax: bytes = context.limits.bytesPerSecondMax } = rights;
-    this.#rate = packets + bytes > 0 ? new RateLimit(packets, bytes) : undefined;
+    // A rate of 0 is no limit.
+    if (packets + bytes > 0) {
+      this.#rate = { packets: new RateLimit(packets || Infinity), bytes: new RateLimit(bytes || Infinity) };
+    }
   }
 
   get scheme(): string {
@@ -102,7 +105,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     // The types 4 to 7 are acknowledgements: a client does not choose how many of them it sends.
     if (this.#rate === undefined || answer === 'stop' || (type >= 4 && type <= 7)) return answer;
     const { clock, counters } = this.#deps.context;
-    const waitMs = this.#rate.take(bytes.length, clock.now());
+    const now = clock.now();
+    this.#rate.packets.spend(1, now);
+    this.#rate.bytes.spend(bytes.length, now);
+    const waitMs = Math.max(this.#rate.packets.waitMs(now), this.#rate.bytes.waitMs(now));
     if (waitMs === 0) return answer;
     counters.throttled += 1;
     this.#cancelPause = clock.setTimer(after(clock.now(), waitMs), () => {

@@ -5,6 +5,7 @@ import { ClusterError, errorText, isError, readField } from '../../core/errors.j
 import { headersBytesMax, headersMax } from '../../core/limits.js';
 import type { Random } from '../../core/random.js';
 import { utf8Length } from '../../core/text.js';
+import { WindowLimit } from '../../core/time/rate-limit.js';
 import { segmentToText } from '../../core/topic.js';
 import {
   type SpanAttributes,
@@ -13,7 +14,7 @@ import {
   traceTopicHeader,
   type Tracing,
 } from '../../io/metrics/tracing.js';
-import { type FollowFeed, SecondBudget } from '../../host/follow-feed.js';
+import type { FollowFeed } from '../../host/follow-feed.js';
 import type { SdkSpan, SdkSpans, SpanIds } from './sdk-spans.js';
 
 /** What tracing takes from its node. */
@@ -43,17 +44,16 @@ export class NodeTracing implements Tracing {
   readonly #deps: TracingDeps;
   readonly #storage = new AsyncLocalStorage<OpenSpan>();
   readonly #failed = new WeakMap<Error, OpenSpan>();
-  readonly #budget: SecondBudget;
+  readonly #budget = new WindowLimit(tracesPerSecondMax, 1000);
 
   constructor(deps: TracingDeps) {
     this.#deps = deps;
-    this.#budget = new SecondBudget(deps.clock, tracesPerSecondMax);
   }
 
   mayTrace(topic: string, headers: TracedWork['headers']): boolean {
     const { sdk, feed } = this.#deps;
     if (sdk !== undefined || headers?.[traceTopicHeader] !== undefined || this.#current() !== undefined) return true;
-    return feed?.followers.mayFollow(topic) === true && this.#budget.hasRoom();
+    return feed?.followers.mayFollow(topic) === true && this.#budget.hasRoom(this.#deps.clock.now());
   }
 
   start(work: TracedWork): TraceSpan | undefined {
@@ -98,7 +98,9 @@ export class NodeTracing implements Tracing {
 
   #beginFollowing(given: string): string | undefined {
     const topic = given.startsWith('/') ? given : `/${given}`;
-    return this.#deps.feed?.followers.wants(`/trace${topic}`) === true && this.#budget.take() ? topic : undefined;
+    return this.#deps.feed?.followers.wants(`/trace${topic}`) === true && this.#budget.take(this.#deps.clock.now())
+      ? topic
+      : undefined;
   }
 
   #open(work: TracedWork, parent: Parent | undefined, origin: string | undefined, sdk: SdkSpan | undefined): TraceSpan {

@@ -1,6 +1,7 @@
 import type { ByteReader } from '../../core/bytes.js';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
+import { FaultLog } from '../../core/fault-log.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
@@ -59,13 +60,14 @@ export class NodePlacement implements Placement {
   readonly #unlisten: readonly Unlisten[];
   #cancelTick: CancelTimer = () => undefined;
   #tickedAt: MonotonicMs;
-  readonly #warnedAt = new Map<string, MonotonicMs>();
+  readonly #faults: FaultLog;
   #stopping: Promise<void> | undefined;
   #isStopped = false;
 
   constructor(deps: NodePlacementDeps) {
     const { links, membership, table, clock, exposeStacks } = deps;
     this.#deps = deps;
+    this.#faults = new FaultLog(deps.clock, deps.logger);
     this.#self = links.self.name;
     this.#tickedAt = clock.now();
     this.#present = new PresentNodes(deps);
@@ -329,13 +331,8 @@ export class NodePlacement implements Placement {
 
   /** One line for all slots that meet the same trouble. */
   #warn(role: string, event: string): void {
-    const { clock, logger } = this.#deps;
     const text = warnings[event];
-    if (text === undefined) return;
-    const warnedAt = this.#warnedAt.get(`${event} ${role}`);
-    if (warnedAt !== undefined && clock.now() - warnedAt < warnEveryMs) return;
-    this.#warnedAt.set(`${event} ${role}`, clock.now());
-    logger.warn(text, { role });
+    if (text !== undefined) this.#faults.warn(text, role, { role });
   }
 
   #count(event: string): void {
@@ -351,7 +348,6 @@ function stateOf(owner: string | undefined, ranked: readonly string[]): KeyPlace
 /** How long a node that stops waits for the answers to its own calls. */
 const ownCallsMs = 2000;
 const slotsDefault = 4096;
-const warnEveryMs = 60_000;
 const warnings: Readonly<Record<string, string>> = {
   partial:
     'some keys go on without their records, because no node that had them is here: they are merged if one returns',

@@ -1,4 +1,5 @@
 import { after, type MonotonicMs } from '../../../core/clock.js';
+import { RateLimit } from '../../../core/time/rate-limit.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { Facts } from './facts.js';
 import { leafBitsMax } from './member-table.js';
@@ -46,8 +47,7 @@ export class AntiEntropy {
   #askedAt: MonotonicMs;
   /** True once the last answer ended. Before that, silence may be a lost packet. */
   #isAnswered = false;
-  #tokens: number;
-  #tokensAt: MonotonicMs;
+  readonly #rate: RateLimit;
 
   constructor(parts: SwimParts, facts: Facts, outbox: Outbox, now: MonotonicMs) {
     this.#parts = parts;
@@ -56,8 +56,7 @@ export class AntiEntropy {
     this.#nextPullAt = now;
     this.#askedAt = now;
     this.#waitMs = parts.options.syncPeriodMs;
-    this.#tokens = parts.options.syncPacketsPerSecond;
-    this.#tokensAt = now;
+    this.#rate = new RateLimit(parts.options.syncPacketsPerSecond);
     this.#eagerUntil = now;
   }
 
@@ -162,19 +161,19 @@ export class AntiEntropy {
    */
   answer(now: MonotonicMs, peer: SyncPeer & { readonly head: PacketHead }, sync: SyncMessage, out: SwimEffects): void {
     const { counts, options, table } = this.#parts;
-    this.#refill(now);
+    const freePackets = Math.floor(this.#rate.available(now));
     if (peer.slot < 0) this.#tellLaterLife(peer, out);
     // One datagram is the end of the answer, so the answer never exceeds what the question's length allows.
     const paidPackets = Math.floor((peer.answerBytesMax ?? Number.POSITIVE_INFINITY) / options.datagramMaxBytes) - 1;
-    if (peer.slot < 0 || this.#tokens < 1 || paidPackets < 1) {
+    if (peer.slot < 0 || freePackets < 1 || paidPackets < 1) {
       counts[peer.slot >= 0 && paidPackets < 1 ? 'drop-amplifying' : 'sync-refused'] += 1;
       return;
     }
     counts['sync-answered'] += 1;
-    const packetsMax = Math.max(1, Math.min(options.syncPacketsMax, Math.floor(this.#tokens), paidPackets));
+    const packetsMax = Math.max(1, Math.min(options.syncPacketsMax, freePackets, paidPackets));
     const slots = this.#slotsThatDiffer(sync);
     const { sent, packets } = this.#outbox.stream({ ...peer, packetsMax }, this.#records(slots), out);
-    this.#tokens -= packets;
+    this.#rate.spend(packets, now);
     const { liveCount: count, hash } = table;
     const selected = slots.length + slots.filter((slot) => this.#findSuspicion(slot) !== undefined).length;
     this.#outbox.toAddress(
@@ -300,13 +299,6 @@ export class AntiEntropy {
     if (incarnation === table.statedOf(slot) || from === undefined) return undefined;
     const { name, epoch } = table.lifeOf(slot);
     return { kind: 'suspect', name, epoch, incarnation, from, refused: false };
-  }
-
-  #refill(now: MonotonicMs): void {
-    const { syncPacketsPerSecond } = this.#parts.options;
-    const gained = ((now - this.#tokensAt) * syncPacketsPerSecond) / 1000;
-    this.#tokens = Math.min(syncPacketsPerSecond, this.#tokens + gained);
-    this.#tokensAt = now;
   }
 }
 

@@ -4,6 +4,7 @@ import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { hashText } from '../../../core/hash.js';
 import { textToBytes } from '../../../core/text.js';
 import type { Cipher, Secrets } from '../../../core/secrets.js';
+import { RateLimit } from '../../../core/time/rate-limit.js';
 import type { KeyRing } from './gossip-keys.js';
 import { ReplayWindow } from './replay-window.js';
 
@@ -35,8 +36,7 @@ export class DatagramSeal {
   #hints: readonly number[] = [];
   #own: { readonly id: number; readonly key: Uint8Array; readonly hint: number } | undefined;
   #sealed = 0;
-  #tries = triesPerSecond;
-  #triesAt = 0;
+  readonly #tries = new RateLimit(triesPerSecond);
 
   constructor(deps: DatagramSealDeps, options: DatagramSealOptions) {
     this.#deps = deps;
@@ -89,7 +89,7 @@ export class DatagramSeal {
     const { ring } = this.#deps;
     const keys = ring.keys.filter((_, index) => this.#hints[index] === head.hint);
     if (keys.length === 0) return 'unauthentic';
-    if (!this.#mayTry(now)) return 'busy';
+    if (!this.#tries.take(now)) return 'busy';
     for (const key of keys) {
       const session = { ringKey: key, key: this.#sessionKey(key, head.id), window: new ReplayWindow() };
       const plain = this.#openWith(session, head.number, bytes);
@@ -146,15 +146,6 @@ export class DatagramSeal {
     this.#known.bytes(head);
     this.#known.bytes(this.#labelBytes);
     return this.#known.view();
-  }
-
-  #mayTry(now: MonotonicMs): boolean {
-    const gained = ((now - this.#triesAt) * triesPerSecond) / 1000;
-    this.#tries = Math.min(triesPerSecond, this.#tries + gained);
-    this.#triesAt = now;
-    if (this.#tries < 1) return false;
-    this.#tries -= 1;
-    return true;
   }
 }
 

@@ -1,6 +1,7 @@
 import type { CallContext, ServerInterceptor } from '../service-types.js';
 import { ClusterError } from '../../../core/errors.js';
 import { checkFunction, checkInteger, checkNumber, checkOptionNames } from '../../../core/option-checks.js';
+import { RateLimit } from '../../../core/time/rate-limit.js';
 import { createMethodFilter, type MethodSelection } from './method-filter.js';
 
 /** Options of `limitCalls`. */
@@ -42,15 +43,15 @@ const sweepPeriodMs = 1000;
 
 /** A token bucket for each key. A full bucket needs no entry. */
 class Buckets {
-  readonly #perMs: number;
+  readonly #perSecond: number;
   readonly #burst: number;
   readonly #keysMax: number;
   /** `undefined` is the key that all keys above the limit share. */
-  readonly #buckets = new Map<string | undefined, { readonly tokens: number; readonly atMs: number }>();
+  readonly #buckets = new Map<string | undefined, RateLimit>();
   #sweptAtMs = -Infinity;
 
   constructor(perSecond: number, burst: number, keysMax: number) {
-    this.#perMs = perSecond / 1000;
+    this.#perSecond = perSecond;
     this.#burst = burst;
     this.#keysMax = keysMax;
   }
@@ -59,20 +60,13 @@ class Buckets {
   take(given: string, nowMs: number): number {
     if (nowMs - this.#sweptAtMs >= sweepPeriodMs) this.#sweep(nowMs);
     const key = this.#buckets.size < this.#keysMax || this.#buckets.has(given) ? given : undefined;
-    const tokens = this.#tokensOf(key, nowMs);
-    if (tokens < 1) return Math.ceil((1 - tokens) / this.#perMs);
-    this.#buckets.set(key, { tokens: tokens - 1, atMs: nowMs });
-    return 0;
-  }
-
-  #tokensOf(key: string | undefined, nowMs: number): number {
-    const bucket = this.#buckets.get(key);
-    if (bucket === undefined) return this.#burst;
-    return Math.min(this.#burst, bucket.tokens + (nowMs - bucket.atMs) * this.#perMs);
+    const bucket = this.#buckets.get(key) ?? new RateLimit(this.#perSecond, this.#burst);
+    this.#buckets.set(key, bucket);
+    return bucket.take(nowMs) ? 0 : Math.ceil(bucket.waitMs(nowMs, 1));
   }
 
   #sweep(nowMs: number): void {
     this.#sweptAtMs = nowMs;
-    for (const key of this.#buckets.keys()) if (this.#tokensOf(key, nowMs) === this.#burst) this.#buckets.delete(key);
+    for (const [key, bucket] of this.#buckets) if (bucket.available(nowMs) === this.#burst) this.#buckets.delete(key);
   }
 }

@@ -3,6 +3,7 @@ import { must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
 import { Listeners, type Unlisten } from '../../../core/listeners.js';
 import { toJson } from '../../../core/plain-json.js';
+import { WindowLimit } from '../../../core/time/rate-limit.js';
 import { describeFlow } from '../check/describe-flow.js';
 import type { RuleExtensions, RuleLanguage } from '../rule-compiler.js';
 import type { CompiledRule } from '../rule-reader.js';
@@ -14,7 +15,6 @@ import type { BusSubscription } from '../../../cluster/bus/api.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import { toLoggable } from '../../../io/nodejs/json-logger.js';
 import { productsOf } from '../../devices/products/node-products.js';
-import { SecondBudget } from '../../../host/follow-feed.js';
 import { actionServicesOf } from './action-services.js';
 import type { RuleInfo, RuleRow } from './rule-contract.js';
 import { valueToText } from './value-text.js';
@@ -112,11 +112,11 @@ export class ServedRules {
       parts: { clock },
     } = this.#node;
     return new Observable((subscriber) => {
-      const budget = new SecondBudget(clock, tapPerSecondMax);
+      const budget = new WindowLimit(tapPerSecondMax, 1000);
       let count = 0;
       subscriber.add(ended.add(() => subscriber.complete()));
       return watchRule({ runner, clock, services: actionServicesOf(this.#node) }, name, (create) => {
-        if (!budget.take()) return void (count += 1);
+        if (!budget.take(clock.now())) return void (count += 1);
         if (count > 0) subscriber.next({ kind: 'omitted', atMs: clock.wallMs(), node, count });
         count = 0;
         return subscriber.next({ ...shortenActivity(create()), node });

@@ -1,4 +1,5 @@
-import type { Clock, MonotonicMs } from '../../../core/clock.js';
+import type { Clock } from '../../../core/clock.js';
+import { KeyLimit } from '../../../core/time/rate-limit.js';
 import type { RuleCounters, RuleMessage, RuleNode, RuleStep } from '../api.js';
 
 /** `everyMs`: in that time at most one message of each key goes on. The key is the rule's `key`, or else the topic. */
@@ -26,33 +27,20 @@ export interface ThrottleOptions {
 export class Throttle implements RuleNode {
   readonly kind = 'throttle';
   readonly #clock: Clock;
-  readonly #options: ThrottleOptions;
+  readonly #key: ThrottleOptions['key'];
   readonly #counters: RuleCounters;
-  /** In the order of passing, so the first key is the oldest. */
-  readonly #passedAt = new Map<string, MonotonicMs>();
+  readonly #limit: KeyLimit;
 
   constructor(clock: Clock, options: ThrottleOptions, counters: RuleCounters) {
     this.#clock = clock;
-    this.#options = options;
+    this.#key = options.key;
+    this.#limit = new KeyLimit(options.periodMs, options.keysMax);
     this.#counters = counters;
   }
 
   handle(message: RuleMessage, output: (message: RuleMessage) => void): void {
-    const { periodMs, key, keysMax } = this.#options;
-    const name = key(message);
-    const now = this.#clock.now();
-    const passedAt = this.#passedAt.get(name);
-    if (passedAt !== undefined && now - passedAt < periodMs) {
-      this.#counters.throttled += 1;
-      return;
-    }
-    this.#passedAt.delete(name);
-    this.#passedAt.set(name, now);
-    if (this.#passedAt.size > keysMax) {
-      const [oldest] = this.#passedAt.keys();
-      if (oldest !== undefined) this.#passedAt.delete(oldest);
-    }
-    output(message);
+    if (this.#limit.take(this.#key(message), this.#clock.now())) output(message);
+    else this.#counters.throttled += 1;
   }
 }
 

@@ -1,5 +1,6 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 import type { NodeId } from '../../../core/ids.js';
+import { RateLimit } from '../../../core/time/rate-limit.js';
 import { ClusterView } from './cluster-view.js';
 import { noHistory } from './history.js';
 import { Lease, leaseAskMs } from './lease.js';
@@ -10,7 +11,6 @@ import { Ranking } from './ranking.js';
 import { RoleContext, type RoleEffects, type RoleSettings } from './role-context.js';
 import { RoleMachine } from './role-machine.js';
 import type { StrictLedger } from './strict-ledger.js';
-import { TransferBudget } from './transfers.js';
 
 /** What the state machine of a node asks of its driver. Messages to one node arrive in order, or not at all. */
 export interface PlacementEffects {
@@ -24,7 +24,8 @@ export class PlacementMachine {
   readonly lease: Lease;
   readonly roles: Map<string, RoleMachine> = new Map();
   readonly #effects: PlacementEffects;
-  readonly #budget: TransferBudget;
+  /** The bytes of records that all roles may send, so that calls and events keep their speed while slots move. */
+  readonly #budget: RateLimit;
   /** Nodes that asked whether they may own a slot, with the time. They must know whom this node sees. */
   readonly #askers = new Map<string, MonotonicMs>();
   #leaseAskedAt = 0;
@@ -33,7 +34,7 @@ export class PlacementMachine {
     this.view = new ClusterView(self);
     this.lease = new Lease(now);
     this.#effects = effects;
-    this.#budget = new TransferBudget(transferBytesPerSecond, now);
+    this.#budget = new RateLimit(transferBytesPerSecond, transferBytesPerSecond / 5);
   }
 
   /** Creates a role. This node takes part in it once it is in `roles`. */

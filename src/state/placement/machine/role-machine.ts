@@ -1,4 +1,5 @@
 import type { MonotonicMs } from '../../../core/clock.js';
+import type { RateLimit } from '../../../core/time/rate-limit.js';
 import { isComplete } from './confirmations.js';
 import { Copies } from './copies.js';
 import { Followings } from './following.js';
@@ -12,7 +13,7 @@ import type { Ownership, SlotState, WaitingChange } from './slot-state.js';
 import { StepBudget, takeoverRecords } from './step-budget.js';
 import { Takeovers } from './takeovers.js';
 import { compareTerms, type Term } from './term.js';
-import { type TransferBudget, Transfers } from './transfers.js';
+import { Transfers } from './transfers.js';
 
 /**
  * The state machine of one role on one node: which slots it owns, who keeps their copies, and where they should be. It reads no clock and sends nothing by
@@ -29,7 +30,7 @@ export class RoleMachine {
   #directoryRevision = 0;
   #session: string | undefined;
 
-  constructor(context: RoleContext, budget: TransferBudget) {
+  constructor(context: RoleContext, budget: RateLimit) {
     this.context = context;
     this.#takeovers = new Takeovers(context, (slot, ownership) => {
       this.#copies.begin(slot, ownership);

@@ -1,34 +1,10 @@
 import type { MonotonicMs } from '../../../core/clock.js';
+import type { RateLimit } from '../../../core/time/rate-limit.js';
 import type { History } from './history.js';
 import type { StoredRecord } from './record-memory.js';
 import type { RoleContext } from './role-context.js';
 import type { SlotState, TransferOrder } from './slot-state.js';
 import type { StepBudget } from './step-budget.js';
-
-/** How many bytes of records a node may send, so that calls and events keep their speed while slots move. All roles of a node share it. */
-export class TransferBudget {
-  readonly #bytesPerMs: number;
-  #bytes: number;
-  #at: MonotonicMs;
-
-  constructor(bytesPerSecond: number, now: MonotonicMs) {
-    this.#bytesPerMs = bytesPerSecond / 1000;
-    this.#bytes = this.#bytesPerMs * burstMs;
-    this.#at = now;
-  }
-
-  hasBytes(now: MonotonicMs): boolean {
-    this.#bytes = Math.min(this.#bytesPerMs * burstMs, this.#bytes + (now - this.#at) * this.#bytesPerMs);
-    this.#at = now;
-    return this.#bytes > 0;
-  }
-
-  spend(bytes: number): void {
-    this.#bytes -= bytes;
-  }
-}
-
-const burstMs = 200;
 
 /** `awaited`: calls wait for the records, so the budget does not apply. `repair`: the slot has no copy. `move`: all others. */
 export type Urgency = (typeof urgencies)[number];
@@ -57,11 +33,11 @@ interface Route {
 /** Sends the records of slots in pieces. Few bytes are on their way at a time, because changes wait behind them on the link. */
 export class Transfers {
   readonly #context: RoleContext;
-  readonly #budget: TransferBudget;
+  readonly #budget: RateLimit;
   readonly #step: StepBudget;
   readonly #routes = new Map<string, Route>();
 
-  constructor(context: RoleContext, budget: TransferBudget, step: StepBudget) {
+  constructor(context: RoleContext, budget: RateLimit, step: StepBudget) {
     this.#context = context;
     this.#budget = budget;
     this.#step = step;
@@ -128,7 +104,8 @@ export class Transfers {
     for (const [order, progress] of queue) {
       let isOver = !order.isCurrent();
       while (!isOver) {
-        if (route.openBytes >= limits.windowBytes || (urgency !== 'awaited' && !this.#budget.hasBytes(now))) return;
+        if (route.openBytes >= limits.windowBytes || (urgency !== 'awaited' && this.#budget.available(now) <= 0))
+          return;
         if (!this.#step.mayWork()) return;
         isOver = this.#sendPiece(route, order, progress);
       }
@@ -142,7 +119,7 @@ export class Transfers {
     const { records, unchanged, bytes, isLast } = this.#takePiece(slot, progress, order.known);
     const id = { slot: slot.index, attempt, index: progress.index };
     progress.index += 1;
-    this.#budget.spend(bytes);
+    this.#budget.spend(bytes, this.#context.now);
     this.#step.spend(records.length + unchanged.length);
     route.open.push({ ...id, bytes, sentAt: this.#context.now });
     route.openBytes += bytes;
