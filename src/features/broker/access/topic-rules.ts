@@ -1,5 +1,5 @@
 import { readField } from '../../../core/errors.js';
-import { parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import { levelsCover, levelsOverlap, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerRights } from '../access.js';
 
 /** Allows or denies the topics of one filter. */
@@ -27,7 +27,8 @@ export function rulesToRights(rules: () => readonly TopicRule[]): Required<Broke
     for (const rule of rules()) {
       if (rule.action !== action && rule.action !== 'all') continue;
       // A filter is granted if some of its topics are allowed. `mayRead` then holds back the others. A shared one needs all of them.
-      if (matches(rule.levels, levels, rule.allows === isShared ? 'all' : 'some')) return rule.allows;
+      const applies = rule.allows === isShared ? levelsCover(rule.levels, levels) : levelsOverlap(rule.levels, levels);
+      if (applies) return rule.allows;
     }
     return false;
   };
@@ -37,25 +38,6 @@ export function rulesToRights(rules: () => readonly TopicRule[]): Required<Broke
     maySubscribe: (filter, group) => decide('subscribe', filter, group !== undefined),
     mayRead,
   };
-}
-
-/** Says whether a rule has some, or all, of the topics of a filter. */
-function matches(rule: readonly string[], filter: readonly string[], wanted: 'some' | 'all'): boolean {
-  if (excludes(rule[0], filter[0]) || excludes(filter[0], rule[0])) return false;
-  for (let index = 0; index < Math.max(rule.length, filter.length); index += 1) {
-    const own = rule[index];
-    const other = filter[index];
-    if (own === '#') return true;
-    if (other === '#') return wanted === 'some';
-    if (own === undefined || other === undefined) return false;
-    if (own !== '+' && own !== other && (other !== '+' || wanted === 'all')) return false;
-  }
-  return true;
-}
-
-/** A wildcard in the first level does not match a topic that begins with `$`. */
-function excludes(wildcard = '', level = ''): boolean {
-  return (wildcard === '#' || wildcard === '+') && level.startsWith('$');
 }
 
 /**

@@ -1,4 +1,4 @@
-import { matchesFilter } from './mqtt-packets.js';
+import { levelsCover } from '../../../io/mqtt/machine/topic-filter.js';
 
 /** The topic filters that a client has subscribed to, with the quality of service that it was granted for each. */
 export class GrantedFilters {
@@ -27,7 +27,7 @@ export class GrantedFilters {
     const levels = topic.split('/');
     let best: 0 | 1 | undefined;
     for (const { levels: filter, qos } of this.#filters.values()) {
-      if ((best === undefined || qos > best) && matchesFilter(filter, levels)) best = qos;
+      if ((best === undefined || qos > best) && levelsCover(filter, levels)) best = qos;
     }
     return best;
   }

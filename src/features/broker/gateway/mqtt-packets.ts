@@ -2,6 +2,7 @@ import { generate, parser, type Packet, type UserProperties } from 'mqtt-packet'
 import { assert } from '../../../core/assert.js';
 import { bytesToText } from '../../../core/text.js';
 import { headersBytesMax, headersMax, topicLengthMax, topicSegmentsMax } from '../../../core/limits.js';
+import { isWellFormedFilter } from '../../../io/mqtt/machine/topic-filter.js';
 
 /** The supported MQTT versions by their protocol level: 4 is MQTT 3.1.1, 5 is MQTT 5. */
 export type MqttVersion = 4 | 5;
@@ -142,22 +143,7 @@ export function isPublishTopic(topic: string): boolean {
 
 /** Whether a topic filter is well formed (MQTT 5, 4.7.1) and within the limits of our topics. */
 export function isTopicFilter(filter: string): boolean {
-  if (!isBounded(filter) || !isCleanText(filter)) return false;
-  const levels = filter.split('/');
-  return levels.every(
-    (level, index) => level === '+' || (level === '#' && index === levels.length - 1) || !/[+#]/.test(level),
-  );
-}
-
-/** Whether a topic matches a well-formed filter (MQTT 5, 4.7). A filter that begins with a wildcard matches no topic that begins with `$`. */
-export function matchesFilter(filter: readonly string[], topic: readonly string[]): boolean {
-  if (topic[0]?.startsWith('$') === true && (filter[0] === '#' || filter[0] === '+')) return false;
-  for (let index = 0; index < filter.length; index += 1) {
-    const level = filter[index];
-    if (level === '#') return true;
-    if (index >= topic.length || (level !== '+' && level !== topic[index])) return false;
-  }
-  return filter.length === topic.length;
+  return isBounded(filter) && isCleanText(filter) && isWellFormedFilter(filter);
 }
 
 /**

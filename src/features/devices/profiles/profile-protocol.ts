@@ -1,6 +1,7 @@
 import { ClusterError, withoutCode } from '../../../core/errors.js';
 import { describeGiven } from '../../../core/option-checks.js';
 import { bytesToText } from '../../../core/text.js';
+import { filtersOverlap, widestFilters } from '../../../io/mqtt/machine/topic-filter.js';
 import type {
   Decoded,
   DecodedItem,
@@ -16,7 +17,6 @@ import type {
 import { findNumber, isRecord } from '../models/document-field.js';
 import { ClientMemory } from '../protocols/client-memory.js';
 import { findJson, isName, nameLengthMax, payloadFault, valueToPayload } from '../protocols/payloads.js';
-import { filtersOverlap, widestFilters } from '../protocols/topic-filters.js';
 import type { Expression, Scope } from './profile-expressions.js';
 import type { Profile, TopicEntry } from './read-profile.js';
 
@@ -73,7 +73,8 @@ export class ProfileProtocol implements DeviceProtocol {
   }
 
   grantsFilter(filter: string): boolean {
-    return this.#granted.some((own) => filtersOverlap(own, filter));
+    // With a level in front, `#` also grants filters that begin with `$`. A refusal can make a device disconnect, and a grant delivers nothing.
+    return this.#granted.some((own) => filtersOverlap(`/${own}`, `/${filter}`));
   }
 
   encode(

@@ -1,3 +1,4 @@
+import { widestFilters } from '../../../io/mqtt/machine/topic-filter.js';
 import type {
   Decoded,
   DecodedItem,
@@ -11,7 +12,6 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import { ClientMemory } from './client-memory.js';
-import { widestFilters } from './topic-filters.js';
 
 /** Several protocols on one listener. The first that knows a topic reads it, and also writes the commands of that device. */
 export class CombinedProtocol implements DeviceProtocol {

@@ -26,12 +26,16 @@ function checked(parsed: ParsedFilter): ParsedFilter | undefined {
 }
 
 function isFilter(filter: string): boolean {
-  if (filter === '' || filter.length > topicCharactersMax) return false;
-  const levels = filter.split('/');
   return (
-    levels.length <= topicLevelsMax &&
-    levels.every((level, index) => level === '+' || (level === '#' ? index === levels.length - 1 : !/[+#]/.test(level)))
+    filter.length <= topicCharactersMax && filter.split('/').length <= topicLevelsMax && isWellFormedFilter(filter)
   );
+}
+
+/** Whether a filter is not empty and has its wildcards where MQTT allows them (4.7.1). It checks no limits. */
+export function isWellFormedFilter(filter: string): boolean {
+  const isAllowed = (level: string, index: number, levels: readonly string[]): boolean =>
+    level === '+' || (level === '#' ? index === levels.length - 1 : !/[+#]/.test(level));
+  return filter !== '' && filter.split('/').every(isAllowed);
 }
 
 /** Finds what is wrong with the topic of a message. `violation`: MQTT forbids it (3.3.2.1). `beyond-limits`: it is too long here. */
@@ -48,15 +52,52 @@ export function findTopicFault(topic: string): 'violation' | 'beyond-limits' | u
 
 /** Whether a topic matches a valid filter, by the definition (4.7). Every faster way to match must give the same result. */
 export function matchesFilter(filter: string, topic: string): boolean {
-  if (topic.startsWith('$') && (filter.startsWith('+') || filter.startsWith('#'))) return false;
-  const wanted = filter.split('/');
-  const levels = topic.split('/');
-  for (let index = 0; index < wanted.length; index += 1) {
-    const level = wanted[index];
+  return levelsCover(filter.split('/'), topic.split('/'));
+}
+
+/** Whether some topic matches both filters. */
+export function filtersOverlap(one: string, other: string): boolean {
+  return levelsOverlap(one.split('/'), other.split('/'));
+}
+
+/** Leaves out each filter that another one covers. A broker may send a message once for each filter that matches. */
+export function widestFilters(filters: readonly string[]): readonly string[] {
+  const all = [...new Set(filters)];
+  return all.filter(
+    (narrow) => !all.some((wide) => wide !== narrow && levelsCover(wide.split('/'), narrow.split('/'))),
+  );
+}
+
+/**
+ * Whether `wide` matches a topic, or every topic of another filter. Both are given as levels. `#` counts as wider than `+/#`, although they
+ * match the same topics, so that two different filters never cover each other.
+ */
+export function levelsCover(wide: readonly string[], narrow: readonly string[]): boolean {
+  if (hides(wide[0], narrow[0])) return false;
+  for (let index = 0; index < wide.length; index += 1) {
+    const level = wide[index];
+    const other = narrow[index];
     if (level === '#') return true;
-    if (index >= levels.length || (level !== '+' && level !== levels[index])) return false;
+    if (other === undefined || other === '#' || (level !== '+' && level !== other)) return false;
   }
-  return wanted.length === levels.length;
+  return wide.length === narrow.length;
+}
+
+/** Like `filtersOverlap`, for filters that are given as levels. */
+export function levelsOverlap(one: readonly string[], other: readonly string[]): boolean {
+  if (hides(one[0], other[0]) || hides(other[0], one[0])) return false;
+  for (let index = 0; index < Math.max(one.length, other.length); index += 1) {
+    const left = one[index];
+    const right = other[index];
+    if (left === '#' || right === '#') return true;
+    if (left === undefined || right === undefined || (left !== right && left !== '+' && right !== '+')) return false;
+  }
+  return true;
+}
+
+/** A wildcard in the first level does not match a topic that begins with `$` (4.7.2). */
+function hides(wildcard = '', level = ''): boolean {
+  return (wildcard === '#' || wildcard === '+') && level.startsWith('$');
 }
 
 /** The client id in `$p2p/{clientId}/…` or `{parent}/p2p/{clientId}`; `undefined` for any other topic. */

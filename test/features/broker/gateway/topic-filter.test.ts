@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { matchesFilter } from '../../../../src/features/broker/gateway/mqtt-packets.js';
+import { levelsCover } from '../../../../src/io/mqtt/machine/topic-filter.js';
 
 describe('a topic filter', () => {
-  const matches = (filter: string, topic: string): boolean => matchesFilter(filter.split('/'), topic.split('/'));
+  const matches = (filter: string, topic: string): boolean => levelsCover(filter.split('/'), topic.split('/'));
 
   it('matches by level', () => {
     assert.deepEqual(

@@ -1,9 +1,9 @@
 import { readField } from '../../../../core/errors.js';
 import { optionError } from '../../../../core/option-checks.js';
 import { textToBytes } from '../../../../core/text.js';
+import { filtersOverlap } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { HostState } from '../../api/device.js';
 import { findJsonBody } from '../payloads.js';
-import { filtersOverlap } from '../topic-filters.js';
 
 /** The STATE message of Sparkplug 3.0, for edge nodes that have this id as their primary host. Throws `invalid-options`. */
 export function createHostState(hostId: string): HostState {
