@@ -5,6 +5,7 @@
 import ts from 'typescript';
 import { featureFolders, folderOf, folders, loadsModules, mayNameBuffer, permits, realTime } from './modules.js';
 import { awaitHost } from './await-host.js';
+import { copyRule } from './copy-rule.js';
 import { codeLineCount, importedPath, importedPaths, lineOf, type Source, visit } from './source.js';
 
 /** Code lines that a file of `src` may have. */
@@ -179,6 +180,7 @@ export const sourceRules: Readonly<Record<string, FileRule>> = {
   'takes time and randomness as arguments': clockRule,
   'names Buffer only where sockets need it': bufferRule,
   'does not wait in a state machine': asyncRule,
+  'repeats no mechanism of core': copyRule,
   'says what each export is': docRule,
 };
 

@@ -44,13 +44,13 @@ export class AbortListener implements Live<AbortListener> {
     this.#signal = signal;
   }
 
-  /** Calls `onAbort` once when the signal is aborted; at once when it is aborted already. */
-  start(onAbort: (reason: unknown) => void): void {
+  /** Calls `listener` once when the signal is aborted; at once when it is aborted already. */
+  start(listener: (reason: unknown) => void): void {
     if (this.#signal.aborted) {
-      onAbort(this.#signal.reason);
+      listener(this.#signal.reason);
       return;
     }
-    this.#onAbort = onAbort;
+    this.#onAbort = listener;
     let shared = sharedListeners.get(this.#signal);
     if (shared === undefined) sharedListeners.set(this.#signal, (shared = new SharedListener(this.#signal)));
     shared.add(this);

@@ -1,6 +1,6 @@
-import { after } from '../../../core/clock.js';
 import { silentLogger } from '../../../core/logger.js';
 import { findRandom, type Random } from '../../../core/random.js';
+import { sleep } from '../../../core/time/waiting.js';
 import { createClusterBus, type ClusterBus } from '../cluster/create-cluster-bus.js';
 import { SharedTables } from '../../table/shared-tables.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
@@ -260,9 +260,7 @@ class BusRun {
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.sim.setTimer(after(this.sim.now(), ms), resolve);
-    });
+    return sleep(this.sim, ms);
   }
 
   #host(name: string): BusHost {

@@ -1,4 +1,5 @@
 import { after, type MonotonicMs } from '../../../core/clock.js';
+import { retryDelayMs } from '../../../core/time/backoff.js';
 import { RateLimit } from '../../../core/time/rate-limit.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { Facts } from './facts.js';
@@ -136,7 +137,7 @@ export class AntiEntropy {
     const { peer, introduces } = question;
     counts['sync-asked'] += 1;
     if (table.hash !== this.#hashBefore) this.#waitMs = options.syncPeriodMs;
-    else if (this.#isAnswered) this.#waitMs = Math.min(this.#waitMs * 2, waitMsMax);
+    else if (this.#isAnswered) this.#waitMs = retryDelayMs({ backoffMs: this.#waitMs, backoffMaxMs: waitMsMax }, 1);
     this.#nextPullAt = after(now, this.#waitMs);
     this.#askedAt = now;
     this.#asked = peer.address;

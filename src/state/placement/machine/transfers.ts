@@ -104,8 +104,8 @@ export class Transfers {
     for (const [order, progress] of queue) {
       let isOver = !order.isCurrent();
       while (!isOver) {
-        if (route.openBytes >= limits.windowBytes || (urgency !== 'awaited' && this.#budget.available(now) <= 0))
-          return;
+        if (route.openBytes >= limits.windowBytes) return;
+        if (urgency !== 'awaited' && this.#budget.available(now) <= 0) return;
         if (!this.#step.mayWork()) return;
         isOver = this.#sendPiece(route, order, progress);
       }
