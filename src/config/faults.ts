@@ -40,7 +40,10 @@ export function expectedOf(field: Field): string {
   if ('least' in form) return expectedInRange(form);
   if (form.kind === 'choice') return form.words.length === 1 ? form.words.join('') : `one of ${form.words.join(', ')}`;
   if (form.kind === 'path') return form.takesPem ? 'a PEM text, or a path such as ./node.pem' : 'a path';
-  if (form.kind === 'group') return `an object of ${Object.keys(form.shape).join(', ')}`;
+  if (form.kind === 'group') {
+    const names = Object.entries(form.shape).flatMap(([name, { traits }]) => (traits.isOld === true ? [] : [name]));
+    return `an object of ${names.join(', ')}`;
+  }
   if (form.kind === 'union') return `an object whose ${form.tag} is one of ${Object.keys(form.groups).join(', ')}`;
   if (form.kind === 'either') return form.choices.map(expectedOf).join(', or ');
   return plainWords[form.kind];

@@ -37,6 +37,10 @@ export interface Traits<In = unknown> {
   readonly required?: boolean;
   /** Older names, which are read but not shown. */
   readonly aliases?: readonly string[];
+  /** The field is only read for old files and programs. Errors and the reference do not offer it. */
+  readonly isOld?: boolean;
+  /** Rewrites the value before it is read, for an old form of it. */
+  readonly prepare?: (value: unknown) => unknown;
   /** What errors ask for, in place of the words of the kind: `a topic, such as /a/b`. */
   readonly expected?: string;
   /** A text for `--help` and OpenAPI, which are made at run time. Schemas and the reference take the doc comment. */
@@ -47,6 +51,8 @@ export interface Traits<In = unknown> {
   readonly flag?: string;
   /** The environment variable, such as `SCALEBUS_MQTT_ACL`. */
   readonly variable?: string;
+  /** For a field inside a group: a second name at the top of the config file, such as `tlsCert`. */
+  readonly key?: string;
 }
 
 /** The lowest and the highest value that is allowed. */
@@ -61,7 +67,7 @@ export type LeafForm =
   | { readonly kind: 'name' | 'boolean' | 'address' }
   | { readonly kind: 'path'; readonly takesPem: boolean; readonly isSecret: boolean }
   | ({ readonly kind: 'count' | 'number' | 'size' } & Range)
-  | ({ readonly kind: 'duration'; readonly bare: BareUnit | undefined } & Range)
+  | ({ readonly kind: 'duration'; readonly bare: BareUnit | undefined; readonly hasFractions: boolean } & Range)
   | { readonly kind: 'choice'; readonly words: readonly (string | number | boolean)[] }
   | { readonly kind: 'secret'; readonly least: number; readonly isLate: boolean }
   | { readonly kind: 'data' }
@@ -200,4 +206,11 @@ export function holdsSecret(field: Field): boolean {
   if (form.kind === 'union') return Object.values(form.groups).some(holdsSecret);
   if (form.kind === 'either') return form.choices.some(holdsSecret);
   return form.kind === 'secret' || (form.kind === 'path' && form.isSecret);
+}
+
+/** Whether a file can give a field. */
+export function isData(field: Field): boolean {
+  const form = formOf(field);
+  if (form.kind === 'list' || form.kind === 'map') return isData(form.item);
+  return form.kind === 'either' ? form.choices.some(isData) : form.kind !== 'code';
 }

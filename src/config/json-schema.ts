@@ -1,6 +1,7 @@
 import { toJsonSchema } from '@valibot/to-json-schema';
-import { type Field, type Form, formOf, type LeafForm, type Shape, unitNameOf } from './field.js';
+import { type Field, type Form, formOf, isData, type LeafForm, type Shape, unitNameOf } from './field.js';
 import { schemaOf } from './leaf-schema.js';
+import { toCamelCase } from './similar-names.js';
 import { durationToText, sizeToText } from './units.js';
 
 /** A JSON Schema of draft 7, which editors know best. */
@@ -27,6 +28,7 @@ export function fieldToSchema(field: Field, { isFile, pointer = '#', outer = new
     ...(description === '' ? {} : { description }),
     ...(known === undefined ? formToSchema(form, place) : { $ref: known }),
     ...(usual === undefined ? {} : { default: usual }),
+    ...(field.traits.isOld === true ? { deprecated: true, doNotSuggest: true } : {}),
   };
 }
 
@@ -43,13 +45,6 @@ export function usualOf(field: Field, hasUnits: boolean): unknown {
   if (!hasUnits || typeof usual !== 'number') return usual;
   if (form.kind === 'duration') return durationToText(form.bare === 's' ? usual * 1000 : usual);
   return form.kind === 'size' && usual % 1024 === 0 ? sizeToText(usual) : usual;
-}
-
-/** Whether a file can give a field. */
-export function isData(field: Field): boolean {
-  const form = formOf(field);
-  if (form.kind === 'list' || form.kind === 'map') return isData(form.item);
-  return form.kind === 'either' ? form.choices.some(isData) : form.kind !== 'code';
 }
 
 type Place = Required<SchemaPlace>;
@@ -117,10 +112,7 @@ function requiring(name: string): JsonSchema {
 }
 
 function bothCases(name: string): readonly string[] {
-  return [
-    name.replaceAll(/_([a-z\d])/g, (_, next: string) => next.toUpperCase()),
-    name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
-  ];
+  return [toCamelCase(name), name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)];
 }
 
 const numberText = String.raw`^\d+(\.\d+)?`;

@@ -32,6 +32,8 @@ interface TextTraits extends Limited<string> {
 interface DurationTraits extends Limited<number | Duration, number | Duration> {
   /** What a number without a unit means. @defaultValue milliseconds, but refused under the name without `Ms` */
   readonly bare?: BareUnit;
+  /** Programs may give a part of a millisecond, as a computed time has. */
+  readonly hasFractions?: boolean;
 }
 
 interface ListTraits<Item> extends Limited<readonly Item[]> {
@@ -98,7 +100,12 @@ export function duration<const T extends DurationTraits = Traits<never>>(
   traits?: Only<T, DurationTraits>,
 ): Field<number | Duration, number, PresenceOf<T>> {
   return {
-    form: { kind: 'duration', bare: traits?.bare, ...rangeOf(traits, 1, findDurationMs) },
+    form: {
+      kind: 'duration',
+      bare: traits?.bare,
+      hasFractions: traits?.hasFractions === true,
+      ...rangeOf(traits, 1, findDurationMs),
+    },
     traits: traits ?? {},
   };
 }

@@ -47,9 +47,12 @@ function createSchema(form: LeafForm): GenericSchema {
     case 'count':
     case 'duration':
     case 'size':
-      return pipe(number(), integer(), minValue(form.least), maxValue(form.most));
-    case 'number':
-      return pipe(number(), minValue(form.least), maxValue(form.most));
+    case 'number': {
+      const amount = pipe(number(), minValue(form.least), maxValue(form.most));
+      return form.kind === 'number' || (form.kind === 'duration' && form.hasFractions)
+        ? amount
+        : pipe(amount, integer());
+    }
     case 'boolean':
       return boolean();
     case 'choice':

@@ -8,17 +8,7 @@ import {
   secretOptionError,
 } from '../core/option-checks.js';
 
-/** Checks names and types of options, because a program in JavaScript has no types. Throws `invalid-options`. */
-export function checkOptionKinds(options: object): void {
-  checkKinds(options, optionKinds, 'createNode');
-}
-
-/** Checks the options of `createLocalBus`. */
-export function checkLocalBusKinds(options: object): void {
-  checkKinds(options, localBusKinds, 'createLocalBus');
-}
-
-/** The same for a gateway with a component of the program. */
+/** Checks the options of a gateway with a component of the program. Throws `invalid-options`. */
 export function checkGatewayOptions(options: object): void {
   checkKinds(options, gatewayKinds, 'createGateway');
   if (Reflect.get(options, 'component') === undefined) {
@@ -72,59 +62,6 @@ export type Check = (option: string, value: unknown) => void;
 
 const text: Check = kindOf('give a text', isText);
 const number: Check = kindOf('give a whole number', (value) => typeof value === 'number');
-const isLogger = withMethods('a logger: error, warn, info and debug; or false', ['error', 'info', 'debug']);
-const logger: Check = (option, value) => {
-  if (value !== false) isLogger(option, value);
-};
-
-/** A check for every name in `NodeOptions`. A test compares the two. */
-const optionKinds: Kinds = {
-  name: text,
-  profile: kindOf('give local(), lan() or wan()', (value) => hasAll(value, ['kind', 'host', 'ports', 'seeds'])),
-  host: text,
-  port: number,
-  advertise: text,
-  seeds: kindOf(
-    "give a list of texts, such as ['10.0.0.1:7700'], or ['env:NAME'] for a list in the environment",
-    (value) => isListOf(value, isText),
-  ),
-  nodes: kindOf("give a list of { name, address }, such as [{ name: 'gate', address: '10.0.0.1:7700' }]", (value) =>
-    isListOf(value, isStaticNode),
-  ),
-  joinRequired: checkFlag,
-  joinTimeoutMs: number,
-  label: text,
-  data: text,
-  storage: kindOf('give an object with logs and state', (value) => hasAll(value, ['logs', 'state'])),
-  acceptedKeys: secretOf(
-    'a list of keys',
-    (value) => Array.isArray(value) && value.every((key) => isText(key) || isBytes(key)),
-  ),
-  key: secretOf('a text, or 32 bytes', (value) => isText(value) || isBytes(value)),
-  insecure: checkFlag,
-  tls: secretOf('{ key, cert, ca, mutual } with PEM texts'),
-  authenticate: checkFunction,
-  engine: text,
-  accounts: secretOf("an object of names and keys, such as { edge1: 'a long secret text' }"),
-  roles: objectOf("an object of roles, such as { hall: { publish: ['/device/**'] } }"),
-  edge: secretOf('{ hub, name, key, bytesPerSecond }'),
-  telemetry: objectOf('{ sdk, follow }'),
-  resources: objectOf('{ codeKey, steps, functions, protocol }'),
-  registry: kindOf('give true, { voters } or a back end', (value) => ['boolean', 'object'].includes(typeof value)),
-  tags: objectOf("an object of texts, such as { zone: 'a' }"),
-  metadata: checkBytes,
-  linksMax: number,
-  awakeMaxUs: number,
-  drainMs: number,
-  transferBytesPerSecond: number,
-  exposeStacks: checkFlag,
-  rpc: objectOf('an object of options for calls'),
-  bus: objectOf('an object of options for the bus'),
-  codeGeneration: checkFlag,
-  compiledShapes: checkFlag,
-  logger,
-  metrics: withMethods('metrics: counter, gauge and histogram', ['counter', 'gauge', 'histogram']),
-};
 
 /** A whole number from 1. */
 export const count: Check = (option, value) => checkInteger(option, value, 1, Number.MAX_SAFE_INTEGER);
@@ -246,30 +183,10 @@ const ruleKinds: Kinds = {
   functions: tableOf('functions', (value) => typeof value === 'function'),
 };
 
-const localBusKinds: Kinds = {
-  name: text,
-  hooks: objectOf('an object of functions'),
-  checkValues: checkFlag,
-  logger,
-  clock: withMethods('a clock, such as a Simulator of scalebus/testing', ['now', 'setTimer', 'afterTurn', 'wallMs']),
-  random: withMethods('a Random', ['below', 'fork']),
-};
-
-/** Throws `invalid-options` for unknown fields of `tls`. */
-export function checkTlsNames(tls: object): void {
-  checkOptionNames(tls, tlsNames, 'tls');
-}
-
-const tlsNames: ReadonlySet<string> = new Set(['key', 'cert', 'ca', 'mutual', 'passphrase', 'crl']);
-
 function kindOf(todo: string, holds: (value: unknown) => boolean): Check {
   return (option, value) => {
     if (!holds(value)) throw optionError(option, todo, value);
   };
-}
-
-function objectOf(what: string): Check {
-  return kindOf(`give ${what}`, isObject);
 }
 
 /** An option with a secret in it. Its error never shows the value. */
@@ -320,10 +237,6 @@ function isText(value: unknown): boolean {
 
 function isBytes(value: unknown): boolean {
   return value instanceof Uint8Array;
-}
-
-function isStaticNode(value: unknown): boolean {
-  return hasAll(value, ['name', 'address']) && Object.values(value).every(isText);
 }
 
 function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {

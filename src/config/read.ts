@@ -5,15 +5,15 @@ import {
   type Reading,
   type ReadOptions,
   type Form,
-  formOf,
   holdsSecret,
+  isData,
   type Resolved,
   type Shape,
   unitNameOf,
 } from './field.js';
 import { readLeaf } from './read-leaf.js';
 import { expectedOf, isRecord, pathToText, report, reportExpected } from './faults.js';
-import { findMeant, findSpelling, simplify } from './similar-names.js';
+import { findMeant, findSpelling, simplify, toCamelCase } from './similar-names.js';
 
 /**
  * Checks a value, converts it and fills in the defaults. Throws `invalid-options` with a line for each mistake. The `details` of the error are
@@ -60,6 +60,12 @@ export function readDocument<F extends Field>(
 
 /** Reads a part of a value, for a conversion that reads its own parts. Mistakes go to `reading.faults`. */
 export function readValue(field: Field, reading: Reading): unknown {
+  const { prepare } = field.traits;
+  if (prepare === undefined || field.form.kind === 'converted') return readForm(field, reading);
+  return readForm(field, { ...reading, value: prepare(reading.value) });
+}
+
+function readForm(field: Field, reading: Reading): unknown {
   const { form } = field;
   if (form.kind === 'lazy') return readValue(form.get(), reading);
   if (form.kind === 'group') return readGroup(field, form.shape, reading);
@@ -67,10 +73,19 @@ export function readValue(field: Field, reading: Reading): unknown {
   if (form.kind === 'union') return readUnion(field, form, reading);
   if (form.kind === 'either') return readEither(field, form.choices, reading);
   if (form.kind === 'converted') return readConverted(field, form, reading);
-  if (form.kind !== 'map') return readLeaf(field, form, reading);
+  return form.kind === 'map' ? readMap(field, form.item, reading) : readLeaf(field, form, reading);
+}
+
+function readMap(field: Field, item: Field, reading: Reading): unknown {
   const { value } = reading;
   if (!isRecord(value) || Symbol.iterator in value) return reportExpected(field, reading, 'type');
-  return Object.fromEntries(Object.keys(value).map((name) => [name, readValue(form.item, stepInto(reading, name))]));
+  const entries = Object.keys(value).map((name) => {
+    const part = stepInto(reading, name);
+    // A tag may be empty, or be the word `null`.
+    const isText = item.form.kind === 'text' && part.value === null && part.typed !== undefined;
+    return [name, readValue(item, isText ? { ...part, value: part.typed } : part)];
+  });
+  return Object.fromEntries(entries);
 }
 
 /** The reading of a field or an item of a value. */
@@ -119,7 +134,7 @@ function readMissing(field: Field, name: string, group: Reading): unknown {
 }
 
 /** One way to write the name of a field. */
-interface Spelling {
+export interface Spelling {
   readonly name: string;
   readonly field: Field;
   readonly needsUnit: boolean;
@@ -127,22 +142,22 @@ interface Spelling {
 
 const spellingTables = new WeakMap<Shape, ReadonlyMap<string, Spelling>>();
 
-function findField(shape: Shape, key: string, { from = 'code' }: ReadOptions): Spelling | undefined {
+/** The field that a name means. */
+export function findField(shape: Shape, key: string, { from = 'code' }: ReadOptions): Spelling | undefined {
   const field = Object.hasOwn(shape, key) ? shape[key] : undefined;
   if (field !== undefined) return { name: key, field, needsUnit: false };
   const spellings = spellingTables.get(shape) ?? createSpellings(shape);
   spellingTables.set(shape, spellings);
   // Only files and flags may differ in letter case too.
-  const isKnown =
-    from !== 'code' || spellings.has(key.replaceAll(/_([a-z\d])/g, (_, next: string) => next.toUpperCase()));
-  return spellings.get(key) ?? (isKnown ? spellings.get(simplify(key)) : undefined);
+  return from === 'code' ? (spellings.get(key) ?? spellings.get(toCamelCase(key))) : spellings.get(` ${simplify(key)}`);
 }
 
+/** Has each spelling as it is, and simplified behind a space. */
 function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
   const spellings = new Map<string, Spelling>();
   for (const [name, field] of Object.entries(shape)) {
     const add = (key: string, needsUnit: boolean): void => {
-      for (const form of [key, simplify(key)]) spellings.set(form, { name, field, needsUnit });
+      for (const form of [key, ` ${simplify(key)}`]) spellings.set(form, { name, field, needsUnit });
     };
     const unitName = unitNameOf(shape, name, field);
     if (unitName !== undefined) add(unitName, true);
@@ -153,9 +168,9 @@ function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
 
 function unknownFault(shape: Shape, key: string, { value, path, options }: Reading): FieldFault {
   const isFile = options.from === 'file';
-  const usable = Object.entries(shape).filter(([, field]) => !isFile || formOf(field).kind !== 'code');
+  const usable = Object.entries(shape).filter(([, field]) => field.traits.isOld !== true && (!isFile || isData(field)));
   const unitNames = usable.map(([name, field]) => unitNameOf(shape, name, field) ?? name);
-  const names = isFile ? unitNames : Object.keys(shape);
+  const names = isFile ? unitNames : usable.map(([name]) => name);
   const meant = findMeant(key, [...Object.keys(shape), ...unitNames]);
   const todo = `${meant === undefined ? '' : `did you mean ${meant}? Or `}give ${names.join(', ') || 'no fields'}`;
   const owner = pathToText([...(options.path ?? []), ...path]);

@@ -29,3 +29,8 @@ function isTypo(given: string, name: string): boolean {
   const swapped = left.charAt(1) + left.charAt(0) + left.slice(2);
   return left.slice(1) === right.slice(1) || left.slice(1) === right || left === right.slice(1) || swapped === right;
 }
+
+/** `ackTimeout` for `ack_timeout` and `ack-timeout`. */
+export function toCamelCase(name: string): string {
+  return name.replaceAll(/[_-]([a-z\d])/g, (_, next: string) => next.toUpperCase());
+}

@@ -50,7 +50,7 @@ describe('command line', () => {
     [['node', '--listen', 'nowhere'], /--listen is "nowhere"; expected HOST:PORT/],
     [['node', '--config', '/no/such/file.yaml'], /config file \/no\/such\/file\.yaml cannot be read: ENOENT/],
     [['node', '--listen', '0.0.0.0:0'], /insecure-address.+ give key/],
-    [['node', '--name', 'a b'], /option name is "a b"/],
+    [['node', '--name', 'a b'], /option name: give 1 to 63 letters.+not 'a b'/],
     [['node', '--rule', '/no/such/rule.yaml'], /rule file \/no\/such\/rule\.yaml cannot be read/],
   ];
   for (const [args, message] of wrong) {

@@ -16,7 +16,6 @@ import {
 
 /** Options whose every name must stand in a document, in back quotes. */
 const documented: readonly (readonly [string, string, string])[] = [
-  ['src/node/options/node-options.ts', 'NodeOptions', 'docs/reference/options.md'],
   ['src/features/broker/mqtt-gateway.ts', 'MqttGatewayOptions', 'docs/reference/devices.md'],
   ['src/console/console-options.ts', 'ConsoleOptions', 'docs/guide/console.md'],
   ['src/features/broker/mqtt-broker-options.ts', 'MqttBrokerOptions', 'docs/reference/mqtt-broker.md'],
@@ -30,7 +29,6 @@ const documented: readonly (readonly [string, string, string])[] = [
   ['src/features/rules/runner-options.ts', 'RuleRunnerOptions', 'docs/reference/devices.md'],
   ['src/features/rules/rule-compiler.ts', 'RuleExtensions', 'docs/reference/devices.md'],
   ['src/features/rules/node-rules.ts', 'NodeRules', 'docs/reference/devices.md'],
-  ['src/cluster/rpc/rpc-options.ts', 'RpcOptions', 'docs/reference/rpc.md'],
   ['src/cluster/rpc/service-types.ts', 'CallOptions', 'docs/reference/rpc.md'],
   ['src/cluster/rpc/service-types.ts', 'StreamOptions', 'docs/reference/rpc.md'],
   ['src/cluster/rpc/service-types.ts', 'CallContext', 'docs/reference/rpc.md'],
@@ -54,11 +52,9 @@ const documented: readonly (readonly [string, string, string])[] = [
   ['src/cluster/bus/event-bus.ts', 'EventBus', 'docs/reference/bus.md'],
   ['src/cluster/bus/event-bus.ts', 'BusRequestOptions', 'docs/reference/bus.md'],
   ['src/cluster/bus/event-bus.ts', 'EventBusOptions', 'docs/reference/bus.md'],
-  ['src/cluster/bus/create-local-bus.ts', 'LocalBusOptions', 'docs/reference/bus.md'],
   ['src/cluster/bus/publish-from.ts', 'PublishFromOptions', 'docs/reference/bus.md'],
   ['src/cluster/bus/publish-from.ts', 'PublishFromReport', 'docs/reference/bus.md'],
   ['src/cluster/bus/hooks.ts', 'BusHooks', 'docs/reference/bus.md'],
-  ['src/cluster/bus/cluster/cluster-options.ts', 'ClusterBusOptions', 'docs/reference/bus.md'],
 ];
 
 describe('the reference', () => {

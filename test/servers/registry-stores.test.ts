@@ -18,7 +18,8 @@ import {
 import { must } from '../../src/core/assert.js';
 import { repeat } from '../../src/state/registry/client/waiting.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
-import { findStore, storeTypes } from '../../src/state/registry/store-options.js';
+import { resolveRegistry } from '../../src/state/registry/options.js';
+import { storeTypes } from '../../src/state/registry/store-options.js';
 import { CutProxy } from './cut-proxy.js';
 import { skipBecause } from './needs.js';
 import { writeFormat1 } from './store-format-1.js';
@@ -59,7 +60,7 @@ for (const type of storeTypes) {
 
     checkRegistry({ describe, it }, `registry/external/${type}`, async () => {
       const proxy = new CutProxy();
-      const provider = must(findStore(fresh(type, [await proxy.listen(server().port)])), 'a store');
+      const provider = must(resolveRegistry(fresh(type, [await proxy.listen(server().port)])).backend, 'a store');
       const faults = [
         { begin: () => server().signal('SIGSTOP'), end: () => server().signal('SIGCONT') },
         { begin: () => server().kill(), end: () => server().start() },

@@ -1,43 +1,50 @@
 import { BusCore } from './bus-core.js';
-import type { EventBus, EventBusOptions } from './event-bus.js';
+import type { EventBus } from './event-bus.js';
 import type { Clock } from '../../core/clock.js';
-import type { GivenLogger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { noMetrics } from '../../io/metrics/no-metrics.js';
 import { logBusFaults } from './bus-faults.js';
-import { checkBusOptions } from './options.js';
-import { chooseLogger } from '../../io/nodejs/choose-logger.js';
+import { eventBusFields } from './options.js';
+import { chooseLogger, loggerField } from '../../io/nodejs/choose-logger.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
 import { createNodeRandom } from '../../io/nodejs/node-random.js';
-import { checkLocalBusKinds } from '../../config/option-kinds.js';
+import type { Given } from '../../config/field.js';
+import { fields, text, withMethods } from '../../config/kinds.js';
+import { read } from '../../config/read.js';
+
+const localBusFields = fields({
+  /** The `source` of its events. */
+  name: text({ usual: 'local', least: 0 }),
+  ...eventBusFields.shape,
+  /** Gets what handlers throw; `false` discards it. @defaultValue standard error, a few lines a minute */
+  logger: loggerField,
+  /** The clock of the bus, such as a `Simulator` in tests. @defaultValue the clock of this machine */
+  clock: withMethods<Clock>('a clock, such as a Simulator of scalebus/testing', [
+    'now',
+    'setTimer',
+    'afterTurn',
+    'wallMs',
+  ]),
+  /** Chooses between the members of a group; tests give a seeded one. @defaultValue the random numbers of this machine */
+  random: withMethods<Random>('a Random', ['below', 'fork']),
+});
 
 /** Options of a bus without a node. */
-export interface LocalBusOptions extends EventBusOptions {
-  /** The `source` of its events. @defaultValue 'local' */
-  readonly name?: string;
-  /** Gets what handlers throw; `false` discards it. @defaultValue standard error, a few lines a minute */
-  readonly logger?: GivenLogger | false;
-  /** The clock of the bus, such as a `Simulator` in tests. @defaultValue the clock of this machine */
-  readonly clock?: Clock;
-  /** Chooses between the members of a group; tests give a seeded one. @defaultValue the random numbers of this machine */
-  readonly random?: Random;
-}
+export interface LocalBusOptions extends Given<typeof localBusFields> {}
 
 /**
  * Creates an event bus for this process alone, without a node. It opens no port and needs no start, and it behaves like the bus of a node.
  * `stop` ends every subscription. Throws `invalid-options`.
  */
-export function createLocalBus(options: LocalBusOptions = {}): EventBus & { stop(): void } {
-  checkLocalBusKinds(options);
-  const { name = 'local', random = createNodeRandom() } = options;
+export function createLocalBus(given: LocalBusOptions = {}): EventBus & { stop(): void } {
+  const options = read(localBusFields, given, { of: 'createLocalBus' });
+  const { name, random = createNodeRandom() } = options;
   // The process runs on while a request waits for its answer or deadline.
   const clock = options.clock ?? holdProcess(new NodeClock());
   // A bus on simulated time belongs to a test, which prints nothing unless asked.
   const logger = chooseLogger(options.logger ?? (options.clock === undefined ? undefined : false), name);
-  const { hooks, checkValues = false } = options;
-  const busOptions = checkBusOptions(hooks === undefined ? { checkValues } : { checkValues, hooks });
   // The bus ends with its process, so one epoch is enough.
-  const bus = new BusCore({ clock, random, logger, self: { name, epoch: 1 } }, busOptions);
+  const bus = new BusCore({ clock, random, logger, self: { name, epoch: 1 } }, options);
   logBusFaults(bus, logger, noMetrics);
   return Object.assign(bus, { stop: (): void => bus.end() });
 }

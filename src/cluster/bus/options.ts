@@ -1,71 +1,68 @@
-import type { ClusterBusOptions } from './cluster/cluster-options.js';
-import type { EventBusOptions } from './event-bus.js';
-import { ClusterError } from '../../core/errors.js';
-import { checkFlag } from '../../core/option-checks.js';
+import type { Given, Resolved } from '../../config/field.js';
+import { boolean, callback, choice, code, count, either, fields, size } from '../../config/kinds.js';
+import { readField } from '../../core/errors.js';
 import type { Codec } from '../../io/codec/api.js';
+import type { BusHooks } from './hooks.js';
+
+/** `BusHooks` has the comments, because programs implement it. */
+const hooks = fields({
+  onPublish: callback<NonNullable<BusHooks['onPublish']>>(),
+  onDeliver: callback<NonNullable<BusHooks['onDeliver']>>(),
+  allow: callback<NonNullable<BusHooks['allow']>>(),
+});
+
+/** The options of every bus. */
+export const eventBusFields = fields({
+  /** Functions that see, change or forbid events: `onPublish`, `onDeliver` and `allow`. */
+  hooks,
+  /** Refuses values that cannot be sent to other nodes, even when nobody there subscribed. */
+  checkValues: boolean({ usual: false }),
+});
+
+/** Limits of the bus for each other node. */
+export const clusterBusFields = fields({
+  /**
+   * Most events for one peer that are not acknowledged: on their way, waiting for a reconnect or for a slow link. Further events are dropped;
+   * publisher and subscriber both learn of it.
+   */
+  windowEventsMax: count({ usual: 16_384, least: 64, most: 1_048_576 }),
+  /** Most bytes of these events. A larger value survives longer interruptions and needs more memory for each peer. */
+  windowBytesMax: size({ usual: '8MiB', least: '64KiB', most: '1GiB' }),
+  /** Most events that wait for one `block` subscription of a peer. Beyond it, `publish` drops and `publishFrom` waits. */
+  ownLaneEventsMax: count({ usual: 1024, most: 1_048_576 }),
+  /** Most topics without wildcards that this node announces one by one; beyond it, it announces hashes. */
+  exactRowsMax: count({ usual: 512, least: 0, most: 65_536 }),
+});
+
+/** The option `bus` of a node. */
+export const busFields = fields(
+  {
+    ...eventBusFields.shape,
+    /**
+     * How values of events are encoded between nodes that have the same codec. Other nodes, and all requests, use MessagePack. `json` refuses
+     * values that JSON cannot carry. A `Codec` of the program MUST pass `checkCodec` of `scalebus/testing` and needs its own name. Both are
+     * slower than the default.
+     */
+    codec: either([choice(['msgpack', 'json']), code<Codec>('a codec', isCodec)], {
+      usual: 'msgpack',
+      expected: "'msgpack', 'json' or an object of name, encode and decode",
+    }),
+    ...clusterBusFields.shape,
+  },
+  { usual: {} },
+);
 
 /** Options of a node's event bus. */
-export interface NodeBusOptions extends EventBusOptions, ClusterBusOptions {
-  /**
-   * How values of events are encoded between nodes that have the same codec. Other nodes, and all requests, use MessagePack. `'json'` refuses
-   * values that JSON cannot carry. A `Codec` of the program MUST pass `checkCodec` of `scalebus/testing` and needs its own name. Both are
-   * slower than the default. @defaultValue 'msgpack'
-   */
-  readonly codec?: 'msgpack' | 'json' | Codec;
-}
+export interface NodeBusOptions extends Given<typeof busFields> {}
 
-const bounds: Readonly<Record<keyof ClusterBusOptions, readonly [least: number, most: number]>> = {
-  windowEventsMax: [64, 1_048_576],
-  windowBytesMax: [65_536, 1_073_741_824],
-  ownLaneEventsMax: [1, 1_048_576],
-  exactRowsMax: [0, 65_536],
-};
-const hookNames: ReadonlySet<string> = new Set(['onPublish', 'onDeliver', 'allow']);
+/** Limits of the bus for each other node. */
+export interface ClusterBusOptions extends Given<typeof clusterBusFields> {}
 
-/** Checks the options of a bus. Throws `invalid-options` with the name of the option. */
-export function checkBusOptions(options: NodeBusOptions): NodeBusOptions {
-  for (const [name, value] of Object.entries(options)) {
-    const range = Object.entries(bounds).find(([bound]) => bound === name)?.[1];
-    if (range !== undefined) checkBound(name, value, range);
-    else if (name === 'hooks') checkHooks(value);
-    else if (name === 'codec') checkCodecOption(value);
-    else if (name === 'checkValues') checkFlag('option bus.checkValues', value ?? false);
-    else {
-      throw invalid(
-        `there is no option bus.${name}; give hooks, checkValues, codec, ${Object.keys(bounds).join(', ')}`,
-      );
-    }
-  }
-  return options;
-}
-
-function checkBound(name: string, value: unknown, [least, most]: readonly [number, number]): void {
-  if (value === undefined) return;
-  if (typeof value === 'number' && Number.isInteger(value) && value >= least && value <= most) return;
-  throw invalid(`option bus.${name} is ${JSON.stringify(value)}: give a whole number from ${least} to ${most}`);
-}
-
-function checkHooks(hooks: unknown): void {
-  if (hooks === undefined) return;
-  if (typeof hooks !== 'object' || hooks === null) throw invalid('option bus.hooks: give an object of functions');
-  for (const [name, hook] of Object.entries(hooks)) {
-    if (!hookNames.has(name)) throw invalid(`there is no hook ${name}; give ${[...hookNames].join(', ')}`);
-    if (hook !== undefined && typeof hook !== 'function') throw invalid(`hook ${name}: give a function`);
-  }
-}
-
-function checkCodecOption(codec: unknown): void {
-  if (codec === undefined || codec === 'msgpack' || codec === 'json' || isCodec(codec)) return;
-  throw invalid("option bus.codec: give 'msgpack', 'json' or an object of name, encode and decode");
-}
+/** The limits with their defaults. */
+export type ResolvedClusterBusOptions = Resolved<typeof clusterBusFields>;
 
 function isCodec(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return false;
-  const { name, encode, decode }: { name?: unknown; encode?: unknown; decode?: unknown } = value;
+  const name = readField(value, 'name');
   const isNamed = typeof name === 'string' && /^[\x21-\x7e]{1,64}$/.test(name);
-  return isNamed && typeof encode === 'function' && typeof decode === 'function';
-}
-
-function invalid(message: string): ClusterError {
-  return new ClusterError('invalid-options', message);
+  return isNamed && ['encode', 'decode'].every((method) => typeof readField(value, method) === 'function');
 }

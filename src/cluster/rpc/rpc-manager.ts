@@ -1,6 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { Unlisten } from '../../core/listeners.js';
-import type { RetryOptions } from './machine/retry-policy.js';
+import type { RpcOptions } from './rpc-options.js';
 import type { InstanceEvent, InvokeOptions, MethodKind, RpcApi, ServiceInstance } from './api.js';
 import type { ContractMethods, MethodDefinition, ServiceContract } from './contract.js';
 import type {
@@ -75,7 +75,7 @@ export interface ClientOptions {
   /** Milliseconds until a call fails with `deadline-exceeded`. @defaultValue the node's */
   readonly timeoutMs?: number;
   /** How failed calls are repeated. @defaultValue the node's */
-  readonly retry?: Partial<RetryOptions>;
+  readonly retry?: RpcOptions['retry'];
 }
 
 /** Options of a call by name. */

@@ -1,111 +1,107 @@
-import { checkFlag, checkFunction, checkNumber, checkOptionNames, optionError } from '../../core/option-checks.js';
-import { type BreakerOptions, breakerDefaults } from './machine/breaker.js';
+import type { Given, Resolved } from '../../config/field.js';
+import { boolean, callback, choice, converted, duration, either, fields, list, number } from '../../config/kinds.js';
+import { read } from '../../config/read.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { breakerDefaults } from './machine/breaker.js';
 import { retryDefaults, type RetryOptions } from './machine/retry-policy.js';
-import { checkNumbers, checkRetry, checkSelect } from './calling/call-options.js';
+import { strategies } from './machine/balance.js';
 import type { ClientInterceptor, Select, ServerInterceptor } from './service-types.js';
 
-/** Options for the calls of a node. */
-export interface RpcOptions {
+// `Infinity` would remove a limit, and an infinite time cannot be sent to a peer.
+const fromZero = { least: 0, most: Number.MAX_SAFE_INTEGER };
+const fromOne = { least: 1, most: Number.MAX_SAFE_INTEGER };
+const pause = { least: 0, hasFractions: true };
+
+const retryFields = fields({
+  /** Number of attempts, the first included. 1 means no retries. @defaultValue 4 */
+  attempts: number(fromOne),
+  /** Delay before the first retry. It doubles with each further one. @defaultValue 20ms */
+  backoffMs: duration(pause),
+  /** Longest delay. @defaultValue 1s */
+  backoffMaxMs: duration(pause),
+  /** Most retries as a percentage of calls, so that retries cannot make an overload much worse. @defaultValue 20 */
+  budgetPercent: number(fromZero),
+  /** Most retries that unused budget may add up to. @defaultValue 64 */
+  budgetMax: number(fromZero),
+  /** The older name of `attempts`. */
+  attemptsMax: number({ ...fromOne, isOld: true }),
+  /** The older name of `backoff`. */
+  baseMs: duration({ ...pause, isOld: true }),
+  /** The older name of `backoffMax`. */
+  delayMaxMs: duration({ ...pause, isOld: true }),
+});
+
+/** How failed calls are repeated. It has no defaults, because a client takes those of its node. */
+export const callRetryField = converted(retryFields, ({ attempts, backoffMs, backoffMaxMs, ...others }) => {
+  const renamed = withoutUndefined({ attemptsMax: attempts, baseMs: backoffMs, delayMaxMs: backoffMaxMs });
+  const twice = Object.keys(renamed).find((name) => name in others);
+  if (twice !== undefined) throw new Error(`${twice} is the older name of a field that is given too; give only one`);
+  const retry: Partial<RetryOptions> = { ...others, ...renamed };
+  return retry;
+});
+
+const breakerFields = fields(
+  {
+    /** Length of the period in which failures are counted. */
+    windowMs: duration({ ...pause, usual: breakerDefaults.windowMs }),
+    /** Calls in a period that are needed to open it. */
+    callsMin: number({ ...fromZero, usual: breakerDefaults.callsMin }),
+    /** Percentage of failed calls that opens it. */
+    failurePercent: number({ ...fromZero, usual: breakerDefaults.failurePercent }),
+    /** Time without calls before one call may try again. */
+    openMs: duration({ ...pause, usual: breakerDefaults.openMs }),
+  },
+  { usual: {} },
+);
+
+/** The option `rpc` of a node. */
+export const rpcFields = fields({
   /**
-   * Milliseconds until a call without a timeout of its own fails with `deadline-exceeded`. With a larger value callers wait longer for a
-   * handler that never answers. @defaultValue 10000
+   * Time until a call without a timeout of its own fails with `deadline-exceeded`. With a larger value callers wait longer for a handler that
+   * never answers.
    */
-  readonly timeoutMs?: number;
-  /** How the instance for a call is chosen. @defaultValue 'local-first' */
-  readonly select?: Select;
-  /** Sends the stack traces of handlers to callers, RSocket clients included. Useful while developing. @defaultValue false */
-  readonly exposeStacks?: boolean;
-  /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. @defaultValue true */
-  readonly tracing?: boolean;
+  timeoutMs: duration({ usual: '10s', hasFractions: true }),
+  /** How the instance for a call is chosen. */
+  select: either([choice(strategies), callback<Exclude<Select, string>>()], { usual: 'local-first' }),
+  /** Sends the stack traces of handlers to callers, RSocket clients included. @defaultValue `exposeStacks` of the node */
+  exposeStacks: boolean(),
+  /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. */
+  tracing: boolean({ usual: true }),
   /**
    * Lets calls inside a handler inherit its deadline and depth, and `current()` return the handler's call. On Node 20 this makes every promise
-   * of the process a little slower. `'lazy'` therefore begins when the program makes the node's first client or first calls `current()`. Use
+   * of the process a little slower. `lazy` therefore begins when the program makes the node's first client or first calls `current()`. Use
    * `true` when that happens inside a handler, after an `await`. With `false` a handler passes on `context.remainingMs()` itself.
-   * @defaultValue 'lazy'
    */
-  readonly inheritance?: boolean | 'lazy';
-  /** Most calls that this node serves at the same time. More are refused as `overloaded`. @defaultValue 65536 */
-  readonly servedMax?: number;
-  /** Most unanswered calls of this node to one method of one instance. More go to other instances, or fail as `overloaded`. @defaultValue 16384 */
-  readonly inFlightMax?: number;
-  /** Longest chain of calls in which each is made by the handler of the one before. It ends endless loops. @defaultValue 64 */
-  readonly depthMax?: number;
-  /** Items that the caller of a channel may send before the handler has read them. @defaultValue 64 */
-  readonly inputCredit?: number;
-  /** When calls to a failing instance stop for a while. @defaultValue half of at least 20 calls in 10 s fail */
-  readonly breaker?: Partial<BreakerOptions>;
-  /** How failed calls are repeated. @defaultValue 4 attempts, first delay 20 ms, at most 20 % more calls */
-  readonly retry?: Partial<RetryOptions>;
-  /** Functions that run around each handler; the first is the outermost. @defaultValue none */
-  readonly serverInterceptors?: readonly ServerInterceptor[];
-  /** Functions that run around each call that this node makes; the first is the outermost. @defaultValue none */
-  readonly clientInterceptors?: readonly ClientInterceptor[];
-}
+  inheritance: choice([true, false, 'lazy'], { usual: 'lazy' }),
+  /** Most calls that this node serves at the same time. More are refused as `overloaded`. */
+  servedMax: number({ ...fromOne, usual: 65_536 }),
+  /** Most unanswered calls of this node to one method of one instance. More go to other instances, or fail as `overloaded`. */
+  inFlightMax: number({ ...fromOne, usual: 16_384 }),
+  /** Longest chain of calls in which each is made by the handler of the one before. It ends endless loops. */
+  depthMax: number({ ...fromOne, usual: 64 }),
+  /** Items that the caller of a channel may send before the handler has read them. */
+  inputCredit: number({ ...fromOne, usual: 64 }),
+  /** When calls to a failing instance stop for a while. */
+  breaker: breakerFields,
+  /** How failed calls are repeated. */
+  retry: callRetryField,
+  /** Functions that run around each handler; the first is the outermost. */
+  serverInterceptors: list(callback<ServerInterceptor>(), { usual: [], expected: 'a list of functions' }),
+  /** Functions that run around each call that this node makes; the first is the outermost. */
+  clientInterceptors: list(callback<ClientInterceptor>(), { usual: [], expected: 'a list of functions' }),
+});
+
+/** Options for the calls of a node. */
+export interface RpcOptions extends Given<typeof rpcFields> {}
 
 /** All options with their values, checked. */
-export interface ResolvedRpcOptions extends Required<Omit<RpcOptions, 'breaker' | 'retry'>> {
-  readonly breaker: BreakerOptions;
+export interface ResolvedRpcOptions extends Resolved<typeof rpcFields> {
+  readonly exposeStacks: boolean;
   readonly retry: RetryOptions;
 }
 
 /** Adds the defaults. Throws `invalid-options` for an impossible value. */
 export function resolveRpcOptions(options: RpcOptions): ResolvedRpcOptions {
-  checkGiven(options);
-  const resolved = {
-    timeoutMs: options.timeoutMs ?? 10_000,
-    select: options.select ?? ('local-first' as const),
-    exposeStacks: options.exposeStacks ?? false,
-    tracing: options.tracing ?? true,
-    inheritance: options.inheritance ?? ('lazy' as const),
-    servedMax: options.servedMax ?? 65_536,
-    inFlightMax: options.inFlightMax ?? 16_384,
-    depthMax: options.depthMax ?? 64,
-    inputCredit: options.inputCredit ?? 64,
-    breaker: { ...breakerDefaults, ...options.breaker },
-    retry: { ...retryDefaults, ...options.retry },
-    serverInterceptors: options.serverInterceptors ?? [],
-    clientInterceptors: options.clientInterceptors ?? [],
-  };
-  checkAll(resolved);
-  return resolved;
+  const resolved = read(rpcFields, options, { of: 'rpc', path: ['rpc'] });
+  return { exposeStacks: false, ...resolved, retry: { ...retryDefaults, ...resolved.retry } };
 }
-
-function checkGiven(options: RpcOptions): void {
-  checkOptionNames(options, optionNames, 'rpc');
-  if (options.breaker !== undefined) checkNumbers('rpc.breaker', options.breaker, breakerDefaults);
-  if (options.retry !== undefined) checkRetry('rpc.retry', options.retry);
-}
-
-function checkAll(options: ResolvedRpcOptions): void {
-  // `NaN` would remove a limit, and an infinite time cannot be sent to a peer.
-  for (const name of ['timeoutMs', 'servedMax', 'inFlightMax', 'depthMax', 'inputCredit'] as const) {
-    checkNumber(`rpc.${name}`, options[name], 1, Number.MAX_SAFE_INTEGER);
-  }
-  checkSelect(options.select);
-  checkFlag('rpc.exposeStacks', options.exposeStacks);
-  checkFlag('rpc.tracing', options.tracing);
-  if (options.inheritance !== 'lazy') checkFlag('rpc.inheritance', options.inheritance);
-  checkInterceptors('rpc.serverInterceptors', options.serverInterceptors);
-  checkInterceptors('rpc.clientInterceptors', options.clientInterceptors);
-}
-
-function checkInterceptors(option: string, interceptors: unknown): void {
-  if (!Array.isArray(interceptors)) throw optionError(option, 'give a list of functions', interceptors);
-  for (const interceptor of interceptors) checkFunction(option, interceptor);
-}
-
-const optionNames: ReadonlySet<string> = new Set<keyof RpcOptions>([
-  'timeoutMs',
-  'select',
-  'exposeStacks',
-  'tracing',
-  'inheritance',
-  'servedMax',
-  'inFlightMax',
-  'depthMax',
-  'inputCredit',
-  'breaker',
-  'retry',
-  'serverInterceptors',
-  'clientInterceptors',
-]);

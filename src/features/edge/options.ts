@@ -1,52 +1,60 @@
-import { findAddress } from '../../core/address.js';
+import { hubAdvice, hubName } from '../../cluster/access/options.js';
+import { keyField, type KeySources, resolveKey } from '../../cluster/access/node-key.js';
+import type { Given, Resolved } from '../../config/field.js';
+import { address, converted, fields, having, list, size, text } from '../../config/kinds.js';
 import { isNodeName } from '../../core/ids.js';
-import { checkInteger, checkOptionNames, optionError } from '../../core/option-checks.js';
-import { checkNotHub } from '../../cluster/access/options.js';
-import { resolveKey } from '../../cluster/access/node-key.js';
+import { optionError } from '../../core/option-checks.js';
 
-/** SHA-256, for a key that is a text. */
-interface KeySources {
-  readonly hash: (bytes: Uint8Array) => Uint8Array;
-}
+/** The option `edge` of a node. */
+export const edgeFields = fields({
+  /** Addresses of nodes of the hub as `host:port`. The first that answers is used. */
+  hub: list(address(), {
+    required: true,
+    least: 1,
+    expected: "a list such as ['hub:7700']",
+    flag: '--hub <HOST:PORT>',
+    variable: 'SCALEBUS_HUB',
+    key: 'hub',
+    about: 'nodes of the hub, separated by commas',
+  }),
+  /** The name of this edge's account at the hub. @defaultValue the name of the node */
+  name: converted(
+    text({
+      flag: '--hub-account <NAME>',
+      variable: 'SCALEBUS_HUB_ACCOUNT',
+      key: 'hubAccount',
+      about: 'account at the hub; the name of this node by default',
+    }),
+    (name) => {
+      if (isNodeName(name)) return name;
+      throw new Error(`give the name of an account, not '${name}'`);
+    },
+  ),
+  /** The key of the account: a text of at least 16 characters, or 32 bytes. */
+  key: having(keyField, {
+    required: true,
+    flag: '--hub-key <KEY>',
+    variable: 'SCALEBUS_HUB_KEY',
+    key: 'hubKey',
+    about: 'key of the account at the hub; SCALEBUS_HUB_KEY is safer',
+  }),
+  /** The most that recorded events may take of the way to the hub in a second. @defaultValue no limit */
+  bytesPerSecond: size({ least: 1000 }),
+});
 
 /** Makes this node an edge of another cluster. For a whole cluster, give the same options, with `name`, to each node with a data folder. */
-export interface EdgeOptions {
-  /** Addresses of nodes of the hub as `host:port`. The first that answers is used. */
-  readonly hub: readonly string[];
-  /** The name of this edge's account at the hub. @defaultValue the node's name */
-  readonly name?: string;
-  /** The key of the account: a text of at least 16 characters, or 32 bytes. */
-  readonly key: string | Uint8Array;
-  /** The most that recorded events may take of the way to the hub. From 1000. @defaultValue no limit */
-  readonly bytesPerSecond?: number;
-}
+export interface EdgeOptions extends Given<typeof edgeFields> {}
 
 /** How a node reaches its hub. */
-export interface ResolvedEdgeOptions {
-  readonly hub: readonly string[];
+export interface ResolvedEdgeOptions extends Resolved<typeof edgeFields> {
   /** The name of the account. */
   readonly name: string;
   readonly key: Uint8Array;
-  readonly bytesPerSecond: number | undefined;
 }
 
-const edgeNames: ReadonlySet<string> = new Set<keyof EdgeOptions>(['hub', 'name', 'key', 'bytesPerSecond']);
-
-/** Checks the option `edge`. */
-export function resolveEdge(
-  edge: EdgeOptions | undefined,
-  node: string,
-  sources: KeySources,
-): ResolvedEdgeOptions | undefined {
-  if (edge === undefined) return undefined;
-  checkOptionNames(edge, edgeNames, 'edge');
-  const { hub, name = node, key, bytesPerSecond } = edge;
-  if (!Array.isArray(hub) || hub.length === 0) throw optionError('edge.hub', "give a list such as ['hub:7700']", hub);
-  for (const address of hub) {
-    if (findAddress(address) === undefined) throw optionError('edge.hub', 'give host:port, or [ipv6]:port', address);
-  }
-  if (!isNodeName(name)) throw optionError('edge.name', 'give the name of an account', name);
-  checkNotHub('edge.name', name);
-  if (bytesPerSecond !== undefined) checkInteger('edge.bytesPerSecond', bytesPerSecond, 1000, Number.MAX_SAFE_INTEGER);
-  return { hub, name, key: resolveKey(key, sources, 'edge.key'), bytesPerSecond };
+/** Completes the option `edge` of the node with this name. */
+export function resolveEdge(edge: Resolved<typeof edgeFields>, node: string, sources: KeySources): ResolvedEdgeOptions {
+  const { name = node } = edge;
+  if (name === hubName) throw optionError('edge.name', hubAdvice, name);
+  return { ...edge, name, key: resolveKey(edge.key, sources) };
 }

@@ -1,3 +1,4 @@
+import { code, either, withMethods } from '../../config/kinds.js';
 import { completeLogger, type GivenLogger, type Logger, silentLogger } from '../../core/logger.js';
 import { RepeatLimitLogger, noticeToLine } from './repeat-limit-logger.js';
 import { NodeClock } from './node-clock.js';
@@ -11,3 +12,11 @@ export function chooseLogger(given: GivenLogger | false | undefined, name: strin
   if (given === undefined) return printer;
   return completeLogger(given, (error) => printer.error('the logger of this program threw: correct it', { error }));
 }
+
+/** The option `logger`. */
+export const loggerField = either(
+  [code<false>('false', (value) => value === false), withMethods<GivenLogger>('a logger', ['error', 'info', 'debug'])],
+  {
+    expected: 'a logger: error, warn, info and debug; or false',
+  },
+);

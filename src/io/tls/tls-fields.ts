@@ -40,12 +40,3 @@ export const serverTls = converted(serverTlsFields, (tls) => {
   if (tls.mutual === true && tls.ca === undefined) throw new Error('give ca with mutual');
   return tls;
 });
-
-/** TLS between nodes. The common name or an alternative name of the certificate MUST be the name of the node. */
-export const linkTls = fields({
-  ...serverTlsFields.shape,
-  /** The authorities that the certificates of other nodes must come from. */
-  ca: pem({ required: true }),
-  /** Asks other nodes for a certificate too. */
-  mutual: boolean({ usual: true }),
-});

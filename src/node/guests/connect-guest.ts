@@ -6,10 +6,8 @@ import { traceCapability } from '../../cluster/rpc/call-metadata.js';
 import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
-import { findAddress } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
 import { waitMaxMs } from '../../core/limits.js';
-import { checkNumber, checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
 import type { Link } from '../../cluster/link/api.js';
 import type { NodeEnvironment } from '../environment.js';
 import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
@@ -18,55 +16,37 @@ import { GuestContext } from './guest-context.js';
 import type { GuestCallOptions, GuestNode, GuestSendOptions, GuestSubscribeOptions } from './guest-node.js';
 import { createGuestEnvironment } from '../guest-environment.js';
 import { createOptionSources } from '../node-environment.js';
-import { checkTexts } from '../../config/option-kinds.js';
-import { resolveNodeOptions, type TlsOptions } from '../options/node-options.js';
+import type { Given } from '../../config/field.js';
+import { address as nodeAddress, duration, fields, list } from '../../config/kinds.js';
+import { read } from '../../config/read.js';
+import { nodeFields } from '../options/node-fields.js';
+import { resolveNodeOptions } from '../options/node-options.js';
 import { local } from '../../cluster/membership/node-profiles.js';
 import { readUserName } from '../../io/nodejs/process-facts.js';
 
-/** Options of `connectGuest`. */
-export interface GuestOptions {
+const guestFields = fields({
   /** Addresses of nodes as `host:port`, tried in order. @defaultValue ports 7700 to 7715 on 127.0.0.1 */
-  readonly addresses?: readonly string[];
+  addresses: list(nodeAddress(), { expected: "a list of texts, such as ['127.0.0.1:7700']" }),
   /** The key of the cluster. Needed when its nodes have one. */
-  readonly key?: string | Uint8Array | undefined;
-  /** Further keys that the node may use, while the key of the cluster changes. @defaultValue none */
-  readonly acceptedKeys?: readonly (string | Uint8Array)[];
+  key: nodeFields.shape.key,
+  /** Further keys that the node may use, while the key of the cluster changes. */
+  acceptedKeys: nodeFields.shape.acceptedKeys,
   /** For nodes with `tls`: PEM texts or paths. The certificate may have any name. @defaultValue no TLS */
-  readonly tls?: Omit<TlsOptions, 'mutual'>;
-  /** Time for one address to answer, in milliseconds. 500 to 10000 is sensible. @defaultValue 2000 */
-  readonly timeoutMs?: number;
-}
+  tls: nodeFields.shape.tls,
+  /** Time for one address to answer. 500ms to 10s is sensible. */
+  timeoutMs: duration({ usual: '2s', most: waitMaxMs, hasFractions: true }),
+});
+
+/** Options of `connectGuest`. */
+export interface GuestOptions extends Given<typeof guestFields> {}
 
 /** Connects to a running node as a guest. Rejects with `unavailable` and the addresses it tried, `unauthorized`, or `invalid-options`. */
 export async function connectGuest(options: GuestOptions = {}): Promise<GuestNode> {
-  checkGuestOptions(options);
-  const { key, acceptedKeys, tls } = options;
-  const resolved = resolveNodeOptions(
-    { name: 'guest', ...withoutUndefined({ key, acceptedKeys, tls }) },
-    createOptionSources(),
-  );
+  const { key, acceptedKeys, tls } = read(guestFields, options, { of: 'connectGuest' });
+  const resolved = resolveNodeOptions({ name: 'guest', key, acceptedKeys, tls }, createOptionSources());
   const environment = await createGuestEnvironment(resolved);
   return connectGuestIn(environment, resolved.key, options, resolved.acceptedKeys);
 }
-
-function checkGuestOptions(options: GuestOptions): void {
-  checkOptionNames(options, guestNames, 'connectGuest');
-  const { addresses, timeoutMs } = options;
-  if (timeoutMs !== undefined) checkNumber('timeoutMs', timeoutMs, 1, waitMaxMs);
-  if (addresses === undefined) return;
-  checkTexts('addresses', '127.0.0.1:7700', addresses);
-  for (const address of addresses) {
-    if (findAddress(address) === undefined) throw optionError('addresses', 'give host:port, or [ipv6]:port', address);
-  }
-}
-
-const guestNames: ReadonlySet<string> = new Set<keyof GuestOptions>([
-  'addresses',
-  'key',
-  'acceptedKeys',
-  'tls',
-  'timeoutMs',
-]);
 
 /** Connects in a given environment, as the simulator does. */
 export async function connectGuestIn(
@@ -77,7 +57,7 @@ export async function connectGuestIn(
 ): Promise<GuestNode> {
   const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
   const self = { name: `${guestNamePrefix}${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
-  const timeoutMs = options.timeoutMs ?? 2000;
+  const { timeoutMs, addresses = local().seeds } = read(guestFields, options, { of: 'connectGuest' });
   const codec = createMsgpackCodec();
   const links = new GuestLinks(
     { self, clock, secrets, connections, logger, metrics },
@@ -87,7 +67,7 @@ export async function connectGuestIn(
       capabilities: [...codec.capabilities, ...capabilitiesOf(createOwnEngine), traceCapability],
     }),
   );
-  const link = await dialFirst(links, options.addresses ?? local().seeds, timeoutMs);
+  const link = await dialFirst(links, addresses, timeoutMs);
   const context = new GuestContext(self, link.peer);
   context.serves(guestContract, 'node');
   const { membership, tables } = context;

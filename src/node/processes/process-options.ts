@@ -1,6 +1,8 @@
 import { join } from 'node:path';
 import { addressToText, findAddress } from '../../core/address.js';
 import { withoutUndefined } from '../../core/option-checks.js';
+import { read } from '../../config/read.js';
+import { nodeFields } from '../options/node-fields.js';
 import type { NodeOptions } from '../options/node-options.js';
 import { local } from '../../cluster/membership/node-profiles.js';
 
@@ -15,7 +17,9 @@ export interface ProcessPlace {
 }
 
 /** The options of one process. The first one keeps name, port and vote, so a single node can grow into several. */
-export function toProcessOptions(options: NodeOptions, { number, group, seeds }: ProcessPlace): NodeOptions {
+export function toProcessOptions(given: NodeOptions, { number, group, seeds }: ProcessPlace): NodeOptions {
+  // Each option then has one name, so none is given twice below.
+  const options = read(nodeFields, given, { of: 'createNode', withoutDefaults: true });
   const { port, data, edge, profile = local() } = options;
   const offset = number - 1;
   const advertised = findAddress(options.advertise ?? '');

@@ -7,7 +7,8 @@ import { FollowFeed } from '../../host/follow-feed.js';
 import { NodeLogger } from './node-logger.js';
 import { NodeTracing } from './node-tracing.js';
 import { SdkSpans } from './sdk-spans.js';
-import type { TelemetryOptions } from './telemetry-options.js';
+import type { Resolved } from '../../config/field.js';
+import type { telemetryFields } from './telemetry-options.js';
 
 const spansPerSecondMax = 2000;
 const linesPerSecondMax = 200;
@@ -21,7 +22,7 @@ export function startTelemetry(
     logger,
     metrics,
   }: { readonly clock: Clock; readonly random: Random; readonly logger: Logger; readonly metrics: Metrics },
-  { name, telemetry: { sdk, follow } }: { readonly name: string; readonly telemetry: Required<TelemetryOptions> },
+  { name, telemetry: { sdk, follow } }: { readonly name: string; readonly telemetry: Resolved<typeof telemetryFields> },
 ): () => void {
   const { followers } = bus;
   const [spans, lines] = [spansPerSecondMax, linesPerSecondMax].map((most) =>

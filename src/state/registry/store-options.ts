@@ -1,39 +1,89 @@
-import { ClusterError, readField } from '../../core/errors.js';
-import { checkInteger, checkOptionNames, checkWord, optionError } from '../../core/option-checks.js';
-import type { ServerListOptions } from './external/server-list.js';
-import type { DatabaseOptions } from '../../io/sql/database-url.js';
-import type { ZookeeperOptions } from './external/zookeeper/zookeeper-backend.js';
+import type { Resolved } from '../../config/field.js';
+import { isRecord } from '../../config/faults.js';
+import { choice, code, duration, either, fields, list, secret, size, text } from '../../config/kinds.js';
+import { ClusterError } from '../../core/errors.js';
+import { clientTls } from '../../io/tls/tls-fields.js';
 import type { RegistryProvider } from './api/registry-backend.js';
 
-/** Selects a server that you already run as the registry. Only the block that `type` names is used. */
-export interface StoreOptions {
-  /** `mysql` is also for MariaDB. @defaultValue the one block that is given, else 'embedded' */
-  readonly type?: 'embedded' | 'zookeeper' | 'etcd' | 'mysql' | 'postgresql';
-  readonly zookeeper?: ZookeeperOptions;
-  readonly etcd?: ServerListOptions;
-  /** Needs the package `mysql2`. */
-  readonly mysql?: DatabaseOptions;
-  /** Needs the package `pg`. */
-  readonly postgresql?: DatabaseOptions;
-}
+const login = {
+  /** The user name at the server. */
+  username: text({ least: 0 }),
+  /** The password of `username`. A number counts as its digits. */
+  password: either([secret({ least: 0 }), code<number>('a number', Number.isSafeInteger)], { expected: 'a text' }),
+  /** Certificates for TLS. @defaultValue as the address says */
+  tls: clientTls,
+};
+
+const etcdFields = fields({
+  /** `host:port` of each server, as a list or with commas. A path at the end, as in `a:2181,b:2181/apps`, comes before the namespace. */
+  servers: either([text(), list(text())], { required: true, expected: 'host:port of each server' }),
+  /** All keys are stored below this path. @defaultValue `scalebus` */
+  namespace: text({ pattern: /^\/?\w[\w.-]*(?:\/\w[\w.-]*)*\/?$/, expected: 'a name or a path such as apps/shop' }),
+  ...login,
+});
+
+const zookeeperFields = fields({
+  ...etcdFields.shape,
+  /** The largest request. Keep it 10 % below `jute.maxbuffer` of the servers. @defaultValue 950000 */
+  requestBytesMax: size({ least: 10_000, most: 60_000_000 }),
+});
+
+const databaseFields = fields({
+  /** Such as `jdbc:mysql://db:3306/shop` or `postgresql://db/shop`. It must name the primary server, not a replica. */
+  url: secret({ required: true, expected: 'a URL such as jdbc:mysql://db:3306/shop' }),
+  /** The prefix of the table names. @defaultValue `scalebus` */
+  namespace: text({ pattern: /^[a-z][a-z\d_]{0,39}$/, expected: 'up to 40 lower-case letters, digits and _' }),
+  /** Time between two reads of the changes of other nodes. @defaultValue 100ms */
+  pollMs: duration({ most: '10s' }),
+  ...login,
+});
 
 /** The stores that `type` can name. */
 export const storeTypes = ['zookeeper', 'etcd', 'mysql', 'postgresql'] as const;
 
+/** Selects a server that you already run as the registry. */
+export const storeFields = fields({
+  /** The store that is used; the other blocks are ignored. `mysql` is also for MariaDB. @defaultValue the one block that is given, else `embedded` */
+  type: choice(['embedded', ...storeTypes]),
+  /** A ZooKeeper ensemble. */
+  zookeeper: zookeeperFields,
+  /** An etcd cluster. */
+  etcd: etcdFields,
+  /** A MySQL or MariaDB database. Needs the package `mysql2`. */
+  mysql: databaseFields,
+  /** A PostgreSQL database. Needs the package `pg`. */
+  postgresql: databaseFields,
+});
+
+/** Where the servers of an etcd store are. */
+export type ServerListOptions = Resolved<typeof etcdFields>;
+
+/** Where the servers of a ZooKeeper store are. */
+export type ZookeeperOptions = Resolved<typeof zookeeperFields>;
+
+/** Leaves out the blocks that `type` does not name. They may be incomplete, or name variables that are not set here. */
+export function withoutOtherStores(options: unknown): unknown {
+  if (!isRecord(options) || typeof options['type'] !== 'string') return options;
+  const type = options['type'].toLowerCase();
+  const isOther = (name: string): boolean => name !== type && storeTypes.some((store) => store === name);
+  return Object.fromEntries(Object.entries(options).filter(([name]) => !isOther(name)));
+}
+
 /** Returns the provider of the selected store, which loads its code on first use. Throws `invalid-options`. */
-export function findStore(options: StoreOptions): RegistryProvider | undefined {
+export function findStore(options: Resolved<typeof storeFields>): RegistryProvider | undefined {
   const given = storeTypes.filter((name) => options[name] !== undefined);
-  const type = options.type ?? (given.length > 1 ? undefined : (given[0] ?? 'embedded'));
-  checkWord('option registry.type', type, new Set(['embedded', ...storeTypes]));
-  if (type === 'embedded' || type === undefined) return undefined;
-  const name = `registry.${type}`;
+  if (options.type === undefined && given.length > 1) throw missing('type', `one of ${given.join(', ')}`);
+  const type = options.type ?? given[0] ?? 'embedded';
+  if (type === 'embedded') return undefined;
   if (type === 'mysql' || type === 'postgresql') {
-    const database = checkDatabase(name, options[type]);
+    const database = options[type];
+    if (database === undefined) throw missing(`${type}.url`, 'a URL such as jdbc:mysql://db:3306/shop');
     return {
       connect: async (context) => (await import('./external/sql/sql-backend.js')).connectSql(context, type, database),
     };
   }
-  const servers = checkServers(name, options[type], type === 'zookeeper' ? ['requestBytesMax'] : []);
+  const servers = options[type];
+  if (servers === undefined) throw missing(`${type}.servers`, 'host:port of each server');
   return {
     connect: async (context) =>
       type === 'etcd'
@@ -42,41 +92,6 @@ export function findStore(options: StoreOptions): RegistryProvider | undefined {
   };
 }
 
-function checkDatabase(name: string, options: DatabaseOptions | undefined): DatabaseOptions {
-  if (typeof options?.url !== 'string') throw missing(`${name}.url`, 'a URL such as jdbc:mysql://db:3306/shop');
-  checkCommon(name, options, ['url', 'pollMs']);
-  const { namespace, pollMs } = options;
-  if (pollMs !== undefined) checkInteger(`option ${name}.pollMs`, pollMs, 1, 10_000);
-  if (namespace === undefined || /^[a-z][a-z\d_]{0,39}$/.test(namespace)) return options;
-  throw optionError(`option ${name}.namespace`, 'give up to 40 lower-case letters, digits and _', namespace);
-}
-
-function checkServers(name: string, options: ZookeeperOptions | undefined, more: readonly string[]): ZookeeperOptions {
-  if (options === undefined || [options.servers].flat().some((server) => typeof server !== 'string')) {
-    throw missing(`${name}.servers`, 'host:port of each server');
-  }
-  checkCommon(name, options, ['servers', ...more]);
-  const { namespace, requestBytesMax } = options;
-  if (requestBytesMax !== undefined) {
-    checkInteger(`option ${name}.requestBytesMax`, requestBytesMax, 10_000, 60_000_000);
-  }
-  if (namespace === undefined || /^\/?\w[\w.-]*(?:\/\w[\w.-]*)*\/?$/.test(namespace)) return options;
-  throw optionError(`option ${name}.namespace`, 'give a name or a path such as apps/shop', namespace);
-}
-
-const tlsNames = new Set(['ca', 'cert', 'key', 'passphrase', 'crl', 'servername', 'verify']);
-
-function checkCommon(name: string, options: DatabaseOptions | ServerListOptions, own: readonly string[]): void {
-  checkOptionNames(options, new Set([...own, 'namespace', 'username', 'password', 'tls']), name);
-  if (options.tls !== undefined) checkOptionNames(options.tls, tlsNames, `${name}.tls`);
-  for (const field of ['namespace', 'username', 'password']) {
-    const value = readField(options, field);
-    const isDigits = field === 'password' && Number.isSafeInteger(value);
-    if (value !== undefined && typeof value !== 'string' && !isDigits) throw missing(`${name}.${field}`, 'a text');
-  }
-}
-
-/** Never shows the value, which may be a secret. */
 function missing(option: string, expected: string): ClusterError {
-  return new ClusterError('invalid-options', `option ${option} needs ${expected}`);
+  return new ClusterError('invalid-options', `option registry.${option}: it is missing; give ${expected}`);
 }

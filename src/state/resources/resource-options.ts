@@ -1,26 +1,24 @@
-import { checkObject, checkOptionNames } from '../../core/option-checks.js';
+import type { Given } from '../../config/field.js';
+import { code, fields, secret } from '../../config/kinds.js';
 import type { DeviceProtocol } from '../../features/devices/api/device.js';
 import type { RuleFunctions, RuleSteps } from '../../features/rules/api.js';
-import { resolveKey } from '../../cluster/access/node-key.js';
+
+const isObject = (value: unknown): boolean => typeof value === 'object';
+
+/** The option `resources` of a node. */
+export const resourceFields = fields(
+  {
+    /** The node runs the JavaScript of a document only if its sender had this key. @defaultValue no code runs */
+    codeKey: secret({ least: 16, variable: 'SCALEBUS_CODE_KEY' }),
+    /** Steps for rules. @defaultValue only the built-in steps */
+    steps: code<RuleSteps>('an object', isObject),
+    /** Functions for the expressions of rules. @defaultValue only the built-in functions */
+    functions: code<RuleFunctions>('an object', isObject),
+    /** The protocol of gateways whose document names none. @defaultValue JSON */
+    protocol: code<DeviceProtocol>('an object', isObject),
+  },
+  { usual: {} },
+);
 
 /** What documents may use on this node. */
-export interface ResourceOptions {
-  /** The node runs the JavaScript of a document only if its sender had this key. At least 16 characters. @defaultValue no code runs */
-  readonly codeKey?: string;
-  /** Steps for rules. @defaultValue only the built-in steps */
-  readonly steps?: RuleSteps;
-  /** Functions for the expressions of rules. @defaultValue only the built-in functions */
-  readonly functions?: RuleFunctions;
-  /** The protocol of gateways whose document names none. @defaultValue JSON */
-  readonly protocol?: DeviceProtocol;
-}
-
-const objectNames = ['steps', 'functions', 'protocol'] as const;
-
-/** Throws `invalid-options`. */
-export function checkResourceOptions(options: ResourceOptions = {}): ResourceOptions {
-  checkOptionNames(options, new Set(['codeKey', ...objectNames]), 'resources');
-  if (options.codeKey !== undefined) resolveKey(options.codeKey, { hash: (bytes) => bytes }, 'resources.codeKey');
-  for (const name of objectNames) checkObject(`option resources.${name}`, 'give an object', options[name] ?? {});
-  return options;
-}
+export interface ResourceOptions extends Given<typeof resourceFields> {}

@@ -22,14 +22,15 @@ import { createBrokerKind, createGatewayKind } from '../../features/broker/liste
 import { collectReports, reportHere, type ReportSources } from './node-reports.js';
 import { resourceContract } from './resource-contract.js';
 import { readResourceFiles } from './resource-files.js';
-import type { ResourceOptions } from './resource-options.js';
+import type { Resolved } from '../../config/field.js';
+import type { resourceFields } from './resource-options.js';
 import { createRuleKind } from '../../features/rules/rule-kind.js';
 import { createStreamKind } from './stream-kind.js';
 
 /** What resources take from their node. */
 export interface ResourcesDeps {
   readonly node: ClusterNode;
-  readonly options: { readonly access: LiveAccess; readonly resources: ResourceOptions };
+  readonly options: { readonly access: LiveAccess; readonly resources: Resolved<typeof resourceFields> };
   readonly bridges: LazyBridges;
   readonly loadStreams: () => Promise<unknown>;
 }

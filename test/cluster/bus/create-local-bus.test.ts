@@ -31,10 +31,13 @@ describe('a bus without a node', () => {
   });
 
   const wrong: readonly (readonly [options: unknown, message: RegExp])[] = [
-    [{ checkvalues: true }, /createLocalBus takes no option checkvalues; give name, hooks, checkValues/],
+    [
+      { checkvalues: true },
+      /createLocalBus takes no option checkvalues; did you mean checkValues.+ name, hooks, checkValues/,
+    ],
     [5, /the options of createLocalBus: give an object/],
     [{ name: 5 }, /option name: give a text, not 5/],
-    [{ hooks: { onpublish: () => undefined } }, /there is no hook onpublish; give onPublish/],
+    [{ hooks: { onpublish: () => undefined } }, /hooks takes no option onpublish; did you mean onPublish/],
     [{ clock: Date }, /option clock: give a clock/],
     [{ random: Math.random }, /option random: give a Random/],
     [{ logger: {} }, /option logger: give a logger/],

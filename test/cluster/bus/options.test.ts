@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { checkBusOptions, type NodeBusOptions } from '../../../src/cluster/bus/options.js';
+import type { NodeBusOptions } from '../../../src/cluster/bus/options.js';
+import { createNode } from '../../../src/node/create-node.js';
 
 describe('options of the bus', () => {
   it('are accepted when they are right', () => {
@@ -9,15 +10,15 @@ describe('options of the bus', () => {
       windowEventsMax: 64,
       hooks: { allow: () => true },
     };
-    assert.equal(checkBusOptions(options), options);
+    assert.equal(createNode({ bus: options }).state, 'idle');
   });
 
   const wrong: Readonly<Record<string, unknown>> = {
-    'there is no option bus.hook;': { hook: {} },
-    'option bus.windowBytesMax is 1:': { windowBytesMax: 1 },
-    'option bus.exactRowsMax is "9":': { exactRowsMax: '9' },
-    'there is no hook onSubscribe;': { hooks: { onSubscribe: () => true } },
-    'hook allow: give a function': { hooks: { allow: true } },
+    'bus takes no option hook; did you mean hooks?': { hook: {} },
+    'option bus.windowBytesMax: give a size from 64KiB': { windowBytesMax: 1 },
+    'option bus.exactRowsMax: give a whole number': { exactRowsMax: '9' },
+    'bus.hooks takes no option onSubscribe;': { hooks: { onSubscribe: () => true } },
+    'bus.hooks.allow: give a function': { hooks: { allow: true } },
     'option bus.hooks: give an object': { hooks: 1 },
     "option bus.codec: give 'msgpack', 'json' or": { codec: 'cbor' },
     'option bus.codec: give': { codec: { name: 'a b', encode: () => undefined, decode: () => undefined } },
@@ -26,7 +27,7 @@ describe('options of the bus', () => {
     it(`are refused: ${told}`, () => {
       // A program in JavaScript may give anything.
       assert.throws(
-        () => checkBusOptions(JSON.parse('{}', () => options) as NodeBusOptions),
+        () => createNode({ bus: JSON.parse('{}', () => options) as NodeBusOptions }),
         (error: Error) => error.message.includes(told),
       );
     });

@@ -1,5 +1,5 @@
 import { createClusterBus, type ClusterBus } from '../../../src/cluster/bus/cluster/create-cluster-bus.js';
-import type { ClusterBusOptions } from '../../../src/cluster/bus/cluster/cluster-options.js';
+import type { ClusterBusOptions } from '../../../src/cluster/bus/options.js';
 import type { EventBusOptions } from '../../../src/cluster/bus/event-bus.js';
 import type { BusHooks } from '../../../src/cluster/bus/hooks.js';
 import { SharedTables } from '../../../src/cluster/table/shared-tables.js';

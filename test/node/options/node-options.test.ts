@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { memberMetadataBytesMax } from '../../../src/core/limits.js';
 import { type NodeOptions, resolveNodeOptions, type TlsOptions } from '../../../src/node/options/node-options.js';
+import { nodeFields } from '../../../src/node/options/node-fields.js';
 import { lan, local, localPortsMax, wan } from '../../../src/cluster/membership/node-profiles.js';
 
 const key = 'sixteen letters!';
@@ -38,13 +38,23 @@ describe('node options', () => {
   });
 
   it('ignore undefined, as in key: process.env.KEY', () => {
-    const text = readFileSync('src/node/options/node-options.ts', 'utf8');
-    const body = /export interface NodeOptions \{([^]*?)\n\}/.exec(text)?.[1] ?? '';
-    // Every name there is, so that none lacks a kind to be checked by.
-    const names = [...body.matchAll(/^ {2}readonly (\w+)\?:/gm)].map(([, name = '']) => name);
+    const names = Object.keys(nodeFields.shape);
     assert.ok(names.length > 20);
     const given = Object.fromEntries(names.map((name) => [name, undefined]));
     assert.deepEqual(resolve(given as NodeOptions), resolve({}));
+  });
+
+  it('take units, and the one shape of retries', () => {
+    const retry = { attempts: 2, backoff: '1s', delayMaxMs: 7000 } as const;
+    const { drainMs, bus, registry, rpc } = resolve({
+      drain: '1m',
+      bus: { windowMax: '1MiB' },
+      registry: { session: '5s' },
+      rpc: { timeoutMs: 1.5, retry },
+    });
+    assert.deepEqual([drainMs, bus.windowBytesMax, registry.heartbeatMs, rpc.timeoutMs], [60_000, 2 ** 20, 1000, 1.5]);
+    assert.deepEqual(rpc.retry, { attemptsMax: 2, baseMs: 1000, delayMaxMs: 7000 });
+    assert.throws(() => resolve({ rpc: { retry: { attempts: 2, attemptsMax: 3 } } }), /give only one/);
   });
 
   it('accept every form of seed', () => {
@@ -65,7 +75,7 @@ describe('node options', () => {
         () => resolve(given),
         (error: Error & { code?: string }) => {
           assert.equal(error.code, 'invalid-options');
-          assert.match(error.message, new RegExp(`${option.replace('.', '\\.')}( is .+)?: ${todo}`));
+          assert.match(error.message, new RegExp(`${option.replaceAll(/[.[]/g, '\\$&')}: ${todo}`));
           return true;
         },
       );
@@ -93,7 +103,7 @@ describe('node options', () => {
 
   it('refuse unknown fields of tls', () => {
     const tls = { ...pem, mutal: false };
-    assert.throws(() => resolve({ tls }), /invalid-options.+tls takes no option mutal; give key, cert, ca, mutual/);
+    assert.throws(() => resolve({ tls }), /invalid-options.+tls takes no option mutal; .+ give key, cert, ca, mutual/);
   });
 
   it('refuse something that is not an object', () => {
@@ -144,11 +154,9 @@ describe('profiles', () => {
   });
 
   it('pass on the options of calls', () => {
-    assert.deepEqual(resolve({ exposeStacks: true, rpc: { timeoutMs: 500 } }).rpc, {
-      exposeStacks: true,
-      timeoutMs: 500,
-    });
-    assert.deepEqual(resolve({ rpc: { exposeStacks: true } }).rpc, { exposeStacks: true });
+    const { rpc } = resolve({ exposeStacks: true, rpc: { timeoutMs: 500 } });
+    assert.deepEqual([rpc.exposeStacks, rpc.timeoutMs], [true, 500]);
+    assert.equal(resolve({ rpc: { exposeStacks: true } }).rpc.exposeStacks, true);
   });
 });
 
@@ -163,22 +171,21 @@ function resolve(given: NodeOptions) {
 /** Values of another kind than the option's. */
 function kindless(): (readonly [string, unknown, string])[] {
   return [
-    ...['name', 'host', 'advertise', 'label', 'engine'].map((option) => [option, 5, 'give a text, not 5'] as const),
+    ...['name', 'host', 'label'].map((option) => [option, 5, 'give a text, not 5'] as const),
     ...['insecure', 'joinRequired', 'exposeStacks', 'codeGeneration', 'compiledShapes'].map(
       (option) => [option, 'false', "give true or false, not 'false'"] as const,
     ),
     ['profile', 'lan', 'give local'],
-    ['seeds', [5], 'give a list of texts'],
+    ['advertise', 5, 'give host:port'],
+    ['engine', 5, "give 'scalebus' or"],
     ['seeds', null, 'give a list of texts'],
-    ['nodes', [null], 'give a list of { name, address }'],
-    ['nodes', [{ name: 'a' }], 'give a list of { name, address }'],
     ['nodes', 5, 'give a list of { name, address }'],
     ['key', 5, 'give a text, or 32 bytes'],
-    ['tls', 'pem', 'give { key, cert, ca, mutual }'],
+    ['tls', 'pem', 'give an object of key, cert, ca, mutual'],
     ['authenticate', {}, 'give a function'],
     ['metadata', 'x', 'give a Uint8Array'],
-    ['rpc', 5, 'give an object of options for calls'],
-    ['bus', null, 'give an object of options for the bus'],
+    ['rpc', 5, 'give an object of timeoutMs'],
+    ['bus', null, 'give an object of hooks'],
     ['logger', {}, 'give a logger'],
     ['metrics', 5, 'give metrics'],
   ];
@@ -192,8 +199,12 @@ function wrongOptions(): (readonly [string, NodeOptions, string])[] {
     ['host', { host: '' }, 'give an address'],
     ['engine', { engine: 'other' as 'scalebus' }, "give 'scalebus' or 'rsocket-js'"],
     ...['x', 'a:b', ':1', 'a:70000'].map((advertise) => ['advertise', { advertise }, 'give host:port'] as const),
-    ...['', 'a', 'http://a:1', 'a:99999'].map((seed) => ['seeds', { seeds: ['a:1', seed] }, 'give host:port'] as const),
-    ...[0, 600_001].map((joinTimeoutMs) => ['joinTimeoutMs', { joinTimeoutMs }, 'give a whole number'] as const),
+    ...['', 'a', 'http://a:1', 'a:99999'].map(
+      (seed) => ['seeds[1]', { seeds: ['a:1', seed] }, 'give host:port'] as const,
+    ),
+    ...[0, 600_001].map(
+      (joinTimeoutMs) => ['joinTimeoutMs', { joinTimeoutMs }, 'give a time from 1ms to 10m'] as const,
+    ),
     ...['', 'x'.repeat(65), 'ä'.repeat(33)].map((label) => ['label', { label }, 'give 1 to 64 bytes'] as const),
     ['key', { key: 'short' }, 'give 32 bytes, or a text of at least 16 characters'],
     ['key', { key: new Uint8Array(31) }, 'give 32 bytes'],
@@ -202,17 +213,20 @@ function wrongOptions(): (readonly [string, NodeOptions, string])[] {
     ),
     ['metadata', { metadata: new Uint8Array(memberMetadataBytesMax + 1) }, 'give at most'],
     ...kindless().map(([option, value, todo]) => [option, { [option]: value }, todo] as const),
-    ['tls.key', { tls: {} as TlsOptions }, 'give a PEM text'],
+    ['tls.key', { tls: {} as TlsOptions }, 'it is missing; give a PEM text'],
+    ['seeds[0]', { seeds: [5 as never] }, 'give a text'],
+    ['nodes[0]', { nodes: [null as never] }, 'give an object of name, address'],
+    ['nodes[0].address', { nodes: [{ name: 'a' } as never] }, 'it is missing; give host:port'],
     ['tls.mutual', { tls: { ...pem, mutual: 1 as unknown as boolean } }, 'give true or false'],
     ['bus.checkValues', { bus: { checkValues: 'no' as unknown as boolean } }, 'give true or false'],
     ...[0, Number.NaN, Number.POSITIVE_INFINITY].map(
-      (timeoutMs) => ['rpc.timeoutMs', { rpc: { timeoutMs } }, 'give a number of at least 1'] as const,
+      (timeoutMs) => ['rpc.timeoutMs', { rpc: { timeoutMs } }, 'give a time of at least 1ms'] as const,
     ),
     ['rpc.servedMax', { rpc: { servedMax: '9' as unknown as number } }, 'give a number of at least 1'],
-    ['rpc.breaker.openMs', { rpc: { breaker: { openMs: -1 } } }, 'give a number of at least 0'],
+    ['rpc.breaker.openMs', { rpc: { breaker: { openMs: -1 } } }, 'give a time'],
     ['rpc.retry.attemptsMax', { rpc: { retry: { attemptsMax: 0 } } }, 'give a number of at least 1'],
     ...[0, 10_001].map((linksMax) => ['linksMax', { linksMax }, 'give a whole number from 1'] as const),
     ...[-1, 0.5, 10_001].map((awakeMaxUs) => ['awakeMaxUs', { awakeMaxUs }, 'give a whole number from 0'] as const),
-    ...[-1, 600_001].map((drainMs) => ['drainMs', { drainMs }, 'give a whole number from 0'] as const),
+    ...[-1, 600_001].map((drainMs) => ['drainMs', { drainMs }, 'give a time from 0ms to 10m'] as const),
   ];
 }

@@ -15,7 +15,7 @@ import type { Metrics } from '../../../io/metrics/api.js';
 import type { SharedTable, Tables } from '../../table/api.js';
 import type { BusCore } from '../bus-core.js';
 import { BusMetrics } from '../bus-metrics.js';
-import type { ResolvedClusterBusOptions } from './cluster-options.js';
+import type { ResolvedClusterBusOptions } from '../options.js';
 import { Deliverer } from './deliverer.js';
 import { EventEncoder } from '../lanes/event-encoder.js';
 import type { GroupInterest } from '../machine/interest-row.js';

@@ -11,7 +11,8 @@ import { noMetrics } from '../../../io/metrics/no-metrics.js';
 import type { Tables } from '../../table/api.js';
 import { BusCore } from '../bus-core.js';
 import { ClusterOutlet } from './cluster-outlet.js';
-import { resolveClusterBusOptions, type ClusterBusOptions } from './cluster-options.js';
+import { read } from '../../../config/read.js';
+import { clusterBusFields, type ClusterBusOptions } from '../options.js';
 import type { EventBus, EventBusDeps, EventBusOptions } from '../event-bus.js';
 import { Barrier } from '../barrier.js';
 import { Forwarding } from './forwarding.js';
@@ -56,7 +57,7 @@ export function createClusterBus(deps: ClusterBusDeps, options: EventBusOptions 
   const core = new BusCore(deps, options, (owner) => {
     const { metrics = noMetrics, logger = silentLogger, exposeStacks = false } = deps;
     const outletDeps = { ...deps, metrics, logger, exposeStacks };
-    outlet = new ClusterOutlet(owner, outletDeps, resolveClusterBusOptions(options));
+    outlet = new ClusterOutlet(owner, outletDeps, read(clusterBusFields, options, { allowsUnknown: true }));
     return outlet;
   });
   assert(outlet !== undefined, 'the bus makes its outlet at once');

@@ -7,7 +7,7 @@ import type { LaneCodec } from '../../../io/codec/api.js';
 import { lanesOfNodeMax } from '../subscribe-options.js';
 import { OutLane, type OutLaneHost } from '../lanes/out-lane.js';
 import { Peer } from './peer.js';
-import type { ResolvedClusterBusOptions } from './cluster-options.js';
+import type { ResolvedClusterBusOptions } from '../options.js';
 import { Routes } from './routes.js';
 
 /** Dependencies of `PeerDirectory`. */

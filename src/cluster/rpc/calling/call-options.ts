@@ -9,7 +9,6 @@ import {
   optionError,
 } from '../../../core/option-checks.js';
 import { strategies } from '../machine/balance.js';
-import { retryDefaults, type RetryOptions } from '../machine/retry-policy.js';
 import type { InvokeOptions } from '../api.js';
 import type { ServiceContract } from '../contract.js';
 import type { ClientOptions, WaitOptions } from '../rpc-manager.js';
@@ -58,32 +57,15 @@ export function checkConcurrency(concurrency: unknown): void {
 /** Throws `invalid-options` for unknown or impossible options of a client. */
 export function checkClientOptions(options: ClientOptions): void {
   checkOptionNames(options, clientNames, 'a client');
-  const { timeoutMs, select, retry } = options;
+  const { timeoutMs, select } = options;
   if (timeoutMs !== undefined && !isTime(timeoutMs)) {
     throw optionError('timeoutMs', 'give milliseconds from 0 on, Infinity for no deadline', timeoutMs);
   }
   if (select !== undefined) checkSelect(select);
-  if (retry !== undefined) checkRetry('retry', retry);
-}
-
-/** Throws `invalid-options` for retry options that are not numbers. */
-export function checkRetry(option: string, retry: Partial<RetryOptions>): void {
-  checkNumbers(option, retry, retryDefaults);
-  if (retry.attemptsMax !== undefined) {
-    checkNumber(`${option}.attemptsMax`, retry.attemptsMax, 1, Number.MAX_SAFE_INTEGER);
-  }
-}
-
-/** Throws `invalid-options` unless all fields of `given` are numbers from 0 on and have a name in `defaults`. */
-export function checkNumbers(option: string, given: object, defaults: object): void {
-  checkOptionNames(given, new Set(Object.keys(defaults)), option);
-  for (const [name, value] of Object.entries(given)) {
-    checkNumber(`${option}.${name}`, value, 0, Number.MAX_SAFE_INTEGER);
-  }
 }
 
 /** Throws `invalid-options` unless a value is a strategy or a function. */
-export function checkSelect(select: unknown): void {
+function checkSelect(select: unknown): void {
   const fault = findSelectFault(select);
   if (fault !== undefined) throw fault;
 }

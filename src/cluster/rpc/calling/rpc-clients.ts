@@ -13,7 +13,8 @@ import { type ContractMethods, findMismatch, type ServiceContract } from '../con
 import type { InstanceDirectory } from '../instance-directory.js';
 import { createRawCodec } from '../raw-codec.js';
 import type { ClientOptions, IncompatibleInstance } from '../rpc-manager.js';
-import type { ResolvedRpcOptions } from '../rpc-options.js';
+import { read } from '../../../config/read.js';
+import { callRetryField, type ResolvedRpcOptions } from '../rpc-options.js';
 import type { ServiceClient } from '../service-types.js';
 import { CallLine } from './call-line.js';
 import { noCallOptions } from './call-options.js';
@@ -210,7 +211,9 @@ export class RpcClients implements PoolContext {
   }
 
   #createRetry(options: ClientOptions): RetryPolicy {
-    return new RetryPolicy({ ...this.#options.retry, ...options.retry }, this.#deps.random);
+    const own =
+      options.retry === undefined ? {} : read(callRetryField, options.retry, { of: 'a client', path: ['retry'] });
+    return new RetryPolicy({ ...this.#options.retry, ...own }, this.#deps.random);
   }
 }
 

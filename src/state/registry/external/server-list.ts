@@ -2,20 +2,7 @@ import { type Address, addressToText, findAddress } from '../../../core/address.
 import { must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { ClientTls } from '../../../io/tls/tls-options.js';
-
-/** Where the servers of ZooKeeper or etcd are. */
-export interface ServerListOptions {
-  /** `host:port` of each server, as a list or with commas. A path at the end, as in `a:2181,b:2181/apps`, comes before the namespace. */
-  readonly servers: string | readonly string[];
-  /** All keys are stored below this path. @defaultValue 'scalebus' */
-  readonly namespace?: string;
-  /** @defaultValue no login */
-  readonly username?: string;
-  /** A number counts as its digits. */
-  readonly password?: string | number;
-  /** @defaultValue no TLS, unless the servers begin with `https://` */
-  readonly tls?: ClientTls;
-}
+import type { ServerListOptions } from '../store-options.js';
 
 /** The servers of a store. One is used until it fails, then the next one. */
 export class ServerList {

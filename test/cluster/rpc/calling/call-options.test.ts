@@ -190,11 +190,14 @@ describe('the options of calls', () => {
     'an array for one': [() => withOverflow(given([1]), 'latest'), /source: give an Observable, not an array/],
     'a policy that loses nothing': [() => withOverflow(of(1), given('block')), /policy: give one of/],
     'a credit source without a producer': [() => fromCredit(given(5)), /produce: give a function/],
-    'a misspelt option of rpc': [() => resolveRpcOptions(given({ timeout: 5 })), /rpc takes no option timeout/],
+    'a misspelt option of rpc': [
+      () => resolveRpcOptions(given({ timeoutSeconds: 5 })),
+      /rpc takes no option timeoutSeconds/,
+    ],
     'a breaker that knows no such bound': [() => resolveRpcOptions(given({ breaker: { max: 1 } })), /no option max/],
     'interceptors that are no functions': [
       () => resolveRpcOptions(given({ clientInterceptors: [5] })),
-      /rpc\.clientInterceptors: give a function, not 5/,
+      /rpc\.clientInterceptors\[0\]: give a function, not 5/,
     ],
   };
   for (const [what, [run, message]] of Object.entries(throwing)) {

@@ -12,7 +12,7 @@ import type {
   RegistryEntry,
   RegistryListing,
 } from '../../api/registry-backend.js';
-import type { ServerListOptions } from '../server-list.js';
+import type { ServerListOptions } from '../../store-options.js';
 import { EtcdGateway } from './etcd-gateway.js';
 
 /**

@@ -13,19 +13,14 @@ import type {
 } from '../../api/registry-backend.js';
 import { Batches } from '../batches.js';
 import { Followers } from '../followers.js';
-import { ServerList, type ServerListOptions } from '../server-list.js';
+import type { ZookeeperOptions } from '../../store-options.js';
+import { ServerList } from '../server-list.js';
 import { commitSize, createSerializer, repeatEvery, unavailable } from '../store-calls.js';
 import type { ZnodeMirror } from './znode-mirror.js';
 import { ZnodeStore } from './znode-store.js';
 import { ZookeeperClient, type ZookeeperClientDeps } from './zookeeper-client.js';
 import { anyVersion, operations, readBytes, results } from './zookeeper-wire.js';
 import { WatchedTls } from '../../../../io/tls/certificates.js';
-
-/** Where ZooKeeper is. */
-export interface ZookeeperOptions extends ServerListOptions {
-  /** The largest request. Keep it 10 % below `jute.maxbuffer` of the servers. @defaultValue 950000 */
-  readonly requestBytesMax?: number;
-}
 
 const sweepPauseMs = 500;
 
