@@ -1,6 +1,7 @@
 /**
  * Writes the package's JavaScript into a folder: one file for each entry and what they share, with dependencies left outside.
  * 250 small files cost a process 100 ms and more before its first line runs; see decision 0008.
+ * The code is not minified, and a comment names the source of each part. So stack traces need no source maps, which would double the package.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -53,7 +54,6 @@ const options = {
   format: 'esm',
   platform: 'node',
   target: 'node20.19',
-  sourcemap: 'linked',
   metafile: true,
   logLevel: 'warning',
 } satisfies BuildOptions;

@@ -1,54 +1,43 @@
 /**
- * Checks a change in under a minute: types, format, lint, the structure of the source, and the tests of the changed files.
+ * Checks a change: types, format, lint, the structure of the source, and the fast tests of each folder that changed.
  * A file is changed if it differs from the main branch, or is not committed. The complete checks are `npm run all`.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-
-/** Tests that take minutes, because they start processes or install packages. They run in `npm test`. */
-const slowTests = /^test\/(integration|bench|package|compatibility|servers)\//;
+import { findAffected } from './tests/affected.js';
+import { mochaCommand } from './tests/mocha-command.js';
+import { listTestFiles, setOfFile } from './tests/sets.js';
 
 const changed = findChangedFiles();
-const code = changed.filter((path) => /\.tsx?$/.test(path));
-const tests = findTests(code);
-const slow = tests.filter((path) => slowTests.test(path));
-const quick = ['test/tidy.test.ts', 'test/surface.test.ts', ...tests.filter((path) => !slowTests.test(path))];
+const code = changed.filter((path) => /\.tsx?$/.test(path) && existsSync(path));
+const tests = new Map(listTestFiles().map((path) => [path, readFileSync(path, 'utf8')]));
+const affected = findAffected([...changed, 'test/tidy.test.ts', 'test/surface.test.ts'], tests);
+const fast = affected.filter((path) => setOfFile(path, tests.get(path) ?? '') === 'fast');
+const slow = affected.filter((path) => !fast.includes(path));
 
-const steps: readonly (readonly [name: string, command: readonly string[]])[] = [
+const steps: (readonly [name: string, command: readonly string[]])[] = [
   ['types', ['npm', 'run', '--silent', 'types']],
   ['types of the page', ['npm', 'run', '--silent', 'types:web']],
-  ['format', ['npx', 'oxfmt', '--check', '--no-error-on-unmatched-pattern', ...code]],
-  ['lint', ['npx', 'oxlint', ...code]],
-  [`${new Set(quick).size} test files`, ['npx', 'mocha', ...new Set(quick)]],
+  [`${fast.length} test files`, mochaCommand('fast', fast)],
 ];
-const results = await Promise.all(steps.filter(([, command]) => command.length > 2).map((step) => run(...step)));
+// Without files, these tools would read the whole checkout.
+if (code.length > 0) {
+  steps.push(['format', ['npx', 'oxfmt', '--check', '--no-error-on-unmatched-pattern', ...code]]);
+  steps.push(['lint', ['npx', 'oxlint', ...code]]);
+}
+const results = await Promise.all(steps.map((step) => run(...step)));
 if (slow.length > 0) console.log(`not run, because they are slow: npx mocha ${slow.join(' ')}`);
 process.exitCode = results.every(Boolean) ? 0 : 1;
 
 function findChangedFiles(): string[] {
   const main = ['origin/main', 'main'].find((name) => git('branch', '--all', '--list', name).length > 0);
   const [base = 'HEAD'] = main === undefined ? [] : git('merge-base', 'HEAD', main);
-  const paths = [...git('diff', '--name-only', base), ...git('ls-files', '--others', '--exclude-standard')];
-  return paths.filter((path) => existsSync(path));
+  return [...git('diff', '--name-only', base), ...git('ls-files', '--others', '--exclude-standard')];
 }
 
 function git(...args: string[]): string[] {
   const text = execFileSync('git', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
   return text.split('\n').filter(Boolean);
-}
-
-/** The changed tests, the test of the same name for each changed file, and all tests that import one. */
-function findTests(paths: readonly string[]): string[] {
-  const sources = paths
-    .filter((path) => path.startsWith('src/'))
-    .map((path) => path.slice('src/'.length, -'.ts'.length));
-  const all = git('ls-files', '--cached', '--others', '--exclude-standard', 'test/*.test.ts');
-  return all.filter((path) => {
-    if (!existsSync(path)) return false;
-    if (paths.includes(path) || sources.includes(path.slice('test/'.length, -'.test.ts'.length))) return true;
-    const text = readFileSync(path, 'utf8');
-    return sources.some((source) => text.includes(`/src/${source}.js'`));
-  });
 }
 
 /** Prints one line, and what the command wrote if it failed. Resolves with its success. */

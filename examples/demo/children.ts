@@ -47,7 +47,8 @@ export function startChildren(listener: ChildListener): Children {
     const args = { gateway: urls, rules: [], observer: consoleUrl === undefined ? [] : [new URL(consoleUrl).host] }[
       name
     ];
-    const child = fork(file, args, { env, execArgv: ['--import', 'tsx'], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
+    // A child gets the flags of this process, and with them its loader of TypeScript.
+    const child = fork(file, args, { env, stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
     // On the terminal these lines would destroy the live view.
     if (child.stderr !== null) createInterface(child.stderr).on('line', (line) => listener.onNote(line));
     running.set(name, child);

@@ -2,9 +2,16 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { join } from 'node:path';
+import { builtCommand, builtEntryUrl } from './built-package.js';
 
-/** The repository, which a program must be inside of for `scalebus` to be found under its own name. */
+/** The repository, which a program must be inside of to find its packages. */
 export const rootFolder: string = fileURLToPath(new URL('../..', import.meta.url));
+
+/** The flags with which Node runs TypeScript of this checkout. */
+export const typescriptFlags: readonly string[] = [
+  '--import',
+  new URL('../../scripts/typescript.js', import.meta.url).href,
+];
 
 /** How a program is started. */
 export interface ProgramOptions {
@@ -29,7 +36,8 @@ export class Program {
   constructor(name: string, args: readonly string[], options: ProgramOptions = {}) {
     this.#name = name;
     this.#isGroup = options.terminal === true;
-    const [command, words] = this.#isGroup ? ['sh', ['-c', ...args]] : [process.execPath, ['--import', 'tsx', ...args]];
+    const flags = args[0]?.endsWith('.ts') === true ? typescriptFlags : [];
+    const [command, words] = this.#isGroup ? ['sh', ['-c', ...args]] : [process.execPath, [...flags, ...args]];
     this.#child = spawn(command, words, {
       cwd: options.cwd ?? rootFolder,
       env: { ...process.env, NO_COLOR: '1', ...options.env },
@@ -117,16 +125,24 @@ export class Programs {
   readonly #running: Program[] = [];
   readonly #folder: string = mkdtempSync(join(rootFolder, 'test', 'programs-'));
 
-  /** Runs code as a module that can import `scalebus`. */
+  /** Runs code as a module that can import `scalebus`, and gets the built package. */
   run(name: string, code: string): Program {
     const file = join(this.#folder, `${name}.ts`);
-    writeFileSync(file, code);
+    writeFileSync(
+      file,
+      code.replaceAll("from 'scalebus'", () => `from '${builtEntryUrl()}'`),
+    );
     return this.#add(new Program(name, [file]));
   }
 
   /** Runs a file of the repository. */
   runFile(name: string, args: readonly string[], env: Readonly<Record<string, string>> = {}): Program {
     return this.#add(new Program(name, args, { env }));
+  }
+
+  /** Runs the built command `scalebus` with these words. */
+  runCommand(name: string, words: readonly string[], env: Readonly<Record<string, string>> = {}): Program {
+    return this.runFile(name, [builtCommand(), ...words], env);
   }
 
   /** Ends what still runs, and removes what was written. */

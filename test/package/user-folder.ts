@@ -1,10 +1,10 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { Program, rootFolder } from '../integration/process-fixture.js';
 
 /** npm asks the registry only for what it does not have yet. */
-const env = { npm_config_prefer_offline: 'true' };
+const env = { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_config_fund: 'false' };
 
 /** A folder outside the checkout, as a user has one: no package.json of this project stands above it. */
 export class UserFolder {
@@ -49,6 +49,7 @@ export const installTimeoutMs = 480_000;
 
 /** What the examples of the documents need beside the package, in the versions that this project tests with. */
 const companions = ['tsx', 'mqtt', 'zod', 'esbuild', 'typescript', '@types/node'];
+let packed: Promise<string> | undefined;
 let installed: Promise<UserFolder> | undefined;
 
 /** The folder of a user who has installed the package from its tarball, made once for all tests of a run. */
@@ -69,8 +70,18 @@ async function install(): Promise<UserFolder> {
   return folder;
 }
 
-/** Builds and packs the package as `npm publish` does, and returns the tarball's path inside of the folder. */
+/** Puts the tarball into a folder, and returns its path from there. It is built and packed once for all tests of a run. */
 export async function packInto(folder: UserFolder): Promise<string> {
+  packed ??= pack();
+  const tarball = await packed;
+  copyFileSync(tarball, join(folder.path, basename(tarball)));
+  return `./${basename(tarball)}`;
+}
+
+/** Does what `npm publish` does before it sends. */
+async function pack(): Promise<string> {
+  const folder = new UserFolder();
+  process.once('exit', () => folder.remove());
   const printed = await folder.type(`npm pack --silent --pack-destination . '${rootFolder}'`);
-  return `./${printed.trim().split('\n').at(-1) ?? ''}`;
+  return join(folder.path, printed.trim().split('\n').at(-1) ?? '');
 }

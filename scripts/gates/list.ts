@@ -1,0 +1,55 @@
+import type { TestSet } from '../tests/sets.js';
+
+/**
+ * What a gate needs of the machine, so that other gates do not disturb it.
+ *
+ * - `all cores`: it runs on all of them, so no other test runs beside it.
+ * - `internet`: a core, and the network of the machine, where it also listens on loopback.
+ * - `loopback`: a core, and a loopback interface where no other node listens.
+ * - `core`: only a core.
+ * - `spare time`: nothing in it depends on real time, so it runs with the lowest priority while the others wait.
+ */
+export type Need = 'all cores' | 'internet' | 'loopback' | 'core' | 'spare time';
+
+/** A command that must succeed. */
+export interface Gate {
+  /** Chooses it on the command line. Several gates may have the same name. */
+  readonly name: string;
+  readonly command: string;
+  readonly needs: Need;
+  /** Without it, only the budget of all gates ends the command. */
+  readonly limitSeconds?: number;
+  /** The command writes its own counts to TEST_COUNTS. */
+  readonly counts?: boolean;
+}
+
+const seeds = 200;
+/** Small parts keep all cores busy until the end. */
+const seedsPerGate = 25;
+
+/** Every gate. Among those that may start, the earlier one does, so the long ones come first. */
+export const gates: readonly Gate[] = [
+  tests('fast', 'all cores', 600),
+  tests('servers', 'internet', 1500),
+  tests('processes', 'loopback', 1500),
+  tests('package', 'internet', 1200),
+  { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 480 },
+  tests('slow', 'core', 900),
+  { name: 'format', command: 'npm run format:check', needs: 'spare time' },
+  { name: 'types', command: 'npm run types && npm run types:web', needs: 'spare time' },
+  { name: 'pure', command: 'npm run pure', needs: 'spare time' },
+  { name: 'unused', command: 'npm run unused', needs: 'spare time' },
+  // Its script has a time limit of its own.
+  { name: 'lint', command: 'npm run lint', needs: 'core', limitSeconds: 310 },
+  ...Array.from({ length: seeds / seedsPerGate }, (_, part): Gate => {
+    const command = `npm run sim -- --seeds ${seedsPerGate} --from ${1 + part * seedsPerGate}`;
+    return { name: 'seeds', command, needs: 'spare time' };
+  }),
+];
+
+function tests(set: TestSet, needs: Need, limitSeconds: number): Gate {
+  const script = set === 'fast' ? 'npm test --' : `npm run test:set -- ${set}`;
+  // CI asks for what is too slow for every day: a million mutated frames, and an installation from a git URL.
+  const command = `CI=true ${script} --reporter ./scripts/tests/count-reporter.js`;
+  return { name: set, command, needs, limitSeconds, counts: true };
+}

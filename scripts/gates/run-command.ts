@@ -1,0 +1,71 @@
+import { spawn, spawnSync } from 'node:child_process';
+import { closeSync, openSync } from 'node:fs';
+
+/** The line for the shell that runs a command in a network namespace of its own, with only a loopback interface. */
+export function inNamespace(command: string): string {
+  return `unshare --net sh -c 'ip link set lo up && ${command}'`;
+}
+
+/** Namespaces need Linux, the rights of root, and the programs `unshare` and `ip`. */
+export function hasNamespaces(): boolean {
+  return spawnSync(inNamespace('true'), { shell: true, stdio: 'ignore' }).status === 0;
+}
+
+/** The line for the shell that runs a command with the lowest priority. */
+export function inSpareTime(command: string): string {
+  // Linux may share the processor between sessions first. Then `nice` counts only inside of the command's own session.
+  return `{ echo 19 >/proc/self/autogroup; } 2>/dev/null; nice -n 19 sh -c '${command}'`;
+}
+
+/** Limit and files of one command. */
+export interface RunOptions {
+  readonly limitSeconds: number;
+  readonly logPath: string;
+  readonly countsPath: string;
+}
+
+/** Resolves with the exit code, or `limit` when the command and all it started had to be ended. */
+export async function runCommand(command: string, options: RunOptions): Promise<number | 'limit'> {
+  const log = openSync(options.logPath, 'w');
+  const child = spawn(command, {
+    shell: true,
+    // A group of its own, so that the limit ends the children of the command too.
+    detached: true,
+    stdio: ['ignore', log, log],
+    env: { ...process.env, NO_COLOR: '1', TEST_COUNTS: options.countsPath },
+  });
+  closeSync(log);
+  const end = (signal: NodeJS.Signals): void => {
+    if (child.pid === undefined) return;
+    try {
+      process.kill(-child.pid, signal);
+    } catch {
+      // The group ended by itself in between.
+    }
+  };
+  // Ctrl-C does not reach another group.
+  const endWithUs = (): void => end('SIGKILL');
+  process.once('exit', endWithUs);
+  const grace = setTimeout(() => end('SIGKILL'), (options.limitSeconds + 10) * 1000);
+  let limit: NodeJS.Timeout | undefined;
+  const overdue = new Promise<'limit'>((resolve) => {
+    limit = setTimeout(() => {
+      end('SIGTERM');
+      child.once('exit', () => resolve('limit'));
+    }, options.limitSeconds * 1000);
+  });
+  const ended = new Promise<number>((resolve, reject) => {
+    child.once('error', reject);
+    // After the limit the exit only says that the signal arrived.
+    child.once('exit', (code, signal) => setImmediate(() => resolve(code ?? (signal ? 1 : 0))));
+  });
+  try {
+    return await Promise.race([overdue, ended]);
+  } finally {
+    clearTimeout(limit);
+    clearTimeout(grace);
+    process.off('exit', endWithUs);
+    // Whatever the command left running is not allowed to outlive it.
+    end('SIGKILL');
+  }
+}

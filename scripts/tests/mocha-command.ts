@@ -1,0 +1,21 @@
+import { availableParallelism } from 'node:os';
+import { slowMarker, type TestSet } from './sets.js';
+
+/** Each worker loads the source once more, so more of them save nothing. */
+const workersMax = 8;
+
+/**
+ * The program and its arguments that run those tests of the files that belong to a set.
+ *
+ * @param flags - Further flags of Mocha. With `--grep` or `--fgrep`, these choose the tests of the files.
+ */
+export function mochaCommand(set: TestSet, files: readonly string[], flags: readonly string[] = []): string[] {
+  const words = [process.execPath, 'node_modules/mocha/bin/mocha.js'];
+  const hasFilter = flags.some((flag) => /^(?:-g|-f|--f?grep)\b/.test(flag));
+  if (set === 'fast' && !hasFilter) words.push('--fgrep', slowMarker, '--invert');
+  if (set === 'slow' && !hasFilter) words.push('--fgrep', slowMarker);
+  // Fast tests take free ports and look for no seeds, so those of two workers never meet.
+  const workers = set === 'fast' ? Math.min(availableParallelism(), workersMax, files.length) : 1;
+  if (workers > 1) words.push('--parallel', '--jobs', String(workers));
+  return [...words, ...files, ...flags];
+}

@@ -1,0 +1,42 @@
+/** Says which command runs which test. Every test is in exactly one set. */
+import { readdirSync, readFileSync } from 'node:fs';
+
+/**
+ * - `fast`: `npm test`.
+ * - `slow`: single tests of the same files that have the marker.
+ * - `processes`: whole files that start processes or take long. Their nodes may find each other on loopback.
+ * - `package`: tests that install the packed package. They need the registry of npm.
+ * - `servers`: tests with servers of other projects.
+ */
+export const testSets = ['fast', 'slow', 'processes', 'package', 'servers'] as const;
+
+/** The name of a set. */
+export type TestSet = (typeof testSets)[number];
+
+/** In the title of a test or suite, this moves it from `fast` to `slow`. */
+export const slowMarker = '@slow';
+
+/** The set of a file's tests, apart from those with the marker. The path begins with `test/`. */
+export function setOfFile(path: string, text: string): TestSet {
+  if (path.startsWith('test/servers/')) return 'servers';
+  if (path.startsWith('test/package/') || /\b(?:installedFolder|packInto)\(/.test(text)) return 'package';
+  const isSlow = /^test\/(?:integration|bench)\/|^test\/compatibility\/one-cluster\.|\.slow\.test\.ts$/.test(path);
+  return isSlow ? 'processes' : 'fast';
+}
+
+/** The paths of all test files. */
+export function listTestFiles(): string[] {
+  return readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .map((name) => `test/${name.replaceAll('\\', '/')}`)
+    .filter((path) => path.endsWith('.test.ts'))
+    .toSorted();
+}
+
+/** The files that have a test of a set. */
+export function filesOfSet(set: TestSet): string[] {
+  return listTestFiles().filter((path) => {
+    const text = readFileSync(path, 'utf8');
+    const fileSet = setOfFile(path, text);
+    return set === 'slow' ? fileSet === 'fast' && text.includes(slowMarker) : fileSet === set;
+  });
+}

@@ -1,0 +1,65 @@
+/** The module hooks of `typescript.js`. They remove the types from a file, and keep the result under the hash of the file's text. */
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { basename, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { threadId } from 'node:worker_threads';
+
+const require = createRequire(import.meta.url);
+const checkout = new URL('..', import.meta.url);
+const cache = fileURLToPath(new URL('node_modules/.cache/scalebus-typescript', checkout));
+const { version } = require('esbuild/package.json');
+
+/** The entries of the package, as `paths` in tsconfig.json names them. */
+const entries = new Map(
+  Object.entries(
+    JSON.parse(readFileSync(new URL('tsconfig.json', checkout), 'utf8').replaceAll(/^\s*\/\/.*/gm, '')).compilerOptions
+      .paths,
+  ).map(([name, [path]]) => [name, new URL(path, checkout).href]),
+);
+
+/** Finds `x.ts` for `./x.js`, and the source for the name of the package. */
+export function resolve(specifier, context, nextResolve) {
+  const url = entries.get(specifier) ?? findSource(specifier, context.parentURL);
+  return url === undefined ? nextResolve(specifier, context) : { url, shortCircuit: true };
+}
+
+function findSource(specifier, parent) {
+  if (!specifier.startsWith('.') || !specifier.endsWith('.js') || !parent?.startsWith(checkout.href)) return undefined;
+  const url = new URL(`${specifier.slice(0, -'.js'.length)}.ts`, parent);
+  return existsSync(url) ? url.href : undefined;
+}
+
+/** Gives a TypeScript file as an ES module. */
+export async function load(url, context, nextLoad) {
+  if (!url.startsWith('file:') || !new URL(url).pathname.endsWith('.ts')) return nextLoad(url, context);
+  return { format: 'module', source: await compile(fileURLToPath(url)), shortCircuit: true };
+}
+
+async function compile(path) {
+  const text = readFileSync(path, 'utf8');
+  const options = {
+    loader: 'ts',
+    target: 'node20.19',
+    sourcefile: basename(path),
+    sourcemap: 'inline',
+    sourcesContent: false,
+    tsconfigRaw: { compilerOptions: { experimentalDecorators: true, verbatimModuleSyntax: true } },
+  };
+  const kept = join(
+    cache,
+    createHash('sha256')
+      .update(JSON.stringify([version, options]))
+      .update(text)
+      .digest('hex'),
+  );
+  if (existsSync(kept)) return readFileSync(kept, 'utf8');
+  const { code } = await require('esbuild').transform(text, options);
+  // Another process must never read half of the file.
+  const draft = `${kept}.${process.pid}.${threadId}`;
+  mkdirSync(cache, { recursive: true });
+  writeFileSync(draft, code);
+  renameSync(draft, kept);
+  return code;
+}

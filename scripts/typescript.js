@@ -1,0 +1,14 @@
+/**
+ * `node --import ./scripts/typescript.js FILE.ts` runs TypeScript of this checkout. Tests and simulations use it instead of tsx, which
+ * adds a call to each closure and compiles test files to CommonJS: that makes them much slower, and loads some modules twice.
+ */
+import { createRequire, register } from 'node:module';
+import { pathToFileURL } from 'node:url';
+
+process.setSourceMapsEnabled(true);
+register('./typescript-hooks.js', import.meta.url);
+
+// Mocha loads a test file by `require()`, and awaits what it gets.
+createRequire(import.meta.url).extensions['.ts'] = (module, path) => {
+  module.exports = import(pathToFileURL(path).href);
+};
