@@ -80,9 +80,13 @@ export const permits: readonly Permit[] = [
   // Simulated MQTT clients do not share their packet code with the broker.
   { name: /^mqtt-packet$/, files: /^features\/(broker\/gateway\/|operations\/mqtt-load\.ts$)|\/sim\// },
   { name: /^(jose|bcryptjs)$/, files: /^features\/broker\/logins\// },
-  { name: /^nodemailer$/, files: /^features\/rules\//, dynamic: true },
   { name: /^(mysql2\/promise|pg)$/, files: /^(io|features\/bridges\/ends)\/sql\//, dynamic: true },
   { name: /^pg-connection-string$/, files: /^io\/sql\/(database-url|sql-drivers)\.ts$/ },
+  {
+    name: /^(pg|mysql2\/promise|nodemailer|rsocket-(core|flowable)|@(platformatic|nats-io|redis)\/.+|(rocketmq-client-nodejs|google-protobuf)\/.+)$/,
+    files: /^io\/nodejs\/optional-peers\.ts$/,
+    dynamic: true,
+  },
   { name: /^(@platformatic\/kafka|@nats-io\/.+|@redis\/client)$/, files: bridgeEnds, dynamic: true },
   { name: /^(rocketmq-client-nodejs|google-protobuf)\//, files: bridgeEnds, dynamic: true },
   { name: /^(commander|log-update|picocolors)$/, files: /^cli\// },

@@ -1,12 +1,8 @@
 import type * as core from 'rsocket-core';
-import type * as flowable from 'rsocket-flowable';
-import { ClusterError } from '../../core/errors.js';
+import { loadPeer, type Peers } from '../../io/nodejs/optional-peers.js';
 
 /** The parts of rsocket-js 0.0.27 that the adapter uses. */
-export interface RsocketJs {
-  readonly core: typeof core;
-  readonly flowable: typeof flowable;
-}
+export type RsocketJs = Peers['rsocket'];
 
 /** A transport of the library. */
 export type JsTransport = core.ClientConfig<Uint8Array, Uint8Array>['transport'];
@@ -20,14 +16,6 @@ export type JsSocket = Parameters<core.ServerConfig<Uint8Array, Uint8Array>['get
 export type JsResponder = NonNullable<core.ClientConfig<Uint8Array, Uint8Array>['responder']>;
 
 /** Loads rsocket-js, an optional dependency. Rejects with `invalid-options` if it is not installed. */
-export async function loadRsocketJs(): Promise<RsocketJs> {
-  try {
-    return { core: await import('rsocket-core'), flowable: await import('rsocket-flowable') };
-  } catch (cause) {
-    throw new ClusterError(
-      'invalid-options',
-      'engine "rsocket-js" needs rsocket-core 0.0.27: npm install rsocket-core@0.0.27',
-      { cause },
-    );
-  }
+export function loadRsocketJs(): Promise<RsocketJs> {
+  return loadPeer('rsocket', 'engine "rsocket-js"');
 }

@@ -4,8 +4,8 @@ import { checkServerIdentity } from 'node:tls';
 import type { Connection, ConnectionOptions } from 'mysql2/promise';
 import type { Client, ClientConfig } from 'pg';
 import { parseIntoClientConfig } from 'pg-connection-string';
-import { ClusterError, readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
+import { loadPeer } from '../nodejs/optional-peers.js';
 import type { ConnectTls } from '../tls/tls-options.js';
 import type { DatabaseKind } from './database-kind.js';
 import type { DatabaseAddress } from './database-url.js';
@@ -48,7 +48,7 @@ export const databasePorts = { mysql: 3306, postgresql: 5432 } as const;
 
 /** Loads `mysql2`. Rejects with `invalid-options`, which names `user`, if it is not installed. */
 export async function loadMysqlDriver(user: string): Promise<Connect<ConnectionOptions, Connection>> {
-  const { createConnection } = await importMysql(user);
+  const { createConnection } = await loadPeer('mysql', user);
   return async (login, socket, onError, options) => {
     const stream = socket.connect(login.port ?? databasePorts.mysql, login.host);
     const client = await createConnection({ ...toMysqlOptions(login), ...options, stream });
@@ -58,7 +58,7 @@ export async function loadMysqlDriver(user: string): Promise<Connect<ConnectionO
 
 /** Loads `pg`. Rejects with `invalid-options`, which names `user`, if it is not installed. */
 export async function loadPostgresqlDriver(user: string): Promise<Connect<ClientConfig, Client>> {
-  const { default: pg } = await importPg(user);
+  const pg = await loadPeer('pg', user);
   return async (login, socket, onError, options) => {
     const port = login.port ?? databasePorts.postgresql;
     const client = new pg.Client({ ...toPgOptions(login), port, ...options, stream: () => socket });
@@ -80,7 +80,7 @@ export async function openPool(
     const options = toMysqlOptions(login);
     const own =
       options.host === login.host ? {} : { stream: () => connect(login.port ?? databasePorts.mysql, login.host) };
-    const pool = (await importMysql(user)).createPool({
+    const pool = (await loadPeer('mysql', user)).createPool({
       ...options,
       ...own,
       connectTimeout: timeoutMs,
@@ -99,7 +99,7 @@ export async function openPool(
   if (login.schema !== undefined) {
     options.options = `${options.options ?? ''} -c search_path=${login.schema.replaceAll(/[ \\]/g, '\\$&')}`;
   }
-  const pool = new (await importPg(user)).default.Pool(options).on('error', onError);
+  const pool = new (await loadPeer('pg', user)).Pool(options).on('error', onError);
   return {
     run: async (sql, values) => {
       renew(options);
@@ -144,14 +144,4 @@ function toPgOptions({
   const check: typeof checkServerIdentity = (name, certificate) =>
     checksName ? checkServerIdentity(tls.servername ?? (host || name), certificate) : undefined;
   return { ...place, ssl: { ...tls, checkServerIdentity: check } };
-}
-
-const importMysql = (user: string) => import('mysql2/promise').catch(notInstalled(user, 'mysql2@3'));
-const importPg = (user: string) => import('pg').catch(notInstalled(user, 'pg@8'));
-
-function notInstalled(user: string, name: string): (cause: unknown) => never {
-  return (cause) => {
-    if (!String(readField(cause, 'code')).endsWith('MODULE_NOT_FOUND')) throw cause;
-    throw new ClusterError('invalid-options', `${user} needs a client library: npm install ${name}`, { cause });
-  };
 }

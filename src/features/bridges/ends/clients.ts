@@ -1,14 +1,6 @@
 /** Helpers for the client libraries of outside systems. */
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError } from '../../../core/errors.js';
 import type { BridgeContext, BridgeMessage, BridgePlan, BridgeServer, BridgeSettings } from '../api/bridge.js';
-
-/** Turns the failure of an `import()` into an error that says what to install. */
-export function notInstalled(packages: string): (cause: unknown) => never {
-  return (cause) => {
-    if (!String(readField(cause, 'code')).endsWith('MODULE_NOT_FOUND')) throw cause;
-    throw new ClusterError('invalid-options', `this bridge needs a client library: npm install ${packages}`, { cause });
-  };
-}
 
 /** The same memory as a Buffer. */
 export function toBuffer(bytes: Uint8Array): Buffer {

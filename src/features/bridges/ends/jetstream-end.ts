@@ -5,6 +5,7 @@ import type * as Nats from '@nats-io/transport-node';
 import { after } from '../../../core/clock.js';
 import { ClusterError, errorText, readField } from '../../../core/errors.js';
 import { textToBytes, utf8Length } from '../../../core/text.js';
+import { loadPeer } from '../../../io/nodejs/optional-peers.js';
 import type {
   BridgeContext,
   BridgeEnd,
@@ -13,7 +14,7 @@ import type {
   BridgeServer,
   ReceivedMessage,
 } from '../api/bridge.js';
-import { firstHost, headersOf, hostToText, notInstalled, requireOneHost, requireText } from './clients.js';
+import { firstHost, headersOf, hostToText, requireOneHost, requireText } from './clients.js';
 import { Outcome, type Refusal } from './outcome.js';
 
 interface Session {
@@ -31,7 +32,6 @@ interface Source {
   readonly start: 'all' | 'new';
 }
 
-const packages = '@nats-io/transport-node@3.4 @nats-io/jetstream@3.4';
 const unconfirmedMax = 1000;
 const ackWaitMs = 10_000;
 /** The server closes the connection at a line of 4096 bytes. */
@@ -59,8 +59,7 @@ export const jetstreamEnd: BridgeEnd = {
     if (new Set(sources.map(({ consumer }) => consumer)).size < sources.length) {
       throw plan.settings.fault('subscription', 'give each item its own consumer');
     }
-    const nats = await import('@nats-io/transport-node').catch(notInstalled(packages));
-    const jetstream = await import('@nats-io/jetstream').catch(notInstalled(packages));
+    const { nats, jetstream } = await loadPeer('nats', 'this bridge');
     return {
       async connect(server, context) {
         const login =

@@ -3,6 +3,7 @@ import type * as Redis from '@redis/client';
 import { after } from '../../../core/clock.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
 import { within } from '../../../core/time/waiting.js';
+import { loadPeer } from '../../../io/nodejs/optional-peers.js';
 import type {
   BridgeContext,
   BridgeEnd,
@@ -13,7 +14,7 @@ import type {
   BridgeServer,
   ReceivedMessage,
 } from '../api/bridge.js';
-import { firstHost, headersOf, notInstalled, requireOneHost, requireText, routeOf, toBuffer } from './clients.js';
+import { firstHost, headersOf, requireOneHost, requireText, routeOf, toBuffer } from './clients.js';
 import { Outcome } from './outcome.js';
 
 interface RedisSettings {
@@ -44,7 +45,7 @@ const waitingBytesMax = 32 * 1024 * 1024;
 export const redisEnd: BridgeEnd = {
   async configure(plan) {
     const settings = readSettings(plan);
-    const redis = await import('@redis/client').catch(notInstalled('@redis/client@6'));
+    const redis = await loadPeer('redis', 'this bridge');
     return { connect: (server, context) => new RedisLink(redis, settings, server, context).open() };
   },
 };

@@ -1,13 +1,12 @@
 import { createHash } from 'node:crypto';
 import { Socket } from 'node:net';
 import { ClusterError, errorText, readField } from '../../../core/errors.js';
+import { loadPeer } from '../../../io/nodejs/optional-peers.js';
 import type { Mail } from '../api/rule-services.js';
 
 /** Sends a mail over its own connection. Rejects with `rejected` if the server refuses it for good, or for one of its receivers. */
 export async function sendMail(mail: Mail, signal: AbortSignal): Promise<void> {
-  const { createTransport } = await import('nodemailer').catch((cause: unknown) => {
-    throw new ClusterError('invalid-options', 'mail needs a package; run: npm install nodemailer@10', { cause });
-  });
+  const { createTransport } = await loadPeer('nodemailer', 'mail');
   signal.throwIfAborted();
   const { user, password = '', tls, from, to, subject, text, id } = mail;
   const server = readServer(mail.server);

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { notInstalled } from '../../../../src/features/bridges/ends/clients.js';
 import { Outcome } from '../../../../src/features/bridges/ends/outcome.js';
 import type { Clock } from '../../../../src/core/clock.js';
 import type { BridgeMessage } from '../../../../src/features/bridges/api/bridge.js';
@@ -74,12 +73,5 @@ describe('the outcome of a batch', () => {
       [requests, failures.length, failures[0]?.kind, failures.at(-1)?.kind],
       [51, 1000, 'refused', 'retry'],
     );
-  });
-});
-
-describe('a missing client library', () => {
-  it('gives an error that says what to install', async () => {
-    const name = 'no-such-client';
-    await assert.rejects(import(name).catch(notInstalled(`${name}@1`)), /npm install no-such-client@1/);
   });
 });

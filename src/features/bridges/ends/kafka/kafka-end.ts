@@ -1,7 +1,8 @@
 import { isIP } from 'node:net';
 import type { BaseOptions, SASLOptions } from '@platformatic/kafka';
+import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeEnd, BridgePlan, BridgeServer, BridgeSettings } from '../../api/bridge.js';
-import { firstHost, notInstalled, requireText } from '../clients.js';
+import { firstHost, requireText } from '../clients.js';
 import { explain, isKafkaTopic, type Kafka } from './kafka-client.js';
 import { KafkaReader, type ReaderSettings } from './kafka-reader.js';
 import { KafkaWriter, type WriterSettings } from './kafka-writer.js';
@@ -12,7 +13,7 @@ const mechanisms = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as
 /** Writes records to Kafka, and reads them as a consumer group. */
 export const kafkaEnd: BridgeEnd = {
   async configure(plan) {
-    const kafka = await import('@platformatic/kafka').catch(notInstalled('@platformatic/kafka@1'));
+    const kafka = await loadPeer('kafka', 'this bridge');
     const clientId = plan.settings.text('client_id') ?? `scalebus-${plan.name}`;
     const mechanism = readMechanism(plan.settings);
     const writing = readWriter(plan, kafka);

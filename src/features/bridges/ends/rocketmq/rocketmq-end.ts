@@ -1,8 +1,9 @@
 import { ClusterError } from '../../../../core/errors.js';
+import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeEnd } from '../../api/bridge.js';
 import { requireNoSubscriptions, requireOneHost, requireText, routeOf } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
-import { loadRocketmq, RocketmqProxy, type RocketmqStatus } from './rocketmq-proxy.js';
+import { RocketmqProxy, type RocketmqStatus } from './rocketmq-proxy.js';
 
 const ok = 20_000;
 const unauthorized = 40_100;
@@ -31,7 +32,7 @@ export const rocketmqEnd: BridgeEnd = {
         tag: forward.template('tag'),
       };
     });
-    const libraries = await loadRocketmq();
+    const libraries = await loadPeer('rocketmq', 'this bridge');
     return {
       async connect(server, context) {
         const proxy = new RocketmqProxy(libraries, server, context, namespace);

@@ -1,20 +1,15 @@
 import { createHash, createHmac, randomUUID } from 'node:crypto';
 import { isIP } from 'node:net';
-import type Times from 'google-protobuf/google/protobuf/timestamp_pb.js';
 import type Definitions from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js';
-import type Services from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_pb.js';
 import { within } from '../../../../core/time/waiting.js';
+import type { Peers } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeContext, BridgeMessage, BridgeServer } from '../../api/bridge.js';
-import { firstHost, headersOf, notInstalled } from '../clients.js';
+import { firstHost, headersOf } from '../clients.js';
 import { timeToText } from '../values.js';
 import { GrpcConnection } from './grpc-connection.js';
 
 /** The message classes of Apache's client. */
-export interface RocketmqLibraries {
-  readonly definitions: typeof Definitions;
-  readonly services: typeof Services;
-  readonly times: typeof Times;
-}
+export type RocketmqLibraries = Peers['rocketmq'];
 
 /** The result of a call, with a code of RocketMQ. */
 export interface RocketmqStatus {
@@ -23,18 +18,6 @@ export interface RocketmqStatus {
 }
 
 const defaultPort = 8081;
-
-/** Throws `invalid-options` if a package is missing. */
-export async function loadRocketmq(): Promise<RocketmqLibraries> {
-  // Each import has its own `catch`. Otherwise bundlers demand these packages from every user.
-  const missing = notInstalled('rocketmq-client-nodejs@1 google-protobuf@3');
-  const [definitions, services, times] = await Promise.all([
-    import('rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js').catch(missing),
-    import('rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_pb.js').catch(missing),
-    import('google-protobuf/google/protobuf/timestamp_pb.js').catch(missing),
-  ]);
-  return { definitions: definitions.default, services: services.default, times: times.default };
-}
 
 /**
  * The two calls of a producer to the proxy of RocketMQ 5. The `Producer` of Apache's client is not used: it cannot be closed while its server is

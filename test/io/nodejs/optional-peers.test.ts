@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { build } from 'esbuild';
+import { loadPeer } from '../../../src/io/nodejs/optional-peers.js';
+import { UserFolder } from '../../package/user-folder.js';
+
+describe('an optional package', () => {
+  let folder: UserFolder;
+  /** The loader of a program in the folder. */
+  let load: typeof loadPeer;
+
+  const install = (name: string, version: string, code = `exports.version = '${version}';`): void => {
+    folder.write(`node_modules/${name}/package.json`, JSON.stringify({ name, version, main: 'index.js' }));
+    folder.write(`node_modules/${name}/index.js`, code);
+  };
+
+  beforeEach(async () => {
+    folder = new UserFolder();
+    const outfile = join(folder.path, 'loader.mjs');
+    const entryPoints = ['src/io/nodejs/optional-peers.ts'];
+    await build({ entryPoints, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node' });
+    ({ loadPeer: load } = (await import(pathToFileURL(outfile).href)) as { loadPeer: typeof loadPeer });
+  });
+  afterEach(() => folder.remove());
+
+  it('that is missing is named, with the advice to restart', async () => {
+    const message = /this bridge needs a client library: npm install pg@8, then restart the node$/;
+    await assert.rejects(load('pg', 'this bridge'), { code: 'invalid-options', message });
+  });
+
+  it('that is too old is refused, and its successor is found without a restart', async () => {
+    install('pg', '8.9.0');
+    const message = /this registry does not work with pg 8.9.0: npm install pg@8$/;
+    await assert.rejects(load('pg', 'this registry'), { code: 'invalid-options', message });
+    install('pg', '8.11.0');
+    assert.deepEqual(await load('pg', 'this registry'), { version: '8.11.0' });
+  });
+
+  it('goes on working when another version replaces it on the disk', async () => {
+    install('pg', '10.0.0');
+    const first = await load('pg', 'this bridge');
+    install('pg', '7.0.0');
+    assert.equal(await load('pg', 'this bridge'), first);
+  });
+
+  it('of a later generation that does not work is refused, also as a prerelease', async () => {
+    install('rsocket-core', '1.0.0-alpha.3');
+    await assert.rejects(load('rsocket', 'it'), /rsocket-core 1.0.0-alpha.3: npm install rsocket-core@0.0.27$/);
+  });
+
+  it('that fails while it is loaded gives its reason, and the version to install', async () => {
+    install('@platformatic/kafka', '2.15.0', "throw new Error('needs a newer Node.js');");
+    await assert.rejects(load('kafka', 'it'), /needs a newer Node.js.*npm install @platformatic\/kafka@1/);
+  });
+
+  it('may be installed in any version', () => {
+    const { peerDependencies } = JSON.parse(readFileSync('package.json', 'utf8')) as { peerDependencies: object };
+    const narrow = Object.entries(peerDependencies).filter(
+      ([name, range]) => range !== '*' && !name.startsWith('@nestjs/'),
+    );
+    assert.deepEqual(narrow, []);
+  });
+
+  it('is loaded in the version of this checkout', async () => {
+    assert.equal(typeof (await loadPeer('nodemailer', 'mail')).createTransport, 'function');
+  });
+});
