@@ -1,8 +1,6 @@
 /** Writes the declaration files of the package: only those that the entries refer to, and each once where that is possible. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { posix } from 'node:path';
-
-const { dirname, join } = posix;
+import { dirname, join } from 'node:path/posix';
 
 /** A relative path in `from './x.js'`, `import('./x.js')` or `import './x.js'`. */
 const relativeImport = /(\bfrom |\bimport\(|\bimport )(['"])(\.{1,2}\/[^'"]+)\.js\2/g;

@@ -26,15 +26,19 @@ export function resolve(specifier, context, nextResolve) {
 }
 
 function findSource(specifier, parent) {
-  if (!specifier.startsWith('.') || !specifier.endsWith('.js') || !parent?.startsWith(checkout.href)) return undefined;
+  if (!specifier.startsWith('.') || !specifier.endsWith('.js') || !isTypescript(parent ?? '')) return undefined;
   const url = new URL(`${specifier.slice(0, -'.js'.length)}.ts`, parent);
   return existsSync(url) ? url.href : undefined;
 }
 
 /** Gives a TypeScript file as an ES module. */
 export async function load(url, context, nextLoad) {
-  if (!url.startsWith('file:') || !new URL(url).pathname.endsWith('.ts')) return nextLoad(url, context);
+  if (!isTypescript(url)) return nextLoad(url, context);
   return { format: 'module', source: await compile(fileURLToPath(url)), shortCircuit: true };
+}
+
+function isTypescript(url) {
+  return /^file:[^?]*\.ts(?:$|\?)/.test(url);
 }
 
 async function compile(path) {

@@ -9,7 +9,6 @@ export interface Machine {
 
 /** Whether a gate may start beside those that run. */
 export function mayStart(gate: Gate, running: readonly Gate[], { cores, hasNamespaces }: Machine): boolean {
-  const isSpare = ({ needs }: Gate): boolean => needs === 'spare time';
   if (isSpare(gate)) return running.filter(isSpare).length < cores;
   const others = running.filter((other) => !isSpare(other));
   if (others.length === 0) return true;
@@ -38,4 +37,8 @@ export async function runSideBySide(
     }
     await Promise.race(running.values());
   }
+}
+
+function isSpare({ needs }: Gate): boolean {
+  return needs === 'spare time';
 }

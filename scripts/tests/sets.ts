@@ -20,7 +20,7 @@ export const slowMarker = '@slow';
 export function setOfFile(path: string, text: string): TestSet {
   if (path.startsWith('test/servers/')) return 'servers';
   if (path.startsWith('test/package/') || /\b(?:installedFolder|packInto)\(/.test(text)) return 'package';
-  const isSlow = /^test\/(?:integration|bench)\/|^test\/compatibility\/one-cluster\.|\.slow\.test\.ts$/.test(path);
+  const isSlow = /^test\/(?:integration|bench)\/|\.slow\.test\.ts$/.test(path);
   return isSlow ? 'processes' : 'fast';
 }
 

@@ -45,7 +45,7 @@ describe('the overview of the console', function overview() {
     assert.equal(Reflect.get(cluster.node('b').bus, 'onPublished'), undefined);
   });
 
-  it('stays small with 10,000 topics and subscriptions, and follows the topic that is busy now', async () => {
+  it('stays small with 10,000 topics and subscriptions, and follows the topic that is busy now @slow', async () => {
     const { bus } = cluster.node('b');
     await read();
     for (let index = 0; index < 10_000; index += 1) {

@@ -58,7 +58,7 @@ describe('the reference of the HTTP interface', function reference() {
     );
   });
 
-  it('has a schema for each answer, made from the types of today', () => {
+  it('has a schema for each answer, made from the types of today @slow', () => {
     assert.deepEqual(Object.keys(answerSchemas).toSorted(), Array.from(routes.values(), ({ path }) => path).toSorted());
     assert.ok(readFileSync(answerFile, 'utf8') === createAnswerFile(), 'run npm run openapi');
   });

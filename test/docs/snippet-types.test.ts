@@ -18,7 +18,7 @@ describe('the blocks of the documents', () => {
     assert.ok(snippets.length > 30);
   });
 
-  it('compile in a strict project, where a mistake would not', function compile() {
+  it('compile in a strict project, where a mistake would not @slow', function compile() {
     this.timeout(120_000);
     const mistake = { place: 'a mistake', text: "import { createNode } from 'scalebus';\ncreateNode({ nmae: 'x' });" };
     const faults = faultsOf([...snippets, mistake]);

@@ -28,7 +28,6 @@ export class BusProcess {
 
   constructor() {
     this.#child = fork(fileURLToPath(new URL('bus-process.ts', import.meta.url)), [], {
-      execArgv: ['--import', 'tsx'],
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     });

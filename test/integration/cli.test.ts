@@ -10,8 +10,6 @@ import { KeptTerminal } from '../cli/cli-fixture.js';
 import { findAllBlocks } from '../docs/snippets.js';
 import { drawLabel, eventually, type Program, Programs, rootFolder } from './process-fixture.js';
 
-const main = 'src/cli/main.ts';
-
 describe('the command line, as processes', function commandLine() {
   this.timeout(120_000);
   const label = drawLabel();
@@ -215,7 +213,7 @@ describe('the command line, as processes', function commandLine() {
   });
 
   function scalebus(...args: string[]): Program {
-    return programs.runFile(`scalebus ${args.join(' ')}`, [main, ...args]);
+    return programs.runCommand(`scalebus ${args.join(' ')}`, args);
   }
 
   /** A guest command over a real socket, in this process: starting one costs more than all that it does. */

@@ -49,7 +49,7 @@ describe('the guide from a device to a rule, word for word', function guide() {
       if (word === '127.0.0.1:1883') return mqtt ?? word;
       return word === 'cool.yaml' ? join(folder, word) : word;
     });
-    return programs.runFile(line, ['src/cli/main.ts', ...args], env);
+    return programs.runCommand(line, args, env);
   }
 
   function outputs(index: number): string[] {

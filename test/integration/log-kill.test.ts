@@ -39,9 +39,7 @@ describe('logs of a process that is killed at full load', function killed() {
 
 /** Lets a process write, and kills it so long after both logs had their first acknowledgement. Returns up to which sequence each log acknowledged. */
 async function writeAndKill(path: string, afterMs: number): Promise<ReadonlyMap<string, number>> {
-  const child = fork(fileURLToPath(new URL('log-writer.ts', import.meta.url)), [path], {
-    execArgv: ['--import', 'tsx'],
-  });
+  const child = fork(fileURLToPath(new URL('log-writer.ts', import.meta.url)), [path], {});
   const ended = new Promise<NodeJS.Signals | null>((resolve) => {
     child.once('exit', (_code, signal) => resolve(signal));
   });

@@ -38,7 +38,7 @@ describe('the registry in real processes', function registry() {
     return started;
   };
   const env = () => ({ SCALEBUS_NODE: node.address, SCALEBUS_KEY: key });
-  const spawn = (...args: string[]) => programs.runFile('scalebus', ['src/cli/main.ts', ...args], env());
+  const spawn = (...args: string[]) => programs.runCommand('scalebus', args, env());
   const run = async (args: readonly string[], terminal = new KeptTerminal()) => {
     Object.assign(terminal.env, env());
     return [await createProgram(terminal).run(['registry', ...args]), ...terminal.lines];

@@ -111,7 +111,7 @@ describe('a bridge to mosquitto', function () {
     };
     const [first] = [broker(0), broker(1), broker(2)];
     await startPrograms()
-      .runFile('node', ['src/cli/main.ts', ...(lines[3] ?? []), '--listen', address, '--seed', address])
+      .runCommand('node', [...(lines[3] ?? []), '--listen', address, '--seed', address])
       .until(/plant/, 0, patienceMs);
     await eventually(
       'the registry',

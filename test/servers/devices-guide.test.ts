@@ -7,6 +7,7 @@ import { findAllBlocks } from '../docs/snippets.js';
 import { drawLabel, rootFolder } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';
 import { ShellJobs } from './shell-jobs.js';
+import { builtCommand } from '../integration/built-package.js';
 
 /** Runs the TCP sections as they stand. Only the ports differ. */
 describe('the guide to devices, word for word', function guide() {
@@ -48,7 +49,7 @@ describe('the guide to devices, word for word', function guide() {
   });
 
   async function type(given: string): Promise<void> {
-    const line = given.replace(/^scalebus/, `'${process.execPath}' --import tsx ../../src/cli/main.ts`);
+    const line = given.replace(/^scalebus/, `'${process.execPath}' '${builtCommand()}'`);
     const [, name, value = ''] = /^export (\w+)=(.*)/.exec(line) ?? [];
     if (name !== undefined) shell.env[name] = value;
     else if (given.startsWith('scalebus node')) {

@@ -25,7 +25,7 @@ describe('three MQTT brokers', function brokers() {
     const { address } = seed;
     const start = async (name: string) => {
       const words = ['--name', name, '--seed', address, '--listen', '127.0.0.1:0', '--mqtt', '127.0.0.1:0'];
-      const program = started.runFile(name, ['src/cli/main.ts', 'node', ...words]);
+      const program = started.runCommand(name, ['node', ...words]);
       const [, port = ''] = await program.until(/^mqtt \S+:(\d+)$/m, 0, 60_000);
       return { program, port };
     };

@@ -130,7 +130,7 @@ for (const type of storeTypes) {
         file,
         stringify({ server: { port: 8080 }, registry: { type, ...options, 'session-timeout': '2s' } }),
       );
-      const holder = fork(join(import.meta.dirname, 'paused-holder.ts'), [file], { execArgv: ['--import', 'tsx'] });
+      const holder = fork(join(import.meta.dirname, 'paused-holder.ts'), [file]);
       const workers = (count: number): Promise<unknown> =>
         firstValueFrom(
           registry

@@ -26,7 +26,7 @@ describe('the guide "Use your ZooKeeper"', () => {
         .split(' ')
         .slice(2)
         .map((word) => (word.endsWith('.yaml') ? join(folder, word) : word));
-      return programs.runFile('scalebus', ['src/cli/main.ts', ...words], {
+      return programs.runCommand('scalebus', words, {
         SCALEBUS_LABEL: drawLabel(),
         SCALEBUS_LISTEN: '127.0.0.1:0',
       });

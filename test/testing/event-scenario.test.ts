@@ -13,7 +13,7 @@ const fixedSeeds: Readonly<Record<number, string>> = {
 describe('testing/event-scenario', function eventRuns() {
   this.timeout(120_000);
 
-  it('accounts for every event of whole nodes under faults, and exercises each kind of loss', async () => {
+  it('accounts for every event of whole nodes under faults, and exercises each kind of loss @slow', async () => {
     const totals: Record<string, number> = {};
     for (let seed = 1; seed <= 3; seed += 1) {
       const outcome = await eventScenario.run(seed);
@@ -26,7 +26,7 @@ describe('testing/event-scenario', function eventRuns() {
   });
 
   for (const [seed, fault] of Object.entries(fixedSeeds)) {
-    it(`passes sim seed ${seed}, which once showed that ${fault}`, async () => {
+    it(`passes sim seed ${seed}, which once showed that ${fault} @slow`, async () => {
       assert.deepEqual((await eventScenario.run(Number(seed))).faults, []);
     });
   }

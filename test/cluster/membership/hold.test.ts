@@ -8,7 +8,7 @@ import type { DatagramSocket } from '../../../src/io/transport/datagrams.js';
 import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
 
 describe('a cluster of swim memberships holds', () => {
-  it('when three hundred nodes join within a second', async function storm() {
+  it('when three hundred nodes join within a second @slow', async function storm() {
     this.timeout(120_000);
     const sim = new SimMembers({ seed: 80 });
     await sim.start('n1', { seeds: [] });

@@ -42,7 +42,7 @@ describe('the limits of a bridge', function () {
     assert.equal(batches.length, 1);
   });
 
-  it('counts the memory of large events that become small messages', async () => {
+  it('counts the memory of large events that become small messages @slow', async () => {
     const lab = await new BridgeLab().open();
     const batches = await useOwnEnd(lab, { batch: { wait: '1m' }, forwards: [{ value: 'value.n' }] });
     const photo = new Uint8Array(4 * 1024 * 1024);

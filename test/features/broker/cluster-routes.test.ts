@@ -120,7 +120,7 @@ describe('MQTT messages in a cluster', function routes() {
     });
   }
 
-  it('that are retained all reach a new subscriber, although a node dies while it reads', async () => {
+  it('that are retained all reach a new subscriber, although a node dies while it reads @slow', async () => {
     const brokers = await startBrokers({ queueMax: 100 });
     const { cluster } = brokers;
     const publisher = await connect(brokers, 'a', { clientId: 'p', clean: true });

@@ -87,7 +87,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, 'c', client)).payloads, ['two', 'one']);
   });
 
-  it('store a message once on each node, although 10,000 absent clients wait for it', async () => {
+  it('store a message once on each node, although 10,000 absent clients wait for it @slow', async () => {
     const brokers = await startBrokers({ slots: 32 }, { data: '/data' });
     const clients = numbers(10_000).map((clientId) => new SimMqttClient(brokers.cluster, { ...me, clientId }));
     while (clients.length > 0) {
@@ -198,7 +198,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual([total(brokers, 'sessionsAway'), total(brokers, 'clientsLost')], [120, 0]);
   });
 
-  it('keep their promises in each kind of run of the scenario, and a run can be repeated', async () => {
+  it('keep their promises in each kind of run of the scenario, and a run can be repeated @slow', async () => {
     for (let seed = 1; seed <= 8; seed += 1) assert.deepEqual((await sessionsScenario.run(seed)).faults, []);
     assert.deepEqual(await sessionsScenario.run(8), await sessionsScenario.run(8));
   });

@@ -64,7 +64,7 @@ describe('keyed objects when nodes fail', function () {
     });
   }
 
-  it('loses nothing of 100,000 objects and shows no older state while each node is killed', async () => {
+  it('loses nothing of 100,000 objects and shows no older state while each node is killed @slow', async () => {
     const nodes = await new ObjectNodes(defineObject('counter', { ...counter.definition, slots: 256 })).start('abc');
     const seen = new Uint8Array(100_000);
     const visit = async (from: string, step: number, count: number): Promise<void> => {

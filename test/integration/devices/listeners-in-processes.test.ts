@@ -16,7 +16,7 @@ describe('listeners without connections in two processes', function suite() {
     const programs = new Programs();
     real.onEnd(() => programs.stop());
     const config = real.file('node.yaml', 'name: a\nlisten: 127.0.0.1:0\nseeds: []\nprocesses: 2');
-    const group = programs.runFile('node', ['src/cli/main.ts', 'node', '--config', config]);
+    const group = programs.runCommand('node', ['node', '--config', config]);
     const [, seed = ''] = await group.until(/^node a\.2 (\S+)/m, 0, 120_000);
     const node = createNode({ port: 0, seeds: [seed], logger: false, registry: { voters: 'self' } });
     real.onEnd(() => node.stop());

@@ -55,7 +55,7 @@ describe('the files for a deployment', () => {
           .replace(/^0\.0\.0\.0:\d+/, '127.0.0.1:0')
           .replace(/^\/run\/secrets.*/, passwords);
       }
-      return programs.runFile(`pod ${at}`, ['src/cli/main.ts', ...(container.args ?? [])], env);
+      return programs.runCommand(`pod ${at}`, container.args ?? [], env);
     });
     for (const node of nodes) {
       await node.until(/"kind":"mqtt"/, 0, 120_000);
@@ -66,7 +66,7 @@ describe('the files for a deployment', () => {
     }
     const scalebus = (...words: readonly string[]): Promise<number> =>
       programs
-        .runFile('command', ['src/cli/main.ts', ...words], {
+        .runCommand('command', words, {
           SCALEBUS_KEY: key,
           SCALEBUS_NODE: `127.0.0.1:${ports[2]}`,
         })

@@ -14,7 +14,7 @@ describe('several processes', function processes() {
   const command = (...words: readonly string[]): ReturnType<Programs['runFile']> => {
     real.onEnd(() => programs.stop());
     const config = real.file('node.yaml', 'name: a\nlisten: 127.0.0.1:0\nseeds: []\nprocesses: 2');
-    return programs.runFile('node', ['src/cli/main.ts', 'node', '--config', config, ...words]);
+    return programs.runCommand('node', ['node', '--config', config, ...words]);
   };
 
   it('share their ports, survive a kill, and are replaced on SIGHUP without losing a message', async () => {

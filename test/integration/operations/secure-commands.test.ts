@@ -22,7 +22,7 @@ describe('a node with TLS, in the middle of a change of the key', () => {
     const programs = new Programs();
     real.onEnd(() => programs.stop());
     const config = real.file('node.yaml', 'name: node-a\nlisten: 127.0.0.1:0\nseeds: []\ndata: data\nregistry: true');
-    const node = programs.runFile('node', ['src/cli/main.ts', 'node', '--config', config], {
+    const node = programs.runCommand('node', ['node', '--config', config], {
       ...certificate('node-a'),
       SCALEBUS_KEY: next,
       SCALEBUS_ACCEPTED_KEY: old,

@@ -23,7 +23,7 @@ describe('codec', function codecs() {
   // Two thousand values, on a machine that may be busy.
   this.timeout(20_000);
 
-  it('carries random data, on lanes and outside of them', () => {
+  it('carries random data, on lanes and outside of them @slow', () => {
     const codec = createMsgpackCodec();
     const encoder = codec.createEncoder(new Set(codec.capabilities));
     const decoder = codec.createDecoder();

@@ -38,7 +38,7 @@ describe('record reader', function recordReader() {
     assert.equal(reader.read(bytes, 11, 10 + packed.length), notRead);
   });
 
-  it('reads damaged bytes like the general path, or leaves them to it', () => {
+  it('reads damaged bytes like the general path, or leaves them to it @slow', () => {
     const readers = [openReader(true), openReader(false)];
     const damage = fc.array(fc.tuple(fc.nat(150), fc.integer({ min: 0, max: 255 })), { minLength: 1, maxLength: 3 });
     fc.assert(

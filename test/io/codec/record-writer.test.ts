@@ -12,7 +12,7 @@ describe('record writer', function recordWriter() {
   // A thousand lanes, on a machine that may be busy.
   this.timeout(20_000);
 
-  it('writes values that the scanner accepts and msgpackr reads', () => {
+  it('writes values that the scanner accepts and msgpackr reads @slow', () => {
     fc.assert(
       fc.property(fc.array(simpleValue, { minLength: 1, maxLength: 4 }), (values) => {
         const encoder = createMsgpackCodec({ compiledShapes: false }).createEncoder(new Set());

@@ -58,7 +58,7 @@ describe('stored formats', () => {
     }
   });
 
-  it('can be damaged anywhere: one byte costs one batch, and the loss is reported', async function damaged() {
+  it('can be damaged anywhere: one byte costs one batch, and the loss is reported @slow', async function damaged() {
     this.timeout(60_000);
     const whole = readLogFolder(join(fixture, readings));
     const files = readdirSync(join(fixture, readings));

@@ -9,10 +9,10 @@ import { makeFolder, openRealFolder } from './real-folder.js';
 const fixture = 'test/fixtures/data-format-1';
 
 describe('a data folder that cannot be used', () => {
-  it('names the process that has it', async function locked() {
+  it('names the process that has it @slow', async function locked() {
     this.timeout(30_000);
     const { path, remove } = makeFolder();
-    const child = fork('test/integration/log-writer.ts', [path], { execArgv: ['--import', 'tsx'] });
+    const child = fork('test/integration/log-writer.ts', [path]);
     const ended = once(child, 'exit');
     try {
       // It has the folder since before its first record.

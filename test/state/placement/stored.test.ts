@@ -38,7 +38,7 @@ describe('placement with data folders', function stored() {
     assert.equal(nodes.info('a').partial, 64);
   });
 
-  it('has all of a large change or none of it, whenever the power fails', async () => {
+  it('has all of a large change or none of it, whenever the power fails @slow', async () => {
     const nodes = await startPlaced(['a'], { slots: 1 }, data);
     const write = (round: number): Promise<unknown> => {
       const value = new Uint8Array(500_000).fill(round);
@@ -62,7 +62,7 @@ describe('placement with data folders', function stored() {
     assert.equal(kept.size, 2);
   });
 
-  it('copies and stores the largest record, and refuses a larger one', async () => {
+  it('copies and stores the largest record, and refuses a larger one @slow', async () => {
     const nodes = await startPlaced(['a', 'b'], {}, data);
     const { owner, copy } = nodes.placesOf('k');
     const bytes = 15 * 1024 * 1024;

@@ -58,7 +58,7 @@ describe('strict keys', function strict() {
 });
 
 describe('strict keys with three voters', () => {
-  it('go on without any one node, and survive a power failure of all', async function voters() {
+  it('go on without any one node, and survive a power failure of all @slow', async function voters() {
     this.timeout(60_000);
     const nodes = new PlacedNodes(1, names, { strict: true, slots: 16 });
     const { cluster } = nodes;

@@ -8,7 +8,7 @@ import { TestCluster } from '../three-nodes.js';
 describe('bus/event-encoder', function large() {
   this.timeout(30_000);
 
-  it('refuses an event that no peer would put together, and sends the largest that one will', async () => {
+  it('refuses an event that no peer would put together, and sends the largest that one will @slow', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.settle(Promise.all([cluster.start('a'), cluster.start('b')]), 20_000);
     const got: number[] = [];

@@ -4,7 +4,7 @@ import { runBusSeed } from '../../../../src/cluster/bus/sim/run-bus-seed.js';
 describe('testing/bus', function busScenario() {
   this.timeout(120_000);
 
-  it('accounts for every event under random faults', async () => {
+  it('accounts for every event under random faults @slow', async () => {
     for (let seed = 1; seed <= 8; seed += 1) {
       const outcome = await runBusSeed(seed);
       assert.deepEqual(outcome.faults, [], `seed ${seed}`);

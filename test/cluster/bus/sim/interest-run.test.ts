@@ -11,7 +11,7 @@ describe('testing/interest-run', function interestRun() {
     assert.ok(cost.unwanted < 10, JSON.stringify(cost));
   });
 
-  it('lets ten nodes know a set of 50,000 devices within a second and 6 bytes a device', async () => {
+  it('lets ten nodes know a set of 50,000 devices within a second and 6 bytes a device @slow', async () => {
     const cost = await measureInterest(10, 50_000, 'set');
     assert.ok(cost.convergedMs <= 1000, JSON.stringify(cost));
     assert.ok(cost.bytesPerPeer > 50_000 && cost.bytesPerPeer < 300_000, JSON.stringify(cost));

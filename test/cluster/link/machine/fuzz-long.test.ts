@@ -16,7 +16,7 @@ const frames = Number(process.env['FUZZ_LONG_FRAMES'] ?? 20_000);
 const seed = Number(process.env['FUZZ_SEED'] ?? 1);
 const bounds = { payloadMaxBytes: 300_000, assemblyMaxBytes: 500_000, streamsMax: 40, malformedMax: 200 };
 
-describe('long frames', () => {
+describe('long frames @slow', () => {
   for (const isServer of [true, false]) {
     it(`never throw at a ${isServer ? 'server' : 'client'} (${frames / 2} frames, sim seed ${seed})`, () => {
       const random = new SeededRandom(seed + (isServer ? 1000 : 0));

@@ -189,7 +189,7 @@ describe('known failures of other engines', () => {
     });
   }
 
-  it('copies each byte of a long message only a few times, for any length', () => {
+  it('copies each byte of a long message only a few times, for any length @slow', () => {
     const copied = (mebibytes: number): number => {
       const pair = new EnginePair();
       pair.cut = (bytes) => {

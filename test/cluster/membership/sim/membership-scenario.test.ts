@@ -22,7 +22,7 @@ const onceBroken: readonly { readonly seed: number; readonly was: string }[] = [
 ];
 
 describe('the membership scenario', () => {
-  it('passes a range of seeds, and exercises every rule and every disturbance in it', async () => {
+  it('passes a range of seeds, and exercises every rule and every disturbance in it @slow', async () => {
     const totals: Record<string, number> = {};
     for (let seed = 1; seed <= 25; seed += 1) {
       const outcome = await membershipScenario.run(seed);
@@ -53,13 +53,13 @@ describe('the membership scenario', () => {
   }).timeout(120_000);
 
   for (const { seed, was } of onceBroken) {
-    it(`still passes sim seed ${seed}: ${was}`, async () => {
+    it(`still passes sim seed ${seed}: ${was} @slow`, async () => {
       assert.deepEqual((await membershipScenario.run(seed)).faults, []);
     }).timeout(120_000);
   }
 
   for (const [rule, wrap] of breakers()) {
-    it(`catches a membership that breaks ${rule}`, async () => {
+    it(`catches a membership that breaks ${rule} @slow`, async () => {
       const broken = new Set<MembershipRule | undefined>();
       for (let seed = 1; seed <= 12 && !broken.has(rule); seed += 1) {
         const { faults } = await new MembershipRun(seed, { wrap }).run();

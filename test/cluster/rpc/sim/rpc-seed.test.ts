@@ -4,7 +4,7 @@ import { runRpcSeed } from '../../../../src/cluster/rpc/sim/rpc-seed.js';
 describe('calls under faults', function seeds() {
   this.timeout(120_000);
 
-  it('keeps its promises for 200 seeds', async () => {
+  it('keeps its promises for 200 seeds @slow', async () => {
     const outcomes: Record<string, number> = {};
     for (let seed = 1; seed <= 200; seed += 1) {
       const report = await runRpcSeed(seed, { nodes: 3, calls: 24, faults: 8 });

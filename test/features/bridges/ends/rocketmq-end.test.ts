@@ -81,7 +81,7 @@ describe('the RocketMQ end, with a stand-in for the proxy', () => {
     await rig.settled(2);
   });
 
-  it('loses nothing when the proxy is killed', async () => {
+  it('loses nothing when the proxy is killed @slow', async () => {
     const { proxy, fields } = await start();
     await rig.start(fields);
     await rig.sendThroughOutage(2000, proxy);

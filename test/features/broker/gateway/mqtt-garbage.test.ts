@@ -26,7 +26,7 @@ const samples: readonly Packet[] = [
 ];
 
 describe('garbage at an MQTT listener', () => {
-  it('never makes the packet reader throw, in 100,000 mutated packets', function mutants() {
+  it('never makes the packet reader throw, in 100,000 mutated packets @slow', function mutants() {
     this.timeout(60_000);
     const random = new SeededRandom(7);
     const encoded = samples.map((packet) => generate(packet, { protocolVersion: 5 }));

@@ -69,7 +69,7 @@ describe('commands from any node', () => {
     assert.deepEqual(fleet.received, [1, 1]);
   });
 
-  it('reach all devices with a label, with one outcome each', async () => {
+  it('reach all devices with a label, with one outcome each @slow', async () => {
     const { fleet, cluster, devices } = await startFleet();
     const puts = Array.from({ length: 1200 }, (_, index) => {
       if (index > 0) fleet.connect(`n${1 + (index % 3)}`, `p/${index}`).subscribe();

@@ -58,7 +58,7 @@ describe('the state of a device', () => {
     });
   }
 
-  it('is reported once for thousands of devices, a few in each callback, and costs no responder', async () => {
+  it('is reported once for thousands of devices, a few in each callback, and costs no responder @slow', async () => {
     const { reported, states, events, responders, eventsPerCallbackMax } = await loseNode(4500, 4);
     assert.deepEqual([reported, states, events, responders], [1500, 1500, 1500, 3]);
     assert.ok(eventsPerCallbackMax <= 200, `${eventsPerCallbackMax} events in one callback`);

@@ -5,7 +5,7 @@ import { Simulator } from '../../../../src/testing/simulator.js';
 import { head, LocalRule } from './local-rule.js';
 
 describe('the keys of a rule', () => {
-  it('need one timer for 100,000 silent devices, and none after the stop', async () => {
+  it('need one timer for 100,000 silent devices, and none after the stop @slow', async () => {
     const rule = await LocalRule.start(`${head}alarm: { silent: 10m }`);
     for (let device = 0; device < 100_000; device += 1) {
       rule.send(String(device), 1);

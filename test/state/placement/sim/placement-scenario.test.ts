@@ -5,7 +5,7 @@ import { placementScenario } from '../../../../src/state/placement/sim/placement
 describe('the scenario placement', function scenario() {
   this.timeout(120_000);
 
-  it('passes each schedule with plain, strict and stored keys', async () => {
+  it('passes each schedule with plain, strict and stored keys @slow', async () => {
     for (let seed = 0; seed < 33; seed += 1) {
       assert.deepEqual((await placementScenario.run(seed)).faults, [], `seed ${seed}`);
     }

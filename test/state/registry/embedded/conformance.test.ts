@@ -5,7 +5,7 @@ describe('registry/embedded', function embedded() {
   this.timeout(120_000);
 
   for (const count of [1, 3, 5]) {
-    checkRegistry({ describe, it }, `${count} whole nodes`, async () => {
+    checkRegistry({ describe, it }, `${count} whole nodes${count === 1 ? '' : ' @slow'}`, async () => {
       const { cluster, names, voters, options, guest } = await startVoters(count);
       const { network, simulator } = cluster;
       const sessionMs = 2500;

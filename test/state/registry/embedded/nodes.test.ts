@@ -99,7 +99,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     assert.equal((await cluster.settle(registry.get('/k')))?.revision, 3);
   });
 
-  it('moves to another voter with a large state, and refuses changes that cannot work', async () => {
+  it('moves to another voter with a large state, and refuses changes that cannot work @slow', async () => {
     const { cluster, voters, guest } = await startVoters(1);
     const operator = guest.createBackend(voters, 20_000);
     const change = (kind: 'add' | 'remove', name: string) =>
