@@ -6,6 +6,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { build, type BuildOptions, type Metafile, type Plugin, type PluginBuild } from 'esbuild';
 import { buildPage } from './build-page.js';
 
@@ -33,6 +34,19 @@ const throughOneFile: Plugin = {
   },
 };
 
+/** Every start checks options. Loading all of valibot costs about 15 ms of CPU, so the few functions that are used become part of the code. */
+const ownValibot: Plugin = {
+  name: 'valibot',
+  setup(bundler) {
+    const path = fileURLToPath(import.meta.resolve('valibot'));
+    const license = readFileSync(join(dirname(path), '../LICENSE.md'), 'utf8');
+    bundler.onResolve({ filter: /^valibot$/ }, () => ({ path, sideEffects: false }));
+    bundler.onLoad({ filter: /[\\/]valibot[\\/]dist[\\/]/ }, () => ({
+      contents: `/*! valibot\n${license}*/\n${readFileSync(path, 'utf8')}`,
+    }));
+  },
+};
+
 /** The page of the console becomes part of the code. So it also works in a program that is bundled again. */
 const pageCode = `export const readPackedPage = async () => (${JSON.stringify(await buildPage())});`;
 const builtPage: Plugin = {
@@ -50,7 +64,7 @@ const options = {
   bundle: true,
   splitting: true,
   packages: 'external',
-  plugins: [builtPage, throughOneFile],
+  plugins: [builtPage, ownValibot, throughOneFile],
   format: 'esm',
   platform: 'node',
   target: 'node20.19',
@@ -60,7 +74,7 @@ const options = {
 const draft = await build({ ...options, write: false });
 const { metafile } = await build({
   ...options,
-  plugins: [builtPage, throughOneFile, keepCoreTogether(draft.metafile)],
+  plugins: [builtPage, ownValibot, throughOneFile, keepCoreTogether(draft.metafile)],
   // The added imports only decide about the chunks.
   logOverride: { 'ignored-bare-import': 'silent' },
 });
@@ -118,7 +132,7 @@ await build({
   },
   outfile: join(outdir, 'chunks/commonjs.cjs'),
   bundle: true,
-  plugins: [builtPage, { name: 'packages', setup: leavePackagesOut }],
+  plugins: [builtPage, ownValibot, { name: 'packages', setup: leavePackagesOut }],
   format: 'cjs',
   platform: 'node',
   target: 'node20.19',

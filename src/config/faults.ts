@@ -45,7 +45,12 @@ export function expectedOf(field: Field): string {
     return `an object of ${names.join(', ')}`;
   }
   if (form.kind === 'union') return `an object whose ${form.tag} is one of ${Object.keys(form.groups).join(', ')}`;
-  if (form.kind === 'either') return form.choices.map(expectedOf).join(', or ');
+  if (form.kind === 'either') {
+    return form.choices
+      .filter(({ traits }) => traits.isOld !== true)
+      .map(expectedOf)
+      .join(', or ');
+  }
   return plainWords[form.kind];
 }
 

@@ -17,7 +17,7 @@ import {
   unknown,
 } from 'valibot';
 import { findAddress } from '../core/address.js';
-import type { LeafForm } from './field.js';
+import type { LeafForm, Range } from './field.js';
 
 const schemas = new WeakMap<LeafForm, GenericSchema>();
 
@@ -47,12 +47,8 @@ function createSchema(form: LeafForm): GenericSchema {
     case 'count':
     case 'duration':
     case 'size':
-    case 'number': {
-      const amount = pipe(number(), minValue(form.least), maxValue(form.most));
-      return form.kind === 'number' || (form.kind === 'duration' && form.hasFractions)
-        ? amount
-        : pipe(amount, integer());
-    }
+    case 'number':
+      return createAmount(form);
     case 'boolean':
       return boolean();
     case 'choice':
@@ -63,4 +59,9 @@ function createSchema(form: LeafForm): GenericSchema {
       break;
   }
   return unknown();
+}
+
+function createAmount(form: LeafForm & Range): GenericSchema {
+  const amount = pipe(number(), minValue(form.least), maxValue(form.most));
+  return form.kind === 'number' || (form.kind === 'duration' && form.hasFractions) ? amount : pipe(amount, integer());
 }

@@ -62,7 +62,14 @@ export const rpcFields = fields({
    */
   timeoutMs: duration({ usual: '10s', hasFractions: true }),
   /** How the instance for a call is chosen. */
-  select: either([choice(strategies), callback<Exclude<Select, string>>()], { usual: 'local-first' }),
+  select: either(
+    [
+      choice(strategies.filter((name) => name !== 'rendezvous')),
+      choice(['rendezvous'], { isOld: true }),
+      callback<Exclude<Select, string>>(),
+    ],
+    { usual: 'local-first' },
+  ),
   /** Sends the stack traces of handlers to callers, RSocket clients included. @defaultValue `exposeStacks` of the node */
   exposeStacks: boolean(),
   /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. */

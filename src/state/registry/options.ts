@@ -40,7 +40,7 @@ export const registryFields = fields(
     }),
     /** Another store in place of the voters. @defaultValue the embedded registry */
     backend: provider,
-    /** The time after which the locks and ephemeral keys of a silent node go. 5s to 30s is sensible. */
+    /** The time after which the locks and ephemeral keys of a silent node go. 5s to 30s is sensible; below that, an election can cost the locks. */
     sessionMs: duration({ usual: '10s', least: 500, most: '10m' }),
     /** The time between two renewals of the session, at most a third of `session`. @defaultValue a fifth of `session` */
     heartbeatMs: duration({ least: 10 }),
