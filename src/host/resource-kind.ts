@@ -16,6 +16,10 @@ export interface ResourceDocument {
   readonly files: ReadonlyMap<string, ResourceFile>;
   /** The YAML of the document. */
   readonly source: string;
+  /** It was stored before `${NAME}` in a secret named a variable, so such a text stays the secret. */
+  readonly keepsPlaceholders?: boolean;
+  /** Names such a text in the log and in the status of the resource. */
+  readonly warn?: ((message: string) => void) | undefined;
 }
 
 /** A resource that runs on a node. A call never begins before the previous call has ended. */

@@ -30,6 +30,8 @@ export class LocalResource {
   #running: RunningResource | undefined;
   #runningKind: ResourceKind | undefined;
   #state: ResourceState;
+  /** What reading the running version has warned of. */
+  readonly #warnings = new Set<string>();
   #tries = 0;
   #dueAt: MonotonicMs | undefined;
   /** The call of the kind that has not ended. */
@@ -69,6 +71,7 @@ export class LocalResource {
     this.#wanted = wanted;
     if (isSame) return;
     this.#kind = kind;
+    this.#warnings.clear();
     this.#tries = 0;
     this.#dueAt = this.#deps.clock.now();
     this.report(kind === undefined ? 'unused' : 'starting');
@@ -105,7 +108,7 @@ export class LocalResource {
     try {
       await (kind === undefined ? this.#stopRunning('removed') : this.#start(kind));
       // `want` sets a time if another version came during the call.
-      if (this.#dueAt === undefined) this.report(kind === undefined ? 'unused' : 'ready', this.#running?.note?.());
+      if (this.#dueAt === undefined) this.report(kind === undefined ? 'unused' : 'ready', this.#note());
     } catch (error) {
       if (this.#dueAt !== undefined) return;
       const isWaiting = readField(error, 'code') === 'unavailable' && this.#tries < waitingTriesMax;
@@ -115,8 +118,18 @@ export class LocalResource {
     }
   }
 
+  #note(): string | undefined {
+    return [this.#running?.note?.() ?? [], ...this.#warnings].flat().join('; ') || undefined;
+  }
+
+  #warn(reason: string): void {
+    if (this.#warnings.has(reason)) return;
+    this.#warnings.add(reason);
+    this.#deps.logger.warn('a resource has a placeholder as its secret', { resource: this.#wanted.id, reason });
+  }
+
   async #start(kind: ResourceKind): Promise<void> {
-    const document = openDocument(this.#wanted);
+    const document = openDocument(this.#wanted, (reason) => this.#warn(reason));
     await kind.check(document);
     if (this.#running?.update !== undefined && this.#runningKind === kind) {
       await this.#running.update(document);

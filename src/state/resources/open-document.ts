@@ -1,76 +1,67 @@
-import { type Document, isCollection, isPair, isScalar, LineCounter, parseDocument, type ScalarTag, visit } from 'yaml';
+import { isCollection, isPair, isScalar, visit } from 'yaml';
+import { must } from '../../core/assert.js';
 import { base64ToBytes } from '../../core/base64.js';
 import { errorText, readField, withoutCode } from '../../core/errors.js';
 import { decodeTextFile } from '../../config/text-file.js';
+import { parseYaml, type YamlDocument } from '../../config/yaml.js';
 import type { ResourceDocument, ResourceFile } from '../../host/resource-kind.js';
 import type { ResourceFault } from './api.js';
-import type { StoredResource } from './stored-resource.js';
+import { sourceOf, type StoredResource } from './stored-resource.js';
 
 /** A mistake whose line counts from the beginning of its document. */
 export type DocumentFault = Omit<ResourceFault, 'file'>;
 
-/** Options for the parser. Its pretty errors quote the line, which may hold a key. */
-export const yamlOptions: { prettyErrors: boolean; stringKeys: boolean; customTags: ScalarTag[] } = {
-  prettyErrors: false,
-  stringKeys: true,
-  customTags: [{ tag: '!file', resolve: (name) => name }],
-};
-
 const commonFields: ReadonlySet<string> = new Set(['kind', 'name', 'nodes', 'needs']);
 
-/** Reads a stored resource for its kind. */
-export function openDocument({ id, source, files: stored }: StoredResource): ResourceDocument {
-  const files = new Map(Object.entries(stored));
-  const { fields, texts } = readValues(parseDocument(source, yamlOptions), files);
-  return { name: id.slice(id.indexOf('/') + 1), fields: ownFields(fields), texts: ownFields(texts), files, source };
+/** Reads a stored resource for its kind. `warn` gets a line for each placeholder that stays a text. */
+export function openDocument(resource: StoredResource, warn?: (message: string) => void): ResourceDocument {
+  const { id, revision, sourceWithVariables } = resource;
+  const source = sourceOf(resource);
+  const files = new Map(Object.entries(resource.files));
+  const { value, typed } = parseOne(source).values((name) => contentOf(files.get(name)));
+  const keepsPlaceholders = revision > 0 && sourceWithVariables === undefined && source.includes('${');
+  return {
+    name: id.slice(id.indexOf('/') + 1),
+    fields: ownFields(value),
+    texts: ownFields(typed),
+    files,
+    source,
+    ...(keepsPlaceholders ? { keepsPlaceholders, warn } : {}),
+  };
 }
 
-/** The values of a document, as YAML reads them and as they were typed. It changes the scalars of the document. */
-export function readValues(
-  document: Document,
-  files: ResourceDocument['files'],
-): Pick<ResourceDocument, 'fields' | 'texts'> {
-  visit(document, {
-    Scalar: (_key, node) => {
-      const file = node.tag === '!file' ? files.get(node.source ?? '') : undefined;
-      if (file !== undefined) node.value = contentOf(file);
-    },
-  });
-  const fields: Record<string, unknown> = document.toJS();
-  visit(document, {
-    Scalar: (_key, node) => {
-      node.value = node.source;
-    },
-  });
-  return { fields, texts: document.toJS() };
+function parseOne(source: string): YamlDocument {
+  const [document] = parseYaml(source);
+  return must(document, 'a document');
 }
 
 /** Whether a document has the field `nodes`. */
 export function selectsNodes({ source }: ResourceDocument): boolean {
-  return parseDocument(source, yamlOptions).has('nodes');
+  return parseOne(source).tree.has('nodes');
 }
 
 /** The fields that belong to the kind, sorted by name. */
-export function ownFields(fields: ResourceDocument['fields']): ResourceDocument['fields'] {
-  const names = Object.keys(fields).filter((name) => !commonFields.has(name));
-  return Object.fromEntries(names.toSorted().map((name) => [name, fields[name]]));
+export function ownFields(fields: unknown): ResourceDocument['fields'] {
+  const names = Object.keys(fields ?? {}).filter((name) => !commonFields.has(name));
+  return Object.fromEntries(names.toSorted().map((name) => [name, readField(fields, name)]));
 }
 
-function contentOf({ base64 }: ResourceFile): string | Uint8Array {
-  const bytes = base64ToBytes(base64);
+/** The text of a file, or its bytes if it is no text. */
+export function contentOf(file: ResourceFile | undefined): string | Uint8Array | undefined {
+  if (file === undefined) return undefined;
+  const bytes = base64ToBytes(file.base64);
   const read = decodeTextFile(bytes);
   return read.kind === 'text' ? read.text : bytes;
 }
 
-/** Finds the place of an error in a document. An error may bring exact places as its `details`. */
+/** Finds the place of an error in a document. An error may bring exact places, or the paths of fields, as its `details`. */
 export function locateError(source: string, error: unknown): readonly DocumentFault[] {
   const details = readField(error, 'details');
   if (Array.isArray(details) && details.length > 0 && details.every(isFault)) return details;
   const message = withoutCode(errorText(error));
-  const lineCounter = new LineCounter();
-  const { contents } = parseDocument(source, { ...yamlOptions, lineCounter });
-  const { line, col } = lineCounter.linePos(findNamed(contents, message, true)?.offset ?? 0);
-  return [{ line, column: col, message }];
+  const document = parseOne(source);
+  const offset = findNamed(document.tree.contents, message, true)?.offset ?? 0;
+  return document.locate(error, [], 'name') ?? [{ ...document.placeAt(offset), message }];
 }
 
 function isFault(value: unknown): value is DocumentFault {
@@ -104,14 +95,18 @@ function findNamed(node: unknown, message: string, isRoot = false): Mention | un
 }
 
 /** The YAML of a resource for people. Secrets become `!hidden`, which `apply` refuses. */
-export function showResource({ id, source }: StoredResource): string {
+export function showResource(resource: StoredResource): string {
+  const { id, sourceWithVariables } = resource;
+  const source = sourceOf(resource);
   // The key of a rule is an expression.
   if (id.startsWith('rule/') || !/key|pass|secret|token|authorization|credentials|@|=/i.test(source)) return source;
   let text = '';
   let done = 0;
-  visit(parseDocument(source, yamlOptions), {
+  visit(parseOne(source).tree, {
     Scalar: (place, value, path) => {
       if (place === 'key' || value.tag === '!file' || !value.range) return;
+      // The name of a variable is no secret.
+      if (sourceWithVariables !== undefined && /^\$\{\w+\}$/.test(value.source ?? '')) return;
       const names = path.flatMap((node) => (isPair(node) ? [String(node.key)] : [])).join('.');
       // The key of a forward is an expression too.
       const hasSecretName = secretName.test(names) && names !== 'forwards.key';

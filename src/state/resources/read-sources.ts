@@ -1,11 +1,11 @@
-import { Composer, Parser, type Document, isMap, isScalar, LineCounter, parseAllDocuments, visit } from 'yaml';
-import { ClusterError } from '../../core/errors.js';
+import { isMap } from 'yaml';
+import { ClusterError, readField } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
-import { findYamlHabit, repairYaml } from '../../config/yaml-text.js';
+import { parseYaml, type YamlDocument } from '../../config/yaml.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection, ResourceFault, ResourceSource } from './api.js';
-import { type DocumentFault, locateError, ownFields, readValues, yamlOptions } from './open-document.js';
-import type { StoredResource } from './stored-resource.js';
+import { type DocumentFault, locateError, ownFields } from './open-document.js';
+import { namesVariables, sourceForOlderNodes, type StoredResource } from './stored-resource.js';
 
 /** Where a document begins. */
 export interface DocumentPlace {
@@ -51,35 +51,27 @@ export async function readSources(
 }
 
 async function readSource(
-  { file, text: given, files = {} }: ResourceSource,
+  { file, text, files = {} }: ResourceSource,
   digest: Digest,
   { drafts, faults }: ReadSources,
   pause?: () => Promise<void>,
 ): Promise<void> {
-  const text = repairYaml(given).replaceAll('\r\n', '\n');
-  const lineCounter = new LineCounter();
-  for (const document of new Composer(yamlOptions).compose(new Parser(lineCounter.addNewLine).parse(text))) {
+  for (const document of parseYaml(text.replaceAll('\r\n', '\n'))) {
     await pause?.();
-    const { contents, errors, warnings } = document;
-    const [mistake] = [...errors, ...warnings];
-    if (mistake !== undefined) {
-      const habit = findYamlHabit(text);
-      if (habit !== undefined) {
-        faults.push({ file, ...habit.place, message: `expected ${habit.expected}, found ${habit.found}` });
-        return;
-      }
-      const { line, col } = lineCounter.linePos(mistake.pos[0]);
-      faults.push({ file, line, column: col, message: `${mistake.message}${hints[mistake.code] ?? ''}` });
+    const { contents, errors, warnings } = document.tree;
+    const fault = document.findFault();
+    if (fault !== undefined) {
+      const last = faults.at(-1);
+      // Each document with a mistake finds the first tab of the file.
+      if (last?.file === file && last.line === fault.line) return;
+      faults.push({ file, ...fault, message: fault.message + (hints[(errors[0] ?? warnings[0])?.code ?? ''] ?? '') });
       continue;
     }
-    if (contents === null || (isScalar(contents) && contents.value === null)) continue;
-    const { line, col } = lineCounter.linePos(contents.range[0]);
-    const source = text.slice(contents.range[0] - col + 1, contents.range[2]).replace(/^--- /, '    ');
+    if (contents === null || document.isEmpty) continue;
+    const { line, column } = document.placeAt(contents.range[0]);
+    const source = document.text.slice(contents.range[0] - column + 1, contents.range[2]).replace(/^--- /, '    ');
     try {
-      const resource = {
-        ...readDocument(document, files, digest),
-        source: source.endsWith('\n') ? source : `${source}\n`,
-      };
+      const resource = toResource(document, source.endsWith('\n') ? source : `${source}\n`, files, digest);
       const first = drafts.get(resource.id);
       if (first !== undefined) throw invalid(`name: ${resource.id} is also at ${first.file}:${first.line}`);
       drafts.set(resource.id, { resource, file, line });
@@ -91,34 +83,40 @@ async function readSource(
 
 const hints: Readonly<Record<string, string>> = {
   DUPLICATE_KEY: '; put a line with --- between two documents',
-  TAG_RESOLVE_FAILED: '; write the value, in quotes if it begins with !',
+  TAG_RESOLVE_FAILED: '; in place of !hidden, write the value',
 };
 
-function readDocument(
-  document: Document,
+function toResource(
+  document: YamlDocument,
+  source: string,
   given: StoredResource['files'],
   digest: Digest,
-): Omit<StoredResource, 'source'> {
-  if (!isMap(document.contents)) {
+): StoredResource {
+  if (!isMap(document.tree.contents)) {
     throw invalid('a document has the fields kind and name; put a line with --- between two documents');
   }
   const files = new Map<string, ResourceFile>();
-  for (const { name } of findFiles(document)) {
+  for (const { name } of document.namedFiles()) {
     const file = Object.hasOwn(given, name) ? given[name] : undefined;
     if (file === undefined) throw invalid(`the file ${name} was not sent with the document`);
     files.set(name, file);
   }
-  const { fields, texts } = readValues(document, new Map());
-  const { kind, name, nodes = {}, needs = [] } = texts;
+  const { value, typed } = document.values();
+  const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) => readField(typed, one));
   if (!isName(kind)) throw optionError('kind', 'give the kind of the document, such as rule', kind);
   if (!isName(name)) throw optionError('name', 'give up to 100 letters, digits, ".", "_", "@" or "-"', name);
+  const id = `${kind}/${name}`;
+  const hasVariables = namesVariables(id, typed);
+  const content = JSON.stringify([ownFields(value), ownFields(typed), [...files]]);
   return {
-    id: `${kind}/${name}`,
+    id,
     revision: 0,
     nodes: readSelection(nodes),
     needs: readList('needs', 'give resources, such as [stream/readings]', needs),
     files: Object.fromEntries(files),
-    digest: digest(JSON.stringify([ownFields(fields), ownFields(texts), [...files]])),
+    // The same fields meant something else while their placeholders were texts.
+    digest: digest(hasVariables ? `${content} variables` : content),
+    ...(hasVariables ? { source: sourceForOlderNodes, sourceWithVariables: source } : { source }),
   };
 }
 
@@ -142,28 +140,6 @@ function readList(field: string, todo: string, value: unknown): readonly string[
     if (typeof item === 'string' && /^[^\s,=*]+$/.test(item)) return item;
     throw optionError(field, todo, item);
   });
-}
-
-function findFiles(document: Document): { readonly name: string; readonly offset: number }[] {
-  const found: ReturnType<typeof findFiles> = [];
-  visit(document, {
-    Scalar: (_key, { tag, source = '', range }) => {
-      if (tag === '!file') found.push({ name: source, offset: range?.[0] ?? 0 });
-    },
-  });
-  return found;
-}
-
-/** The files that a text names with `!file`. */
-export function findNamedFiles(text: string): readonly { name: string; line: number; column: number }[] {
-  if (!text.includes('!file')) return [];
-  const lineCounter = new LineCounter();
-  return parseAllDocuments(repairYaml(text), { ...yamlOptions, lineCounter })
-    .flatMap((document) => findFiles(document))
-    .map(({ name, offset }) => {
-      const { line, col } = lineCounter.linePos(offset);
-      return { name, line, column: col };
-    });
 }
 
 /** Converts lines of a document to lines of its file. */

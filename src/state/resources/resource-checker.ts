@@ -7,13 +7,22 @@ import { endsInTime, waitUntil } from '../../core/time/waiting.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import { kindCallMs } from './local-resource.js';
 import { type DocumentFault, locateError, openDocument } from './open-document.js';
-import { isSelected, kindOf, type SelectableNode, type StoredResource } from './stored-resource.js';
+import {
+  isSelected,
+  kindOf,
+  namesVariables,
+  type SelectableNode,
+  sourceOf,
+  type StoredResource,
+} from './stored-resource.js';
 
 /** What a kind says about a document. */
 export interface Verdict {
   readonly id: string;
   readonly faults: readonly DocumentFault[];
   readonly needs: readonly string[];
+  /** Older nodes leave it out. They accept a placeholder as a secret. */
+  readonly knowsPlaceholders?: true;
 }
 
 /** What checking documents needs. */
@@ -37,16 +46,19 @@ export async function checkHere(
   const verdicts: Verdict[] = [];
   const pause = createYield(clock);
   for (const resource of resources) {
-    const { id, source } = resource;
+    const { id } = resource;
     const kind = findKind(id);
     if (kind === undefined) continue;
     try {
       const document = openDocument(resource);
+      if (resource.sourceWithVariables === undefined && namesVariables(id, document.texts)) {
+        throw new ClusterError('incompatible', 'this document names variables: upgrade all nodes, and apply it again');
+      }
       const isDone = await endsInTime(clock, kindCallMs, Promise.resolve(kind.check(document)));
       if (!isDone) throw new ClusterError('deadline-exceeded', `the check took more than ${kindCallMs} ms`);
-      verdicts.push({ id, faults: [], needs: kind.needs?.(document) ?? [] });
+      verdicts.push({ id, faults: [], needs: kind.needs?.(document) ?? [], knowsPlaceholders: true });
     } catch (error) {
-      verdicts.push({ id, faults: locateError(source, error), needs: [] });
+      verdicts.push({ id, faults: locateError(sourceOf(resource), error), needs: [] });
     }
     await pause();
   }
@@ -68,6 +80,11 @@ export async function checkInCluster(
   const take = (answer: readonly Verdict[]): void => {
     for (const verdict of answer) if (open.delete(verdict.id)) verdicts.set(verdict.id, verdict);
   };
+  const isTrusted = ({ id, faults, knowsPlaceholders }: Verdict): boolean =>
+    knowsPlaceholders === true ||
+    faults.length > 0 ||
+    deps.findKind(id) === undefined ||
+    open.get(id)?.source.includes('${') !== true;
   take(await checkHere(deps, openAt(self)));
   const asked = new Set(deps.others().filter((node) => openAt(node).length > 0));
   const answers = new Listeners<void>();
@@ -75,7 +92,10 @@ export async function checkInCluster(
   for (const node of asked) {
     void deps
       .ask(node.name, openAt(node), waitMs)
-      .then(take, (error: unknown) => logger.debug('a node did not check documents', { node: node.name, error }))
+      .then(
+        (answer) => take(answer.filter(isTrusted)),
+        (error: unknown) => logger.debug('a node did not check documents', { node: node.name, error }),
+      )
       .finally(() => {
         asked.delete(node);
         answers.tell();
@@ -99,7 +119,7 @@ function checkUnused({ kindNames }: CheckerDeps, resource: StoredResource): read
     kind === 'config'
       ? findConfigFault(openDocument(resource).fields)
       : `kind: no selected node has the kind ${kind}; this node has ${kindNames().join(', ')}`;
-  return fault === undefined ? [] : locateError(resource.source, fault);
+  return fault === undefined ? [] : locateError(sourceOf(resource), fault);
 }
 
 /** A config has the field `value` and no other. */

@@ -16,7 +16,7 @@ import { type CheckerDeps, checkInCluster } from './resource-checker.js';
 import { headPath, type LogWrites, type ResourceLog } from './resource-log.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import { sortByNeeds } from './sort-by-needs.js';
-import { isSameResource, matchesFilter, type ResourceSet, type StoredResource } from './stored-resource.js';
+import { isSameResource, matchesFilter, type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
 
 /** What changing resources needs. */
 export interface EditorDeps extends CheckerDeps {
@@ -112,10 +112,10 @@ export class ResourceEditor {
 
   async #prepare(sources: readonly ResourceSource[]): Promise<Edit> {
     const { drafts, faults } = await readSources(sources, this.#deps.digest, createYield(this.#deps.clock));
-    // A document that is stored already was checked before its commit.
+    // A document that is stored already was checked before its commit, but perhaps not for placeholders.
     const known = this.#deps.mirror.log.resources;
     const changed = Array.from(drafts.values(), ({ resource }) => resource).filter(
-      (one) => !isSameResource(known.get(one.id), one),
+      (one) => !isSameResource(known.get(one.id), one) || one.source.includes('${'),
     );
     const verdicts = await checkInCluster(this.#deps, changed);
     const checked = new Map<string, StoredResource>();
@@ -211,12 +211,13 @@ function checkSet(resources: ResourceSet, drafts: ReadonlyMap<string, Draft> = n
   const report = (id: string, message: string): void => {
     const draft = drafts.get(id);
     if (draft === undefined) throw new ClusterError('invalid-options', `nothing was changed: ${id} ${message}`);
-    faults.push(...placeFaults(draft, locateError(draft.resource.source, message)));
+    faults.push(...placeFaults(draft, locateError(sourceOf(draft.resource), message)));
   };
   let length = 0;
-  for (const { id, needs, source, files } of resources.values()) {
+  for (const resource of resources.values()) {
+    const { id, needs, files } = resource;
     for (const need of needs) if (!resources.has(need)) report(id, `needs ${need}, which would be missing`);
-    length += Object.values(files).reduce((sum, { base64 }) => sum + base64.length, source.length);
+    length += Object.values(files).reduce((sum, { base64 }) => sum + base64.length, sourceOf(resource).length);
   }
   sortByNeeds(resources, (ids) =>
     report(ids.find((id) => drafts.has(id)) ?? ids[0] ?? '', `needs itself: ${ids.join(' > ')}`),

@@ -3,7 +3,8 @@ import { dirname, join, resolve } from 'node:path';
 import { ClusterError, errorText } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import { decodeTextFile } from '../../config/text-file.js';
-import { findNamedFiles, refuseFaults } from './read-sources.js';
+import { parseYaml } from '../../config/yaml.js';
+import { refuseFaults } from './read-sources.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { ResourceSource } from './api.js';
 import { signCode } from './resource-code.js';
@@ -47,7 +48,8 @@ async function readSource(file: string, codeKey: string | undefined): Promise<Re
     throw refuseFaults([{ file, line, column, message: `expected ${expected}, found ${found}` }]);
   }
   const files = new Map<string, ResourceFile>();
-  for (const { name, line, column } of findNamedFiles(read.text)) {
+  const documents = read.text.includes('!file') ? [...parseYaml(read.text)] : [];
+  for (const { name, line, column } of documents.flatMap((document) => document.namedFiles())) {
     try {
       if (!files.has(name)) files.set(name, await readAttached(resolve(dirname(file), name), codeKey));
     } catch (error) {

@@ -9,7 +9,10 @@ export interface StoredResource {
   readonly revision: number;
   readonly nodes: NodeSelection;
   readonly needs: readonly string[];
+  /** The YAML. Read it by `sourceOf`. */
   readonly source: string;
+  /** The YAML of a document that names variables. Its `source` is then a text that older nodes refuse. */
+  readonly sourceWithVariables?: string;
   readonly files: Readonly<Record<string, ResourceFile>>;
   /** A hash of fields and files. Comments, layout, `nodes` and `needs` do not count, so a change of them restarts nothing. */
   readonly digest: string;
@@ -42,5 +45,19 @@ export function matchesFilter(id: string, filter: string | undefined): boolean {
 
 /** Says whether writing `next` would change nothing. */
 export function isSameResource(known: StoredResource | undefined, next: StoredResource): boolean {
-  return known?.digest === next.digest && known.source === next.source;
+  return known?.digest === next.digest && sourceOf(known) === sourceOf(next);
 }
+
+/** The YAML as it was applied. */
+export function sourceOf({ source, sourceWithVariables = source }: StoredResource): string {
+  return sourceWithVariables;
+}
+
+/** Whether the fields name a variable in a form that older nodes would take as the secret itself. A config has no secrets. */
+export function namesVariables(id: string, texts: unknown): boolean {
+  const forms = /\$\$\{|\$\{(?:ACCOUNT|BRIDGE|BROKER|LISTENER|RULE)_|"[eE][nN][vV]":"BROKER_/;
+  return kindOf(id) !== 'config' && forms.test(JSON.stringify(texts));
+}
+
+/** Older nodes fail at an alias without an anchor, whatever the kind is, and they report its name as the reason. */
+export const sourceForOlderNodes = 'variables: *upgrade-this-node-to-read-the-variables-of-this-document\n';

@@ -1,8 +1,15 @@
 import { type Document, isNode, LineCounter, parseAllDocuments, parseDocument } from 'yaml';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { findYamlHabit, repairYaml } from '../../../config/yaml-text.js';
-import { readValues, yamlOptions } from '../../../state/resources/open-document.js';
+import { YamlDocument } from '../../../config/yaml.js';
+import { contentOf } from '../../../state/resources/open-document.js';
 import type { ResourceSource } from '../../../state/resources/api.js';
+
+const yamlOptions = {
+  prettyErrors: false,
+  stringKeys: true,
+  customTags: [{ tag: '!file', resolve: (name: string) => name }],
+};
 
 /** Reads each document of a YAML or JSON file. Throws `invalid-options` with file, line and column. */
 export function readDocuments<T>(
@@ -31,9 +38,8 @@ export function readDocuments<T>(
       );
     }
     try {
-      const { fields, texts }: { fields: unknown; texts: unknown } = readValues(
-        document,
-        new Map(Object.entries(files)),
+      const { value: fields, typed: texts } = new YamlDocument(text, document, lineCounter).values((name) =>
+        contentOf(files[name]),
       );
       return fields === null ? [] : [read(fields, texts)];
     } catch (error) {
