@@ -83,7 +83,8 @@ export type {
   AlarmSeverity,
 } from './features/rules/api/rule-state.js';
 export type { NodeBusOptions } from './cluster/bus/options.js';
-export type { ClusterNode, NodeState } from './node/cluster-node.js';
+export type { ClusterNode } from './node/cluster-node.js';
+export type { NodeState } from './host/host-node.js';
 export { connectGuest, type GuestOptions } from './node/guests/connect-guest.js';
 export { connectRsocket, type RsocketServer, type RsocketServerOptions } from './node/connect-rsocket.js';
 export { createLocalBus, type LocalBusOptions } from './cluster/bus/create-local-bus.js';
@@ -91,7 +92,7 @@ export { type ProcessesOptions, runProcesses } from './node/processes/run-proces
 export { createNode } from './node/create-node.js';
 export type { GuestNode, MemberView } from './node/guests/guest-node.js';
 export type { KeyRing } from './node/key-ring.js';
-export type { MembersEvent } from './node/members-stream.js';
+export type { MembersEvent } from './cluster/membership/members-stream.js';
 export { type DefinedEvent, defineEvent, type EventDefinition } from './cluster/bus/define-event.js';
 export { loadProducts } from './features/devices/products/load-products.js';
 export { loadDeviceProtocol, type ProtocolSource } from './features/devices/products/load-protocol.js';
@@ -108,7 +109,7 @@ export {
   type CreateComponent,
   type NodeGateway,
   type NodeGatewayOptions,
-} from './features/devices/gateway.js';
+} from './features/devices/api/gateway.js';
 export { createConsole, type NodeConsole } from './console/create-console.js';
 export type { ConsoleOptions } from './console/console-options.js';
 export type { AuditEntry } from './host/audit-log.js';
@@ -237,7 +238,6 @@ export type {
   DirectoryHandle,
   Leader,
   LockOptions,
-  ProcessFacts,
   Registry,
   RegistryEvent,
   RegistryLock,
@@ -248,6 +248,7 @@ export type {
   RegistryWatchOptions,
   RegistryWriteOptions,
 } from './state/registry/api.js';
+export type { ProcessFacts } from './core/process-facts.js';
 export type {
   ChangeFollower,
   CommitResult,
@@ -338,7 +339,7 @@ export {
 export type { Address } from './core/address.js';
 export type { CancelTimer, Clock, MonotonicMs, WallMs } from './core/clock.js';
 export type { Random } from './core/random.js';
-export type { NodeParts } from './host/node-parts.js';
+export type { NodeParts } from './state/placement/feature.js';
 export { ProcessMetrics } from './io/metrics/process-metrics.js';
 export type { Codec } from './io/codec/api.js';
 export type { Connection, Connections, ConnectionServer } from './io/transport/connections.js';
@@ -451,5 +452,5 @@ export type {
   RunningResource,
 } from './host/resource-kind.js';
 export type { Startup, StartupPart } from './host/startup.js';
-export type { ClusterConfig, ConfigSchema } from './state/resources/lazy-resources.js';
-export type { ResourceOptions } from './state/resources/resource-options.js';
+export type { ClusterConfig, ConfigSchema } from './state/resources/node-resources.js';
+export type { ResourceOptions } from './node/options/resource-options.js';

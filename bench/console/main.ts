@@ -5,7 +5,7 @@ import { get, type IncomingMessage } from 'node:http';
 import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { createConsole, createNode } from '../../src/index.js';
-import { loadDevices } from '../../src/features/devices/lazy-devices.js';
+import { loadDevices } from '../../src/features/devices/api/directory.js';
 
 const isSmoke = process.argv.includes('--smoke');
 const [devices, topics, rounds] = isSmoke ? [2000, 200, 1] : [100_000, 10_000, 7];

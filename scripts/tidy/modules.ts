@@ -1,6 +1,8 @@
 /**
  * The folders of `src` in their order, and what they may use from outside: the rules behind docs/architecture.md.
+ * The order of the features is that of their list in the source, so a new feature needs no line here.
  */
+import { readFileSync } from 'node:fs';
 
 /** A package or Node module, and the files that may use it. */
 export interface Permit {
@@ -11,13 +13,8 @@ export interface Permit {
   readonly dynamic?: boolean;
 }
 
-/** The folders in `state/` and `features/`. */
-export const featureFolders: readonly string[] = [
-  ...['registry', 'placement', 'streams', 'resources'].map((name) => `state/${name}`),
-  ...['objects', 'shared', 'jobs', 'devices', 'edge', 'broker', 'rules', 'bridges', 'operations'].map(
-    (name) => `features/${name}`,
-  ),
-];
+/** The folders in `state/` and `features/`, in the order of the list of features. */
+export const featureFolders: readonly string[] = readFeatureFolders();
 
 /** A folder may import only the folders before it. A folder that is not named here may not exist. */
 export const folders: readonly string[] = [
@@ -37,16 +34,16 @@ export const folders: readonly string[] = [
   '.',
 ];
 
-const usesRxjs = /^(cluster\/(bus|rpc)|host|state|features|node|testing)\//;
+const usesRxjs = /^(cluster\/(membership|bus|rpc)|host|state|features|node|testing)\//;
 const bridgeEnds = /^features\/bridges\/ends\//;
 
 /** Files of features that use Node.js themselves. All others use it through `io/`. */
 const featuresWithNode = [
   /^state\/registry\/(external\/|registry-config\.ts$)/,
-  /^state\/resources\/(resource-code|resource-files|start)\.ts$/,
+  /^state\/resources\/(api\/resource-(code|files)|kinds|start)\.ts$/,
   /^features\/devices\/(network\/http\/|(listeners\/open-device-listener|products\/product-files)\.ts$)/,
   /^features\/devices\/protocols\/sparkplug\/payload-parts\.ts$/,
-  /^features\/broker\/(logins\/|(listener-options|open-listener)\.ts$)/,
+  /^features\/broker\/(logins\/|(kinds|listener-options|open-listener)\.ts$)/,
   /^features\/rules\/(cluster\/(action-services|local-host|send-mail|value-text)|node-rules|trial\/trial-clock)\.ts$/,
   /^features\/bridges\/(ends\/|file-tools\.ts$)/,
   /^features\/operations\/(backup-folder|machine-checks|mqtt-load)\.ts$/,
@@ -99,7 +96,7 @@ export const mayNameBuffer: RegExp =
 
 /** Files that load modules of users, whose names are known at run time only. */
 export const loadsModules: RegExp =
-  /^src\/(cli\/load-extensions|console\/packed-page|state\/resources\/resource-code)\.ts$/;
+  /^src\/(cli\/load-extensions|console\/packed-page|state\/resources\/api\/resource-code)\.ts$/;
 
 /** Files that may read the real clock and real randomness. */
 export const realTime: readonly RegExp[] = [
@@ -118,4 +115,13 @@ export function folderOf(path: string): string | undefined {
   if (path === 'src/index.ts') return '.';
   if (path.includes('/sim/')) return 'testing';
   return folders.find((name) => path.startsWith(`src/${name}/`)) ?? (path.split('/').slice(1, -1).join('/') || path);
+}
+
+/** The list imports each feature under its name, and is read as text so that the rules load no code of the product. */
+function readFeatureFolders(): readonly string[] {
+  const text = readFileSync(new URL('../../src/node/features.ts', import.meta.url), 'utf8');
+  const imports = text.matchAll(/import \{ (\w+) \} from '\.\.\/((?:state|features)\/[\w-]+)\/feature\.js'/g);
+  const byName = new Map(Array.from(imports, ([, name = '', folder = '']) => [name, folder]));
+  const [, list = ''] = /export const features\b[^=]*= \[([^\]]*)\]/.exec(text) ?? [];
+  return (list.match(/\w+/g) ?? []).flatMap((name) => byName.get(name) ?? []);
 }

@@ -4,7 +4,6 @@
  */
 import ts from 'typescript';
 import { featureFolders, folderOf, folders, loadsModules, mayNameBuffer, permits, realTime } from './modules.js';
-import { awaitHost } from './await-host.js';
 import { copyRule } from './copy-rule.js';
 import { codeLineCount, importedPath, importedPaths, lineOf, type Source, visit } from './source.js';
 
@@ -31,13 +30,26 @@ function findImportFault(path: string, target: string): string | undefined {
   const [from = '?', to] = [folderOf(path), folderOf(target)];
   if (to === undefined) return 'leaves src';
   if (isEntry(target)) return 'imports an index';
-  if (awaitHost.has(path)) return undefined;
   if (folders.indexOf(to) > folders.indexOf(from)) return `${from} may not import ${to}`;
   const isBetweenFeatures = from !== to && featureFolders.includes(from) && featureFolders.includes(to);
   if (isBetweenFeatures && !/^\/(api\.ts|feature\.ts|api\/.+)$/.test(target.slice(`src/${to}`.length))) {
     return `from ${to}, import only api.ts, api/ and feature.ts`;
   }
   return undefined;
+}
+
+/** A feature that imports another one names it in its `feature.ts`, under `needs` or `uses`. */
+export function needsRule(sources: readonly Source[]): readonly string[] {
+  return featureFolders.flatMap((folder) => {
+    const own = sources.filter(({ path }) => folderOf(path) === folder);
+    const declaration = own.find(({ path }) => path === `src/${folder}/feature.ts`)?.text ?? '';
+    const named = Array.from(declaration.matchAll(/\b(?:needs|uses): \[([^\]]*)\]/g), ([, list]) => list).join();
+    const imported = new Set(own.flatMap(importedPaths).map(folderOf));
+    return featureFolders
+      .filter((other) => other !== folder && imported.has(other))
+      .filter((other) => !named.split(/\W+/).includes(other.slice(other.indexOf('/') + 1)))
+      .map((other) => `src/${folder}/feature.ts does not name ${other}, which its files import`);
+  });
 }
 
 /** A file uses only the packages and Node modules that are permitted to it. */

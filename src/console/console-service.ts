@@ -3,8 +3,9 @@ import type { SessionUser } from './access/logins.js';
 import { SessionTable } from './access/session-table.js';
 import { ClusterSample } from './cluster-sample.js';
 import { consoleService } from './console-node.js';
-import type { ClusterNode } from '../node/cluster-node.js';
 import { SchemaRounds } from './clients/schema-rounds.js';
+import { hostOf } from '../host/host-of.js';
+import type { ClusterNode } from '../node/cluster-node.js';
 
 /** What all consoles of one node share. */
 export interface ConsoleState {
@@ -21,12 +22,12 @@ const contract = defineService(consoleService, {
   },
 });
 
-const states = new WeakMap<ClusterNode, ConsoleState>();
-
 /** Offers the sessions of a node to the consoles of other nodes, until the node stops. */
 export function serveConsole(node: ClusterNode): ConsoleState {
-  const known = states.get(node);
-  if (known !== undefined) return known;
+  return hostOf(node).keep('console', () => createState(node));
+}
+
+function createState(node: ClusterNode): ConsoleState {
   const { clock } = node.parts;
   const state = {
     sessions: new SessionTable(clock),
@@ -40,6 +41,5 @@ export function serveConsole(node: ClusterNode): ConsoleState {
   node.members$.subscribe((event) => {
     if (event.kind === 'left' || event.kind === 'failed') state.sample.noteGone(event.member);
   });
-  states.set(node, state);
   return state;
 }

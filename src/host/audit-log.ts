@@ -1,6 +1,6 @@
 import type { Clock } from '../core/clock.js';
 import type { Logger } from '../core/logger.js';
-import type { ConsoleNode } from '../console/console-node.js';
+import type { HostNode } from './host-node.js';
 import { readField } from '../core/errors.js';
 import { LimitedLog } from '../core/limited-log.js';
 import { Listeners, type Unlisten } from '../core/listeners.js';
@@ -25,7 +25,7 @@ const charactersMax = 300;
 
 /** Gives each entry to the logger and to the bus, where a stream can record it. The newest ones stay in memory. */
 export class AuditLog {
-  readonly #node: ConsoleNode;
+  readonly #node: Pick<HostNode, 'name' | 'bus' | 'state'>;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #warnings: LimitedLog;
@@ -33,7 +33,10 @@ export class AuditLog {
   /** Kept apart, so that a busy publisher or wrong passwords do not push out the changes of administrators. */
   readonly #entries: Readonly<Record<'administration' | 'other', AuditEntry[]>> = { administration: [], other: [] };
 
-  constructor(node: ConsoleNode, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+  constructor(
+    node: Pick<HostNode, 'name' | 'bus' | 'state'>,
+    { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+  ) {
     this.#node = node;
     this.#clock = clock;
     this.#logger = logger;

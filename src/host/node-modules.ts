@@ -27,8 +27,8 @@ export class NodeModules {
     return () => void this.#modules.delete(own);
   }
 
-  hasOtherThan(name: string): boolean {
-    return [...this.#modules].some((own) => own.name !== name);
+  get isEmpty(): boolean {
+    return this.#modules.size === 0;
   }
 
   /** Stops every module, the newest first. A module that fails or is too slow is reported, and the next one stops. */
@@ -36,11 +36,12 @@ export class NodeModules {
     for (const own of [...this.#modules].toReversed()) {
       // A module may have stopped another one meanwhile.
       if (!this.#modules.delete(own)) continue;
-      await steps.step(own.name, () => this.#stopInTime(own));
+      await steps.step(own.name, () => this.stopInTime(own));
     }
   }
 
-  #stopInTime({ name, stop }: NodeModule): Promise<void> {
+  /** Rejects with `deadline-exceeded` after `moduleStopMsMax`. */
+  stopInTime({ name, stop }: NodeModule): Promise<void> {
     return new Promise((resolve, reject) => {
       const cancel = this.#clock.setTimer(after(this.#clock.now(), moduleStopMsMax), () => {
         reject(new ClusterError('deadline-exceeded', `${name} did not stop within ${moduleStopMsMax} ms`));

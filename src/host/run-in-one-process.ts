@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { after, type CancelTimer } from '../core/clock.js';
 import { errorText, readField, withoutCode } from '../core/errors.js';
 import type { ResourceDocument, RunningResource } from './resource-kind.js';
-import type { NodeParts } from './node-parts.js';
+import type { HostParts } from './host-parts.js';
 import { lockFolder } from '../io/nodejs/folder-lock.js';
 
 /** A resource that some documents restrict to one of the processes of a machine. */
@@ -15,7 +15,7 @@ export interface OneProcessOptions {
   readonly start: (document: ResourceDocument) => Promise<RunningResource>;
 }
 
-type Parts = Pick<NodeParts, 'clock' | 'logger'>;
+type Parts = Pick<HostParts, 'clock' | 'logger'>;
 
 /** Runs a resource in the process that gets its lock. The others wait, and take over when that process ends. It needs no registry. */
 export async function runInOneProcess(

@@ -1,9 +1,9 @@
 import { ClusterError } from '../core/errors.js';
 import { optionError } from '../core/option-checks.js';
-import type { ClusterNode } from '../node/cluster-node.js';
+import type { HostNode } from './host-node.js';
 
 /** Throws unless the node runs: `invalid-options` for something that is not a node, otherwise `not-started` or `stopped`. */
-export function checkRunning(node: ClusterNode): void {
+export function checkRunning(node: HostNode): void {
   const given: unknown = node;
   const isNode = typeof given === 'object' && given !== null && 'parts' in given && 'state' in given;
   if (!isNode) throw optionError('the node', 'give what createNode returned', given);

@@ -23,11 +23,10 @@ import { CancelSource, type CancelToken } from '../core/cancel.js';
 import type { Logger } from '../core/logger.js';
 import type { LaneCodec } from '../io/codec/api.js';
 import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
-import type { SharedTable } from '../cluster/table/api.js';
 import type { Connection } from '../io/transport/connections.js';
 import { logBusFaults } from '../cluster/bus/bus-faults.js';
 import type { NodeBusOptions } from '../cluster/bus/options.js';
-import { type NodeEnvironment, versionsOf } from './environment.js';
+import { type NodeEnvironment, versionsOf } from '../host/environment.js';
 import { EarlyCallers } from './guests/early-callers.js';
 import { type NodePorts, openNodePorts } from './node-ports.js';
 import { createMembership, type NodeMembership } from './node-membership.js';
@@ -35,20 +34,13 @@ import type { ResolvedNodeOptions } from './options/node-options.js';
 import { StopSteps } from '../host/stop-steps.js';
 import { startTelemetry } from './telemetry/start-telemetry.js';
 import { UndoStack } from '../core/collections/undo-stack.js';
+import type { ClusterParts } from '../host/cluster-parts.js';
 
 /** The parts of a running node, connected to each other. */
-export interface RunningParts {
+export interface RunningParts extends ClusterParts {
   readonly ports: NodePorts;
-  readonly address: string;
   readonly membership: NodeMembership;
-  readonly links: LinkManager;
   readonly tables: SharedTables;
-  /** Who keeps which stream. It is open from the start, so that streams are known when a program asks for one. */
-  readonly streamTable: SharedTable;
-  /** Who owns which keys. Open from the start too: a node that joins must know who takes part. */
-  readonly placementTable: SharedTable;
-  /** Where the voters of the registry are. */
-  readonly registryTable: SharedTable;
   readonly rpc: NodeRpc;
   readonly bus: ClusterBus;
   readonly stopTelemetry: () => void;

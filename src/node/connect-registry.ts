@@ -11,13 +11,13 @@ import { dialOverLinks } from '../state/registry/embedded/link-channel.js';
 import { noRegistryError } from '../state/registry/embedded/voter-calls.js';
 import type { GuestOptions } from './guests/connect-guest.js';
 import { createGuestEnvironment } from './guest-environment.js';
-import type { NodeEnvironment } from './environment.js';
+import type { NodeEnvironment } from '../host/environment.js';
 import { createNodeEnvironment, createOptionSources } from './node-environment.js';
 import { readProcessFacts } from '../io/nodejs/process-facts.js';
 import { resolveNodeOptions } from './options/node-options.js';
 import type { RegistryOptions } from '../state/registry/options.js';
 import { createRegistryId } from '../state/registry/start-embedded.js';
-import type { Voters } from '../state/registry/lazy-registry.js';
+import type { Voters } from '../state/registry/node-registry.js';
 
 /** The embedded registry for a process that is no member, such as the command line. */
 export interface RegistryGuest extends Voters {

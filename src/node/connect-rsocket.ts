@@ -17,7 +17,7 @@ import { checkFunction, checkNumber, checkOptionNames, checkWord, optionError } 
 import { textToBytes } from '../core/text.js';
 import type { Connection, Connections } from '../io/transport/connections.js';
 import type { Link } from '../cluster/link/api.js';
-import { GuestContext } from './guests/guest-context.js';
+import { GuestContext } from '../cluster/rpc/guest-context.js';
 import { createNodeEnvironment, createOptionSources } from './node-environment.js';
 import { resolveNodeOptions } from './options/node-options.js';
 

@@ -1,4 +1,4 @@
-import type { NodeEnvironment } from './environment.js';
+import type { NodeEnvironment } from '../host/environment.js';
 import type { ResolvedNodeOptions } from './options/node-options.js';
 import { createNodeEnvironment } from './node-environment.js';
 

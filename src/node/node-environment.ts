@@ -7,7 +7,7 @@ import type { Clock } from '../core/clock.js';
 import type { Logger } from '../core/logger.js';
 import type { Connections } from '../io/transport/connections.js';
 import type { Metrics } from '../io/metrics/api.js';
-import type { NodeEnvironment } from './environment.js';
+import type { NodeEnvironment } from '../host/environment.js';
 import { chooseLogger } from '../io/nodejs/choose-logger.js';
 import { NodeCipher } from '../io/nodejs/node-cipher.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';

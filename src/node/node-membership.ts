@@ -11,7 +11,7 @@ import type { Unlisten } from '../core/listeners.js';
 import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
 import type { Links } from '../cluster/link/api.js';
 import type { ClusterWatch, Gossip, Member, Membership } from '../cluster/membership/api.js';
-import { type NodeEnvironment, versionsOf } from './environment.js';
+import { type NodeEnvironment, versionsOf } from '../host/environment.js';
 import type { NodePorts } from './node-ports.js';
 import type { ResolvedNodeOptions } from './options/node-options.js';
 import type { Profile } from '../cluster/membership/node-profiles.js';

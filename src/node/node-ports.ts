@@ -2,7 +2,7 @@ import type { Address } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import type { Connection, Connections, ConnectionServer } from '../io/transport/connections.js';
 import type { Datagrams } from '../io/transport/datagrams.js';
-import { EchoSocket } from '../features/operations/echo-socket.js';
+import { EchoSocket } from '../io/transport/echo-socket.js';
 
 /** The open ports of a node. Gossip (UDP) and links (TCP) use the same number. */
 export interface NodePorts {

@@ -4,23 +4,15 @@ import { ClusterError } from '../core/errors.js';
 import type { WireVersions } from '../core/limits.js';
 import { completeLogger, silentLogger } from '../core/logger.js';
 import type { Random } from '../core/random.js';
-import { NodeJobs } from '../features/jobs/node-jobs.js';
-import { NodeBridges } from '../features/bridges/node-bridges.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import { createNodeIn } from '../node/create-node.js';
-import { startDevices } from '../features/devices/start.js';
-import { startObjects } from '../features/objects/start.js';
-import { startPlacement } from '../state/placement/start.js';
-import { startRegistry } from '../state/registry/start.js';
-import { startStreams } from '../state/streams/start.js';
-import type { NodeEnvironment, OpenStorage } from '../node/environment.js';
+import type { NodeEnvironment, OpenStorage } from '../host/environment.js';
 import { deflateAtOnce } from '../io/nodejs/deflate.js';
 import { NodeCipher } from '../io/nodejs/node-cipher.js';
 import { createOptionSources } from '../node/node-environment.js';
 import { NodeSecrets } from '../io/nodejs/node-secrets.js';
 import { type NodeOptions, resolveNodeOptions } from '../node/options/node-options.js';
 import { lan } from '../cluster/membership/node-profiles.js';
-import { SharedClient } from '../features/shared/shared-client.js';
 import { NodeLogger } from '../node/telemetry/node-logger.js';
 import { noMetrics } from '../io/metrics/no-metrics.js';
 import type { Secrets } from '../core/secrets.js';
@@ -30,7 +22,8 @@ import { SimNetwork } from './sim-network.js';
 import { Simulator } from './simulator.js';
 import type { SimDisk } from '../io/storage/sim/sim-disk.js';
 import { SimFiles } from '../io/storage/sim/sim-files.js';
-import { startResources } from '../state/resources/start.js';
+import { loadFeatures } from '../host/feature.js';
+import { features } from '../node/features.js';
 
 /** Port of each simulated node. Each machine has its own address. */
 const simPort = 7700;
@@ -51,6 +44,7 @@ export class SimCluster {
   /** `names` are the machines, with one node on each. The first three are the seeds. */
   constructor(seed: number, names: readonly string[]) {
     this.simulator = new Simulator({ seed });
+    this.simulator.pauseUntil(loadFeatures(features));
     this.network = new SimNetwork(this.simulator);
     this.#names = names;
     this.#seeds = names.slice(0, 3).map((host) => addressToText({ host, port: simPort }));
@@ -168,17 +162,7 @@ export class SimCluster {
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
       processFacts: simulatedFacts(name),
-      modules: {
-        SharedClient,
-        NodeBridges,
-        startDevices: (node, deps) => startDevices(node, deps, this.deviceSlots),
-        NodeJobs,
-        startObjects,
-        startRegistry,
-        startResources,
-        startStreams,
-        startPlacement,
-      },
+      deviceSlots: this.deviceSlots,
       compressor: deflateAtOnce,
       ...(given.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, given) }),
     };

@@ -33,6 +33,7 @@ export class Simulator implements Clock {
   #instantRan = 0;
   #fingerprint = 0;
   #running = false;
+  #pause: Promise<unknown> | undefined;
 
   constructor(options: SimulatorOptions) {
     this.seed = options.seed;
@@ -128,6 +129,11 @@ export class Simulator implements Clock {
     return promise;
   }
 
+  /** Makes the next run with promises wait for work that takes real time, such as loading code. It rejects if that work does. */
+  pauseUntil(work: Promise<unknown>): void {
+    this.#pause = Promise.all([this.#pause, work]);
+  }
+
   /** Adds a number to the fingerprint, such as who was chosen. */
   mark(value: number): void {
     this.#fingerprint = Math.imul(this.#fingerprint ^ value, 0x01000193) + 1;
@@ -166,7 +172,10 @@ export class Simulator implements Clock {
           reject(error);
         }
       };
-      afterRealTurn(step);
+      const pause = this.#pause;
+      this.#pause = undefined;
+      if (pause === undefined) afterRealTurn(step);
+      else pause.then(() => afterRealTurn(step), reject);
     });
   }
 

@@ -4,7 +4,7 @@ import { after } from '../../src/core/clock.js';
 import { ClusterError } from '../../src/core/errors.js';
 import type { ClusterNode } from '../../src/node/cluster-node.js';
 import { createNode } from '../../src/node/create-node.js';
-import type { MembersEvent } from '../../src/node/members-stream.js';
+import type { MembersEvent } from '../../src/cluster/membership/members-stream.js';
 import { lan } from '../../src/cluster/membership/node-profiles.js';
 import type { Metrics } from '../../src/io/metrics/api.js';
 import { noMetrics } from '../../src/io/metrics/no-metrics.js';

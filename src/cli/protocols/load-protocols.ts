@@ -1,5 +1,5 @@
 import { ClusterError } from '../../core/errors.js';
-import { findExportedProtocol, isModuleName } from '../../features/devices/products/document-protocol.js';
+import { findExportedProtocol, isModuleName } from '../../features/devices/api/document-protocol.js';
 import { loadDeviceProtocol, type ProtocolSource } from '../../features/devices/products/load-protocol.js';
 import type { DeviceProtocol } from '../../features/devices/api/device.js';
 import { importModule } from '../load-extensions.js';

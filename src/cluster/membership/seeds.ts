@@ -1,15 +1,6 @@
 import { type Address, addressToText, findAddress } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
-
-/** Looks up seeds. Called for each attempt, because addresses of containers change. A rejection counts as no answer. */
-export interface HostResolver {
-  /** Returns the IPv4 and IPv6 addresses of a host name. */
-  resolveHost(host: string): Promise<readonly string[]>;
-  /** Returns the targets of an SRV record. */
-  resolveService(name: string): Promise<readonly Address[]>;
-  /** Returns the list of seeds in an environment variable or a file. Empty if it does not exist yet. */
-  readList(kind: 'env' | 'file', name: string): Promise<string>;
-}
+import type { HostResolver } from '../../io/transport/host-resolver.js';
 
 /**
  * Where seeds come from. A text lists seeds, separated by commas or white space:

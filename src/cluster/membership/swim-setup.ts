@@ -12,7 +12,7 @@ import type { DatagramSocket } from '../../io/transport/datagrams.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { Cipher, Secrets } from '../../core/secrets.js';
 import type { ResolvedSwimMembershipOptions } from './membership-options.js';
-import type { HostResolver } from './seeds.js';
+import type { HostResolver } from '../../io/transport/host-resolver.js';
 
 /** What membership by gossip needs. */
 export interface SwimMembershipDeps {

@@ -1,7 +1,7 @@
 import type { NodeReport } from './bridge-reports.js';
 import type { MetricLabels } from '../../io/metrics/api.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
-import type { NodeParts } from '../../host/node-parts.js';
+import type { HostParts } from '../../host/host-parts.js';
 
 const helps = {
   scalebus_bridge_messages: 'Messages of the queue of a bridge since it was made, by state',
@@ -13,7 +13,7 @@ const helps = {
 type Series = readonly [name: keyof typeof helps, labels: MetricLabels, value: number];
 
 /** Shows a bridge in the metrics until the returned function is called. The numbers of a queue are gauges, because they move with it. */
-export function showBridge({ metrics, clock }: NodeParts, report: () => NodeReport): () => void {
+export function showBridge({ metrics, clock }: HostParts, report: () => NodeReport): () => void {
   let shown = new Map<string, Series>();
   const show = (all: readonly Series[]): void => {
     const next = new Map(all.map((series) => [JSON.stringify(series.slice(0, 2)), series]));

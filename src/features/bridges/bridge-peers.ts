@@ -6,8 +6,8 @@ import { ClusterError } from '../../core/errors.js';
 import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
 import { normalizeTopic } from '../../core/topic.js';
 import type { BridgeInfo, BridgePage, BridgeSendOptions } from './api.js';
-import { checkAppendOptions } from '../../state/streams/append-options.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
+import { checkAppendOptions } from '../../state/streams/api/engine.js';
+import type { HostNode } from '../../host/host-node.js';
 
 type Command = 'pause' | 'resume' | 'replay';
 
@@ -41,10 +41,10 @@ export function sendHere({ intake }: RunningBridge, { topic, value, options }: S
 
 /** The bridges of all nodes. */
 export class BridgePeers {
-  readonly #rpc: ClusterNode['rpc'];
+  readonly #rpc: HostNode['rpc'];
   readonly #client;
 
-  constructor({ rpc }: ClusterNode) {
+  constructor({ rpc }: HostNode) {
     this.#rpc = rpc;
     this.#client = rpc.client(peersContract);
   }

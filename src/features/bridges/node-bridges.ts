@@ -7,12 +7,11 @@ import { ClusterError } from '../../core/errors.js';
 import type { BridgeEnd } from './api/bridge.js';
 import type { ReadDeviceHistory } from '../devices/api.js';
 import { noMetrics } from '../../io/metrics/no-metrics.js';
-import type { RuleFunctions } from '../rules/api.js';
+import type { RuleFunctions } from '../../expression/api.js';
 import type { Secrets } from '../../core/secrets.js';
-import { checkDefinition } from '../../state/streams/definition.js';
-import type { NodeStreams } from '../../state/streams/node-streams.js';
 import { createTlsDialer } from '../../io/transport/tls-connections.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
+import { checkDefinition, type NodeStreams } from '../../state/streams/api/engine.js';
+import type { HostNode } from '../../host/host-node.js';
 import { checkRunning } from '../../host/running-node.js';
 import { bridgeEnds } from './bridge-ends.js';
 import { showBridge } from './bridge-metrics.js';
@@ -22,7 +21,7 @@ import { createFileTools } from './file-tools.js';
 import { createQueues } from './stream-queues.js';
 
 interface NodeBridgesDeps {
-  readonly node: ClusterNode;
+  readonly node: HostNode;
   readonly streams: NodeStreams;
   readonly secrets: Secrets;
   readonly functions: RuleFunctions;
@@ -137,7 +136,7 @@ export class NodeBridges {
 /** Listeners begin when all parts of the start are ready, and get this time. */
 const listenersMs = 2000;
 
-function watchStartup(node: ClusterNode): () => boolean {
+function watchStartup(node: HostNode): () => boolean {
   const { clock } = node.parts;
   let changedMs = -Infinity;
   node.startup.listen(() => (changedMs = clock.now()));

@@ -1,12 +1,16 @@
 import type { QueueHome, QueueRecord, Queues, Refusals } from './bridge-parts.js';
 import { ClusterError } from '../../core/errors.js';
 import type { StreamEvent, StreamGap } from '../../state/streams/api.js';
-import { checkDefinition, textOf } from '../../state/streams/definition.js';
-import { EventReader, type ValueDecoder } from '../../state/streams/reading/event-reader.js';
-import type { HostedStream } from '../../state/streams/hosted-stream.js';
-import { LogSource } from '../../state/streams/reading/log-source.js';
-import type { NodeStreams } from '../../state/streams/node-streams.js';
-import type { NewRecord } from '../../state/streams/stream-host.js';
+import {
+  checkDefinition,
+  EventReader,
+  type HostedStream,
+  LogSource,
+  type NewRecord,
+  type NodeStreams,
+  textOf,
+  type ValueDecoder,
+} from '../../state/streams/api/engine.js';
 
 /** The queues of bridges, on the streams of a node. */
 export function createQueues(streams: NodeStreams): Queues {

@@ -8,7 +8,7 @@ import {
 } from '../../cluster/rpc/contract.js';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
+import type { HostNode } from '../../host/host-node.js';
 
 /** A session, as `scalebus client` shows it. The facts of the connection are those of the last one if the client is away. */
 export interface ShownClient {
@@ -61,7 +61,7 @@ export interface BrokerService {
 }
 
 /** Offers the service for operators. The brokers also find each other by it, so it MUST run from before `whenReady` until after `stop` of the broker. */
-export function serveBroker(node: ClusterNode, broker: Broker): BrokerService {
+export function serveBroker(node: HostNode, broker: Broker): BrokerService {
   const handlers = createHandlers(broker);
   let registration = node.rpc.register(brokerContract, handlers, { id: 'starting' });
   const instances = node.rpc.instances$(brokerContract).subscribe(() => {

@@ -2,7 +2,7 @@ import type { BrokerAuthenticate, BrokerAuthMethod } from './access.js';
 import type { BrokerLimits } from './broker-options.js';
 import type { MqttListener, MqttTls } from './listener-options.js';
 import type { MqttLogin } from './logins/login-options.js';
-import type { NodeGatewayOptions } from '../devices/gateway.js';
+import type { NodeGatewayOptions } from '../devices/api/gateway.js';
 
 /** How a node runs an MQTT broker. */
 export interface MqttBrokerOptions extends BrokerLimits {

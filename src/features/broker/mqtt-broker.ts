@@ -6,10 +6,11 @@ import { type BrokerSettings, resolveBrokerSettings } from './broker-settings.js
 import type { MqttBrokerOptions } from './mqtt-broker-options.js';
 import type { OpenBroker } from './open-broker.js';
 import type { DenyReport } from './deny-contract.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import { loadDevices } from '../devices/lazy-devices.js';
+import type { HostNode } from '../../host/host-node.js';
+import { loadDevices } from '../devices/api/directory.js';
 import { checkRunning } from '../../host/running-node.js';
 import { UndoStack } from '../../core/collections/undo-stack.js';
+import { placementOf } from '../../state/placement/feature.js';
 
 /** The MQTT broker of one node. */
 export interface MqttBroker {
@@ -42,13 +43,13 @@ export interface MqttBroker {
  * await broker.start();
  * node.bus.subscribe('/mqtt/room/*', ({ topic, value }) => console.log(topic, value));
  */
-export function createMqttBroker(node: ClusterNode, options: MqttBrokerOptions = {}): MqttBroker {
+export function createMqttBroker(node: HostNode, options: MqttBrokerOptions = {}): MqttBroker {
   checkRunning(node);
   return new BrokerOnNode(node, resolveBrokerSettings(options));
 }
 
 class BrokerOnNode implements MqttBroker {
-  readonly #node: ClusterNode;
+  readonly #node: HostNode;
   readonly #settings: BrokerSettings;
   readonly #counters = createBrokerCounters();
   readonly #undo = new UndoStack();
@@ -56,7 +57,7 @@ class BrokerOnNode implements MqttBroker {
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
 
-  constructor(node: ClusterNode, settings: BrokerSettings) {
+  constructor(node: HostNode, settings: BrokerSettings) {
     this.#node = node;
     this.#settings = settings;
   }
@@ -111,8 +112,7 @@ class BrokerOnNode implements MqttBroker {
   async #start(): Promise<void> {
     const node = this.#node;
     checkRunning(node);
-    // Placement first, so that the node stops it after the broker.
-    await node.parts.placement();
+    await placementOf(node);
     if ((this.#settings.options.devices ?? false) !== false) await loadDevices(node);
     checkRunning(node);
     const report = (error: unknown): void =>

@@ -1,10 +1,9 @@
 import { type Address, findAddress } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
-import type { GatewayOptions } from '../devices/gateway/device-gateway.js';
 import { type MqttOptions, resolveMqttOptions } from './gateway/mqtt-options.js';
 import type { DeviceProtocol } from '../devices/api/device.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import { type CreateComponent, GatewayOnNode, type NodeGateway } from '../devices/gateway.js';
+import type { HostNode } from '../../host/host-node.js';
+import { type CreateComponent, type GatewayOptions, GatewayOnNode, type NodeGateway } from '../devices/api/gateway.js';
 import { checkMqttGatewayOptions } from '../../config/option-kinds.js';
 import { checkRunning } from '../../host/running-node.js';
 
@@ -20,7 +19,7 @@ export interface MqttGatewayOptions extends Omit<MqttOptions, 'listen'>, Gateway
 export type MqttGateway = NodeGateway;
 
 /** Connects MQTT devices to a running node. Throws `invalid-options`, `insecure-address`, `not-started` or `stopped`. */
-export function createMqttGateway(node: ClusterNode, options: MqttGatewayOptions = {}): MqttGateway {
+export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = {}): MqttGateway {
   checkRunning(node);
   checkMqttGatewayOptions(options);
   const { listen: text = '127.0.0.1:1883', ...rest } = options;

@@ -7,19 +7,20 @@ import type { BrokerCounters } from './broker-counters.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { NetworkComponent } from '../devices/api/device.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
+import type { HostNode } from '../../host/host-node.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
-import { openGateway } from '../devices/gateway.js';
+import { openGateway } from '../devices/api/gateway.js';
 import { serveBroker } from './broker-service.js';
 import type { BrokerSettings } from './broker-settings.js';
 import { type OpenListener, openListener } from './open-listener.js';
 import { openLogin } from './logins/open-login.js';
 import { SharedDenyList } from './shared-deny-list.js';
 import { WatchedFiles } from '../../io/nodejs/watched-files.js';
+import { placementOf } from '../../state/placement/feature.js';
 
 /** What a broker is made from. */
 export interface BrokerPlan {
-  readonly node: ClusterNode;
+  readonly node: HostNode;
   readonly settings: BrokerSettings;
   readonly counters: BrokerCounters;
   /** Registers a step of the stop. Later ones run first, also after a start that failed. */
@@ -64,7 +65,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   onStop(() => members.unsubscribe());
   const broker = new Broker({
     bus: node.bus,
-    placement: await parts.placement(),
+    placement: await placementOf(node),
     links: parts.links(),
     clock,
     random: random.fork('broker'),

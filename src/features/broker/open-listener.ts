@@ -9,7 +9,7 @@ import { type Layer, LayeredListener } from '../../io/transport/layered-listener
 import { createProxyLayer } from '../../io/transport/proxy-layer.js';
 import { TlsLayer } from '../../io/transport/tls-layer.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
-import type { NodeParts } from '../../host/node-parts.js';
+import type { HostParts } from '../../host/host-parts.js';
 import type { BrokerSettings } from './broker-settings.js';
 import { listenerToUrl, type MqttTls, type ResolvedListener } from './listener-options.js';
 import type { WatchedFiles } from '../../io/nodejs/watched-files.js';
@@ -18,7 +18,7 @@ import { clientCertificates } from '../../io/tls/tls-options.js';
 
 /** What the listeners of a broker share. */
 export interface ListenerDeps {
-  readonly parts: NodeParts;
+  readonly parts: HostParts;
   readonly settings: BrokerSettings;
   readonly files: WatchedFiles;
   readonly owner: PacketOwner;

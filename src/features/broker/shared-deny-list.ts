@@ -10,19 +10,19 @@ import { after, type CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { StateTable } from '../../io/storage/state-store.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
+import type { HostNode } from '../../host/host-node.js';
 import { denyContract as contract, type DenyReport } from './deny-contract.js';
 
 /** Keeps the deny lists of all brokers equal, and stores this one. Changes are sent at once; a comparison from time to time repairs what was lost. */
 export class SharedDenyList {
-  readonly #node: ClusterNode;
+  readonly #node: HostNode;
   readonly #list: DenyList;
   readonly #onChange: () => void;
   readonly #table: StateTable | undefined;
   #cancel: CancelTimer | undefined;
   #round = 0;
 
-  constructor(node: ClusterNode, list: DenyList, onChange: () => void) {
+  constructor(node: HostNode, list: DenyList, onChange: () => void) {
     this.#node = node;
     this.#list = list;
     this.#onChange = onChange;

@@ -7,7 +7,7 @@ import type { Eviction, Holders } from './directory/directory-calls.js';
 import type { GatewayHost } from './directory/gateway-host.js';
 import type { DeviceCommandOutcome } from './api.js';
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
+import type { HostNode } from '../../host/host-node.js';
 
 const holderContract = defineService('scalebus.device-holder', {
   version: '1.0.0',
@@ -38,7 +38,7 @@ export function serveHolder(rpc: RpcManager, host: GatewayHost): void {
 }
 
 /** Calls the nodes that have devices. */
-export function createHolders({ rpc, bus }: Pick<ClusterNode, 'rpc' | 'bus'>): Holders {
+export function createHolders({ rpc, bus }: Pick<HostNode, 'rpc' | 'bus'>): Holders {
   const client = rpc.client(holderContract);
   return {
     // The device's node ends the wait, so that a silent device is not mistaken for a silent node.

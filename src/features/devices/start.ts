@@ -3,28 +3,23 @@ import { must } from '../../core/assert.js';
 import { DirectoryWire } from './directory/device-record.js';
 import { NodeDevices } from './directory/node-devices.js';
 import { Pacer } from './directory/pacer.js';
-import type { ReadDeviceHistory } from './api.js';
-import type { Products } from './api/product.js';
-import type { Secrets } from '../../core/secrets.js';
-import type { Bridges } from '../bridges/api.js';
-import type { NodeBridges } from '../bridges/node-bridges.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { checkRunning } from '../../host/running-node.js';
 import { devicesContract } from './devices-contract.js';
 import { devicesHandlers } from './devices-service.js';
 import { createHolders, serveHolder } from './holder-service.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { placementOf } from '../../state/placement/feature.js';
+import { streams } from '../../state/streams/feature.js';
+import { bridgeHistory, type RunningDevices } from './api/directory.js';
+import { productsOf } from './api/node-products.js';
 
-/** Lets a node own device records and use all devices. Only simulations give `slots`: it is the same on every node, for ever. */
-export async function startDevices(
-  node: ClusterNode,
-  { secrets, products }: { readonly secrets: Secrets; readonly products: Products },
-  slots = 1024,
-): Promise<NodeDevices> {
-  checkRunning(node);
-  const { parts, bus, rpc, streams } = node;
-  const { clock, logger } = parts;
-  const placement = await parts.placement();
+/** Lets a node own device records and use all devices. */
+export async function start(node: FeatureHost): Promise<RunningDevices> {
+  const { parts, bus, rpc } = node;
+  const { clock, logger, secrets, deviceSlots: slots = 1024 } = node.environment;
+  const placement = await placementOf(node);
+  const [ofBridge] = await node.loadExtensions(bridgeHistory);
   checkRunning(node);
   const events: Record<string, number> = {};
   const count = (event: string): void => {
@@ -40,7 +35,7 @@ export async function startDevices(
       count,
       members,
       self: node,
-      products,
+      products: productsOf(node),
       pacer: new Pacer(clock),
     },
     {
@@ -50,8 +45,8 @@ export async function startDevices(
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
       holders: createHolders(node),
       history: {
-        streams,
-        ofBridge: (name) => readBridge(node, name),
+        streams: node.api(streams),
+        ofBridge: must(ofBridge, 'bridges that read history'),
         prefixOf: (edge) => parts.access.prefixOf?.(edge),
         parseDate: Date.parse,
       },
@@ -79,21 +74,11 @@ export async function startDevices(
       value: devices.host.held.outbox.size,
     },
   ]);
-  parts.onStop('devices', async () => {
+  const stop = async (): Promise<void> => {
     await devices.stop();
     following.unsubscribe();
     unlisten();
     metrics.stop();
-  });
-  return devices;
-}
-
-function readBridge(
-  { bridges }: { readonly bridges: Bridges & { readonly load?: () => Promise<NodeBridges> } },
-  name: string,
-): ReadDeviceHistory {
-  const load = must(bridges.load, 'a node that createNode made');
-  return async function* read(device, range) {
-    yield* (await load()).history(name, device, range);
   };
+  return { directory: devices, stop };
 }

@@ -4,15 +4,17 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { Follower, type FollowedSource, type PartReader } from './follower.js';
-import type { Chunk } from '../../state/streams/machine/chunk.js';
-import type { LocalStreams } from '../../state/streams/local-streams.js';
-import { mergeSources } from '../../state/streams/reading/merge-sources.js';
-import type { NodeStreams } from '../../state/streams/node-streams.js';
-import { PendingSource } from '../../state/streams/reading/pending-source.js';
+import {
+  type Chunk,
+  type LocalStreams,
+  mergeSources,
+  type NodeStreams,
+  PendingSource,
+  RemoteChunks,
+} from '../../state/streams/api/engine.js';
 import type { EdgeMethods } from './edge-contract.js';
 import { findLog } from './edge-service.js';
 import type { HubPort } from './hub-port.js';
-import { RemoteChunks } from '../../state/streams/remote-streams.js';
 import type { SourcePaths } from './source-paths.js';
 
 /** What the collecting streams of a node need. */

@@ -8,18 +8,20 @@ import type { Access } from '../../cluster/access/api.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { Compressor } from '../../io/codec/compressor.js';
-import { checkCollectable } from '../../state/streams/definition.js';
-import type { Transfer } from '../../state/streams/stream-host.js';
-import type { NodeStreams } from '../../state/streams/node-streams.js';
-import { prefixTopics } from '../../state/streams/prefix-topics.js';
-import { type OpenEdgeDevices, takeEdgeStates } from '../devices/edge-states.js';
+import {
+  checkCollectable,
+  chunksOf,
+  type NodeStreams,
+  prefixTopics,
+  type Transfer,
+} from '../../state/streams/api/engine.js';
+import { type OpenEdgeDevices, takeEdgeStates } from '../devices/api/edge-states.js';
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog, LiveStart } from './edge-contract.js';
 import type { EdgeOffers } from './edge-offers.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 import type { SourcePaths } from './source-paths.js';
 import { storeParts } from './store-parts.js';
-import { chunksOf } from '../../state/streams/stream-service.js';
 
 /** Streams that one edge may offer. */
 const offeredMax = 10_000;

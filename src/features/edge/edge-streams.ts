@@ -3,12 +3,15 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { EdgeMemory, EdgeStreams, SentStreamState } from './edge-agent.js';
 import type { OfferedStream } from './hub-connection.js';
 import type { EdgeReader, EdgeStream } from './upstream.js';
-import { type Chunk, chunkToBytes } from '../../state/streams/machine/chunk.js';
+import {
+  type Chunk,
+  chunkToBytes,
+  type LocalStreams,
+  LogSource,
+  type NodeStreams,
+} from '../../state/streams/api/engine.js';
 import type { Log, LogHold } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
-import { LogSource } from '../../state/streams/reading/log-source.js';
-import type { LocalStreams } from '../../state/streams/local-streams.js';
-import type { NodeStreams } from '../../state/streams/node-streams.js';
 import type { SourcePaths } from './source-paths.js';
 
 /** What the streams of an edge need. */

@@ -1,162 +1,123 @@
-import { GuestLinks } from '../../cluster/link/guest-links.js';
-import { accountNodeCapability } from '../../cluster/link/hello-acceptor.js';
-import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.js';
-import { resolveLinkOptions } from '../../cluster/link/link-options.js';
-import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
-import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import type { Clock } from '../../core/clock.js';
+import type { Access } from '../../cluster/access/api.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
-import type { Compressor } from '../../io/codec/compressor.js';
-import type { Connections } from '../../io/transport/connections.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { Secrets } from '../../core/secrets.js';
-import { EdgeAgent } from './edge-agent.js';
-import type { HubConnection } from './hub-connection.js';
-import { LiveCarrier } from './live-carrier.js';
-import type { TopicGroups } from './live-link.js';
-import type { SharedTable } from '../../cluster/table/api.js';
-import { Pace } from './pace.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { Devices } from '../devices/api.js';
-import { tellHub } from '../devices/edge-states.js';
-import { runCalls } from './run-calls.js';
-import { runLive } from './run-live.js';
-import type { LaneCodec } from '../../io/codec/api.js';
-import type { Link } from '../../cluster/link/api.js';
-import type { NodeStreams } from '../../state/streams/node-streams.js';
-import { edgeContract } from './edge-contract.js';
-import { type FirstHolds, OwnStreams, type StoredPlan } from './edge-streams.js';
+import type { FeatureHost } from '../../host/feature.js';
 import { deflate } from '../../io/nodejs/deflate.js';
-import type { HubPort } from './hub-port.js';
-import { openLine } from './part-lines.js';
-import type { SourcePaths } from './source-paths.js';
+import type { NodeStreams } from '../../state/streams/api/engine.js';
+import type { StreamsExtension } from '../../state/streams/api/extension.js';
+import { devicesOf, loadDevices } from '../devices/api/directory.js';
+import { Collections } from './collections.js';
+import type { EdgeAgent } from './edge-agent.js';
+import { edgeContract, edgeOffersContract } from './edge-contract.js';
+import { EdgeOffers } from './edge-offers.js';
+import { edgeHandlers } from './edge-service.js';
+import { FirstHolds, StoredPlan } from './edge-streams.js';
+import { HubPort } from './hub-port.js';
 import type { ResolvedEdgeOptions } from './options.js';
-import { GuestContext } from '../../node/guests/guest-context.js';
+import type { FeedingStream } from './source-path.js';
+import { type EdgeOffer, SourcePaths } from './source-paths.js';
+import { startEdge } from './start-edge.js';
+import { createGroupFinder } from './topic-groups.js';
 
-/** What a link to a hub takes from the node's machine. */
-export interface EdgeEnvironment {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly secrets: Secrets;
-  readonly connections: Connections;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
-  readonly compressor?: Compressor;
+/** The options of the node that edges and hubs read. */
+export interface EdgeHostOptions {
+  readonly access: Access;
+  readonly edge: ResolvedEdgeOptions | undefined;
 }
 
-/** What the edge side of a node needs. */
-export interface EdgeDeps {
-  readonly environment: EdgeEnvironment;
-  readonly streams: NodeStreams;
-  readonly bus: BusApi;
-  readonly devices: Devices;
-  readonly rpc: RpcManager;
-  readonly plan: StoredPlan | undefined;
-  readonly holds: FirstHolds | undefined;
-  readonly codec: LaneCodec;
-  readonly paths: SourcePaths;
-  readonly port: HubPort;
-  /** The name of this node. */
-  readonly node: string;
-  readonly table: SharedTable;
-  readonly groupsOf: (topic: string) => TopicGroups;
+type EdgeHost = FeatureHost<EdgeHostOptions>;
+
+/** Serves the streams of a node to edges, and sends them to the hub if this node is an edge. */
+export function extend(host: EdgeHost): (streams: () => NodeStreams) => StreamsExtension {
+  return (streams) => createExtension(host, streams);
 }
 
-/** Time that one address of a hub has to answer. */
-const dialMs = 5000;
-
-/** Begins to keep this node connected with its hub. */
-export function startEdge(options: ResolvedEdgeOptions, deps: EdgeDeps): EdgeAgent {
-  const { environment, streams, plan, holds, paths } = deps;
-  const { local } = streams;
-  if (local === undefined || plan === undefined || holds === undefined) {
-    throw new ClusterError(
-      'invalid-options',
-      'an edge keeps what its hub misses: give the option data (--data FOLDER)',
-    );
-  }
-  const { clock, random, logger, metrics, compressor = deflate } = environment;
-  const { bytesPerSecond } = options;
-  const pace = bytesPerSecond === undefined ? undefined : new Pace(bytesPerSecond, clock);
-  const agent = new EdgeAgent({
-    dial: () => dialHub(options, environment, deps, pace),
-    streams: new OwnStreams({ streams, local, holds, paths }),
-    memory: plan,
-    clock,
-    random: random.fork('edge'),
-    logger,
-    metrics,
-    compressor,
+function createExtension(host: EdgeHost, getStreams: () => NodeStreams): StreamsExtension {
+  const { options, environment, storage } = host;
+  const { bus, rpc, streamTable: table } = host.clusterParts;
+  const { clock, logger } = environment;
+  const plan = options.edge && storage && new StoredPlan(storage.state.table('edge'));
+  const holds = plan && new FirstHolds(plan);
+  const port = new HubPort();
+  const offers = new EdgeOffers();
+  const paths = new SourcePaths({
+    definitionOf: (stream) => getStreams().definitionOf(stream),
+    offers: () => findOffers(host, offers),
+    askHub: (stream) => askHub(port, stream),
   });
-  agent.start();
-  return agent;
-}
-
-async function dialHub(
-  { hub, name, key }: ResolvedEdgeOptions,
-  { clock, random, secrets, connections, logger, metrics }: EdgeEnvironment,
-  { bus, rpc: services, codec, port, node, table, groupsOf, devices }: EdgeDeps,
-  pace: Pace | undefined,
-): Promise<HubConnection> {
-  const self = { name, epoch: clock.wallMs() };
-  const links = new GuestLinks(
-    { self, clock, secrets, connections, logger, metrics },
-    resolveLinkOptions({
-      helloTimeoutMs: dialMs,
-      keys: [key],
-      capabilities: [...codec.capabilities, ...capabilitiesOf(createOwnEngine), accountNodeCapability + node],
-    }),
-  );
-  const link = await dialFirst(links, hub);
-  const context = new GuestContext(self, link.peer);
-  context.serves(edgeContract, 'node');
-  const { membership, tables } = context;
-  const rpc = new NodeRpc(
-    { links, membership, tables, clock, random, codec, foreignCodecs: [codec], metrics, logger },
-    { select: 'random' },
-  );
-  await rpc.start();
-  const client = rpc.client(edgeContract);
-  let closing: Promise<void> | undefined;
-  port.open(client);
-  const channels = [
-    (signal: AbortSignal) => runLive(client, { bus, logger, metrics, groupsOf, edge: name }, signal),
-    (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),
-    (signal: AbortSignal) =>
-      tellHub((states) => client.devices(states, { signal }), { rpc: services, devices }, signal),
-  ];
-  const carrier = new LiveCarrier({ self: node, table, row: `$edge ${name}`, channels, clock, logger });
-  const close = async (): Promise<void> => {
-    carrier.stop();
-    port.close(client);
-    await rpc.stop();
-    await links.stop(0);
-  };
+  let collections: Collections | undefined;
+  let agent: EdgeAgent | undefined;
   return {
-    hub: link.peer.name,
-    plan: (offered, signal) => client.plan({ offered }, { signal }),
-    position: (target, log) => client.position({ stream: target, log }),
-    open: (wanted, log) => openLine(client, wanted.target, { log, pace }),
-    close: () => {
-      closing ??= close().catch((error: unknown) =>
-        logger.error('the link to the hub did not close in order', { error }),
-      );
+    edge: options.edge?.name,
+    hold: holds && ((log) => holds.add(log)),
+    checkSources: (stream, definition) => paths.check(stream, definition),
+    start: (codec) => {
+      const streams = getStreams();
+      const { local } = streams;
+      followAccounts(host, () => serveEdges(host, { streams, paths, offers }));
+      const random = environment.random.fork('collections');
+      collections = local && new Collections({ streams, local, paths, hub: port, clock, random, logger });
+      if (options.edge === undefined) return;
+      const live = { node: host.name, table, groupsOf: createGroupFinder(bus, clock), devices: devicesOf(host) };
+      const own = startEdge(options.edge, { ...live, environment, streams, bus, rpc, plan, holds, codec, paths, port });
+      local?.showUpstreams((stream) => own.infoOf(stream));
+      agent = own;
+    },
+    stop: () => {
+      collections?.stop();
+      agent?.stop();
     },
   };
 }
 
-/** Addresses are tried in order, so that the first hub is used whenever it is there. */
-async function dialFirst(links: GuestLinks, addresses: readonly string[]): Promise<Link> {
-  let cause: unknown;
-  for (const address of addresses) {
-    try {
-      return await links.dial(address, dialMs);
-    } catch (error) {
-      cause = error;
-    }
+/** Serves edges from the first account on. An edge whose account changes must connect again, so that it gets its new rights. */
+function followAccounts({ clusterParts: { links }, options: { access } }: EdgeHost, serve: () => void): void {
+  let isServing = access.accounts.size > 0;
+  if (isServing) serve();
+  access.listen((account) => {
+    if (!isServing) serve();
+    isServing = true;
+    for (const link of links.links()) if (link.peer.account === account) link.close('closed');
+  });
+}
+
+function serveEdges(
+  host: EdgeHost,
+  hub: { readonly streams: NodeStreams; readonly paths: SourcePaths; readonly offers: EdgeOffers },
+): void {
+  const { bus, rpc } = host.clusterParts;
+  const { clock, logger, metrics, compressor = deflate } = host.environment;
+  const handlers = edgeHandlers({
+    ...hub,
+    openDevices: async (edge) => (await loadDevices(host)).openEdge(edge),
+    bus,
+    rpc,
+    access: host.options.access,
+    logger,
+    metrics,
+    groupsOf: createGroupFinder(bus, clock),
+    compressor,
+  });
+  rpc.register(edgeContract, handlers, { id: 'node' });
+  rpc.register(edgeOffersContract, { list: () => hub.offers.list() }, { id: 'node' });
+}
+
+/** Time for questions about the paths of records. What does not answer is asked again before records are copied. */
+const pathMs = 3000;
+
+/** What the edges have that are connected to any node of this cluster. */
+async function findOffers({ name, clusterParts: { rpc } }: EdgeHost, own: EdgeOffers): Promise<readonly EdgeOffer[]> {
+  if (rpc.instances(edgeOffersContract).every(({ node }) => node === name)) return own.list();
+  const answers = await rpc.callAll(edgeOffersContract, 'list', undefined, { timeoutMs: pathMs });
+  return answers.flatMap((answer) => (answer.kind === 'value' ? answer.value : []));
+}
+
+async function askHub(port: HubPort, stream: string): Promise<readonly FeedingStream[]> {
+  if (!port.isOpen) return [];
+  try {
+    return await port.client.feeding({ stream }, { timeoutMs: pathMs });
+  } catch (error) {
+    // The hub was lost, or does not let this edge follow the stream: then no record comes from there.
+    if (error instanceof ClusterError) return [];
+    throw error;
   }
-  await links.stop(0);
-  throw ClusterError.from(cause, 'unavailable');
 }

@@ -1,7 +1,6 @@
 import { ClusterError } from '../../core/errors.js';
-import { readChunk } from '../../state/streams/machine/chunk.js';
+import { readChunk, type Transfer } from '../../state/streams/api/engine.js';
 import type { Compressor } from '../../io/codec/compressor.js';
-import type { Transfer } from '../../state/streams/stream-host.js';
 import type { LineMessage } from './edge-contract.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 

@@ -1,7 +1,7 @@
 import { hashText } from '../../core/hash.js';
 import type { JobStatus } from './api.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
-import { nameToPath } from '../../state/registry/client/registry-checks.js';
+import { nameToPath } from '../../state/registry/api/registry-checks.js';
 
 const format = 1;
 /** Ended runs are spread over this many paths, so that the cleaner lists few at once. */

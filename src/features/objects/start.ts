@@ -1,27 +1,23 @@
-import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import { NodeObjects, type ObjectAddress } from './node-objects.js';
 import { ObjectWire } from './object-wire.js';
-import type { BusApi } from '../../cluster/bus/api.js';
 import type { Placement } from '../../state/placement/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
-import type { NodeParts } from '../../host/node-parts.js';
 import { type ObjectInfo, objectsContract, type TypeInfo } from './objects-contract.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { placementOf } from '../../state/placement/feature.js';
 
-/** What keyed objects take from their node. */
-export interface ObjectsNode {
-  readonly parts: NodeParts;
-  readonly bus: BusApi;
-  readonly rpc: RpcManager;
+/** The keyed objects of a running node. */
+export interface RunningObjects {
+  readonly objects: NodeObjects;
+  stop(): void;
 }
 
-/** See `startObjects`. */
-export type StartObjects = (node: ObjectsNode) => Promise<NodeObjects>;
-
 /** Lets a node own and call keyed objects. Placement hands them over when the node stops. */
-export async function startObjects({ parts, bus, rpc }: ObjectsNode): Promise<NodeObjects> {
+export async function start(host: FeatureHost): Promise<RunningObjects> {
+  const { parts, bus, rpc } = host;
   const { clock, logger } = parts;
-  const placement = await parts.placement();
+  const placement = await placementOf(host);
   const wire = new ObjectWire(createMsgpackCodec({ codeGeneration: false }));
   const objects = new NodeObjects({ placement, bus, clock, logger, wire });
   rpc.register(
@@ -34,8 +30,7 @@ export async function startObjects({ parts, bus, rpc }: ObjectsNode): Promise<No
     { id: 'node' },
   );
   const metrics = new CounterMetrics(parts, () => readMetrics(objects));
-  parts.onStop('objects', async () => metrics.stop());
-  return objects;
+  return { objects, stop: () => metrics.stop() };
 }
 
 function listTypes({ types }: NodeObjects, placement: Placement): readonly TypeInfo[] {

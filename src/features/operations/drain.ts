@@ -1,36 +1,35 @@
 import { ClusterError, withoutCode } from '../../core/errors.js';
 import { checkInteger } from '../../core/option-checks.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
+import type { HostNode } from '../../host/host-node.js';
 import { after } from '../../core/clock.js';
 import { sleep } from '../../core/time/waiting.js';
 import { type DrainRequest, type NodeCondition, operate, operationsContract } from './operations-contract.js';
+import { perNode } from '../../host/host-of.js';
 
-const drained = new WeakSet<ClusterNode>();
-/** The drains of a node that have found no reason to wait. */
-const claims = new WeakMap<ClusterNode, Set<object>>();
+/** `claims` are the drains of a node that have found no reason to wait. */
+const drainsOf = perNode('drains', () => ({ isDrained: false, claims: new Set<object>() }));
 
 /** Says whether the drains of other nodes have to wait for this one. */
-export function isNextToStop(node: ClusterNode): boolean {
-  return drained.has(node) || (claims.get(node)?.size ?? 0) > 0;
+export function isNextToStop(node: HostNode): boolean {
+  return wasDrained(node) || drainsOf(node).claims.size > 0;
 }
 
 /** Says whether an operator has stopped this node. */
-export function wasDrained(node: ClusterNode): boolean {
-  return drained.has(node);
+export function wasDrained(node: HostNode): boolean {
+  return drainsOf(node).isDrained;
 }
 
 /** Waits until the cluster can do without this node, and begins to stop it. Rejects with `unavailable`, and the node keeps running. */
-export async function drain(node: ClusterNode, { waitMs }: DrainRequest, signal?: AbortSignal): Promise<void> {
+export async function drain(node: HostNode, { waitMs }: DrainRequest, signal?: AbortSignal): Promise<void> {
   checkInteger('waitMs', waitMs, 0, 86_400_000);
   const { logger } = node.parts;
   const claim = {};
-  const own = claims.get(node) ?? new Set();
-  claims.set(node, own);
+  const own = drainsOf(node).claims;
   try {
     if (waitMs > 0) {
       await awaitTurn(node, waitMs, (isNext) => void (isNext ? own.add(claim) : own.delete(claim)), signal);
     }
-    drained.add(node);
+    drainsOf(node).isDrained = true;
   } finally {
     own.delete(claim);
   }
@@ -40,7 +39,7 @@ export async function drain(node: ClusterNode, { waitMs }: DrainRequest, signal?
 
 /** A node says that it is next, and then asks the others again. So of two nodes at least one sees the other, and the later name gives way. */
 async function awaitTurn(
-  node: ClusterNode,
+  node: HostNode,
   waitMs: number,
   announce: (isNext: boolean) => void,
   signal: AbortSignal | undefined,
@@ -63,7 +62,7 @@ async function awaitTurn(
   }
 }
 
-async function askNodes(node: ClusterNode): Promise<Record<'unsettled' | 'rivals', readonly string[]>> {
+async function askNodes(node: HostNode): Promise<Record<'unsettled' | 'rivals', readonly string[]>> {
   const unsettled = node.members().flatMap(({ name, status }) => (status === 'alive' ? [] : [`${name} is ${status}`]));
   const rivals: string[] = [];
   const votes = new Map<string, NodeCondition['voters']>();

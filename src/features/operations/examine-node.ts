@@ -1,4 +1,4 @@
-import type { ClusterNode } from '../../node/cluster-node.js';
+import type { HostNode } from '../../host/host-node.js';
 import { failure, type Finding, warnUnless } from './finding.js';
 import { judgeMachine, readMachineFacts } from './machine-checks.js';
 import { checkClock } from './network-checks.js';
@@ -9,7 +9,7 @@ const clocksMax = 3;
 
 /** The checks of `scalebus doctor` that a running node can make of itself. They open no socket and write no file. */
 export async function examineNode(
-  { name, rpc, parts }: ClusterNode,
+  { name, rpc, parts }: HostNode,
   { unsettled }: NodeCondition,
 ): Promise<readonly Finding[]> {
   const others = rpc.instances(operationsContract.name).flatMap(({ node }) => (node === name ? [] : node));

@@ -3,18 +3,24 @@ import { type Address, addressToText } from '../../core/address.js';
 import { type Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
 import { waitFor } from '../../core/time/waiting.js';
-import type { NodeEnvironment } from '../../node/environment.js';
-import type { GuestNode } from '../../node/guests/guest-node.js';
+import type { NodeEnvironment } from '../../host/environment.js';
 import { defaultPort } from '../../cluster/membership/node-profiles.js';
 import { failure, type Finding, warnUnless } from './finding.js';
 import { operate, type OperationsCaller, operationsContract, type OperationsTarget } from './operations-contract.js';
+
+/** What the checks need of a guest of a node. */
+export interface CheckingGuest extends OperationsCaller {
+  readonly host: { readonly name: string };
+  instances(service: string): Promise<readonly { readonly node: string }[]>;
+  stop(): Promise<void>;
+}
 
 /** The machine that is checked, and how it reaches a node. */
 export interface NetworkDeps extends Pick<
   NodeEnvironment,
   'clock' | 'connections' | 'datagrams' | 'secrets' | 'resolver'
 > {
-  readonly connect: (address: string) => Promise<GuestNode>;
+  readonly connect: (address: string) => Promise<CheckingGuest>;
 }
 
 /** Tries to listen on an address. */
@@ -55,7 +61,7 @@ export async function checkSeeds(deps: NetworkDeps, seeds: readonly string[]): P
 
 async function checkSeed(deps: NetworkDeps, address: string): Promise<readonly Finding[]> {
   const check = `TCP to ${address}`;
-  let guest: GuestNode | undefined;
+  let guest: CheckingGuest | undefined;
   try {
     guest = await deps.connect(address);
     const { name } = guest.host;
@@ -107,7 +113,7 @@ export async function checkClock(clock: Clock, caller: OperationsCaller, target:
 
 async function checkUdp(
   { clock, datagrams, secrets }: NetworkDeps,
-  guest: GuestNode,
+  guest: CheckingGuest,
   address: string,
 ): Promise<Finding> {
   const check = `UDP to ${address}`;

@@ -1,11 +1,11 @@
 import { ClusterError } from '../../core/errors.js';
 import { checkInteger } from '../../core/option-checks.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
+import type { HostNode } from '../../host/host-node.js';
 import { measureLoad } from './measure-load.js';
 import { type LoadRequest, type LoadResult, operate, operationsContract } from './operations-contract.js';
 
 /** Sends events or calls to another node, and checks that all arrive. */
-export function sendLoad(node: ClusterNode, request: LoadRequest, signal: AbortSignal): Promise<LoadResult> {
+export function sendLoad(node: HostNode, request: LoadRequest, signal: AbortSignal): Promise<LoadResult> {
   const { kind, to, durationMs, bytes, inFlight } = request;
   checkInteger('the duration in milliseconds', durationMs, 1, 60_000);
   checkInteger('the number of bytes', bytes, 1, 0x10_0000);
@@ -23,7 +23,7 @@ export function sendLoad(node: ClusterNode, request: LoadRequest, signal: AbortS
 }
 
 async function sendEvents(
-  { bus, rpc, parts, name }: ClusterNode,
+  { bus, rpc, parts, name }: HostNode,
   request: LoadRequest,
   signal: AbortSignal,
 ): Promise<LoadResult> {
@@ -52,7 +52,7 @@ async function sendEvents(
 }
 
 /** The other side of `sendLoad`. */
-export async function* countEvents({ bus }: ClusterNode, topic: string, signal: AbortSignal): AsyncGenerator<number> {
+export async function* countEvents({ bus }: HostNode, topic: string, signal: AbortSignal): AsyncGenerator<number> {
   let count = 0;
   let end: (() => void) | undefined;
   const ended = new Promise<void>((resolve) => {

@@ -1,7 +1,6 @@
 import { ClusterError, withoutCode } from '../../core/errors.js';
-import type { VoterStatus } from '../../state/registry/machine/answers.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import type { LazyRegistry, Voters } from '../../state/registry/lazy-registry.js';
+import type { HostNode } from '../../host/host-node.js';
+import type { NodeRegistry, Voters, VoterStatus } from '../../state/registry/api/voters.js';
 
 /** A voter, as `scalebus registry voters status` shows it. */
 export type VoterRow = { readonly address: string } & (
@@ -11,10 +10,10 @@ export type VoterRow = { readonly address: string } & (
 
 /** Shows and changes the voters for consoles. It connects only to members and to voters. */
 export class NodeVoters {
-  readonly #node: ClusterNode;
-  readonly #registry: LazyRegistry;
+  readonly #node: HostNode;
+  readonly #registry: NodeRegistry;
 
-  constructor(node: ClusterNode, registry: LazyRegistry) {
+  constructor(node: HostNode, registry: NodeRegistry) {
     this.#node = node;
     this.#registry = registry;
   }

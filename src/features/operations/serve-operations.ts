@@ -1,34 +1,24 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
-import type { RoleInfo } from '../../state/placement/api.js';
-import type { RunningParts } from '../../node/assemble.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import type { OpenStorage } from '../../node/environment.js';
 import { BackupSource } from './backup-source.js';
 import { drain, isNextToStop } from './drain.js';
 import { type NodeCondition, operationsContract, type OperationsMethods } from './operations-contract.js';
-import type { LazyRegistry } from '../../state/registry/lazy-registry.js';
 import { NodeVoters } from './node-voters.js';
-
-/** What the service takes from its node. */
-export interface OperationsDeps {
-  readonly node: ClusterNode;
-  readonly parts: RunningParts;
-  readonly storage: OpenStorage | undefined;
-  readonly registry: LazyRegistry;
-  readonly roles: () => readonly RoleInfo[] | undefined;
-}
+import type { FeatureHost } from '../../host/feature.js';
+import { placement } from '../../state/placement/feature.js';
+import { registry } from '../../state/registry/feature.js';
+import { streams as streamsFeature } from '../../state/streams/feature.js';
 
 /** Registers the service behind `scalebus drain`, `backup`, `doctor` and `bench`. */
-export function serveOperations(deps: OperationsDeps): void {
-  const { node, parts, storage } = deps;
+export function serveOperations(node: FeatureHost): void {
+  const { clusterParts: parts, storage } = node;
   const backups = new BackupSource(node.parts);
   if (storage !== undefined) node.parts.onStop('backups', () => backups.stop());
-  const voters = new NodeVoters(node, deps.registry);
+  const voters = new NodeVoters(node, node.api(registry));
   const handlers: ServiceHandlers<OperationsMethods> = {
-    condition: () => readCondition(deps),
+    condition: () => readCondition(node),
     metricLines: async (share) => (await import('../../io/metrics/metrics-page.js')).readMetricLines(node.parts, share),
-    examine: async () => (await import('./examine-node.js')).examineNode(node, await readCondition(deps)),
+    examine: async () => (await import('./examine-node.js')).examineNode(node, await readCondition(node)),
     voters: () => voters.list(),
     addVoter: (name) => voters.add(name),
     removeVoter: (address) => voters.remove(address),
@@ -50,10 +40,11 @@ export function serveOperations(deps: OperationsDeps): void {
   parts.rpc.register(operationsContract, handlers, { id: 'node' });
 }
 
-async function readCondition({ node, storage, roles, registry }: OperationsDeps): Promise<NodeCondition> {
-  const placed = roles() ?? [];
+async function readCondition(node: FeatureHost): Promise<NodeCondition> {
+  const { storage } = node;
+  const placed = node.find(placement)?.placement.info() ?? [];
   const isRunning = node.state === 'running';
-  const streams = storage === undefined || !isRunning ? [] : await node.streams.list();
+  const streams = storage === undefined || !isRunning ? [] : await node.api(streamsFeature).list();
   const single = streams.filter(
     ({ home, copy, definition }) => home === node.name && definition.copies === 2 && copy === undefined,
   );
@@ -73,6 +64,6 @@ async function readCondition({ node, storage, roles, registry }: OperationsDeps)
     slots,
     unsettled,
     isNextToStop: isNextToStop(node),
-    voters: registry.voters,
+    voters: node.api(registry).voters,
   };
 }

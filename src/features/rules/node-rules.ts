@@ -5,9 +5,9 @@ import type { RuleExtensions, RuleSource } from './rule-compiler.js';
 import type { RuleFault } from './rule-fault.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleRunnerOptions, RuleStats } from './runner-options.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
+import type { HostNode } from '../../host/host-node.js';
 import { checkRuleOptions, checkTexts } from '../../config/option-kinds.js';
-import { productsOf } from '../devices/products/node-products.js';
+import { productsOf } from '../devices/api/node-products.js';
 import { checkRunning } from '../../host/running-node.js';
 
 /** How rules run, and what a program adds to their language. */
@@ -27,7 +27,7 @@ export interface NodeRules {
  * then no rule runs.
  */
 export async function startRules(
-  node: ClusterNode,
+  node: HostNode,
   files: readonly string[],
   options: RuleOptions = {},
 ): Promise<NodeRules> {
@@ -53,7 +53,7 @@ export async function startRules(
 
 /** Reads and checks rule files like `startRules`, but starts nothing. It also works before the node has started. */
 export async function checkRules(
-  node: Pick<ClusterNode, 'parts'>,
+  node: Pick<HostNode, 'parts'>,
   files: readonly string[],
   extensions: RuleExtensions = {},
 ): Promise<void> {
@@ -62,7 +62,7 @@ export async function checkRules(
 
 async function compileFiles(
   files: readonly string[],
-  node: Pick<ClusterNode, 'parts'>,
+  node: Pick<HostNode, 'parts'>,
   extensions: RuleExtensions,
 ): Promise<readonly CompiledRule[]> {
   checkTexts('files', 'cool.yaml', files);

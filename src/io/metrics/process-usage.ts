@@ -1,5 +1,12 @@
 import { getHeapStatistics } from 'node:v8';
 
+/** What a process uses. */
+export interface ProcessUsage {
+  readonly memoryBytes: number;
+  readonly cpuMs: number;
+  readonly upMs: number;
+}
+
 /** One figure of the process, for `/metrics`. */
 export interface ProcessFigure {
   readonly kind: 'counter' | 'gauge';

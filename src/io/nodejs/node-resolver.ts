@@ -2,7 +2,7 @@
 import dns from 'node:dns';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import type { HostResolver } from '../../cluster/membership/seeds.js';
+import type { HostResolver } from '../transport/host-resolver.js';
 import type { Address } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
 

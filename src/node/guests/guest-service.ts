@@ -12,7 +12,7 @@ import type { RunningParts } from '../assemble.js';
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import { explainWithSimilar, readSummary } from '../summary/node-summary.js';
 import { readSchemas } from './read-schemas.js';
-import type { NodeEnvironment } from '../environment.js';
+import type { NodeEnvironment } from '../../host/environment.js';
 import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
 import {
   guestContract,

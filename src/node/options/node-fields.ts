@@ -36,7 +36,7 @@ import type { Metrics } from '../../io/metrics/api.js';
 import { loggerField } from '../../io/nodejs/choose-logger.js';
 import type { NodeStorage } from '../../io/storage/api.js';
 import { registryField } from '../../state/registry/options.js';
-import { resourceFields } from '../../state/resources/resource-options.js';
+import { resourceFields } from './resource-options.js';
 import { telemetryFields } from '../telemetry/telemetry-options.js';
 import { tagsField } from './node-tags.js';
 

@@ -1,4 +1,5 @@
 import type { SubscriptionStats } from '../../cluster/bus/api.js';
+import type { ProcessUsage } from '../../io/metrics/process-usage.js';
 
 /** Asks `stats` of the guest service for a `NodeSummary`. A node of an earlier release answers with all rows and without `totals`. */
 export interface SummaryQuery {
@@ -24,13 +25,6 @@ export interface LaneSummary {
   readonly resent: number;
   readonly inFlight: number;
   readonly heldBytes: number;
-}
-
-/** What a process uses. */
-export interface ProcessUsage {
-  readonly memoryBytes: number;
-  readonly cpuMs: number;
-  readonly upMs: number;
 }
 
 /** Sums over all rows of a node. */

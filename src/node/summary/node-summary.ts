@@ -2,7 +2,7 @@ import type { Explanation } from '../../cluster/bus/explain.js';
 import { packageVersion } from '../../core/version.js';
 import type { NodeTotals, SimilarSubscription, SubscriptionSummary, SummaryQuery } from './api.js';
 import type { RunningParts } from '../assemble.js';
-import type { NodeEnvironment } from '../environment.js';
+import type { NodeEnvironment } from '../../host/environment.js';
 import { type NodeStats, readConnections } from '../guests/node-stats.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 import type { TopicMeter } from '../guests/topic-meter.js';

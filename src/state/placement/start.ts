@@ -1,25 +1,11 @@
 import { NodePlacement, type NodePlacementDeps } from './node-placement.js';
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
-import type { Links } from '../../cluster/link/api.js';
-import type { Membership } from '../../cluster/membership/api.js';
-import type { Metrics } from '../../io/metrics/api.js';
 import type { Placement } from './api.js';
-import type { SharedTable } from '../../cluster/table/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { registry } from '../registry/feature.js';
 
-/** What placement takes from its node. */
-export interface PlacementDeps extends Pick<
-  NodePlacementDeps,
-  'exposeStacks' | 'state' | 'startup' | 'transferBytesPerSecond' | 'registry'
-> {
-  readonly parts: {
-    readonly links: Links;
-    readonly membership: Membership;
-    readonly placementTable: SharedTable;
-  };
-  readonly environment: { readonly clock: Clock; readonly logger: Logger; readonly metrics: Metrics };
-}
+/** The options of the node that placement reads. */
+export type PlacementHostOptions = Pick<NodePlacementDeps, 'exposeStacks' | 'transferBytesPerSecond'>;
 
 /** The placement of a running node. */
 export interface RunningPlacement {
@@ -30,14 +16,14 @@ export interface RunningPlacement {
   close(): void;
 }
 
-/** See `startPlacement`. */
-export type StartPlacement = (deps: PlacementDeps) => RunningPlacement;
-
 /** Lets a node own keys and call their owners. */
-export function startPlacement({ parts, environment, ...others }: PlacementDeps): RunningPlacement {
-  const { links, membership, placementTable: table } = parts;
+export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement {
+  const { environment, startup } = host;
+  const { links, membership, placementTable: table } = host.clusterParts;
   const { clock, logger } = environment;
-  const placement = new NodePlacement({ links, membership, table, clock, logger, ...others });
+  const { exposeStacks, transferBytesPerSecond } = host.options;
+  const shared = { links, membership, table, clock, logger, startup, exposeStacks, transferBytesPerSecond };
+  const placement = new NodePlacement({ ...shared, state: host.storage?.state, registry: () => host.api(registry) });
   const metrics = new CounterMetrics(environment, () => readMetrics(placement));
   const close = (): void => {
     placement.close();

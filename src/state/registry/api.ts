@@ -7,6 +7,7 @@ import type {
   RegistryEntry,
   RegistryListing,
 } from './api/registry-backend.js';
+import type { ProcessFacts } from '../../core/process-facts.js';
 
 /**
  * `connecting`: no session yet. `suspended`: the registry does not answer, but the session is still valid. `lost`: the session has ended, with
@@ -84,19 +85,6 @@ export interface Leader {
 
 /** What a program says about its entry in the directory. It must be JSON. */
 export type DirectoryFacts = Readonly<Record<string, unknown>>;
-
-/** What the directory fills in about a process. */
-export interface ProcessFacts {
-  readonly hostName: string;
-  /** IP addresses of the machine. */
-  readonly addresses: readonly string[];
-  /** Empty if the machine has no network card. */
-  readonly mac: string;
-  readonly pid: number;
-  readonly platform: string;
-  readonly nodeVersion: string;
-  readonly startedAtMs: number;
-}
 
 /** One instance of a service in the directory. */
 export interface DirectoryEntry extends ProcessFacts {

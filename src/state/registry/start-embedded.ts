@@ -1,7 +1,4 @@
-import type { LinkManager } from '../../cluster/link/link-manager.js';
-import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { votersMax } from './machine/raft/raft-entry.js';
 import type { VoterStatus } from './machine/answers.js';
@@ -10,28 +7,12 @@ import { EmbeddedBackend } from './embedded/embedded-backend.js';
 import { acceptOverLink, dialOverLinks } from './embedded/link-channel.js';
 import { RegistryServer } from './embedded/registry-server.js';
 import type { StreamAcceptor } from '../../cluster/link/api.js';
-import type { Metrics } from '../../io/metrics/api.js';
 import type { RegistryProvider } from './api/registry-backend.js';
 import type { Secrets } from '../../core/secrets.js';
-import type { NodeStorage } from '../../io/storage/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
-import type { ResolvedNodeOptions } from '../../node/options/node-options.js';
-import type { Voters } from './lazy-registry.js';
-
-/** What the embedded registry takes from its node. */
-export interface EmbeddedDeps {
-  readonly parts: { readonly address: string; readonly links: LinkManager; readonly registryTable: SharedTable };
-  readonly options: ResolvedNodeOptions;
-  readonly storage: NodeStorage | undefined;
-  readonly environment: {
-    readonly clock: Clock;
-    readonly logger: Logger;
-    readonly metrics: Metrics;
-    readonly random: Random;
-    readonly secrets: Secrets;
-  };
-}
+import type { RegistryHostOptions, Voters } from './node-registry.js';
+import type { FeatureHost } from '../../host/feature.js';
 
 /** The embedded registry on a running node. */
 export interface RunningEmbedded extends RegistryProvider {
@@ -48,7 +29,8 @@ export function createRegistryId(secrets: Secrets): string {
 }
 
 /** Lets a node find the voters, and be one if its options or its data say so. */
-export async function startEmbedded({ parts, options, storage, environment }: EmbeddedDeps): Promise<RunningEmbedded> {
+export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Promise<RunningEmbedded> {
+  const { clusterParts: parts, options, storage, environment } = host;
   const { clock, logger, random, secrets } = environment;
   const { voters: firstVoters, acceptDamage } = options.registry;
   const rows = new VoterRows(parts.registryTable, logger);

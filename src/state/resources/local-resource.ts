@@ -5,7 +5,7 @@ import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 import { endsInTime } from '../../core/time/waiting.js';
 import type { ResourceKind, RunningResource } from '../../host/resource-kind.js';
 import type { ResourceState } from './api.js';
-import { openDocument } from './open-document.js';
+import { openDocument } from './api/open-document.js';
 import type { StoredResource } from './stored-resource.js';
 
 /** What a resource needs from its runner. */

@@ -3,12 +3,12 @@ import { sleep, waitUntil } from '../../core/time/waiting.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import type { ResourceRunner } from './resource-runner.js';
 import type { NodeReport } from './api.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
+import type { HostNode } from '../../host/host-node.js';
 import { type ReportQuery, resourceContract } from './resource-contract.js';
 
 /** Where the report of a node comes from. */
 export interface ReportSources {
-  readonly node: ClusterNode;
+  readonly node: HostNode;
   readonly runner: ResourceRunner;
   readonly mirror: ResourceMirror;
 }
@@ -49,13 +49,13 @@ function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: 
 }
 
 /** Asks all members at the same time. */
-export function collectReports(node: ClusterNode, query: ReportQuery): Promise<readonly NodeReport[]> {
+export function collectReports(node: HostNode, query: ReportQuery): Promise<readonly NodeReport[]> {
   const names = node.members().map(({ name }) => name);
   return Promise.all(names.toSorted().map((name) => askMember(node, name, query)));
 }
 
 /** A member that restarts during the wait is asked again. */
-async function askMember(node: ClusterNode, name: string, query: ReportQuery): Promise<NodeReport> {
+async function askMember(node: HostNode, name: string, query: ReportQuery): Promise<NodeReport> {
   const {
     rpc,
     parts: { clock },

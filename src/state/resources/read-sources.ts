@@ -4,7 +4,7 @@ import { optionError } from '../../core/option-checks.js';
 import { parseYaml, type YamlDocument } from '../../config/yaml.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection, ResourceFault, ResourceSource } from './api.js';
-import { type DocumentFault, locateError, ownFields } from './open-document.js';
+import { type DocumentFault, locateError, ownFields } from './api/open-document.js';
 import { namesVariables, sourceForOlderNodes, type StoredResource } from './stored-resource.js';
 
 /** Where a document begins. */

@@ -6,7 +6,7 @@ import { createYield } from '../../core/time/turns.js';
 import { endsInTime, waitUntil } from '../../core/time/waiting.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import { kindCallMs } from './local-resource.js';
-import { type DocumentFault, locateError, openDocument } from './open-document.js';
+import { type DocumentFault, locateError, openDocument } from './api/open-document.js';
 import {
   isSelected,
   kindOf,

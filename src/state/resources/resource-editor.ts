@@ -10,7 +10,7 @@ import type {
   ResourceRevision,
   ResourceSource,
 } from './api.js';
-import { locateError, showResource } from './open-document.js';
+import { locateError, showResource } from './api/open-document.js';
 import { type Digest, type Draft, placeFaults, readSources, refuseFaults } from './read-sources.js';
 import { type CheckerDeps, checkInCluster } from './resource-checker.js';
 import { headPath, type LogWrites, type ResourceLog } from './resource-log.js';

@@ -9,42 +9,30 @@ import { ResourceRunner } from './resource-runner.js';
 import { kindOf } from './stored-resource.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import type { Resources } from './api.js';
-import { createBridgeKind } from '../../features/bridges/bridge-kind.js';
-import type { LazyBridges } from '../../features/bridges/lazy-bridges.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import { createDeviceListenerKind } from '../../features/devices/listeners/listener-kind.js';
+import type { HostNode } from '../../host/host-node.js';
 import { checkTexts } from '../../config/option-kinds.js';
-import { createProductKind } from '../../features/devices/products/product-kind.js';
 import { checkRunning } from '../../host/running-node.js';
-import { createAccountKinds } from '../../node/account-kinds.js';
-import type { RunningResources } from './lazy-resources.js';
-import { createBrokerKind, createGatewayKind } from '../../features/broker/listener-kinds.js';
+import type { RunningResources } from './node-resources.js';
 import { collectReports, reportHere, type ReportSources } from './node-reports.js';
 import { resourceContract } from './resource-contract.js';
-import { readResourceFiles } from './resource-files.js';
-import type { Resolved } from '../../config/field.js';
-import type { resourceFields } from './resource-options.js';
-import { createRuleKind } from '../../features/rules/rule-kind.js';
-import { createStreamKind } from './stream-kind.js';
+import { readResourceFiles } from './api/resource-files.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { registry as registryFeature } from '../registry/feature.js';
 
-/** What resources take from their node. */
-export interface ResourcesDeps {
-  readonly node: ClusterNode;
-  readonly options: { readonly access: LiveAccess; readonly resources: Resolved<typeof resourceFields> };
-  readonly bridges: LazyBridges;
-  readonly loadStreams: () => Promise<unknown>;
+/** The options of the node that resources read. */
+export interface ResourcesHostOptions {
+  readonly access: LiveAccess;
+  readonly resources: { readonly codeKey?: string };
 }
 
-/** See `startResources`. */
-export type StartResources = (deps: ResourcesDeps) => RunningResources;
-
 /** Connects the copy of the resources, the runner, the kinds and the service of a running node. */
-export function startResources(deps: ResourcesDeps): RunningResources {
-  const { node } = deps;
+export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<RunningResources> {
   checkRunning(node);
-  const { registry, startup, parts } = node;
+  const kinds = new Map(await node.createKinds({ exists: (id) => mirror.log.resources.has(id) }));
+  checkRunning(node);
+  const { startup, parts } = node;
   const { clock, logger, storage } = parts;
-  const kinds = createKinds(deps, (id) => mirror.log.resources.has(id));
+  const registry = node.api(registryFeature);
   const checker = createChecker(node, kinds);
   const mirror = new ResourceMirror({ registry, clock, logger, store: storage?.state });
   const runner = new ResourceRunner({ ...checker, startup, target: () => mirror.log });
@@ -66,31 +54,16 @@ export function startResources(deps: ResourcesDeps): RunningResources {
   startup.listen(refresh);
   runner.changes.add(() => showMetrics(node, runner));
   serve({ node, runner, mirror }, editor, checker);
+  // As a module, not as a feature: rules and listeners use later features, so they must stop before those.
   parts.onStop('resources', async () => void (await Promise.all([runner.stop(), mirror.stop()])));
   return {
-    commands: { ...createCommands(deps, editor), define },
+    commands: { ...createCommands(node, editor), define },
     watch: (name, watcher) => watchers.add(name, watcher),
     start: () => mirror.start().then(() => runner.refresh()),
   };
 }
 
-function createKinds(
-  { node, options, bridges, loadStreams }: ResourcesDeps,
-  exists: (id: string) => boolean,
-): Map<string, ResourceKind> {
-  return new Map([
-    ['rule', createRuleKind(node, options.resources, exists)],
-    ['mqtt-broker', createBrokerKind(node, options.resources)],
-    ['mqtt-gateway', createGatewayKind(node, options.resources)],
-    ['product', createProductKind(node)],
-    ['bridge', createBridgeKind(bridges)],
-    ['listener', createDeviceListenerKind(node, options.resources)],
-    ['stream', createStreamKind(node)],
-    ...Object.entries(createAccountKinds(options.access, loadStreams)),
-  ]);
-}
-
-function createChecker(node: ClusterNode, kinds: ReadonlyMap<string, ResourceKind>): CheckerDeps {
+function createChecker(node: HostNode, kinds: ReadonlyMap<string, ResourceKind>): CheckerDeps {
   const { clock, logger } = node.parts;
   const client = node.rpc.client(resourceContract);
   return {
@@ -98,14 +71,14 @@ function createChecker(node: ClusterNode, kinds: ReadonlyMap<string, ResourceKin
     clock,
     logger,
     findKind: (id) => kinds.get(id) ?? kinds.get(kindOf(id)),
-    kindNames: () => [...kinds.keys(), 'config'].filter((name) => !name.includes('/')),
+    kindNames: () => [...kinds.keys(), 'config'].filter((name) => !name.includes('/')).toSorted(),
     others: () => node.members().filter(({ name, status }) => name !== node.name && status === 'alive'),
     ask: (name, resources, timeoutMs) => client.check(resources, { node: name, timeoutMs }),
   };
 }
 
-function createCommands({ node, options }: ResourcesDeps, editor: ResourceEditor): Omit<Resources, 'define'> {
-  const { codeKey } = options.resources;
+function createCommands(node: FeatureHost<ResourcesHostOptions>, editor: ResourceEditor): Omit<Resources, 'define'> {
+  const { codeKey } = node.options.resources;
   return {
     apply: async (sources) => editor.apply(await readResourceFiles(sources, codeKey)),
     diff: async (sources) => editor.diff(await readResourceFiles(sources, codeKey)),
@@ -145,7 +118,7 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
   );
 }
 
-function showMetrics({ parts: { metrics } }: ClusterNode, runner: ResourceRunner): void {
+function showMetrics({ parts: { metrics } }: HostNode, runner: ResourceRunner): void {
   metrics.gauge('scalebus_resources_revision', 'The last revision that this node has applied').set(runner.revision);
   const states = runner.states();
   for (const state of ['starting', 'ready', 'failed', 'unused']) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../core/assert.js';
-import { openDocument } from '../../state/resources/open-document.js';
+import { openDocument } from '../../state/resources/api/open-document.js';
 import { readSources, refuseFaults } from '../../state/resources/read-sources.js';
 import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import type { TestRunner } from './suite.js';

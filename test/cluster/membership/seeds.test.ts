@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { checkSeeds, type HostResolver, SeedFinder, type SeedOptions } from '../../../src/cluster/membership/seeds.js';
+import { checkSeeds, SeedFinder, type SeedOptions } from '../../../src/cluster/membership/seeds.js';
+import type { HostResolver } from '../../../src/io/transport/host-resolver.js';
 import { NodeResolver } from '../../../src/io/nodejs/node-resolver.js';
 
 const resolver: HostResolver = {

@@ -1,7 +1,7 @@
 import { must } from '../../../src/core/assert.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { type RunningParts, startParts, stopParts } from '../../../src/node/assemble.js';
-import type { NodeEnvironment } from '../../../src/node/environment.js';
+import type { NodeEnvironment } from '../../../src/host/environment.js';
 import { createOptionSources } from '../../../src/node/node-environment.js';
 import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.js';
 import type { RpcFixture } from '../../../src/testing/conformance/rpc-fixture.js';

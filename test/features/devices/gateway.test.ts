@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createGateway } from '../../../src/features/devices/gateway.js';
+import { createGateway } from '../../../src/features/devices/api/gateway.js';
 import { createMqttGateway } from '../../../src/features/broker/mqtt-gateway.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { FakeComponent } from './fake-client.js';

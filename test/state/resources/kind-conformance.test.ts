@@ -1,6 +1,6 @@
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { createBrokerKind, createGatewayKind } from '../../../src/features/broker/listener-kinds.js';
-import { createRuleKind } from '../../../src/features/rules/rule-kind.js';
+import { createBrokerKind, createGatewayKind } from '../../../src/features/broker/kinds.js';
+import { createRuleKind } from '../../../src/features/rules/kinds.js';
 import { checkResourceKind } from '../../../src/testing/conformance/resource-kind.js';
 import { Plant } from './plant.js';
 

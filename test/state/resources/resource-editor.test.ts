@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { z } from 'zod';
-import { openDocument } from '../../../src/state/resources/open-document.js';
+import { openDocument } from '../../../src/state/resources/api/open-document.js';
 import { readSources } from '../../../src/state/resources/read-sources.js';
 import { headPath, ResourceLog } from '../../../src/state/resources/resource-log.js';
 import { Plant } from './plant.js';
@@ -15,7 +15,7 @@ describe('commands for resources', function () {
   this.timeout(120_000);
 
   const mistakes: readonly (readonly [string, RegExp])[] = [
-    ['name: x\nkind: rul', /:7:1: kind: no selected node has the kind rul; this node has rule, /],
+    ['name: x\nkind: rul', /:7:1: kind: no selected node has the kind rul; this node has account, bridge, .*rule, /],
     ['kind: rule', /:6:1: name: give/],
     ['kind: rule\nname: r\nfrom: /a\nwhere: value >\nto: /b', /:9:15: expected/],
     ['kind: stream\nname: s\nretention:\n  bytes: 5\n  ageMs: 1d', /:10:3: retention.ageMs/],

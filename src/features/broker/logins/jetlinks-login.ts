@@ -4,14 +4,14 @@ import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { DeviceRef } from '../../devices/api/device.js';
 import type { Products } from '../../devices/api/product.js';
 import { isSameSecret } from './password-hashes.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
-import { loadDevices } from '../../devices/lazy-devices.js';
-import { productsOf } from '../../devices/products/node-products.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { devicesOf, loadDevices } from '../../devices/api/directory.js';
+import { productsOf } from '../../devices/api/node-products.js';
 
 const clockErrorMsMax = 300_000;
 
 /** The MQTT login of JetLinks' devices. It names no product, so the device is looked up in each product with `login: jetlinks`. */
-export function createJetLinksLogin(node: ClusterNode): BrokerAuthenticate {
+export function createJetLinksLogin(node: HostNode): BrokerAuthenticate {
   const products = productsOf(node);
   return async ({ clientId: id, user = '', password }) => {
     if (password === undefined || !/\|\d{1,16}$/.test(user) || !/^[^/+#]{1,128}$/.test(id)) return nextLogin;
@@ -19,7 +19,7 @@ export function createJetLinksLogin(node: ClusterNode): BrokerAuthenticate {
     if (names.length === 0) {
       node.parts.logger.warn('a device of JetLinks cannot log in; give its product login: jetlinks', { id });
     }
-    const entries = await Promise.all(names.map((product) => node.devices.get({ product, id })));
+    const entries = await Promise.all(names.map((product) => devicesOf(node).get({ product, id })));
     const known = names.filter((_name, index) => entries[index]?.secretNames?.includes('secureKey') === true);
     const { host } = await loadDevices(node);
     for (const product of known) {

@@ -1,13 +1,13 @@
-import type { NodeParts } from '../../../host/node-parts.js';
 import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
 import { watchCertificates } from '../../../io/tls/certificates.js';
 import { type ClientTls, type ConnectTls, toConnectTls } from '../../../io/tls/tls-options.js';
+import type { HostNode } from '../../../host/host-node.js';
+import type { HostParts } from '../../../host/host-parts.js';
 
 /** What logins need. */
 export interface LoginDeps {
-  readonly parts: NodeParts;
-  readonly node: ClusterNode;
+  readonly parts: HostParts;
+  readonly node: HostNode;
   readonly files: WatchedFiles;
   /** Disconnects the clients of users whose password or rights have changed. */
   readonly revoke: (users: ReadonlySet<string>) => void;

@@ -8,6 +8,7 @@ import { createHttpLogin } from './http-login.js';
 import type { MqttLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.js';
 import type { LoginDeps } from './login-deps.js';
+import { devicesOf } from '../../devices/api/directory.js';
 
 /** Makes the hook for one entry of the option `logins`. Rejects with `invalid-options`. */
 export async function openLogin(login: MqttLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
@@ -19,7 +20,7 @@ export async function openLogin(login: MqttLogin, deps: LoginDeps): Promise<Brok
   if (login.kind === 'http') return createHttpLogin(login, deps);
   if (login.kind === 'sql') return (await import('./sql-login.js')).createSqlLogin(login, deps);
   if (login.kind === 'anonymous') return ({ user }) => (user === undefined ? { kind: 'admitted' } : nextLogin);
-  if (login.kind === 'devices') return createDeviceLogin(deps.node.devices);
+  if (login.kind === 'devices') return createDeviceLogin(devicesOf(deps.node));
   if (login.kind === 'certificate') return byCertificate;
   onStop(parts.access.listen((account) => revoke(new Set([account]))));
   return byAccount(parts.access);

@@ -1,24 +1,29 @@
 import { after } from '../../../core/clock.js';
 import { readField } from '../../../core/errors.js';
 import type { RegistryLock } from '../../../state/registry/api.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import type { Registry } from '../../../state/registry/api.js';
+import { registry as registryFeature } from '../../../state/registry/feature.js';
 
 /**
  * This node's part in choosing one node. The chosen node goes on until it learns of another one, also without a majority of the registry: to
  * read a device twice is better than not to read it.
  */
 export class Candidacy {
-  readonly #node: ClusterNode;
+  readonly #node: HostNode;
+  readonly #registry: Registry;
   readonly #name: string;
   readonly #stopped = new AbortController();
   readonly #watch: { unsubscribe(): void };
   #lock: RegistryLock | undefined;
   #isChosen = false;
 
-  constructor(node: ClusterNode, name: string, onChange: () => Promise<void>) {
+  constructor(node: HostNode, name: string, onChange: () => Promise<void>) {
     this.#node = node;
+    this.#registry = hostOf(node).api(registryFeature);
     this.#name = name;
-    this.#watch = node.registry.leader$(name).subscribe({
+    this.#watch = this.#registry.leader$(name).subscribe({
       next: (leader) => {
         if (leader === undefined || this.#isChosen === (leader.value === node.name)) return;
         this.#isChosen = !this.#isChosen;
@@ -40,7 +45,8 @@ export class Candidacy {
   }
 
   async #stand(): Promise<void> {
-    const { registry, parts, name } = this.#node;
+    const { parts, name } = this.#node;
+    const registry = this.#registry;
     const { signal } = this.#stopped;
     const again = (): void => void parts.clock.setTimer(after(parts.clock.now(), 1000), () => void this.#stand());
     try {

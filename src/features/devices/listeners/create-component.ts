@@ -12,12 +12,12 @@ import { createTcpService } from '../network/tcp/tcp-service.js';
 import { createUdpService } from '../network/udp/udp-service.js';
 import type { Connections } from '../../../io/transport/connections.js';
 import type { DeviceProtocol, Framing, NetworkComponent } from '../api/device.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 import type { ListenerPlan } from './listener-plan.js';
 
 /** What a component is made from. */
 export interface ComponentDeps {
-  readonly node: ClusterNode;
+  readonly node: HostNode;
   readonly plan: ListenerPlan;
   readonly context: ComponentContext;
   readonly connections: Connections;

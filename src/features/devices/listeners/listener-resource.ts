@@ -2,11 +2,10 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import type { ResourceDocument, RunningResource } from '../../../host/resource-kind.js';
 import { isSupervised } from '../../../io/transport/socket-listening.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 import { runInOneProcess } from '../../../host/run-in-one-process.js';
-import { protocolOfDocument } from '../products/document-protocol.js';
-import { importCode } from '../../../state/resources/resource-code.js';
-import type { ResourceOptions } from '../../../state/resources/resource-options.js';
+import { type ListenerResources, protocolOfDocument } from '../api/document-protocol.js';
+import { importCode } from '../../../state/resources/api/resource-code.js';
 import { Candidacy } from './candidacy.js';
 import type { DeviceListenerOptions } from './device-listener-options.js';
 import { planListener } from './listener-plan.js';
@@ -14,8 +13,8 @@ import { RunningListener } from './running-listener.js';
 
 /** Rejects if the document is wrong. */
 export async function checkListener(
-  node: ClusterNode,
-  resources: ResourceOptions,
+  node: HostNode,
+  resources: ListenerResources,
   document: ResourceDocument,
 ): Promise<void> {
   // The node that checks a document may not be selected, and need not have its variable.
@@ -24,8 +23,8 @@ export async function checkListener(
 
 /** Starts the listener of a document. */
 export function runListener(
-  node: ClusterNode,
-  resources: ResourceOptions,
+  node: HostNode,
+  resources: ListenerResources,
   first: ResourceDocument,
 ): Promise<RunningResource> {
   const start = (document: ResourceDocument): Promise<RunningResource> => runOnNode(node, resources, document);
@@ -42,8 +41,8 @@ function lacksConnections({ fields }: ResourceDocument): boolean {
 
 /** Of the nodes that would connect to the same peer, all but one stay paused. */
 async function runOnNode(
-  node: ClusterNode,
-  resources: ResourceOptions,
+  node: HostNode,
+  resources: ListenerResources,
   first: ResourceDocument,
 ): Promise<RunningResource> {
   let options = withPassword(await documentToOptions(node, resources, first));
@@ -96,8 +95,8 @@ function isForOneNode({ connect, share }: DeviceListenerOptions): boolean {
 }
 
 async function documentToOptions(
-  node: ClusterNode,
-  resources: ResourceOptions,
+  node: HostNode,
+  resources: ListenerResources,
   document: ResourceDocument,
 ): Promise<DeviceListenerOptions> {
   const { codeKey } = resources;

@@ -2,7 +2,7 @@ import { must } from '../../../core/assert.js';
 import type { Connections } from '../../../io/transport/connections.js';
 import { LayeredListener } from '../../../io/transport/layered-listener.js';
 import { TlsLayer } from '../../../io/transport/tls-layer.js';
-import type { NodeParts } from '../../../host/node-parts.js';
+import type { HostParts } from '../../../host/host-parts.js';
 import { defaultLimits, type ListenerPlan } from './listener-plan.js';
 import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
 import { watchCertificates } from '../../../io/tls/certificates.js';
@@ -11,13 +11,13 @@ import { TlsConnections } from '../../../io/transport/tls-connections.js';
 
 /** The TCP connections of one listener, with TLS if its URL says so. New certificates apply to new connections. */
 export class ListenerSockets implements Connections {
-  readonly #parts: NodeParts;
+  readonly #parts: HostParts;
   #handshakeMs = defaultLimits.connectTimeoutMs;
   #files: WatchedFiles | undefined;
   #server: (() => TlsLayer) | undefined;
   #client: (() => TlsConnections) | undefined;
 
-  constructor(parts: NodeParts) {
+  constructor(parts: HostParts) {
     this.#parts = parts;
   }
 

@@ -2,12 +2,13 @@ import { isDeepStrictEqual } from 'node:util';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.js';
 import type { Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
-import { createGateway, type NodeGateway } from '../gateway.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { createGateway, type NodeGateway } from '../api/gateway.js';
 import { sharedGatewayKinds } from '../../../config/option-kinds.js';
 import { createComponent } from './create-component.js';
 import { defaultLimits, type ListenerPlan, needsSecrets } from './listener-plan.js';
 import { ListenerSockets } from './listener-sockets.js';
+import { devicesOf } from '../api/directory.js';
 
 /** A listener on one socket. */
 export interface OpenDeviceListener {
@@ -19,7 +20,7 @@ export interface OpenDeviceListener {
 }
 
 /** Rejects with `address-in-use`, `unavailable` or `invalid-options`; nothing stays open then. */
-export async function openDeviceListener(node: ClusterNode, first: ListenerPlan): Promise<OpenDeviceListener> {
+export async function openDeviceListener(node: HostNode, first: ListenerPlan): Promise<OpenDeviceListener> {
   let plan = first;
   const context = new ComponentContext(node.parts, toSettings(node, plan));
   const connections = new ListenerSockets(node.parts);
@@ -78,7 +79,7 @@ function fixedPart({ options, transport, protocol }: ListenerPlan): unknown {
   ];
 }
 
-function toSettings(node: ClusterNode, { options, protocol, transport }: ListenerPlan): ComponentSettings {
+function toSettings(node: HostNode, { options, protocol, transport }: ListenerPlan): ComponentSettings {
   const { authenticate, paused = false } = options;
   return {
     ...defaultLimits,
@@ -87,7 +88,7 @@ function toSettings(node: ClusterNode, { options, protocol, transport }: Listene
     ...withoutUndefined(options),
     paused,
     hasTopics: protocol.filters !== undefined,
-    authenticate: authenticate === 'directory' ? (attempt) => node.devices.authenticate(attempt) : authenticate,
+    authenticate: authenticate === 'directory' ? (attempt) => devicesOf(node).authenticate(attempt) : authenticate,
   };
 }
 

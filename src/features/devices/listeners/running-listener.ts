@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { GatewayStats } from '../gateway/gateway-counters.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceListenerOptions } from './device-listener-options.js';
 import { type ListenerPlan, planListener } from './listener-plan.js';
 import { ListenerSockets } from './listener-sockets.js';
@@ -24,18 +24,18 @@ export interface DeviceListener {
 
 /** A listener through all versions of its options. */
 export class RunningListener implements DeviceListener {
-  readonly #node: ClusterNode;
+  readonly #node: HostNode;
   readonly #forget: Unlisten;
   #open: OpenDeviceListener;
   /** `down`: neither the new nor the earlier options could be opened. */
   #state: 'open' | 'down' | 'stopped' = 'open';
   #lastCall: Promise<unknown> = Promise.resolve();
 
-  static async start(node: ClusterNode, options: DeviceListenerOptions): Promise<RunningListener> {
+  static async start(node: HostNode, options: DeviceListenerOptions): Promise<RunningListener> {
     return new RunningListener(node, await openDeviceListener(node, planListener(options)));
   }
 
-  constructor(node: ClusterNode, open: OpenDeviceListener) {
+  constructor(node: HostNode, open: OpenDeviceListener) {
     this.#node = node;
     this.#open = open;
     this.#forget = node.parts.onStop('listener', () => this.stop());

@@ -1,4 +1,4 @@
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 import { checkRunning } from '../../../host/running-node.js';
 import type { DeviceListenerOptions } from './device-listener-options.js';
 import type { DeviceListener } from './running-listener.js';
@@ -10,7 +10,7 @@ import type { DeviceListener } from './running-listener.js';
  * @example
  * const listener = await startListener(node, { listen: 'http://127.0.0.1:8080' });
  */
-export async function startListener(node: ClusterNode, options: DeviceListenerOptions): Promise<DeviceListener> {
+export async function startListener(node: HostNode, options: DeviceListenerOptions): Promise<DeviceListener> {
   checkRunning(node);
   const { RunningListener } = await import('./running-listener.js');
   return RunningListener.start(node, options);

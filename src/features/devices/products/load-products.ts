@@ -1,6 +1,6 @@
 import type { ProductModel } from '../api/product.js';
 import type { ResourceSource } from '../../../state/resources/api.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 
 /**
  * Gives one node the products of files or folders, without a registry. Give each node the same ones. Rejects with `invalid-options`, and names
@@ -10,7 +10,7 @@ import type { ClusterNode } from '../../../node/cluster-node.js';
  * await loadProducts(node, ['boiler.yaml', 'thermostat.dtdl.json']);
  */
 export async function loadProducts(
-  node: ClusterNode,
+  node: HostNode,
   sources: readonly (string | ResourceSource)[],
 ): Promise<readonly ProductModel[]> {
   const { addProducts, readProductFiles } = await import('./product-files.js');

@@ -11,7 +11,7 @@ import { SparkplugProtocol } from '../protocols/sparkplug/sparkplug-protocol.js'
 import type { DeviceProtocol } from '../api/device.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 import type { ResourceSource } from '../../../state/resources/api.js';
-import { readResourceFiles } from '../../../state/resources/resource-files.js';
+import { readResourceFiles } from '../../../state/resources/api/resource-files.js';
 import { readDocuments, readPlaced } from './yaml-documents.js';
 
 type Source = string | ResourceSource | DeviceProtocol;

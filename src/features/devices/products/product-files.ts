@@ -5,9 +5,9 @@ import { CheckedProduct } from '../models/checked-product.js';
 import { readProduct } from '../models/read-product.js';
 import type { ProductModel } from '../api/product.js';
 import type { ResourceSource } from '../../../state/resources/api.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
-import { readResourceFiles } from '../../../state/resources/resource-files.js';
-import { productsOf } from './node-products.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { readResourceFiles } from '../../../state/resources/api/resource-files.js';
+import { productsOf } from '../api/node-products.js';
 import { readDocuments } from './yaml-documents.js';
 
 /** Reads products. One without a name has that of its file, up to the first dot. Rejects with `invalid-options`. */
@@ -27,7 +27,7 @@ export async function readProductFiles(
 }
 
 /** Gives a node products. The returned function removes them. */
-export function addProducts(node: ClusterNode, models: readonly ProductModel[]): Unlisten {
+export function addProducts(node: HostNode, models: readonly ProductModel[]): Unlisten {
   const added = models.map((model) => productsOf(node).add(new CheckedProduct(model, node.parts)));
   return () => added.forEach((remove) => remove());
 }

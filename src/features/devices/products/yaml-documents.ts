@@ -2,7 +2,7 @@ import { type Document, isNode, LineCounter, parseAllDocuments, parseDocument } 
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { findYamlHabit, repairYaml } from '../../../config/yaml-text.js';
 import { YamlDocument } from '../../../config/yaml.js';
-import { contentOf } from '../../../state/resources/open-document.js';
+import { contentOf } from '../../../state/resources/api/open-document.js';
 import type { ResourceSource } from '../../../state/resources/api.js';
 
 const yamlOptions = {

@@ -6,7 +6,7 @@ import { DeviceGateway } from '../gateway/device-gateway.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
 import { SessionTable } from '../session/session-table.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
-import { loadDevices } from '../lazy-devices.js';
+import { loadDevices } from '../api/directory.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type {
   ClientEnd,

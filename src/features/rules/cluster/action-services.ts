@@ -10,18 +10,17 @@ import type { InvokeOptions } from '../../../cluster/rpc/api.js';
 import type { HttpAnswer, HttpRequest, Mail, RuleOutput, RuleServices, StepReport } from '../api/rule-services.js';
 import type { SharedMap } from '../../shared/api.js';
 import type { EventStream } from '../../../state/streams/api.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
 import { sendHttp } from './send-http.js';
 import { sendMail } from './send-mail.js';
-
-const ofNodes = new WeakMap<ClusterNode, ActionServices>();
+import type { FeatureHost } from '../../../host/feature.js';
+import { perNode } from '../../../host/host-of.js';
+import { streams } from '../../../state/streams/feature.js';
+import { bridges } from '../../bridges/feature.js';
+import { devices } from '../../devices/feature.js';
+import { shared as sharedFeature } from '../../shared/feature.js';
 
 /** What the actions of all rules of a node share. */
-export function actionServicesOf(node: ClusterNode): ActionServices {
-  const services = ofNodes.get(node) ?? new ActionServices(node);
-  ofNodes.set(node, services);
-  return services;
-}
+export const actionServicesOf = perNode('actions of rules', (host) => new ActionServices(host));
 
 function findSecretsFolder(): string {
   const given = process.env['SCALEBUS_RULE_SECRETS'] ?? '';
@@ -30,12 +29,12 @@ function findSecretsFolder(): string {
 
 class ActionServices implements RuleServices {
   onStep: RuleServices['onStep'];
-  readonly #node: ClusterNode;
+  readonly #node: FeatureHost;
   readonly #watchers = new Listeners<StepReport>();
   readonly #streams = new Map<string, Promise<EventStream>>();
   #ids = 0;
 
-  constructor(node: ClusterNode) {
+  constructor(node: FeatureHost) {
     this.#node = node;
   }
 
@@ -58,13 +57,13 @@ class ActionServices implements RuleServices {
     const abort = new AbortController();
     const unlisten = cancel.listen(() => abort.abort());
     return outsideCalls(() =>
-      this.#node.devices.command(device, name, input, { ...options, signal: abort.signal }),
+      this.#node.api(devices).command(device, name, input, { ...options, signal: abort.signal }),
     ).finally(unlisten);
   }
 
   async append(name: string, { value, ...options }: RuleOutput): Promise<number> {
     // One handle for each stream keeps the events in order.
-    const opening = this.#streams.get(name) ?? this.#node.streams.open(name);
+    const opening = this.#streams.get(name) ?? this.#node.api(streams).open(name);
     this.#streams.set(name, opening);
     try {
       return (await (await opening).append(value, options)).sequence;
@@ -75,11 +74,12 @@ class ActionServices implements RuleServices {
   }
 
   forward(name: string, { topic, value, ...options }: RuleOutput): Promise<void> {
-    return outsideCalls(() => this.#node.bridges.send(name, topic, value, options));
+    return outsideCalls(() => this.#node.api(bridges).send(name, topic, value, options));
   }
 
   map(name: string): SharedMap {
-    const { shared, parts } = this.#node;
+    const { parts } = this.#node;
+    const shared = this.#node.api(sharedFeature);
     // A node that only stands by for a rule must keep the copy of the map.
     shared.join().catch((error: unknown) => parts.logger.debug('shared data is not ready for a rule', { error }));
     return shared.map(name);

@@ -2,16 +2,16 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { findText, readAlarmRequest } from '../state/alarm-requests.js';
 import type { OwnAlarms } from '../state/keyed-rule.js';
 import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 import { type AlarmWish, peersContract } from './peers-contract.js';
 
-type AlarmsNode = Pick<ClusterNode, 'rpc' | 'cluster'>;
+type AlarmsNode = Pick<HostNode, 'rpc' | 'cluster'>;
 
 const answerMs = 2000;
 const pageMax = 1000;
 
 /** The alarms of the cluster, for any running node. It needs no rule of its own. */
-export function clusterAlarms(node: Pick<ClusterNode, 'rpc' | 'cluster'>): Alarms {
+export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'>): Alarms {
   return {
     list: async (query) => list(node, readQuery(query)),
     acknowledge: async (request) => change(node, readWish('acknowledge', request)),

@@ -3,13 +3,13 @@ import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import type { RuleHost } from '../state/rule-host.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
-import type { NodeParts } from '../../../host/node-parts.js';
+import type { HostParts } from '../../../host/host-parts.js';
 import { readTable } from './rule-tables.js';
 
 let codec: Codec | undefined;
 
 /** A host without a cluster. Tables lie beside their rule file and are read again when they change. Maps are empty. */
-export function createLocalHost(parts: Pick<NodeParts, 'clock' | 'logger'>): RuleHost {
+export function createLocalHost(parts: Pick<HostParts, 'clock' | 'logger'>): RuleHost {
   return {
     codec: (codec ??= createMsgpackCodec({ codeGeneration: false })),
     openMap: async () => ({ get: () => undefined, close: () => undefined }),

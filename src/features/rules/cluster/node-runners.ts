@@ -3,12 +3,14 @@ import type { CompiledRule } from '../rule-reader.js';
 import { RuleRunner } from '../rule-runner.js';
 import type { RuleRunnerOptions, RuleStats } from '../runner-options.js';
 import type { RuleCluster, RuleHost } from '../state/rule-host.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
 import { actionServicesOf } from './action-services.js';
 import { createLocalHost } from './local-host.js';
 import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
+import { perNode } from '../../../host/host-of.js';
+import { shared } from '../../shared/feature.js';
 
 /** Rules that run on a node, with their metrics. */
 export interface StartedRunner {
@@ -23,26 +25,21 @@ interface NodeRunners {
   readonly host: Required<RuleHost>;
 }
 
-const nodes = new WeakMap<ClusterNode, NodeRunners>();
-
 /** Created with the first rule of a node. */
-export function nodeRunners(node: ClusterNode): NodeRunners {
-  const known = nodes.get(node);
-  if (known !== undefined) return known;
+export const nodeRunners = perNode('runners of rules', (node): NodeRunners => {
   const runners = new Set<RuleRunner>();
   let joining: Promise<RuleCluster> | undefined;
   const host: NodeRunners['host'] = {
     ...createLocalHost(node.parts),
     cluster: () => (joining ??= joinRuleCluster(node, runners)),
-    openMap: (name) => node.shared.map(name).local(),
+    openMap: (name) => node.api(shared).map(name).local(),
   };
-  nodes.set(node, { runners, host });
   return { runners, host };
-}
+});
 
 /** Starts rules on a running node. `ownHost` replaces parts of the node's host. */
 export async function startRunner(
-  node: ClusterNode,
+  node: HostNode,
   rules: readonly CompiledRule[],
   options: RuleRunnerOptions & RuleExtensions = {},
   ownHost: Partial<RuleHost> = {},

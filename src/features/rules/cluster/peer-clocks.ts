@@ -3,7 +3,7 @@ import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { hashText } from '../../../core/hash.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 import { peersContract } from './peers-contract.js';
 
 const askEveryMs = 30_000;
@@ -20,13 +20,13 @@ export function nameToClockId(name: string): number {
 
 /** Knows what the clocks of the other nodes with rules show, also after their death. So an adopted timer keeps its remaining time. */
 export class PeerClocks {
-  readonly #node: ClusterNode;
+  readonly #node: HostNode;
   /** `baseMs` is the other wall clock minus this node's monotonic clock. */
   readonly #clocks = new BoundedMap<number, { readonly baseMs: number; readonly errorMs: number }>(clocksMax);
   readonly #timers = new Map<string, CancelTimer>();
   readonly #subscription: Subscription;
 
-  constructor(node: ClusterNode) {
+  constructor(node: HostNode) {
     this.#node = node;
     this.#subscription = node.rpc.instances$(peersContract).subscribe(({ kind, instance: { node: name } }) => {
       this.#timers.get(name)?.();

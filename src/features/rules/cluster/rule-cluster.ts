@@ -2,19 +2,20 @@ import { ClusterError } from '../../../core/errors.js';
 import type { RuleRunner } from '../rule-runner.js';
 import type { KeyedRule, OwnAlarms } from '../state/keyed-rule.js';
 import type { RuleCluster } from '../state/rule-host.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 import { alarmsContract } from './alarms-contract.js';
 import { clusterAlarms, readQuery, readWish } from './cluster-alarms.js';
 import { nameToClockId, PeerClocks } from './peer-clocks.js';
 import { peersContract } from './peers-contract.js';
+import { placementOf } from '../../../state/placement/feature.js';
 
 /** Each rule is a role, and a node can have hundreds. So a rule has few slots. */
 const slots = 64;
 
 /** Lets a node keep the state of rules, and answer for their alarms. */
-export async function joinRuleCluster(node: ClusterNode, runners: ReadonlySet<RuleRunner>): Promise<RuleCluster> {
+export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleRunner>): Promise<RuleCluster> {
   const { parts, rpc } = node;
-  const placement = await parts.placement();
+  const placement = await placementOf(node);
   const alarmRules = (): Map<string, KeyedRule> => new Map([...runners].flatMap((runner) => runner.alarmRules()));
   rpc.register(
     peersContract,
@@ -34,7 +35,7 @@ export async function joinRuleCluster(node: ClusterNode, runners: ReadonlySet<Ru
   );
   rpc.register(alarmsContract, { ...clusterAlarms(node) }, { id: 'node' });
   const clocks = new PeerClocks(node);
-  // Placement may be newer than the resources, and would then stop before their rules.
+  // Rules with state read these clocks, so they stop first.
   parts.onStop('rule state', async () => {
     const withState = [...runners].filter((runner) => runner.compiled().some(({ role }) => role !== undefined));
     await Promise.all(withState.map((runner) => runner.stop()));

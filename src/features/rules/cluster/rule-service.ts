@@ -8,7 +8,7 @@ import { findHint } from '../check/rule-hints.js';
 import { compileRules, resourceFields, type RuleSource } from '../rule-compiler.js';
 import type { RuleActivity } from '../rule-view.js';
 import { cancelOf } from '../../../cluster/rpc/cancel-of.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 import { createLocalHost } from './local-host.js';
 import {
   type RuleCheck,
@@ -22,15 +22,11 @@ import {
 import { ServedRules, shortenActivity, unknownRule } from './served-rules.js';
 import { runTrial } from '../trial/rule-trial.js';
 import { readTrialEvent } from '../trial/trial-event.js';
-
-const ofNodes = new WeakMap<ClusterNode, ServedRules>();
+import { perNode } from '../../../host/host-of.js';
 
 /** Registers the service `scalebus.rules` with the first call for a node. */
-export function serveRules(node: ClusterNode): ServedRules {
-  const known = ofNodes.get(node);
-  if (known !== undefined) return known;
+export const serveRules = perNode('service of rules', (node): ServedRules => {
   const rules = new ServedRules(node);
-  ofNodes.set(node, rules);
   node.rpc.register(
     ruleContract,
     {
@@ -52,7 +48,7 @@ export function serveRules(node: ClusterNode): ServedRules {
     { id: 'node' },
   );
   return rules;
-}
+});
 
 const answerMsMax = 3000;
 const trialMsMax = 8000;
@@ -60,7 +56,7 @@ const trialEventsMax = 1000;
 const activityMax = 5000;
 const textLengthMax = 65_536;
 
-function nodesOf({ rpc }: ClusterNode): string[] {
+function nodesOf({ rpc }: HostNode): string[] {
   return rpc
     .instances(ruleContract.name)
     .map(({ node }) => node)
@@ -69,7 +65,7 @@ function nodesOf({ rpc }: ClusterNode): string[] {
 
 /** A node without the rule gives no answer, and is not missing. */
 async function askAll<T>(
-  self: ClusterNode,
+  self: HostNode,
   ask: (options: { node: string; timeoutMs: number }) => Promise<T>,
 ): Promise<{ answers: T[]; missing: string[] }> {
   const nodes = nodesOf(self);
@@ -89,7 +85,7 @@ function notAnswered(name: string, missing: readonly string[]): ClusterError {
     : new ClusterError('unavailable', `${missing.join(', ')} did not answer, and no other node has the rule ${name}`);
 }
 
-async function listAll(node: ClusterNode, after: string, limit: number): Promise<RulePage> {
+async function listAll(node: HostNode, after: string, limit: number): Promise<RulePage> {
   const { answers, missing } = await askAll(node, (options) =>
     node.rpc.client(ruleContract).list({ after, limit, here: true }, options),
   );
@@ -105,10 +101,7 @@ async function listAll(node: ClusterNode, after: string, limit: number): Promise
   return { rules, missing, ...(sums.size > limit ? { next: rules.at(-1)?.name ?? '' } : {}) };
 }
 
-async function gatherInfo(
-  node: ClusterNode,
-  asked: { readonly name: string; readonly key?: string },
-): Promise<RuleInfo> {
+async function gatherInfo(node: HostNode, asked: { readonly name: string; readonly key?: string }): Promise<RuleInfo> {
   const { answers, missing } = await askAll(node, (options) =>
     node.rpc.client(ruleContract).info({ ...asked, here: true }, options),
   );
@@ -118,11 +111,7 @@ async function gatherInfo(
   return others.length === 0 ? info : { ...info, hint: `the rule has another text on ${others.join(', ')}` };
 }
 
-async function pauseAll(
-  node: ClusterNode,
-  name: string,
-  paused: boolean,
-): Promise<Pick<RuleInfo, 'nodes' | 'missing'>> {
+async function pauseAll(node: HostNode, name: string, paused: boolean): Promise<Pick<RuleInfo, 'nodes' | 'missing'>> {
   const { answers, missing } = await askAll(node, (options) =>
     node.rpc.client(ruleContract).pause({ name, paused, here: true }, options),
   );
@@ -149,7 +138,7 @@ function withHint<Row extends RuleRow>(row: Row): Row {
 }
 
 /** Goes on while one of the nodes that ran the rule at the beginning still runs it. */
-function tapAll(self: ClusterNode, name: string): Observable<RuleActivity> {
+function tapAll(self: HostNode, name: string): Observable<RuleActivity> {
   return new Observable((subscriber) => {
     const abort = new AbortController();
     const read = async ({ node }: { readonly node: string }): Promise<void> => {
@@ -173,14 +162,14 @@ function toSources(text: unknown): readonly RuleSource[] {
   throw new ClusterError('invalid-options', `text: give the YAML of a rule, at most ${textLengthMax} characters`);
 }
 
-function check(node: ClusterNode, served: ServedRules, given: string): RuleCheck {
+function check(node: HostNode, served: ServedRules, given: string): RuleCheck {
   const result = compileRules(toSources(given), node.parts.clock, served.language);
   if (result.kind === 'faulty') return { faults: result.faults.slice(0, 200), rules: [] };
   return { faults: [], rules: result.rules.map(({ name, text }) => ({ name, flow: served.flowOf(text) })) };
 }
 
 async function tryRules(
-  node: ClusterNode,
+  node: HostNode,
   served: ServedRules,
   request: TrialRequest,
   caller: CancelToken,

@@ -12,9 +12,9 @@ import type { RuleActivity, RuleFlow } from '../rule-view.js';
 import type { RuleHost, RuleTable } from '../state/rule-host.js';
 import { builtInSteps } from '../steps/built-in-steps.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { HostNode } from '../../../host/host-node.js';
 import { toLoggable } from '../../../io/nodejs/json-logger.js';
-import { productsOf } from '../../devices/products/node-products.js';
+import { productsOf } from '../../devices/api/node-products.js';
 import { actionServicesOf } from './action-services.js';
 import type { RuleInfo, RuleRow } from './rule-contract.js';
 import { valueToText } from './value-text.js';
@@ -31,13 +31,13 @@ const tapPerSecondMax = 200;
 /** The rules of one node, as its service shows them. */
 export class ServedRules {
   language: RuleLanguage;
-  readonly #node: ClusterNode;
+  readonly #node: HostNode;
   /** A file and a resource may have a rule of the same name. */
   readonly #rules = new Map<string, readonly Served[]>();
   /** All nodes see a responder. So a node that starts a rule knows at once that it is paused. */
   readonly #pauseMarks = new Map<string, BusSubscription>();
 
-  constructor(node: ClusterNode) {
+  constructor(node: HostNode) {
     this.#node = node;
     this.language = { findModel: (product) => productsOf(node).find(product)?.model };
   }

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import { within } from '../../../core/time/waiting.js';
 import type { RegistryBackend, RegistryContext } from '../api/registry-backend.js';
-import { checkCommit, checkPath, checkRoot } from './registry-checks.js';
+import { checkCommit, checkPath, checkRoot } from '../api/registry-checks.js';
 
 /** Checks the input of each call, gives it a deadline, and refuses calls after `close`. So no back end has to do that. */
 export function guardBackend(backend: RegistryBackend, { clock, timeoutMs }: RegistryContext): RegistryBackend {

@@ -12,8 +12,8 @@ import type { Leader, LockOptions, RegistryLock, RegistrySession } from '../api.
 import type { ClientContext } from './client-context.js';
 import { HeldLock } from './held-lock.js';
 import { QueuePlace } from './queue-place.js';
-import { nameToPath } from './registry-checks.js';
 import { repeat, retryMs } from './waiting.js';
+import { nameToPath } from '../api/registry-checks.js';
 import { applyEvent, watchPath } from './watch-path.js';
 
 const optionNames = new Set(['signal', 'waitMs']);

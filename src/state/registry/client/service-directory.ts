@@ -6,7 +6,7 @@ import { checkObject } from '../../../core/option-checks.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
 import type { DirectoryEntry, DirectoryEvent, DirectoryFacts, DirectoryHandle, Registry } from '../api.js';
 import type { ClientContext } from './client-context.js';
-import { nameToPath } from './registry-checks.js';
+import { nameToPath } from '../api/registry-checks.js';
 import { applyEvent, type KeyDifference, watchPath } from './watch-path.js';
 
 /** What the directory fills in for each entry of this node. */

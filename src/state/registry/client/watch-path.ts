@@ -5,8 +5,8 @@ import { ClusterError } from '../../../core/errors.js';
 import type { ChangeFollower, RegistryEntry } from '../api/registry-backend.js';
 import type { RegistryEvent } from '../api.js';
 import type { ClientContext } from './client-context.js';
-import { checkRoot } from './registry-checks.js';
 import { isOutage, retryMs } from './waiting.js';
+import { checkRoot } from '../api/registry-checks.js';
 
 /** See `Registry.watch`. */
 export function watchPath(context: ClientContext, path: string, afterRevision?: number): Observable<RegistryEvent> {

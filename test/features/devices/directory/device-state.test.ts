@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { loseNode } from '../../../../bench/devices/lose-node.js';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
-import { loadDevices } from '../../../../src/features/devices/lazy-devices.js';
+import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
 import { findCommandFault, findWatchFaults } from '../../../../src/features/devices/sim/devices-checker.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';

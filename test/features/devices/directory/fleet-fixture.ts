@@ -1,7 +1,7 @@
 import { readField } from '../../../../src/core/errors.js';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { productsOf } from '../../../../src/features/devices/products/node-products.js';
+import { productsOf } from '../../../../src/features/devices/api/node-products.js';
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
 import type { DeviceFilter, Devices } from '../../../../src/features/devices/api.js';
 import type { Checked, ProductPolicy } from '../../../../src/features/devices/api/product.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { loadDevices } from '../../../../../src/features/devices/lazy-devices.js';
+import { loadDevices } from '../../../../../src/features/devices/api/directory.js';
 import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
 import { Site } from './site.js';
 

@@ -8,7 +8,7 @@ describe('a device on two gateways of a node', function suite() {
   it('stays online and has its latest values, whichever gateway gets its reports', async () => {
     const site = await Site.open();
     // Listeners are loaded this way. Under tsx, a static import would give a second copy of the module.
-    const { createGateway } = await import('../../../../../src/features/devices/gateway.js');
+    const { createGateway } = await import('../../../../../src/features/devices/api/gateway.js');
     const component = new FakeComponent();
     await site.load(createGateway(site.node('a'), { component }).start());
     await site.listen({ listen: 'udp://a:7000', onlineForMs: 20_000 });

@@ -1,0 +1,46 @@
+import { readField } from '../../core/errors.js';
+import { checkFunction, optionError } from '../../core/option-checks.js';
+import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
+import { resources } from '../../state/resources/feature.js';
+import { streams } from '../../state/streams/feature.js';
+import { broker } from '../broker/feature.js';
+import { bridgeHistory } from '../devices/api/directory.js';
+import { devices } from '../devices/feature.js';
+import type { Bridges } from './api.js';
+import { bridgesRef, loadBridges, ownEndsOf } from './load-bridges.js';
+
+/** Bridges to other brokers, databases and webhooks. Their queues are streams. */
+export const bridges = defineFeature({
+  ...bridgesRef,
+  needs: [streams],
+  uses: [resources, devices, broker],
+  stops: 'storage',
+  load: () => import('./start.js'),
+  kinds: () => import('./kinds.js'),
+  extensions: [extend(bridgeHistory, () => import('./device-history.js'))],
+  api: createApi,
+});
+
+function createApi(host: FeatureHost): Bridges {
+  const load = (): ReturnType<typeof loadBridges> => loadBridges(host);
+  return {
+    start: async (name, fields) => {
+      const running = await load();
+      await running.run(await running.read({ name, fields }, false));
+    },
+    stop: async (name) => (await load()).stop(name),
+    send: async (name, topic, value, options = {}) => (await load()).send(name, { topic, value, options }),
+    list: async (page) => (await load()).peers.list(page),
+    info: async (name) => (await load()).peers.info(name),
+    pause: async (name) => void (await (await load()).peers.command(name, 'pause')),
+    resume: async (name) => void (await (await load()).peers.command(name, 'resume')),
+    replay: async (name) => (await load()).peers.command(name, 'replay'),
+    defineEnd: (type, end) => {
+      if (!/^[a-z][a-z\d-]*$/.test(type)) {
+        throw optionError('the type of an end', 'give small letters, digits and "-"', type);
+      }
+      checkFunction(`configure of the end ${type}`, readField(end, 'configure'));
+      ownEndsOf(host).set(type, end);
+    },
+  };
+}

@@ -1,0 +1,24 @@
+import type { FeatureHost, FeatureRef } from '../../host/feature.js';
+import { perNode } from '../../host/host-of.js';
+import { checkRunning } from '../../host/running-node.js';
+import type { Bridges } from './api.js';
+import type { BridgeEnd } from './api/bridge.js';
+import type { NodeBridges } from './node-bridges.js';
+
+/** The bridges of a running node. */
+export interface RunningBridges {
+  readonly bridges: NodeBridges;
+  stop(): Promise<void>;
+}
+
+/** See `FeatureRef`. */
+export const bridgesRef: FeatureRef<RunningBridges, Bridges> = { name: 'bridges' };
+
+/** The ends that the program has defined, by their type. It may do that before the node starts. */
+export const ownEndsOf = perNode('ends of bridges', () => new Map<string, BridgeEnd>());
+
+/** Rejects with `not-started` or `stopped` if the node does not run and never had bridges. */
+export async function loadBridges(host: FeatureHost): Promise<NodeBridges> {
+  if (host.find(bridgesRef) === undefined) checkRunning(host);
+  return (await host.use(bridgesRef)).bridges;
+}

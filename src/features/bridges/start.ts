@@ -1,0 +1,16 @@
+import type { FeatureHost } from '../../host/feature.js';
+import { streams as streamsFeature } from '../../state/streams/feature.js';
+import type { RuleFunctions } from '../../expression/api.js';
+import { ownEndsOf, type RunningBridges } from './load-bridges.js';
+import { NodeBridges } from './node-bridges.js';
+
+/** Lets a node run bridges and answer for those of the cluster. */
+export async function start(
+  host: FeatureHost<{ readonly resources: { readonly functions?: RuleFunctions } }>,
+): Promise<RunningBridges> {
+  const { streams } = await host.use(streamsFeature);
+  const { functions = {} } = host.options.resources;
+  const { secrets } = host.environment;
+  const bridges = new NodeBridges({ node: host, streams, secrets, functions, ends: ownEndsOf(host) });
+  return { bridges, stop: () => bridges.stopAll() };
+}

@@ -1,0 +1,11 @@
+import { defineFeature } from '../../host/feature.js';
+import { placement } from '../../state/placement/feature.js';
+import { resources } from '../../state/resources/feature.js';
+import { devices } from '../devices/feature.js';
+
+/** The MQTT broker and the small MQTT gateway. A node may have several, which programs and resources create. */
+export const broker = defineFeature({
+  name: 'broker',
+  uses: [placement, resources, devices],
+  kinds: () => import('./kinds.js'),
+});

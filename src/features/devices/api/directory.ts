@@ -1,0 +1,30 @@
+import type { ExtensionPoint, FeatureRef } from '../../../host/feature.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import { checkRunning } from '../../../host/running-node.js';
+import type { Devices, ReadDeviceHistory } from '../api.js';
+import type { NodeDevices } from '../directory/node-devices.js';
+
+/** The directory of a running node. */
+export interface RunningDevices {
+  readonly directory: NodeDevices;
+  stop(): Promise<void>;
+}
+
+/** See `FeatureRef`. */
+export const devicesRef: FeatureRef<RunningDevices, Devices> = { name: 'devices' };
+
+/** Its value reads the history of devices from the database that the named bridge writes. */
+export const bridgeHistory: ExtensionPoint<(bridge: string) => ReadDeviceHistory> = { name: 'history of devices' };
+
+/** What programs get as `node.devices`. */
+export function devicesOf(node: HostNode): Devices {
+  return hostOf(node).api(devicesRef);
+}
+
+/** Starts the directory of a node, which also has what only gateways use. */
+export async function loadDevices(node: HostNode): Promise<NodeDevices> {
+  const host = hostOf(node);
+  if (host.find(devicesRef) === undefined || host.state === 'stopped') checkRunning(host);
+  return (await host.use(devicesRef)).directory;
+}

@@ -1,0 +1,44 @@
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { defineDeviceProtocol } from '../gateway/define-device-protocol.js';
+import type { ProtocolDefinition } from './device-definition.js';
+import type { DeviceProtocol } from './device.js';
+import type { ResourceDocument } from '../../../host/resource-kind.js';
+import { importCode } from '../../../state/resources/api/resource-code.js';
+
+/** What the option `resources` of a node says to the documents of listeners. */
+export interface ListenerResources {
+  readonly codeKey?: string;
+  readonly protocol?: DeviceProtocol;
+}
+
+/** The protocol that the field `protocol` of a resource names; `undefined` without that field. */
+export async function protocolOfDocument(
+  document: ResourceDocument,
+  clock: Clock,
+  codeKey: string | undefined,
+): Promise<DeviceProtocol | undefined> {
+  const typed = document.texts['protocol'];
+  if (typed === undefined) return undefined;
+  if (typeof typed !== 'string' || !isModuleName(typed)) {
+    return (await import('../products/open-protocols.js')).openProtocolField(document, clock);
+  }
+  const protocol = findExportedProtocol(await importCode(document, 'protocol', codeKey));
+  if (protocol === undefined) throw new ClusterError('invalid-options', 'protocol: the module must export it');
+  return protocol;
+}
+
+/** Whether a file has code, and not a profile. */
+export function isModuleName(file: string): boolean {
+  return /\.[cm]?[jt]s$/.test(file);
+}
+
+/** The export `protocol` of a module, or its default export. */
+export function findExportedProtocol(exported: object): DeviceProtocol | undefined {
+  const fallback = readField(exported, 'default');
+  const found = [readField(exported, 'protocol'), readField(fallback, 'protocol'), fallback].find(
+    (value): value is DeviceProtocol | ProtocolDefinition => typeof readField(value, 'decode') === 'function',
+  );
+  // The module of a resource cannot import `defineDeviceProtocol`.
+  return found === undefined || 'findCommandTarget' in found ? found : defineDeviceProtocol(found);
+}

@@ -1,0 +1,59 @@
+import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
+import type { CallContext } from '../../../cluster/rpc/service-types.js';
+import { onlineTopic } from './device-topic.js';
+import type { DeviceEdge, EdgeDevices } from '../directory/edge-devices.js';
+import type { Access } from '../../../cluster/access/api.js';
+import type { Devices, DeviceStatus } from '../api.js';
+import { devicesContract } from '../devices-contract.js';
+
+/** The edge's side: sends the states of its devices. An edge without devices never loads the directory. */
+export async function tellHub(
+  open: (states: AsyncIterable<DeviceStatus>) => AsyncIterable<true>,
+  { rpc, devices }: { readonly rpc: RpcManager; readonly devices: Devices },
+  signal: AbortSignal,
+): Promise<void> {
+  await new Promise<void>((resolve) => {
+    const check = (): void => {
+      if (!signal.aborted && rpc.instances(devicesContract).length === 0) return;
+      unlisten();
+      signal.removeEventListener('abort', check);
+      resolve();
+    };
+    const unlisten = rpc.listen(check);
+    signal.addEventListener('abort', check);
+    check();
+  });
+  if (signal.aborted) return;
+  const answers = open(devices.watch({ signal }))[Symbol.asyncIterator]();
+  while ((await answers.next()).done !== true);
+}
+
+/** Begins to keep the devices of an edge in the directory. */
+export type OpenEdgeDevices = (edge: DeviceEdge) => Promise<EdgeDevices>;
+
+/** The hub's side. An edge may tell the state of a device if it may publish its `online`. The answer only says that the hub listens. */
+export function takeEdgeStates(
+  access: Access,
+  open: OpenEdgeDevices,
+): (states: AsyncIterable<unknown>, context: CallContext) => AsyncIterable<true> {
+  const newest = new Map<string, unknown>();
+  return async function* (states, { caller: name }) {
+    let devices: EdgeDevices | undefined;
+    newest.set(name, states);
+    try {
+      yield true;
+      for await (const state of states) {
+        devices ??= await open({
+          name,
+          prefix: access.prefixOf?.(name) ?? '',
+          mayTell: (device) => access.allows(name, 'publish', onlineTopic(device)),
+          mayCommand: (topic) => access.allows(name, 'answer', topic),
+        });
+        await devices.take(state);
+      }
+    } finally {
+      if (newest.get(name) === states) newest.delete(name);
+      await devices?.end(() => newest.has(name));
+    }
+  };
+}

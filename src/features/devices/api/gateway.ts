@@ -1,0 +1,196 @@
+import { type Address, addressToText } from '../../../core/address.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { forkNext } from '../../../core/random.js';
+import type { DeviceGateway, GatewayOptions } from '../gateway/device-gateway.js';
+import type { CheckLogin } from '../gateway/device-inbox.js';
+import { createGatewayCounters, type GatewayStats } from '../gateway/gateway-counters.js';
+import type { DeviceProtocol, NetworkComponent, Sessions } from './device.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
+import { loadDevices } from './directory.js';
+import type { HostParts } from '../../../host/host-parts.js';
+import { checkGatewayOptions } from '../../../config/option-kinds.js';
+import { productsOf } from './node-products.js';
+import { checkRunning } from '../../../host/running-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import { type NodeParts, partsOf } from '../../../state/placement/feature.js';
+
+export type { GatewayOptions } from '../gateway/device-gateway.js';
+
+/** Makes a network component from what a node offers. It is called once, when the gateway starts. */
+export type CreateComponent = (parts: NodeParts) => NetworkComponent | Promise<NetworkComponent>;
+
+/** How a node connects devices of one transport. */
+export interface NodeGatewayOptions extends GatewayOptions {
+  /** Listens for devices: a component, or a function that makes one from the clock, connections and logger of the node. */
+  readonly component: NetworkComponent | CreateComponent;
+  /** Translates between the messages of the devices and those of the bus. @defaultValue JSON, see docs/guide/device-to-rule.md */
+  readonly protocol?: DeviceProtocol;
+}
+
+/** The devices of one transport on one node. */
+export interface NodeGateway {
+  /** `host:port` that devices connect to. Throws `not-started` if that is not known before the start. */
+  readonly address: string;
+  /** Starts to listen. Rejects with `address-in-use`. */
+  start(): Promise<void>;
+  /** Disconnects every device and stops listening. Idempotent. When the node stops, it stops its gateways first. */
+  stop(): Promise<void>;
+  /** Counters of the gateway and of its component, and the last message that was refused. */
+  stats(): GatewayStats;
+}
+
+/**
+ * Connects devices to a running node, by any transport and protocol. Throws `invalid-options`, `not-started` or `stopped`.
+ *
+ * @example
+ * const gateway = createGateway(node, { component: new SerialPort('/dev/ttyUSB0'), protocol: new MeterProtocol() });
+ * await gateway.start();
+ */
+export function createGateway(node: HostNode, options: NodeGatewayOptions): NodeGateway {
+  checkRunning(node);
+  checkGatewayOptions(options);
+  return new GatewayOnNode(node, options);
+}
+
+/** A gateway that starts and stops with its node. `listen` is its address until it has started. */
+export class GatewayOnNode implements NodeGateway {
+  readonly #node: HostNode;
+  readonly #options: NodeGatewayOptions;
+  readonly #listen: Address | undefined;
+  #open: OpenGateway | undefined;
+  #starting: Promise<void> | undefined;
+  #stopping: Promise<void> | undefined;
+  /** Removes the gateway from those that the node stops. */
+  #forget: Unlisten | undefined;
+
+  constructor(node: HostNode, options: NodeGatewayOptions, listen?: Address) {
+    this.#node = node;
+    this.#options = options;
+    this.#listen = typeof options.component === 'function' ? listen : options.component.local;
+  }
+
+  get address(): string {
+    const address = this.#open?.component.local ?? this.#listen;
+    if (address !== undefined) return addressToText(address);
+    throw new ClusterError('not-started', 'the gateway has no address yet; await start() first');
+  }
+
+  start(): Promise<void> {
+    this.#starting ??= this.#start();
+    return this.#starting;
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  stats(): GatewayStats {
+    return this.#open?.gateway.stats() ?? { counters: createGatewayCounters(), network: {}, lastRefused: undefined };
+  }
+
+  async #start(): Promise<void> {
+    checkRunning(this.#node);
+    this.#forget = this.#node.parts.onStop('gateway', () => this.stop());
+    try {
+      await this.#node.startup.whenReady();
+      this.#open = await openGateway(this.#node, this.#options);
+      // Again, so that the node stops the gateway before the rules that it has waited for.
+      if (this.#node.state === 'running') {
+        this.#forget();
+        this.#forget = this.#node.parts.onStop('gateway', () => this.stop());
+      }
+      // It may have been stopped while it was loading.
+      if (this.#stopping === undefined) await this.#open.start();
+    } catch (error) {
+      this.#forget();
+      throw error;
+    }
+  }
+
+  async #stop(): Promise<void> {
+    // If the start failed, its caller has got the error.
+    await Promise.allSettled([this.#starting]);
+    this.#forget?.();
+    await this.#open?.stop();
+  }
+}
+
+interface OpenGateway {
+  readonly component: NetworkComponent;
+  readonly gateway: DeviceGateway;
+  start(): Promise<void>;
+  stop(): Promise<void>;
+}
+
+/** Only nodes with a gateway load its modules. */
+export async function openGateway(node: HostNode, options: NodeGatewayOptions): Promise<OpenGateway> {
+  const [{ DeviceGateway: Gateway }, { JsonProtocol }, { SessionTable }] = await Promise.all([
+    import('../gateway/device-gateway.js'),
+    import('../gateway/json-protocol.js'),
+    import('../session/session-table.js'),
+  ]);
+  const { component: given, protocol = new JsonProtocol(), ...rest } = options;
+  const { parts, bus } = node;
+  const devices = await loadDevices(node);
+  const login: CheckLogin = async (claimed) => {
+    const verdict = await devices.login(claimed);
+    return verdict === 'admitted' ? undefined : verdict;
+  };
+  const { clock, random, logger } = parts;
+  const component = typeof given === 'function' ? await given(partsOf(node)) : given;
+  // All gateways of a node share one table, so that a device has one session, whatever transport it uses.
+  const sessions = hostOf(node).keep('sessions of devices', (): Sessions => new SessionTable());
+  const gateway = new Gateway(
+    {
+      bus,
+      component,
+      protocol,
+      sessions,
+      clock,
+      random: forkNext(random, 'gateway'),
+      logger,
+      host: devices.host,
+      login,
+      products: productsOf(node),
+    },
+    rest,
+  );
+  let metrics: CounterMetrics | undefined;
+  return {
+    component,
+    gateway,
+    start: async () => {
+      await gateway.start();
+      metrics = showGateway(parts, component, gateway);
+    },
+    stop: async () => {
+      await gateway.stop();
+      metrics?.stop();
+    },
+  };
+}
+
+function showGateway(parts: HostParts, component: NetworkComponent, gateway: DeviceGateway): CounterMetrics {
+  const labels = { transport: component.kind, address: addressToText(component.local) };
+  return new CounterMetrics(parts, () => {
+    const { counters, network } = gateway.stats();
+    const { devices, commandsPending, ...events } = counters;
+    const { connections = 0, clients = 0, ...networkEvents } = network;
+    const own = [
+      { name: 'scalebus_gateway_events_total', help: 'What a gateway did, by event', labels, events },
+      { name: 'scalebus_gateway_devices', help: 'Devices that are connected', labels, value: devices },
+      { name: 'scalebus_gateway_commands_pending', help: 'Commands without a reply', labels, value: commandsPending },
+    ];
+    // A broker shows its listeners itself.
+    if (component.isShared === true) return own;
+    return [
+      ...own,
+      { name: 'scalebus_network_events_total', help: 'What a listener did, by event', labels, events: networkEvents },
+      { name: 'scalebus_network_connections', help: 'Open connections of devices', labels, value: connections },
+      { name: 'scalebus_network_clients', help: 'Clients that are connected', labels, value: clients },
+    ];
+  });
+}

@@ -1,0 +1,29 @@
+import type { Unlisten } from '../../../core/listeners.js';
+import type { Product, Products } from './product.js';
+import { perNode } from '../../../host/host-of.js';
+
+/** The products of a node. The table is empty until a resource or a file adds one, and loads no other code. */
+export const productsOf = perNode('products', (): Products => new ProductTable());
+
+class ProductTable implements Products {
+  /** The newest of a name comes first. */
+  readonly #versions = new Map<string, readonly Product[]>();
+
+  find(name: string): Product | undefined {
+    return this.#versions.get(name)?.[0];
+  }
+
+  all(): readonly Product[] {
+    return [...this.#versions.values()].flatMap((versions) => versions.slice(0, 1));
+  }
+
+  add(product: Product): Unlisten {
+    const { name } = product.model;
+    this.#versions.set(name, [product, ...(this.#versions.get(name) ?? [])]);
+    return () => {
+      const rest = this.#versions.get(name)?.filter((other) => other !== product) ?? [];
+      if (rest.length === 0) this.#versions.delete(name);
+      else this.#versions.set(name, rest);
+    };
+  }
+}

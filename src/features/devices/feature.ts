@@ -1,0 +1,41 @@
+import { callLater } from '../../host/call-later.js';
+import { defineFeature } from '../../host/feature.js';
+import { placement } from '../../state/placement/feature.js';
+import { registry } from '../../state/registry/feature.js';
+import { resources } from '../../state/resources/feature.js';
+import { streams } from '../../state/streams/feature.js';
+import type { Devices } from './api.js';
+import { devicesRef, loadDevices } from './api/directory.js';
+
+/** The devices of the cluster: their directory, products, protocols and listeners. */
+export const devices = defineFeature({
+  ...devicesRef,
+  needs: [placement],
+  uses: [registry, streams, resources],
+  load: () => import('./start.js'),
+  kinds: () => import('./kinds.js'),
+  api: (host) => createApi(() => loadDevices(host)),
+});
+
+function createApi(load: () => Promise<Devices>): Devices {
+  return {
+    ...callLater(load, ['get', 'list', 'count', 'put', 'remove', 'kick', 'command', 'result', 'read']),
+    ...callLater(load, ['history', 'log']),
+    authenticate: async (attempt) => (await load()).authenticate(attempt),
+    watch: (options) => iterateLater(async () => (await load()).watch(options)),
+    commandAll: (...given) => iterateLater(async () => (await load()).commandAll(...given)),
+  };
+}
+
+/** No generator, because that could not be ended while it waits for an item. */
+function iterateLater<T>(open: () => Promise<AsyncIterable<T>>): AsyncIterable<T> {
+  return {
+    [Symbol.asyncIterator]: () => {
+      let opening: Promise<AsyncIterator<T>> | undefined;
+      return {
+        next: async () => (await (opening ??= open().then((items) => items[Symbol.asyncIterator]()))).next(),
+        return: async () => (await opening)?.return?.() ?? { done: true, value: undefined },
+      };
+    },
+  };
+}

@@ -1,0 +1,47 @@
+import { readProduct } from './models/read-product.js';
+import type { ProductModel } from './api/product.js';
+import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
+import type { HostNode } from '../../host/host-node.js';
+import { addProducts } from './products/product-files.js';
+import { readPlaced } from './products/yaml-documents.js';
+import type { FeatureHost } from '../../host/feature.js';
+import type { ListenerResources } from './api/document-protocol.js';
+
+/** The kinds of resources of devices. The fields of a `listener` are the options of `startListener`. */
+export function createKinds(
+  host: FeatureHost<{ readonly resources: ListenerResources }>,
+): Record<string, ResourceKind> {
+  const { resources } = host.options;
+  const listener: ResourceKind = {
+    stage: 'listener',
+    check: async (document) =>
+      (await import('./listeners/listener-resource.js')).checkListener(host, resources, document),
+    start: async (document) =>
+      (await import('./listeners/listener-resource.js')).runListener(host, resources, document),
+  };
+  return { product: createProductKind(host), listener };
+}
+
+/** The kind `product`. It starts before listeners, and is replaced in one step, so that no message passes unchecked. */
+function createProductKind(node: HostNode): ResourceKind {
+  return {
+    stage: 'settings',
+    check: (document) => void read(document),
+    start: (first) => {
+      let remove = addProducts(node, [read(first)]);
+      return {
+        update: (document) => {
+          const model = read(document);
+          remove();
+          remove = addProducts(node, [model]);
+        },
+        // Listeners that are no resources may stop later.
+        stop: (reason) => (reason === 'node-stops' ? undefined : remove()),
+      };
+    },
+  };
+}
+
+function read({ name, fields, texts, source }: ResourceDocument): ProductModel {
+  return readPlaced(source, [], () => readProduct({ ...fields, kind: 'product', name }, name, texts));
+}

@@ -1,0 +1,16 @@
+import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
+import { streamsExtension } from '../../state/streams/api/extension.js';
+import { streams } from '../../state/streams/feature.js';
+import { devices } from '../devices/feature.js';
+import type { EdgeHostOptions } from './start.js';
+
+/** Edges, which send their streams to a hub, and the hub's side of that. */
+export const edge = defineFeature({
+  name: 'edge',
+  uses: [streams, devices],
+  extensions: [extend(streamsExtension, () => import('./start.js'))],
+  // An edge must reach its hub, and the edges of a hub may call at once.
+  onJoined: async (host: FeatureHost<EdgeHostOptions>) => {
+    if (host.options.edge !== undefined || host.options.access.accounts.size > 0) await host.use(streams);
+  },
+});

@@ -1,0 +1,68 @@
+import { findDataFault } from '../../core/data.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { describeGiven } from '../../core/option-checks.js';
+import { defineObject } from './define-object.js';
+import type { NodeObjects, ObjectAddress } from './node-objects.js';
+import type { KeyedObjects, NamedType, ObjectClient, ObjectType } from './api.js';
+import type { KeyPlacement } from '../../state/placement/api.js';
+import { UntypedClient } from './object-client.js';
+
+/** `node.objects`. It starts the feature at its first use, and keeps the order of the calls that wait for that. */
+export class EarlyObjects implements KeyedObjects {
+  readonly #start: () => Promise<NodeObjects>;
+  #starting: Promise<NodeObjects> | undefined;
+  #objects: NodeObjects | undefined;
+  /** Calls that wait for the module. Later calls must not overtake them. */
+  #early = 0;
+  readonly #call: NodeObjects['call'] = (address, name, input, options) =>
+    this.#objects?.call(address, name, input, options) ?? this.#callEarly(address, name, input, options);
+
+  constructor(start: () => Promise<NodeObjects>) {
+    this.#start = start;
+  }
+
+  define<Type>(type: NamedType | string, definition?: unknown): Promise<Type>;
+  async define(given: NamedType | string, definition?: unknown): Promise<ObjectType> {
+    const parts = typeof given === 'string' ? [given, definition] : [nameOf(given), readField(given, 'definition')];
+    // `defineObject` checks what it gets.
+    const type: ObjectType = Reflect.apply(defineObject, undefined, parts);
+    const objects = await this.#load();
+    if (this.#early === 0) this.#objects = objects;
+    objects.define(type);
+    return type;
+  }
+
+  get<Type extends NamedType>(type: Type | string, key: string): ObjectClient<Type>;
+  get(type: NamedType | string, key: string): object {
+    return new UntypedClient(this.#call, toAddress(type, key));
+  }
+
+  async explain(type: NamedType | string, key: string): Promise<KeyPlacement> {
+    return (await this.#load()).explain(toAddress(type, key));
+  }
+
+  #load(): Promise<NodeObjects> {
+    return (this.#starting ??= this.#start());
+  }
+
+  async #callEarly(...[address, name, input, options]: Parameters<NodeObjects['call']>): Promise<unknown> {
+    // The caller may change its input before the module is there to encode it.
+    const kept = findDataFault(input) === undefined ? structuredClone(input) : input;
+    this.#early += 1;
+    const objects = await this.#load();
+    this.#early -= 1;
+    if (this.#early === 0) this.#objects = objects;
+    return objects.call(address, name, kept, options);
+  }
+}
+
+function nameOf(type: NamedType | string | undefined): string {
+  const name = typeof type === 'string' ? type : type?.name;
+  if (typeof name === 'string') return name;
+  throw new ClusterError('invalid-options', `give an object type or its name, not ${describeGiven(type)}`);
+}
+
+function toAddress(type: NamedType | string, key: unknown): ObjectAddress {
+  if (typeof key === 'string') return { type: nameOf(type), key };
+  throw new ClusterError('invalid-value', `the key of an object is a text, not ${describeGiven(key)}`);
+}

@@ -1,0 +1,12 @@
+import { defineFeature } from '../../host/feature.js';
+import { placement } from '../../state/placement/feature.js';
+import { registry } from '../../state/registry/feature.js';
+import { streams } from '../../state/streams/feature.js';
+import { serveOperations } from './serve-operations.js';
+
+/** What operators do with a node: drain, backup, doctor and bench. Every node serves it. */
+export const operations = defineFeature({
+  name: 'operations',
+  uses: [registry, placement, streams],
+  onLinked: serveOperations,
+});

@@ -1,0 +1,13 @@
+import { defineFeature } from '../../host/feature.js';
+import { placement } from '../../state/placement/feature.js';
+import { streams } from '../../state/streams/feature.js';
+import { bridges } from '../bridges/feature.js';
+import { devices } from '../devices/feature.js';
+import { shared } from '../shared/feature.js';
+
+/** Rules in YAML. They come from `startRules` or from resources. */
+export const rules = defineFeature({
+  name: 'rules',
+  uses: [placement, streams, shared, devices, bridges],
+  kinds: () => import('./kinds.js'),
+});

@@ -1,0 +1,84 @@
+import { must } from '../../core/assert.js';
+import { base64ToBytes } from '../../core/base64.js';
+import { ClusterError } from '../../core/errors.js';
+import { decodeTextFile } from '../../config/text-file.js';
+import { compileRules, resourceFields, type RuleExtensions } from './rule-compiler.js';
+import type { CompiledRule } from './rule-reader.js';
+import type { RuleTable } from './state/rule-host.js';
+import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
+import type { HostNode } from '../../host/host-node.js';
+import { startRunner } from './cluster/node-runners.js';
+import { serveRules } from './cluster/rule-service.js';
+import { readTable } from './cluster/rule-tables.js';
+import type { FeatureHost, KindContext } from '../../host/feature.js';
+
+/** The kinds of resources of rules. */
+export function createKinds(
+  host: FeatureHost<{ readonly resources: RuleExtensions }>,
+  { exists }: KindContext,
+): Record<string, ResourceKind> {
+  return { rule: createRuleKind(host, host.options.resources, exists) };
+}
+
+/** The kind `rule`. Its fields are those of a rule file. */
+export function createRuleKind(
+  node: HostNode,
+  extensions: RuleExtensions,
+  exists: (id: string) => boolean,
+): ResourceKind {
+  const { clock } = node.parts;
+  const served = serveRules(node);
+  served.extend(extensions);
+  const { steps = {}, functions = {} } = extensions;
+  const compiled = new WeakMap<ResourceDocument, CompiledRule>();
+  const compile = (document: ResourceDocument): CompiledRule => {
+    const source = { file: `rule/${document.name}`, text: document.source, otherFields: resourceFields };
+    const result = compileRules([source], clock, { ...served.language, steps, functions });
+    if (result.kind === 'rules') return must(result.rules[0], 'the rule of a document');
+    const details = result.faults.map(({ line, column, expected, found, example = '' }) => ({
+      line,
+      column,
+      message: `expected ${expected}, found ${found} (example: ${example})`,
+    }));
+    throw new ClusterError('invalid-options', details.map(({ message }) => message).join('; '), { details });
+  };
+  const ruleOf = (document: ResourceDocument): CompiledRule => compiled.get(document) ?? compile(document);
+  return {
+    check: (document) => {
+      const rule = compile(document);
+      for (const { kind, source, keyText } of rule.joins) if (kind === 'table') tableOf(document, source, keyText);
+      compiled.set(document, rule);
+    },
+    start: async (first) => {
+      let newest = first;
+      const started = await startRunner(
+        node,
+        [ruleOf(first)],
+        {},
+        { openTable: async (name, _file, _onChange, keyName) => tableOf(newest, name, keyName) },
+      );
+      return {
+        update: (document) => {
+          newest = document;
+          return started.runner.replace(ruleOf(document));
+        },
+        note: () => started.runner.stats()[0]?.note,
+        // A rule that only moves to other nodes takes its state along.
+        stop: (reason) => started.stop(reason === 'removed' && !exists(`rule/${first.name}`) ? 'deleted' : reason),
+      };
+    },
+  };
+}
+
+function tableOf({ files }: ResourceDocument, name: string, keyName?: string): RuleTable {
+  const file = files.get(name);
+  if (file === undefined) {
+    throw new ClusterError('invalid-options', `with: write "table: !file ${name}", so that every node gets the file`);
+  }
+  const read = decodeTextFile(base64ToBytes(file.base64));
+  if (read.kind !== 'text') {
+    throw new ClusterError('invalid-options', `with: ${name}, line ${read.line}: expected ${read.expected}`);
+  }
+  const rows = readTable(read.text, keyName);
+  return { rows: () => rows, close: () => undefined };
+}

@@ -1,0 +1,11 @@
+/** An object whose methods `Name` return promises. */
+type WithAsyncMethods<Name extends string> = Readonly<Record<Name, (...input: never[]) => Promise<unknown>>>;
+
+/** Makes methods that wait for `load` and then call the method of the same name. So an `api` loads no code until it is used. */
+export function callLater<Name extends string, Target extends WithAsyncMethods<Name>>(
+  load: () => Promise<Target>,
+  names: readonly Name[],
+): Pick<Target, Name>;
+export function callLater(load: () => Promise<WithAsyncMethods<string>>, names: readonly string[]): object {
+  return Object.fromEntries(names.map((name) => [name, async (...input: never[]) => (await load())[name]?.(...input)]));
+}

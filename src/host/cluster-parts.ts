@@ -1,0 +1,22 @@
+import type { EventBus } from '../cluster/bus/event-bus.js';
+import type { LinkManager } from '../cluster/link/link-manager.js';
+import type { Membership } from '../cluster/membership/api.js';
+import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
+import type { SharedTable } from '../cluster/table/api.js';
+import type { EchoSocket } from '../io/transport/echo-socket.js';
+
+/** What connects a node with the others. Features are built on it. */
+export interface ClusterParts {
+  readonly address: string;
+  readonly ports: { readonly datagrams: EchoSocket };
+  readonly membership: Membership;
+  readonly links: LinkManager;
+  readonly rpc: RpcManager;
+  readonly bus: EventBus;
+  /** Who keeps which stream. It is open from the start, so that streams are known when a program asks for one. */
+  readonly streamTable: SharedTable;
+  /** Who owns which keys. Open from the start too: a node that joins must know who takes part. */
+  readonly placementTable: SharedTable;
+  /** Where the voters of the registry are. */
+  readonly registryTable: SharedTable;
+}

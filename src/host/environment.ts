@@ -1,0 +1,62 @@
+import type { HostResolver } from '../io/transport/host-resolver.js';
+import type { Clock } from '../core/clock.js';
+import type { WireVersions } from '../core/limits.js';
+import type { Logger } from '../core/logger.js';
+import type { Random } from '../core/random.js';
+import type { Compressor } from '../io/codec/compressor.js';
+import type { Connections } from '../io/transport/connections.js';
+import type { Datagrams } from '../io/transport/datagrams.js';
+import type { ProcessUsage } from '../io/metrics/process-usage.js';
+import type { Metrics } from '../io/metrics/api.js';
+import type { ProcessFacts } from '../core/process-facts.js';
+import type { Cipher, Secrets } from '../core/secrets.js';
+import type { FolderPause } from '../io/storage/snapshot-files.js';
+import type { NodeStorage } from '../io/storage/api.js';
+
+/** Everything that a node takes from its machine. `createNode()` passes the real one, the simulator a simulated one. */
+export interface NodeEnvironment {
+  readonly clock: Clock;
+  /** The same time, with timers that keep the process alive: for the deadlines of a guest's calls. Default: `clock`. */
+  readonly callClock?: Clock;
+  readonly random: Random;
+  readonly secrets: Secrets;
+  readonly cipher: Cipher;
+  /** Resolves the names of seeds. Without it the names go to the sockets as they are. */
+  readonly resolver?: HostResolver;
+  readonly datagrams: Datagrams;
+  readonly connections: Connections;
+  /** Connections without TLS for devices, also when the links use TLS. */
+  readonly deviceConnections: Connections;
+  /** Default: `datagrams`. */
+  readonly deviceDatagrams?: Datagrams;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  /** Packs what an edge sends to its hub. Simulations give one that needs no real time. Default: deflate, on other threads. */
+  readonly compressor?: Compressor;
+  /** Opens what the node keeps over restarts. Without it the node has no storage. */
+  readonly openStorage?: () => Promise<OpenStorage>;
+  /** Slots of the device directory, the same on every node and for ever. Only simulations give it, because few are fast. */
+  readonly deviceSlots?: number;
+  /** Wire versions of this node, for simulations of clusters with several releases. Default: those of this release. */
+  readonly wireVersions?: WireVersions;
+  /** Facts about this machine that other nodes can read as tags, such as `host.os`. */
+  readonly hostTags?: Readonly<Record<string, string>>;
+  /** What the service directory says about a simulated process. Default: the facts of this process. */
+  readonly processFacts?: ProcessFacts;
+  /** Memory and CPU time of this process, for the console. */
+  readonly processUsage?: () => ProcessUsage;
+  /** Finds the address by which others reach this machine. Used when a node listens on every address and has no `advertise`. */
+  readonly publicHost: (seeds: readonly string[]) => string | Promise<string>;
+}
+
+/** The storage of a node, and what releases it when the node has stopped. */
+export interface OpenStorage extends NodeStorage {
+  /** Only a data folder has it. */
+  readonly pause?: () => FolderPause;
+  close(): Promise<void>;
+}
+
+/** The wire versions of the environment, as options that leave them out when they are not set. */
+export function versionsOf({ wireVersions }: NodeEnvironment): Pick<NodeEnvironment, 'wireVersions'> {
+  return wireVersions === undefined ? {} : { wireVersions };
+}

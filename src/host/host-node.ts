@@ -1,0 +1,38 @@
+import type { Observable } from 'rxjs';
+import type { EventBus } from '../cluster/bus/event-bus.js';
+import type { ClusterWatch, Member } from '../cluster/membership/api.js';
+import type { MembersEvent } from '../cluster/membership/members-stream.js';
+import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
+import type { HostParts } from './host-parts.js';
+import type { Startup } from './startup.js';
+
+/** The state of a node. `idle`: not started. `stopped`: it cannot start again. */
+export type NodeState = 'idle' | 'starting' | 'running' | 'stopping' | 'stopped';
+
+/** A node without its features. Every `ClusterNode` is one. */
+export interface HostNode {
+  readonly name: string;
+  readonly state: NodeState;
+  /** The address that other nodes use for this node, as `host:port`. */
+  readonly address: string;
+  /** A number that is higher after each restart of the node. */
+  readonly epoch: number;
+  /** The event bus: publish, subscribe, request. */
+  readonly bus: EventBus;
+  /** Typed calls between nodes. */
+  readonly rpc: RpcManager;
+  /** What must be ready before this node accepts devices. */
+  readonly startup: Startup;
+  /** All members of the cluster, including this node. */
+  members(): readonly Member[];
+  /** All members first, then each change. It completes when the node stops. */
+  readonly members$: Observable<MembersEvent>;
+  /** The health of this node, whether a part of the cluster is lost, and quorum. */
+  readonly cluster: ClusterWatch;
+  /** What a module on this node can use: clock, logger, metrics, connections, and a hook for its stop. */
+  readonly parts: HostParts;
+  /**
+   * Stops the modules on this node, lets running work finish for up to `drainMs`, tells the other nodes, and closes. Idempotent. A stopped node cannot start again.
+   */
+  stop(): Promise<void>;
+}

@@ -1,0 +1,36 @@
+import type { Clock } from '../core/clock.js';
+import type { Unlisten } from '../core/listeners.js';
+import type { Logger } from '../core/logger.js';
+import type { Random } from '../core/random.js';
+import type { Access } from '../cluster/access/api.js';
+import type { Connections } from '../io/transport/connections.js';
+import type { Datagrams } from '../io/transport/datagrams.js';
+import type { Links } from '../cluster/link/api.js';
+import type { Metrics } from '../io/metrics/api.js';
+import type { NodeStorage } from '../io/storage/api.js';
+
+/** What every feature and module takes from its node. */
+export interface HostParts {
+  readonly clock: Clock;
+  readonly random: Random;
+  /** `warn` and `error` reach a person even when the program gave no logger. */
+  readonly logger: Logger;
+  /** Counters made here are part of the node's `metricsText()`. */
+  readonly metrics: Metrics;
+  /** Connections without TLS, because devices have their own listeners. */
+  readonly deviceConnections: Connections;
+  /** UDP sockets for devices. */
+  readonly deviceDatagrams: Datagrams;
+  /** The accounts of this node, for whatever lets in others than members. */
+  readonly access: Access;
+  /** What survives a restart. `undefined` on a node without `data` and `storage`, and before `start()` has resolved. */
+  readonly storage: NodeStorage | undefined;
+  /** The links to other nodes, for the modules of scalebus itself. Throws `not-started` before `start()` has resolved. */
+  links(): Links;
+  /**
+   * Registers what must stop with the node. `stop` runs at the beginning of the node's `stop()`, while bus and calls still work, and newer
+   * modules stop before older ones. It MUST be idempotent. The node waits up to 15 s for it. The returned function removes it again, for
+   * a module that stops first.
+   */
+  onStop(name: string, stop: () => Promise<void>): Unlisten;
+}

@@ -1,0 +1,119 @@
+import { must } from '../core/assert.js';
+import { ClusterError } from '../core/errors.js';
+import type {
+  ExtensionPoint,
+  Feature,
+  FeatureHost,
+  FeatureRef,
+  KindContext,
+  RunningFeature,
+  StopStage,
+} from './feature.js';
+import type { ResourceKind } from './resource-kind.js';
+
+type OwnFeature<Options> = Feature<RunningFeature, unknown, Options>;
+
+/** Runs one step of a stop. It reports a failure and does not reject. */
+export type StopStep = (name: string, stop: () => Promise<void>) => Promise<void>;
+
+/** The features of one node: it starts each once, and stops them in order. See `FeatureHost` for the methods. */
+export class NodeFeatures<Options> {
+  readonly #host: FeatureHost<Options>;
+  readonly #features: readonly OwnFeature<Options>[];
+  readonly #starts = new Map<string, Promise<RunningFeature>>();
+  readonly #running = new Map<string, RunningFeature>();
+  readonly #kept = new Map<string, unknown>();
+  readonly #stopped = new Set<string>();
+
+  constructor(host: FeatureHost<Options>, features: readonly OwnFeature<Options>[]) {
+    this.#host = host;
+    this.#features = features;
+  }
+
+  use<Running>(feature: FeatureRef<Running, unknown>): Promise<Running>;
+  use({ name }: FeatureRef<unknown, unknown>): Promise<unknown> {
+    const known = this.#starts.get(name);
+    if (known !== undefined) return known;
+    const feature = this.#declared(name);
+    const { state } = this.#host;
+    // These refusals are not remembered: the node may start later.
+    if (state === 'idle') {
+      return Promise.reject(new ClusterError('not-started', `node ${this.#host.name} is idle; await start() first`));
+    }
+    if (state === 'stopped' || (this.#stopped.has(name) && feature.startsWhileDraining !== true)) {
+      return Promise.reject(new ClusterError('stopped', 'the node has stopped', { ran: false }));
+    }
+    const start = this.#start(feature);
+    this.#starts.set(name, start);
+    return start;
+  }
+
+  find<Running>(feature: FeatureRef<Running, unknown>): Running | undefined;
+  find({ name }: FeatureRef<unknown, unknown>): unknown {
+    return this.#running.get(name);
+  }
+
+  api<Api>(feature: FeatureRef<unknown, Api>): Api;
+  api({ name }: FeatureRef<unknown, unknown>): unknown {
+    return this.keep(name, () => must(this.#declared(name).api, `an api of ${name}`)(this.#host));
+  }
+
+  keep<Value>(name: string, create: () => Value): Value;
+  keep(name: string, create: () => unknown): unknown {
+    if (!this.#kept.has(name)) this.#kept.set(name, create());
+    return this.#kept.get(name);
+  }
+
+  async createKinds(context: KindContext): Promise<ReadonlyMap<string, ResourceKind>> {
+    const modules = await Promise.all(this.#features.flatMap(({ kinds }) => kinds?.() ?? []));
+    return new Map(modules.flatMap(({ createKinds }) => Object.entries(createKinds(this.#host, context))));
+  }
+
+  loadExtensions<Value>(point: ExtensionPoint<Value>): Promise<readonly Value[]>;
+  async loadExtensions({ name }: ExtensionPoint<unknown>): Promise<readonly unknown[]> {
+    const own = this.#features.flatMap(({ extensions = [] }) => extensions.filter(({ point }) => point === name));
+    const modules = await Promise.all(own.map(({ load }) => load()));
+    return modules.map(({ extend }) => extend(this.#host));
+  }
+
+  /** Says whether a feature of these stages has begun to start. */
+  hasStarted(...stages: readonly StopStage[]): boolean {
+    return this.#features.some(({ name, stops = 'work' }) => stages.includes(stops) && this.#starts.has(name));
+  }
+
+  /** Stops the features of these stages, one after the other. A feature that is still starting is stopped when it runs. */
+  async stop(stages: readonly StopStage[], step: StopStep): Promise<void> {
+    for (const stage of stages) {
+      for (const { name, stops = 'work' } of this.#features.toReversed()) {
+        if (stops !== stage || this.#stopped.has(name)) continue;
+        this.#stopped.add(name);
+        const start = this.#starts.get(name);
+        if (start === undefined) continue;
+        await step(name, async () => {
+          // The caller of a failed start has its error.
+          await Promise.allSettled([start]);
+          await this.#running.get(name)?.stop?.();
+        });
+      }
+    }
+  }
+
+  /** See `RunningFeature.close`. */
+  close(): void {
+    for (const running of [...this.#running.values()].toReversed()) running.close?.();
+  }
+
+  async #start({ name, needs = [], load }: OwnFeature<Options>): Promise<RunningFeature> {
+    const [module] = await Promise.all([load?.(), ...needs.map((need) => this.use(need))]);
+    const running = (await module?.start(this.#host)) ?? {};
+    this.#running.set(name, running);
+    return running;
+  }
+
+  #declared(name: string): OwnFeature<Options> {
+    return must(
+      this.#features.find((feature) => feature.name === name),
+      `${name} in the list of features`,
+    );
+  }
+}

@@ -1,0 +1,41 @@
+import type { Address } from '../../core/address.js';
+import { ClusterError } from '../../core/errors.js';
+import type { DatagramHandler, DatagramSocket } from './datagrams.js';
+
+/** The gossip socket. It returns one datagram that was announced over a link, which shows `scalebus doctor` that UDP passes both ways. */
+export class EchoSocket implements DatagramSocket {
+  readonly local: Address;
+  readonly #socket: DatagramSocket;
+  #expected: Uint8Array | undefined;
+
+  constructor(socket: DatagramSocket) {
+    this.#socket = socket;
+    this.local = socket.local;
+    // A node with a fixed list of nodes has no gossip that would listen.
+    this.listen(() => undefined);
+  }
+
+  expect(bytes: unknown): void {
+    if (!(bytes instanceof Uint8Array) || bytes.length !== 16) throw new ClusterError('invalid-value', 'give 16 bytes');
+    this.#expected = new Uint8Array(bytes);
+  }
+
+  send(to: string, bytes: Uint8Array): void {
+    this.#socket.send(to, bytes);
+  }
+
+  listen(handle: DatagramHandler): void {
+    this.#socket.listen((from, bytes) => {
+      const expected = this.#expected;
+      if (expected?.length !== bytes.length || expected.some((byte, at) => byte !== bytes[at])) {
+        return handle(from, bytes);
+      }
+      this.#expected = undefined;
+      return this.#socket.send(from, expected);
+    });
+  }
+
+  close(): Promise<void> {
+    return this.#socket.close();
+  }
+}

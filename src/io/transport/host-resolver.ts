@@ -1,0 +1,11 @@
+import type { Address } from '../../core/address.js';
+
+/** Looks up seeds. Called for each attempt, because addresses of containers change. A rejection counts as no answer. */
+export interface HostResolver {
+  /** Returns the IPv4 and IPv6 addresses of a host name. */
+  resolveHost(host: string): Promise<readonly string[]>;
+  /** Returns the targets of an SRV record. */
+  resolveService(name: string): Promise<readonly Address[]>;
+  /** Returns the list of seeds in an environment variable or a file. Empty if it does not exist yet. */
+  readList(kind: 'env' | 'file', name: string): Promise<string>;
+}

@@ -1,0 +1,32 @@
+import { bridges } from '../features/bridges/feature.js';
+import { broker } from '../features/broker/feature.js';
+import { devices } from '../features/devices/feature.js';
+import { edge } from '../features/edge/feature.js';
+import { jobs } from '../features/jobs/feature.js';
+import { objects } from '../features/objects/feature.js';
+import { operations } from '../features/operations/feature.js';
+import { rules } from '../features/rules/feature.js';
+import { shared } from '../features/shared/feature.js';
+import type { Feature, RunningFeature } from '../host/feature.js';
+import { placement } from '../state/placement/feature.js';
+import { registry } from '../state/registry/feature.js';
+import { resources } from '../state/resources/feature.js';
+import { streams } from '../state/streams/feature.js';
+import type { ResolvedNodeOptions } from './options/node-options.js';
+
+/** All features of a node. Each may import only those before it. */
+export const features: readonly Feature<RunningFeature, unknown, ResolvedNodeOptions>[] = [
+  registry,
+  placement,
+  streams,
+  resources,
+  objects,
+  shared,
+  jobs,
+  devices,
+  edge,
+  broker,
+  bridges,
+  rules,
+  operations,
+];

@@ -1,0 +1,241 @@
+import type { Observable } from 'rxjs';
+import { defer } from 'rxjs/internal/observable/defer';
+import { takeUntil } from 'rxjs/internal/operators/takeUntil';
+import { Subject } from 'rxjs/internal/Subject';
+import type { EventBus } from '../cluster/bus/event-bus.js';
+import type { ClusterWatch, Member, PartitionState } from '../cluster/membership/api.js';
+import { type MembersEvent, membersStream, partitionStream } from '../cluster/membership/members-stream.js';
+import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
+import { CancelSource } from '../core/cancel.js';
+import { ClusterError, withoutCode } from '../core/errors.js';
+import type { NodeEnvironment, OpenStorage } from '../host/environment.js';
+import type { FeatureHost } from '../host/feature.js';
+import type { NodeState } from '../host/host-node.js';
+import { hostKey } from '../host/host-of.js';
+import type { HostParts } from '../host/host-parts.js';
+import { auditOf } from '../host/node-audit.js';
+import { NodeFeatures, type StopStep } from '../host/node-features.js';
+import { NodeModules } from '../host/node-modules.js';
+import { NodeStartup } from '../host/node-startup.js';
+import { StopSteps } from '../host/stop-steps.js';
+import { streams } from '../state/streams/feature.js';
+import { type RunningParts, startParts, stopParts } from './assemble.js';
+import { features } from './features.js';
+import { serveGuests } from './guests/guest-service.js';
+import type { TopicMeter } from './guests/topic-meter.js';
+import { TaggedMembers } from './member-tags.js';
+import type { ResolvedNodeOptions } from './options/node-options.js';
+import { whenSettled } from './when-settled.js';
+
+/** The life of a node: it joins the cluster, hosts the features, and stops everything in order. */
+export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
+  readonly environment: NodeEnvironment;
+  readonly options: ResolvedNodeOptions;
+  readonly startup: NodeStartup;
+  readonly stopAsked = new CancelSource();
+  readonly #features = new NodeFeatures<ResolvedNodeOptions>(this, features);
+  readonly #modules: NodeModules;
+  readonly #ended = new Subject<void>();
+  #state: NodeState = 'idle';
+  #parts: RunningParts | undefined;
+  #meter: TopicMeter | undefined;
+  #storage: OpenStorage | undefined;
+  /** Why this node stopped by itself; later calls say it. */
+  #endReason: string | undefined;
+  #starting: Promise<void> | undefined;
+  #stopping: Promise<void> | undefined;
+
+  readonly use: FeatureHost['use'] = (feature) => this.#features.use(feature);
+  readonly find: FeatureHost['find'] = (feature) => this.#features.find(feature);
+  readonly api: FeatureHost['api'] = (feature) => this.#features.api(feature);
+  readonly keep: FeatureHost['keep'] = (name, create) => this.#features.keep(name, create);
+  readonly createKinds: FeatureHost['createKinds'] = (context) => this.#features.createKinds(context);
+  readonly loadExtensions: FeatureHost['loadExtensions'] = (point) => this.#features.loadExtensions(point);
+
+  constructor(environment: NodeEnvironment, options: ResolvedNodeOptions) {
+    this.environment = environment;
+    this.options = options;
+    this.#modules = new NodeModules(environment.clock);
+    this.startup = new NodeStartup(environment);
+  }
+
+  get name(): string {
+    return this.options.name;
+  }
+
+  get state(): NodeState {
+    return this.#state;
+  }
+
+  get address(): string {
+    return this.running().address;
+  }
+
+  get epoch(): number {
+    return this.running().membership.self.epoch;
+  }
+
+  get bus(): EventBus {
+    return this.running().bus;
+  }
+
+  get rpc(): RpcManager {
+    return this.running().rpc;
+  }
+
+  get cluster(): ClusterWatch {
+    return this.running().membership.watch;
+  }
+
+  get clusterParts(): RunningParts {
+    return this.#parts ?? this.running();
+  }
+
+  get storage(): OpenStorage | undefined {
+    return this.#storage;
+  }
+
+  get parts(): HostParts & { readonly [hostKey]: FeatureHost } {
+    const { clock, random, logger, metrics, deviceConnections, datagrams } = this.environment;
+    return {
+      clock,
+      random,
+      logger,
+      metrics,
+      deviceConnections,
+      deviceDatagrams: this.environment.deviceDatagrams ?? datagrams,
+      access: this.options.access,
+      storage: this.#storage,
+      links: () => this.running().links,
+      onStop: (name, stop) => this.#modules.add(name, stop),
+      [hostKey]: this,
+    };
+  }
+
+  get members$(): Observable<MembersEvent> {
+    return defer(() => membersStream(this.#tagged()).pipe(takeUntil(this.#ended)));
+  }
+
+  get partition$(): Observable<PartitionState> {
+    return defer(() => partitionStream(this.cluster).pipe(takeUntil(this.#ended)));
+  }
+
+  members(): readonly Member[] {
+    return this.#tagged().members();
+  }
+
+  /** The parts of the node. Throws `not-started` until `start()` has resolved. */
+  running(): RunningParts {
+    if (this.#parts !== undefined && this.#state !== 'starting') return this.#parts;
+    throw new ClusterError('not-started', `node ${this.name} is ${this.#state}; await start() first`);
+  }
+
+  start(): Promise<void> {
+    if (this.#state === 'stopping' || this.#state === 'stopped') return this.#refuseStart();
+    this.#starting ??= this.#start();
+    return this.#starting;
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  stopFor(reason: string): void {
+    const { logger } = this.environment;
+    this.#endReason = reason;
+    this.stop().catch((error: unknown) => logger.error('the node stopped with an error', { node: this.name, error }));
+  }
+
+  /** A start that failed rejects with the same reason again. */
+  #refuseStart(): Promise<void> {
+    if (this.#starting !== undefined && this.#stopping === undefined) return this.#starting;
+    return Promise.reject(new ClusterError('stopped', `node ${this.name} was stopped; create another`));
+  }
+
+  async #start(): Promise<void> {
+    this.#state = 'starting';
+    try {
+      // First, so that two nodes with one folder never meet in the cluster.
+      this.#storage = await this.environment.openStorage?.();
+      const parts = await startParts(this.environment, this.options, this.stopAsked);
+      this.#parts = parts;
+      parts.membership.listenFault((fault) => this.#endReplaced(fault));
+      this.#meter = serveGuests(parts, this.api(streams), this.environment, auditOf(this));
+      for (const { onLinked } of features) onLinked?.(this);
+      await whenSettled(parts, this.environment.clock, this.stopAsked);
+      for (const { onJoined } of features) await onJoined?.(this);
+    } catch (error) {
+      await this.#abandon();
+      this.#state = 'stopped';
+      throw error;
+    }
+    // `stop()` takes the parts down.
+    if (this.stopAsked.cancelled) throw new ClusterError('stopped', `node ${this.name} was stopped while it started`);
+    this.#state = 'running';
+    for (const { onRunning } of features) onRunning?.(this);
+  }
+
+  /** Closes what a failed start had opened. The caller gets the reason of the start; an error in here is logged. */
+  async #abandon(): Promise<void> {
+    const { logger } = this.environment;
+    const steps = new StopSteps(logger);
+    this.#meter?.stop();
+    this.#meter = undefined;
+    await this.#features.stop(['first', 'work', 'storage', 'last'], this.#inTime(steps));
+    const parts = this.#parts;
+    this.#parts = undefined;
+    if (parts !== undefined) await Promise.allSettled([stopParts(parts, 0, logger)]);
+    this.#features.close();
+    await steps.step('storage', async () => this.#storage?.close());
+    this.#storage = undefined;
+  }
+
+  /** Another node has taken this name. Calls and events for the name would reach either of them, so this node stops. */
+  #endReplaced(fault: ClusterError): void {
+    const text = 'another node of the same name has started, so this node stops: give each node its own name';
+    this.environment.logger.error(text, { node: this.name, fault });
+    this.stopFor(withoutCode(fault.message));
+  }
+
+  async #stop(): Promise<void> {
+    const starting = this.#starting;
+    this.#state = starting === undefined ? 'stopped' : 'stopping';
+    this.stopAsked.cancel();
+    this.startup.stop();
+    // A start that failed has left nothing to stop, and its caller has the reason.
+    await Promise.allSettled([starting]);
+    const parts = this.#parts;
+    const { logger } = this.environment;
+    const { drainMs } = this.options;
+    const steps = new StopSteps(logger);
+    try {
+      this.#meter?.stop();
+      // Jobs have `drainMs` as their own limit, which may be longer than that of a module.
+      await this.#features.stop(['first'], (name, stop) => steps.step(name, stop));
+      // Rules and bridges end their subscriptions when they stop. No event may be on its way to them then.
+      if (!this.#modules.isEmpty || this.#features.hasStarted('work', 'storage')) {
+        await steps.step('bus', async () => parts?.bus.leaveGroups(Math.min(2000, drainMs)));
+      }
+      await this.#modules.stop(steps);
+      await this.#features.stop(['work', 'storage', 'last'], this.#inTime(steps));
+      if (parts !== undefined) await stopParts(parts, drainMs, logger, this.#endReason);
+    } finally {
+      this.#features.close();
+      await steps.step('storage', async () => this.#storage?.close());
+      this.#state = 'stopped';
+      this.#ended.next();
+      this.#ended.complete();
+    }
+    steps.assertAllEnded();
+  }
+
+  #inTime(steps: StopSteps): StopStep {
+    return (name, stop) => steps.step(name, () => this.#modules.stopInTime({ name, stop }));
+  }
+
+  #tagged(): TaggedMembers {
+    const { membership, rpc } = this.running();
+    return new TaggedMembers(membership, rpc);
+  }
+}

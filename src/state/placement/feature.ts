@@ -1,0 +1,37 @@
+import { ClusterError } from '../../core/errors.js';
+import { defineFeature } from '../../host/feature.js';
+import type { HostNode } from '../../host/host-node.js';
+import { hostOf } from '../../host/host-of.js';
+import type { HostParts } from '../../host/host-parts.js';
+import { registry } from '../registry/feature.js';
+import type { Placement } from './api.js';
+
+/** One owner and one copy for each key. */
+export const placement = defineFeature({
+  name: 'placement',
+  uses: [registry],
+  startsWhileDraining: true,
+  load: () => import('./start.js'),
+});
+
+/** What a module that is built on a node takes from it: a gateway, a rule runner, a module of the program. */
+export interface NodeParts extends HostParts {
+  /**
+   * Placement finds one node that owns each key, and keeps a copy on another one. This node takes part from the first call on. Rejects with
+   * `not-started` before `start()` has resolved.
+   */
+  placement(): Promise<Placement>;
+}
+
+/** The parts of a node as programs get them. */
+export function partsOf(node: HostNode): NodeParts {
+  return { ...node.parts, placement: () => placementOf(node) };
+}
+
+/** See `NodeParts.placement`. */
+export async function placementOf(node: HostNode): Promise<Placement> {
+  if (node.state === 'starting') {
+    throw new ClusterError('not-started', `node ${node.name} is starting; await start() first`);
+  }
+  return (await hostOf(node).use(placement)).placement;
+}

@@ -1,0 +1,18 @@
+import { defineFeature, type Feature } from '../../host/feature.js';
+import { awaitFirstSession } from './first-session.js';
+import { NodeRegistry, type RegistryHostOptions, type RunningRegistry } from './node-registry.js';
+
+/** Keys that all nodes agree on, with locks, elections and a service directory. */
+export const registry: Feature<RunningRegistry, NodeRegistry, RegistryHostOptions> = defineFeature({
+  name: 'registry',
+  stops: 'last',
+  load: () => import('./start.js'),
+  api: (host) => new NodeRegistry(() => host.use(registry)),
+  onJoined: async (host) => {
+    const { options, environment } = host;
+    const { isGiven } = options.registry;
+    const wasVoter = (host.storage?.state.table('registry').size ?? 0) > 0;
+    await host.api(registry).attach(host.clusterParts, environment.logger, isGiven || wasVoter);
+    if (isGiven) await awaitFirstSession(host.api(registry), options.registry, environment, host.stopAsked);
+  },
+});

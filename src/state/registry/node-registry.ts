@@ -1,0 +1,122 @@
+import type { Observable } from 'rxjs';
+import { defer } from 'rxjs/internal/observable/defer';
+import { mergeMap } from 'rxjs/internal/operators/mergeMap';
+import { emptyBytes } from '../../core/bytes.js';
+import type { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { ignoringSink } from '../../cluster/link/ignoring-sink.js';
+import { type Links, type StreamAcceptor, streamErrorCodes } from '../../cluster/link/api.js';
+import type { SharedTable } from '../../cluster/table/api.js';
+import type { Registry, RegistryState } from './api.js';
+import type { VoterStatus } from './machine/answers.js';
+import type { ResolvedRegistryOptions } from './options.js';
+
+/** The options of the node that the registry reads. */
+export interface RegistryHostOptions {
+  readonly name: string;
+  readonly tags: Readonly<Record<string, string>>;
+  readonly registry: ResolvedRegistryOptions;
+}
+
+/** The voters of the embedded registry. */
+export interface Voters {
+  /** What each voter says about itself, by address. It needs no majority. */
+  voters(): Promise<ReadonlyMap<string, VoterStatus | ClusterError>>;
+  changeVoters(change: 'add' | 'remove', address: string): Promise<void>;
+}
+
+/** The registry of a running node. */
+export interface RunningRegistry {
+  readonly registry: Registry;
+  /** Takes the channels of voters and clients. A node with another back end has none. */
+  readonly accept: StreamAcceptor | undefined;
+  /** The addresses of all voters, if this node is one. Otherwise none. */
+  readonly voters: () => readonly string[];
+  /** A node with another back end has none. */
+  readonly admin: Voters | undefined;
+  stop(): Promise<void>;
+}
+
+/** `node.registry`. It starts the feature at its first use, or when another node asks for a voter. */
+export class NodeRegistry implements Registry {
+  readonly #start: () => Promise<RunningRegistry>;
+  #running: RunningRegistry | undefined;
+  /** `undefined` as soon as the cluster has a registry. */
+  #waiting: (() => void)[] | undefined = [];
+
+  readonly state$: Registry['state$'] = this.#observe((registry) => registry.state$);
+  readonly get: Registry['get'] = (...input) => this.#call((registry) => registry.get(...input));
+  readonly list: Registry['list'] = (...input) => this.#call((registry) => registry.list(...input));
+  readonly children: Registry['children'] = (...input) => this.#call((registry) => registry.children(...input));
+  readonly put: Registry['put'] = (...input) => this.#call((registry) => registry.put(...input));
+  readonly delete: Registry['delete'] = (...input) => this.#call((registry) => registry.delete(...input));
+  readonly commit: Registry['commit'] = (commit) => this.#call((registry) => registry.commit(commit));
+  readonly watch: Registry['watch'] = (...input) => this.#observe((registry) => registry.watch(...input));
+  readonly session: Registry['session'] = () => this.#call((registry) => registry.session());
+  readonly lock: Registry['lock'] = (...input) => this.#call((registry) => registry.lock(...input));
+  readonly elect: Registry['elect'] = (...input) => this.#call((registry) => registry.elect(...input));
+  readonly leader$: Registry['leader$'] = (name) => this.#observe((registry) => registry.leader$(name));
+  readonly register: Registry['register'] = (...input) => this.#call((registry) => registry.register(...input));
+  readonly instances: Registry['instances'] = (service) => this.#call((registry) => registry.instances(service));
+  readonly instances$: Registry['instances$'] = (service) => this.#observe((registry) => registry.instances$(service));
+
+  constructor(start: () => Promise<RunningRegistry>) {
+    this.#start = start;
+  }
+
+  get state(): RegistryState {
+    return this.#running?.registry.state ?? 'connecting';
+  }
+
+  /** See `RunningRegistry.voters`. */
+  get voters(): readonly string[] {
+    return this.#running?.voters() ?? [];
+  }
+
+  /** Calls the listener once, as soon as the options name a registry or a member announces voters. */
+  whenPresent(listener: () => void): void {
+    if (this.#waiting === undefined) listener();
+    else this.#waiting.push(listener);
+  }
+
+  /** Waits for voters to appear, and for questions of other nodes. With `isNeeded` it loads the module now. */
+  async attach(
+    { links, registryTable: table }: { readonly links: Links; readonly registryTable: SharedTable },
+    logger: Logger,
+    isNeeded: boolean,
+  ): Promise<void> {
+    if (isNeeded) await this.load();
+    links.serve('registry', (incoming) => {
+      if (this.#running?.accept !== undefined) return this.#running.accept(incoming);
+      // The other side dials again.
+      incoming.stream.fail(streamErrorCodes.rejected, emptyBytes);
+      this.load().catch((error: unknown) =>
+        logger.debug('the registry could not be loaded for another node', { error }),
+      );
+      return ignoringSink;
+    });
+    table.listen(({ kind }) => (kind === 'set' ? this.#markPresent() : undefined));
+    if (isNeeded || table.nodes().some((node) => table.rowsOf(node).size > 0)) this.#markPresent();
+  }
+
+  #markPresent(): void {
+    const waiting = this.#waiting ?? [];
+    this.#waiting = undefined;
+    for (const listener of waiting) listener();
+  }
+
+  async load(): Promise<RunningRegistry> {
+    this.#running = await this.#start();
+    return this.#running;
+  }
+
+  #call<T>(run: (registry: Registry) => Promise<T>): Promise<T> {
+    return this.#running === undefined
+      ? this.load().then(({ registry }) => run(registry))
+      : run(this.#running.registry);
+  }
+
+  #observe<T>(open: (registry: Registry) => Observable<T>): Observable<T> {
+    return defer(() => this.load()).pipe(mergeMap(({ registry }) => open(registry)));
+  }
+}

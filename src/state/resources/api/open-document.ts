@@ -1,0 +1,124 @@
+import { isCollection, isPair, isScalar, visit } from 'yaml';
+import { must } from '../../../core/assert.js';
+import { base64ToBytes } from '../../../core/base64.js';
+import { errorText, readField, withoutCode } from '../../../core/errors.js';
+import { decodeTextFile } from '../../../config/text-file.js';
+import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
+import type { ResourceDocument, ResourceFile } from '../../../host/resource-kind.js';
+import type { ResourceFault } from '../api.js';
+import { sourceOf, type StoredResource } from '../stored-resource.js';
+
+/** A mistake whose line counts from the beginning of its document. */
+export type DocumentFault = Omit<ResourceFault, 'file'>;
+
+const commonFields: ReadonlySet<string> = new Set(['kind', 'name', 'nodes', 'needs']);
+
+/** Reads a stored resource for its kind. `warn` gets a line for each placeholder that stays a text. */
+export function openDocument(resource: StoredResource, warn?: (message: string) => void): ResourceDocument {
+  const { id, revision, sourceWithVariables } = resource;
+  const source = sourceOf(resource);
+  const files = new Map(Object.entries(resource.files));
+  const { value, typed } = parseOne(source).values((name) => contentOf(files.get(name)));
+  const keepsPlaceholders = revision > 0 && sourceWithVariables === undefined && source.includes('${');
+  return {
+    name: id.slice(id.indexOf('/') + 1),
+    fields: ownFields(value),
+    texts: ownFields(typed),
+    files,
+    source,
+    ...(keepsPlaceholders ? { keepsPlaceholders, warn } : {}),
+  };
+}
+
+function parseOne(source: string): YamlDocument {
+  const [document] = parseYaml(source);
+  return must(document, 'a document');
+}
+
+/** Whether a document has the field `nodes`. */
+export function selectsNodes({ source }: ResourceDocument): boolean {
+  return parseOne(source).tree.has('nodes');
+}
+
+/** The fields that belong to the kind, sorted by name. */
+export function ownFields(fields: unknown): ResourceDocument['fields'] {
+  const names = Object.keys(fields ?? {}).filter((name) => !commonFields.has(name));
+  return Object.fromEntries(names.toSorted().map((name) => [name, readField(fields, name)]));
+}
+
+/** The text of a file, or its bytes if it is no text. */
+export function contentOf(file: ResourceFile | undefined): string | Uint8Array | undefined {
+  if (file === undefined) return undefined;
+  const bytes = base64ToBytes(file.base64);
+  const read = decodeTextFile(bytes);
+  return read.kind === 'text' ? read.text : bytes;
+}
+
+/** Finds the place of an error in a document. An error may bring exact places, or the paths of fields, as its `details`. */
+export function locateError(source: string, error: unknown): readonly DocumentFault[] {
+  const details = readField(error, 'details');
+  if (Array.isArray(details) && details.length > 0 && details.every(isFault)) return details;
+  const message = withoutCode(errorText(error));
+  const document = parseOne(source);
+  const offset = findNamed(document.tree.contents, message, true)?.offset ?? 0;
+  return document.locate(error, [], 'name') ?? [{ ...document.placeAt(offset), message }];
+}
+
+function isFault(value: unknown): value is DocumentFault {
+  return ['line', 'column', 'message'].every((name) => readField(value, name) !== undefined);
+}
+
+interface Mention {
+  /** Where the message names it. */
+  readonly index: number;
+  /** Where the document has it. */
+  readonly offset: number;
+}
+
+/** The field or list item that the message names first, or a part of it that the message names too. */
+function findNamed(node: unknown, message: string, isRoot = false): Mention | undefined {
+  if (isScalar(node)) {
+    const word = (node.source ?? '').slice(0, 200).replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`);
+    const index = word === '' ? -1 : message.search(new RegExp(`(?<![\\w/])${word}(?![\\w/])`));
+    return index < 0 ? undefined : { index, offset: node.range?.[0] ?? 0 };
+  }
+  if (isPair(node)) {
+    const key = findNamed(node.key, message);
+    const inner = isScalar(node.value) ? undefined : findNamed(node.value, message);
+    return key === undefined ? inner : { index: key.index, offset: (inner ?? key).offset };
+  }
+  if (!isCollection(node)) return undefined;
+  // Many messages have the word "name". They mean the common field only if they begin with it.
+  const isMeant = (key: string): boolean => !commonFields.has(key) || message.startsWith(key);
+  const items = node.items.filter((item) => !isRoot || !isPair(item) || isMeant(String(item.key)));
+  return items.flatMap((item) => findNamed(item, message) ?? []).toSorted((left, right) => left.index - right.index)[0];
+}
+
+/** The YAML of a resource for people. Secrets become `!hidden`, which `apply` refuses. */
+export function showResource(resource: StoredResource): string {
+  const { id, sourceWithVariables } = resource;
+  const source = sourceOf(resource);
+  // The key of a rule is an expression.
+  if (id.startsWith('rule/') || !/key|pass|secret|token|authorization|credentials|@|=/i.test(source)) return source;
+  let text = '';
+  let done = 0;
+  visit(parseOne(source).tree, {
+    Scalar: (place, value, path) => {
+      if (place === 'key' || value.tag === '!file' || !value.range) return;
+      // The name of a variable is no secret.
+      if (sourceWithVariables !== undefined && /^\$\{\w+\}$/.test(value.source ?? '')) return;
+      const names = path.flatMap((node) => (isPair(node) ? [String(node.key)] : [])).join('.');
+      // The key of a forward is an expression too.
+      const hasSecretName = secretName.test(names) && names !== 'forwards.key';
+      if (!hasSecretName && ![urlWithPassword, urlWithToken].some((url) => url.test(value.source ?? ''))) return;
+      const [start, end] = value.range;
+      text += `${source.slice(done, start)}!hidden secret${source[end - 1] === '\n' ? '\n' : ''}`;
+      done = end;
+    },
+  });
+  return text + source.slice(done);
+}
+
+const secretName = /(?:key|password|passwordHash|passphrase|secret|token|authorization|credentials)$/i;
+const urlWithToken = /^nats:\/\/[^/]*@|^https?:\/\/[^?]*[?&](?:sig|code)=/i;
+const urlWithPassword = /^[\w:+-]{1,30}\/\/(?:[^/:]*:[^@]*@|.*[?&](?:p|[\w-]{0,30}(?:key|password|secret|token))=)/i;

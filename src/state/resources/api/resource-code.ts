@@ -1,0 +1,38 @@
+import { createHmac, timingSafeEqual } from 'node:crypto';
+import { ClusterError, errorText } from '../../../core/errors.js';
+import { textToBytes } from '../../../core/text.js';
+import type { ResourceDocument } from '../../../host/resource-kind.js';
+
+/** The proof that a holder of the code key has sent this file. */
+export function signCode(base64: string, codeKey: string): string {
+  return createHmac('sha256', codeKey).update('scalebus code 1\n').update(base64).digest('hex');
+}
+
+/**
+ * Imports the module that a field names. Each node checks the signature itself, because everybody with the key of the cluster can write to the
+ * registry.
+ */
+export async function importCode(
+  { texts, files }: ResourceDocument,
+  field: string,
+  codeKey: string | undefined,
+): Promise<object> {
+  const refuse = (why: string): ClusterError => new ClusterError('unauthorized', `${field}: ${why}`);
+  const name = String(texts[field]);
+  const file = files.get(name);
+  if (file === undefined) throw new ClusterError('invalid-options', `${field}: give a module, such as !file meter.js`);
+  if (codeKey === undefined) throw refuse('the node runs no code of documents: start it with SCALEBUS_CODE_KEY');
+  const [given, expected] = [textToBytes(file.signature ?? ''), textToBytes(signCode(file.base64, codeKey))];
+  if (given.length !== expected.length || !timingSafeEqual(given, expected)) {
+    throw refuse(`${name} must be a .js or .mjs file that is applied with the SCALEBUS_CODE_KEY of the node`);
+  }
+  const url = `data:text/javascript;base64,${file.base64}`;
+  try {
+    const exported: object = await import(url);
+    return exported;
+  } catch (error) {
+    // The error has the whole module as its URL, so it is not kept as the cause.
+    const why = errorText(error).replaceAll(url, name);
+    throw new ClusterError('invalid-options', `${field}: ${why}; give one ES module that imports only node: modules`);
+  }
+}

@@ -1,0 +1,19 @@
+import { defineFeature, type Feature } from '../../host/feature.js';
+import { registry } from '../registry/feature.js';
+import { streams } from '../streams/feature.js';
+import { NodeResources, type RunningResources } from './node-resources.js';
+import type { ResourcesHostOptions } from './start.js';
+
+/** Documents that change a running cluster. */
+export const resources: Feature<RunningResources, NodeResources, ResourcesHostOptions> = defineFeature({
+  name: 'resources',
+  uses: [registry, streams],
+  load: () => import('./start.js'),
+  kinds: () => import('./kinds.js'),
+  api: (host) => new NodeResources(() => host.use(resources), host.startup),
+  onRunning: (host) => {
+    host.api(registry).whenPresent(() => host.api(resources).start());
+    // The voters may be away. The stored copy runs until they are back.
+    if ((host.storage?.state.table('resources').size ?? 0) > 0) host.api(resources).start();
+  },
+});

@@ -1,0 +1,111 @@
+import { decodeWith, type StandardSchema } from '../../cluster/bus/schema.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
+import { checkFunction, checkWord, optionError } from '../../core/option-checks.js';
+import type { ConfigWatcher } from './config-watchers.js';
+import type { ResourceKind } from '../../host/resource-kind.js';
+import type { Resources } from './api.js';
+import type { Startup } from '../../host/startup.js';
+
+/** A schema of zod, valibot, arktype or another Standard Schema library. */
+export type ConfigSchema<Value> = StandardSchema & {
+  readonly '~standard': { readonly types?: { readonly output: Value } | undefined };
+};
+
+/** The settings of a program: documents of the kind `config`. */
+export interface ClusterConfig {
+  /**
+   * Calls `apply` with the current value, with each new value, and with `undefined` when the document is deleted. The schema also refuses a
+   * wrong value before it is committed. If `apply` throws or rejects, the node reports the error and tries again. Returns what ends the watch.
+   */
+  watch<Value>(name: string, schema: ConfigSchema<Value>, apply: (value: Value | undefined) => unknown): Unlisten;
+}
+
+/** The resources of a running node. */
+export interface RunningResources {
+  readonly commands: Resources;
+  watch(name: string, watcher: ConfigWatcher): Unlisten;
+  /** Follows the registry. Resolves when all resources that listeners wait for were tried. */
+  start(): Promise<void>;
+}
+
+/** `node.resources` and `node.config`. The feature starts as soon as the cluster has a registry, so other programs do not pay for it. */
+export class NodeResources implements Resources, ClusterConfig {
+  readonly #create: () => Promise<RunningResources>;
+  readonly #startup: Startup;
+  /** Names that a program cannot define. A kind that came after the first release is not among them: the program's own wins. */
+  readonly #kinds = new Set(['rule', 'mqtt-broker', 'mqtt-gateway', 'stream', 'bridge', 'account', 'role', 'config']);
+  /** Kinds and watchers that came before the module. */
+  readonly #early = new Set<(running: RunningResources) => void>();
+  #loading: Promise<RunningResources> | undefined;
+  #running: RunningResources | undefined;
+
+  readonly apply: Resources['apply'] = async (sources) => (await this.#commands()).apply(sources);
+  readonly diff: Resources['diff'] = async (sources) => (await this.#commands()).diff(sources);
+  readonly get: Resources['get'] = async (filter) => (await this.#commands()).get(filter);
+  readonly history: Resources['history'] = async (filter) => (await this.#commands()).history(filter);
+  readonly rollback: Resources['rollback'] = async (...input) => (await this.#commands()).rollback(...input);
+  readonly delete: Resources['delete'] = async (ids) => (await this.#commands()).delete(ids);
+  readonly status: Resources['status'] = async () => (await this.#commands()).status();
+  readonly wait: Resources['wait'] = async (...input) => (await this.#commands()).wait(...input);
+
+  constructor(create: () => Promise<RunningResources>, startup: Startup) {
+    this.#create = create;
+    this.#startup = startup;
+  }
+
+  /** Begins to run the resources of this node. Idempotent. */
+  start(): void {
+    if (this.#loading !== undefined) return;
+    this.#loading = this.#create();
+    const started = this.#loading.then((running) => {
+      this.#running = running;
+      for (const add of this.#early) add(running);
+      this.#early.clear();
+      return running.start();
+    });
+    this.#startup.add('resources', started);
+  }
+
+  define(name: string, kind: ResourceKind): Unlisten {
+    if (!/^[a-z][a-z\d-]*$/.test(name) || this.#kinds.has(name)) {
+      throw optionError('the name of a kind', 'give a new name of small letters, digits and "-"', name);
+    }
+    for (const method of ['check', 'start']) checkFunction(`${method} of the kind ${name}`, readField(kind, method));
+    checkWord(`stage of the kind ${name}`, kind.stage ?? 'work', new Set(['settings', 'storage', 'work', 'listener']));
+    this.#kinds.add(name);
+    let remove: Unlisten | undefined = this.#whenRunning(({ commands }) => commands.define(name, kind));
+    return () => {
+      if (remove !== undefined) this.#kinds.delete(name);
+      remove?.();
+      remove = undefined;
+    };
+  }
+
+  watch<Value>(name: string, schema: ConfigSchema<Value>, apply: (value: Value | undefined) => unknown): Unlisten {
+    const decode = decodeWith(schema);
+    checkFunction('the third argument of config.watch', apply);
+    return this.#whenRunning((running) => running.watch(name, { decode, apply }));
+  }
+
+  #whenRunning(add: (running: RunningResources) => Unlisten): Unlisten {
+    if (this.#running !== undefined) return add(this.#running);
+    let remove: Unlisten = () => void this.#early.delete(addLater);
+    const addLater = (running: RunningResources): void => {
+      remove = add(running);
+    };
+    this.#early.add(addLater);
+    return () => remove();
+  }
+
+  async #commands(): Promise<Resources> {
+    if (this.#loading !== undefined) return (await this.#loading).commands;
+    throw noRegistryError();
+  }
+}
+
+/** Says what resources need. */
+export function noRegistryError(): ClusterError {
+  const todo = "start one node with --registry --data DIR, or with { registry: true, data: 'DIR' }";
+  return new ClusterError('not-found', `resources need a registry, and this node knows none: ${todo}`);
+}

@@ -1,0 +1,18 @@
+/**
+ * The inner parts of streams that edges and the queues of bridges are built on. Importing this file loads all of them,
+ * so it is only for code that runs when streams do.
+ */
+export { checkAppendOptions } from '../append-options.js';
+export { checkCollectable, checkDefinition, textOf } from '../definition.js';
+export type { HostedStream } from '../hosted-stream.js';
+export type { LocalStreams } from '../local-streams.js';
+export { type Chunk, chunkToBytes, readChunk } from '../machine/chunk.js';
+export type { NodeStreams } from '../node-streams.js';
+export { prefixTopics } from '../prefix-topics.js';
+export { EventReader, type ValueDecoder } from '../reading/event-reader.js';
+export { LogSource } from '../reading/log-source.js';
+export { mergeSources } from '../reading/merge-sources.js';
+export { PendingSource } from '../reading/pending-source.js';
+export { RemoteChunks } from '../remote-streams.js';
+export type { NewRecord, Transfer } from '../stream-host.js';
+export { chunksOf } from '../stream-service.js';

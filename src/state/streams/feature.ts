@@ -1,0 +1,24 @@
+import { callLater } from '../../host/call-later.js';
+import { defineFeature, type Feature } from '../../host/feature.js';
+import { registry } from '../registry/feature.js';
+import type { Streams } from './api.js';
+import type { RunningStreams, StreamsHostOptions } from './start.js';
+
+/** Recorded events and their consumers. */
+export const streams: Feature<RunningStreams, Streams, StreamsHostOptions> = defineFeature({
+  name: 'streams',
+  uses: [registry],
+  stops: 'storage',
+  startsWhileDraining: true,
+  load: () => import('./start.js'),
+  kinds: () => import('./kinds.js'),
+  api: (host) =>
+    callLater(
+      async (): Promise<Streams> => (await host.use(streams)).streams,
+      ['define', 'update', 'open', 'list', 'publishAt', 'remove'],
+    ),
+  // Streams that live here must record again as soon as the node is back.
+  onJoined: async (host) => {
+    if (host.storage !== undefined) await host.use(streams);
+  },
+});
