@@ -26,7 +26,9 @@ import {
   tapEvents,
   textToValue,
 } from './guest-commands.js';
-import { findGuestSecurity, readVariable, resolveNodeConfig, type NodeFlags } from './node-config.js';
+import { findSettings, type Flags, isRepeated, readVariable } from '../config/settings.js';
+import { configFields, flagFields } from './config-fields.js';
+import { findGuestSecurity, resolveNodeConfig } from './node-config.js';
 import { addOperationsCommands } from './operations/add-operations-commands.js';
 import { addProtocolCommands } from './protocols/protocol-commands.js';
 import { readPairs } from './read-pairs.js';
@@ -124,56 +126,16 @@ export function buildCommands(context: CommandContext): Command {
 }
 
 function addNodeCommand(program: Command, terminal: Terminal): void {
-  program
-    .command('node')
-    .description('run a node until Ctrl-C')
-    .option('--config <FILE>', 'YAML file with these options; flags and environment variables win over it')
-    .option('--name <NAME>', 'unique name of the node')
-    .option('--listen <HOST:PORT>', 'address to listen on; default the first free port from 7700 on 127.0.0.1')
-    .option('--advertise <HOST:PORT>', 'address that other nodes use for this node')
-    .option('--seed <HOST:PORT>', 'address of a node to join; can be repeated', gather)
-    .option('--key <KEY>', 'secret of the cluster; needed beyond loopback; SCALEBUS_KEY is safer')
-    .option('--tls-cert <FILE>', 'certificate for TLS on links, with the name of the node')
-    .option('--tls-key <FILE>', 'private key of --tls-cert')
-    .option('--tls-ca <FILE>', 'authorities of the certificates of all nodes and operators')
-    .option('--label <LABEL>', 'name of the cluster; nodes with other labels are ignored')
-    .option('--data <DIR>', 'folder for what must survive a restart')
-    .option('--processes <N>', 'run N nodes that share the MQTT and HTTP ports; auto: one for each core')
-    .option('--tag <NAME=VALUE>', 'text that other nodes see and can select by; can be repeated', gather)
-    .option('--account <NAME=KEY>', 'account of an edge that may send records to this cluster; can be repeated', gather)
-    .option('--registry [VOTERS]', 'HOST:PORT of 1, 3 or 5 voters, separated by commas; alone: be the only voter')
-    .option('--registry-config <FILE>', 'YAML file whose block registry names a ZooKeeper, etcd or database')
-    .option('--registry-accept-damage', 'let the only voter start with the readable part of damaged data')
-    .option('--trace', 'give spans to the OpenTelemetry SDK of this process')
-    .option('--edge', 'run as an edge: keep records and send them to a hub')
-    .option('--hub <HOST:PORT>', 'nodes of the hub, separated by commas')
-    .option('--hub-account <NAME>', 'account at the hub; the name of this node by default')
-    .option('--hub-key <KEY>', 'key of the account at the hub; SCALEBUS_HUB_KEY is safer')
-    .option('--insecure', 'listen beyond loopback without a key, and let in every device')
-    .option('--http <HOST:PORT>', 'show the cluster to browsers, probes and Prometheus on this address')
-    .option('--http-accounts', 'the console always needs a login, also before an account has rights for it')
-    .option('--http-origin <URL>', 'another site whose pages may use scalebus/browser; can be repeated', gather)
-    .option('--http-cert <FILE>', 'certificate for HTTPS; it is read again when it changes')
-    .option('--http-key <FILE>', 'private key of --http-cert')
-    .option('--http-user <NAME=PASSWORD>', 'user of --http; SCALEBUS_HTTP_USERS is safer; can be repeated', gather)
-    .option(
-      '--mqtt <HOST:PORT>',
-      'run an MQTT broker for clients and devices; also ws://, mqtts://, wss:// or unix:, separated by commas',
-    )
-    .option('--mqtt-passwords <FILE>', 'password file of the broker, in the format of mosquitto')
-    .option('--mqtt-acl <FILE>', 'ACL file of the broker, in the format of mosquitto')
-    .option('--devices <PROTOCOL>', 'what devices of --mqtt speak: a name such as tasmota, or a file', gather)
-    .option('--product <FILE>', 'model of a product, for checking its values; can be repeated', gather)
-    .option('--rule <FILE>', 'rule file to run; can be repeated', gather)
-    .option(
-      '--load <FILE>',
-      'JavaScript module with services, rule steps or a device protocol; can be repeated',
-      gather,
-    )
-    .option('--json', 'print JSON lines')
-    .action(async (flags: NodeFlags & { readonly json?: boolean }) => {
-      await runNode(resolveNodeConfig(flags, terminal.env), terminal, flags.json === true);
-    });
+  const command = program.command('node').description('run a node until Ctrl-C');
+  for (const { field } of findSettings({ ...flagFields.shape, ...configFields.shape })) {
+    const { flag, about = '' } = field.traits;
+    if (flag === undefined) continue;
+    if (isRepeated(field)) command.option(flag, `${about}; can be repeated`, gather);
+    else command.option(flag, about);
+  }
+  command.option('--json', 'print JSON lines').action(async (flags: Flags) => {
+    await runNode(resolveNodeConfig(flags, terminal.env), terminal, flags['json'] === true);
+  });
 }
 
 function addSubscribeCommands(program: Command, context: CommandContext): void {

@@ -2,32 +2,25 @@ import { ClusterError } from '../core/errors.js';
 import { withoutUndefined } from '../core/option-checks.js';
 import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
 import { findListenerPlace, listenerForms } from '../features/broker/listener-options.js';
+import type { Resolved } from '../config/field.js';
 import type { MqttBrokerOptions } from '../features/broker/mqtt-broker-options.js';
-import type { ConfigFile, TextTree } from './config-file.js';
+import type { commandFields } from './config-fields.js';
 
-/** What flags, variables and the config file say about MQTT. */
+/** What the broker needs to know besides the options of the command. */
 export interface MqttSources {
-  /** Addresses with commas between them, and the flag, variable or key that they come from. */
-  readonly listen: { readonly value: string; readonly from: string } | undefined;
-  readonly passwords: string | undefined;
-  readonly aclFile: string | undefined;
-  /** The devices speak JetLinks' protocol, which has its own login. */
-  readonly hasJetLinks: boolean;
+  /** The flag, variable or key that `mqtt` comes from. */
+  readonly from: string;
+  /** The key `mqttBroker` of the config file, without defaults. */
+  readonly written: MqttBrokerOptions | undefined;
   readonly insecure: boolean;
-  readonly file: ConfigFile | undefined;
 }
 
 /** The options of the broker of `scalebus node`; `undefined` without one. Throws `invalid-options` or `insecure-address`. */
-export function resolveMqttConfig({
-  listen,
-  passwords,
-  aclFile,
-  hasJetLinks,
-  insecure,
-  file,
-}: MqttSources): MqttBrokerOptions | undefined {
-  const written = file === undefined ? undefined : readOptions(file);
-  if (listen === undefined && written === undefined) {
+export function resolveMqttConfig(
+  { mqtt, mqttPasswords: passwords, mqttAcl: aclFile, devices }: Resolved<typeof commandFields>,
+  { from, written, insecure }: MqttSources,
+): MqttBrokerOptions | undefined {
+  if (mqtt === undefined && written === undefined) {
     if ((passwords ?? aclFile) === undefined) return undefined;
     throw new ClusterError('invalid-options', 'a password file or ACL file needs a broker: give --mqtt HOST:PORT');
   }
@@ -35,13 +28,11 @@ export function resolveMqttConfig({
     passwords === undefined
       ? undefined
       : [{ kind: 'password-file', file: passwords } as const, written?.logins ?? []].flat();
-  const flags = withoutUndefined({ listen: listen && toUrls(listen), logins, aclFile });
+  const flags = withoutUndefined({ listen: mqtt === undefined ? undefined : toUrls(mqtt, from), logins, aclFile });
   const given = { devices: true, insecure, ...written, ...flags };
-  const options = hasJetLinks ? withJetLinksLogin(given) : given;
-  check(
-    options,
-    listen === undefined ? 'mqttBroker has a listener' : `${listen.from} is ${JSON.stringify(listen.value)}`,
-  );
+  // JetLinks' protocol has its own login.
+  const options = devices?.includes('jetlinks') === true ? withJetLinksLogin(given) : given;
+  check(options, mqtt === undefined ? 'mqttBroker has a listener' : `${from} is ${JSON.stringify(mqtt)}`);
   return options;
 }
 
@@ -67,34 +58,8 @@ function check(options: MqttBrokerOptions, where: string): void {
   }
 }
 
-function toUrls({ value, from }: NonNullable<MqttSources['listen']>): readonly string[] {
+function toUrls(value: string, from: string): readonly string[] {
   const urls = value.split(',').map((url) => url.trim());
   if (urls.every((url) => findListenerPlace(url) !== undefined)) return urls;
   throw new ClusterError('invalid-options', `${from} is ${JSON.stringify(value)}; expected ${listenerForms}`);
-}
-
-function readOptions(file: ConfigFile): MqttBrokerOptions | undefined {
-  const tree = file.findTree('mqttBroker');
-  if (tree === undefined) return undefined;
-  const options = toValue(tree, '', file);
-  if (typeof options === 'object' && options !== null && !Array.isArray(options)) return options;
-  throw new ClusterError(
-    'invalid-options',
-    'mqttBroker of the config file: expected options, such as { listen: 127.0.0.1:1883 }',
-  );
-}
-
-/** The name of an option says what its text means, so a secret such as `0123` stays a text. */
-function toValue(tree: TextTree, name: string, file: ConfigFile): unknown {
-  if (name === 'headers') return tree;
-  if (Array.isArray(tree)) return tree.map((item: TextTree) => toValue(item, name, file));
-  if (typeof tree !== 'string') {
-    return Object.fromEntries(Object.entries(tree).map(([key, item]) => [key, toValue(item, key, file)]));
-  }
-  if (/(?:Max|Ms|Copies|PerSecond)$/.test(name) && /^\d+$/.test(tree)) return Number(tree);
-  if (/^(?:insecure|mutual|verify|devices)$/.test(name) && /^(?:true|false)$/i.test(tree)) {
-    return tree.toLowerCase() === 'true';
-  }
-  const isPath = /^(?:file|aclFile|cert|key|ca|crl|publicKey)$/.test(name) && !tree.includes('-----BEGIN ');
-  return isPath ? file.toPath(tree) : tree;
 }

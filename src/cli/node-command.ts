@@ -1,14 +1,11 @@
-import { addressToText, isLoopbackHost } from '../core/address.js';
-import { ClusterError } from '../core/errors.js';
+import { ClusterError, readField } from '../core/errors.js';
 import { escapeControls } from '../core/log-text.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import { createNode } from '../node/create-node.js';
 import { readRegistryConfig } from '../state/registry/registry-config.js';
 import { createConsole } from '../console/create-console.js';
 import { createMqttBroker } from '../features/broker/mqtt-broker.js';
-import type { NodeOptions } from '../node/options/node-options.js';
 import { checkRules, startRules } from '../features/rules/node-rules.js';
-import { lan } from '../cluster/membership/node-profiles.js';
 import { loadProducts } from '../features/devices/products/load-products.js';
 import { loadProtocols } from './protocols/load-protocols.js';
 import { wasDrained } from '../features/operations/drain.js';
@@ -16,18 +13,18 @@ import type { NodeProgress } from '../node/processes/supervised-process.js';
 import { isSupervised } from '../io/transport/socket-listening.js';
 import { tagTexts } from './members-table.js';
 import { loadExtensions, type NodeExtensions } from './load-extensions.js';
-import { type NodeConfig, readVariable } from './node-config.js';
+import type { NodeConfig } from './node-config.js';
 import { terminalLogger } from './terminal-logger.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from './terminal.js';
-import { withoutUndefined } from '../core/option-checks.js';
 import { auditOf } from '../host/node-audit.js';
 
 /** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */
 export async function runNode(given: NodeConfig, shared: Terminal, json: boolean): Promise<void> {
   const terminal = isSupervised() && !json ? withProcessNumber(shared) : shared;
   const config = await withRegistryFile(given, terminal);
-  const options = { ...toNodeOptions(config), logger: terminalLogger(terminal, json) };
+  const options = { ...config.node, logger: terminalLogger(terminal, json) };
+  if (!isSupervised()) for (const warning of config.warnings) options.logger.warn(warning, {});
   if (config.processes !== undefined && !isSupervised()) {
     const { supervise } = await import('../node/processes/supervise.js');
     return supervise(config.processes, options, terminal.signal);
@@ -37,12 +34,7 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
     terminal.line(escapeControls(json ? toJson({ kind, ...fields, ...own }) : `${kind} ${describe(fields)}`));
   const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
-  const resources = withoutUndefined({
-    steps,
-    functions,
-    protocol,
-    codeKey: readVariable(terminal.env, 'SCALEBUS_CODE_KEY'),
-  });
+  const resources = { ...options.resources, steps, functions, protocol };
   const run = { config, terminal, extensions, say };
   if (!isSupervised()) return runUntilStopped(createNode({ ...options, resources }), run);
   const { runSupervised } = await import('../node/processes/supervised-process.js');
@@ -76,7 +68,7 @@ async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeP
     await startModules(node, config, { extensions, say });
     progress?.onReady();
     if ((await Promise.race([whenAborted(terminal.signal), ended])) === 'replaced' && !wasDrained(node)) {
-      if (config.registry?.onLost === 'stop' && node.registry.state === 'lost') {
+      if (readField(config.node.registry, 'onLost') === 'stop' && node.registry.state === 'lost') {
         throw new ClusterError(
           'quorum-lost',
           `node ${node.name} stopped, because its session with the registry was lost`,
@@ -111,7 +103,7 @@ async function startNode(node: ClusterNode, signal: AbortSignal): Promise<boolea
 
 async function startModules(
   node: ClusterNode,
-  { rules: files, http, httpUsers, httpOptions, mqtt }: NodeConfig,
+  { rules: files, http, mqtt }: NodeConfig,
   { extensions, say }: { readonly extensions: NodeExtensions; readonly say: Say },
 ): Promise<void> {
   await extensions.start(node);
@@ -119,8 +111,7 @@ async function startModules(
   const rules = files.length > 0 ? startRules(node, files, { steps, functions }) : undefined;
   if (rules !== undefined) node.startup.add('rule files', rules);
   if (http !== undefined) {
-    const users = Object.keys(httpUsers).length === 0 ? {} : { users: httpUsers };
-    const httpConsole = createConsole(node, { listen: addressToText(http), ...users, ...httpOptions });
+    const httpConsole = createConsole(node, http);
     await httpConsole.start();
     say('http', { url: httpConsole.url });
   }
@@ -143,37 +134,12 @@ async function withDevices(extensions: NodeExtensions, { devices, mqtt }: NodeCo
 
 async function withRegistryFile(config: NodeConfig, { env }: Terminal): Promise<NodeConfig> {
   if (config.registryConfig === undefined) return config;
-  return { ...config, registry: { ...(await readRegistryConfig(config.registryConfig, env)), ...config.registry } };
-}
-
-function toNodeOptions(config: NodeConfig): NodeOptions {
-  const { listen, name, advertise, seeds, key, label, data, tags, edge, insecure } = config;
-  const isLocal = listen === undefined || isLoopbackHost(listen.host);
-  return {
-    ...(name === undefined ? {} : { name }),
-    ...(listen === undefined ? {} : { host: listen.host, port: listen.port }),
-    ...(isLocal ? {} : { profile: lan() }),
-    ...(advertise === undefined ? {} : { advertise }),
-    ...(seeds === undefined ? {} : { seeds }),
-    ...withoutUndefined({
-      key,
-      tls: config.tls,
-      acceptedKeys: config.acceptedKey === undefined ? undefined : [config.acceptedKey],
-    }),
-    ...(label === undefined ? {} : { label }),
-    ...(data === undefined ? {} : { data }),
-    ...(config.registry === undefined ? {} : { registry: config.registry }),
-    ...(edge === undefined ? {} : { edge }),
-    tags,
-    ...toAccounts(config),
-    insecure,
-    telemetry: { sdk: config.trace === true },
+  const { registry: own } = config.node;
+  const registry = {
+    ...(await readRegistryConfig(config.registryConfig, env)),
+    ...(typeof own === 'object' ? own : {}),
   };
-}
-
-function toAccounts({ accounts, roles }: NodeConfig): Pick<NodeOptions, 'accounts' | 'roles'> {
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- createNode checks what the file holds, and names what is wrong
-  return { accounts, roles } as Pick<NodeOptions, 'accounts' | 'roles'>;
+  return { ...config, node: { ...config.node, registry } };
 }
 
 /** Reports every change of the members. Resolves when the node has stopped by itself, because another node took its name. */

@@ -4,7 +4,8 @@ import { NodeClock } from '../io/nodejs/node-clock.js';
 import type { RegistryGuest } from '../node/connect-registry.js';
 import { readRegistryConfig } from '../state/registry/registry-config.js';
 import type { GuestFlags } from './guest-commands.js';
-import { findGuestSecurity, readVariable } from './node-config.js';
+import { readVariable } from '../config/settings.js';
+import { findGuestSecurity } from './node-config.js';
 import { type RegistryFlags, toWhole } from './registry-commands.js';
 import type { Terminal } from './terminal.js';
 

@@ -11,7 +11,7 @@ import { readResourceFiles } from '../state/resources/api/resource-files.js';
 import type { NodeReport, ResourceCommit, ResourceSource } from '../state/resources/api.js';
 import type { StreamCommandParts } from './add-stream-commands.js';
 import type { GuestFlags, GuestWork } from './guest-commands.js';
-import { readVariable } from './node-config.js';
+import { readVariable } from '../config/settings.js';
 import { commitToLines, differenceToLines, reportToLines, resourceToLine, revisionToLine } from './resource-lines.js';
 import { createGuestClient } from './guest-client.js';
 

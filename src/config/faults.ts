@@ -30,7 +30,8 @@ function describe(field: Field, { value, typed, options }: Reading): string {
   if (typeof value === 'object' || value === undefined || value === '') return describeGiven(value);
   // A secret may also stand in the wrong field: in a URL, or as the content of a file.
   const isRisky = typeof value === 'string' && (/:\/\/.*[@?]|\n/.test(value) || (typed ?? value) !== value);
-  return isRisky || holdsSecret(field) ? `a value of type ${typeof value}` : describeGiven(value);
+  const isHidden = options.hidesTexts === true && ['boolean', 'list', 'map', 'group'].includes(formOf(field).kind);
+  return isRisky || isHidden || holdsSecret(field) ? `a value of type ${typeof value}` : describeGiven(value);
 }
 
 /** What a field takes, as errors and the reference say it. */

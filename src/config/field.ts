@@ -152,6 +152,8 @@ export interface ReadOptions {
   readonly allowsUnknown?: boolean;
   /** A field with nothing after its colon counts as not given. @defaultValue it is refused */
   readonly allowsEmpty?: boolean;
+  /** Errors do not show a text that stands in place of a switch, a list or a group. It may be a secret in the wrong line. */
+  readonly hidesTexts?: boolean;
   /** Completes a relative path. @defaultValue it stays as it is */
   readonly toPath?: (path: string) => string;
   /** The variables that secrets may name. @defaultValue their names are checked, and a stand-in takes the place of the value */

@@ -2,7 +2,7 @@ import { is } from 'valibot';
 import { errorText, withoutCode } from '../core/errors.js';
 import type { Field, LeafForm, Reading, ReadOptions } from './field.js';
 import { schemaOf } from './leaf-schema.js';
-import { expectedOf, isRecord, report, reportExpected } from './faults.js';
+import { expectedOf, isRecord, pathToText, report, reportExpected } from './faults.js';
 import {
   checkVariablePrefix,
   findPlaceholderWarning,
@@ -22,11 +22,24 @@ export function readLeaf(field: Field, form: LeafForm, reading: Reading): unknow
   const value = isSecret ? readSecret(field, form, reading) : fromText(form, reading);
   if (isSecret && typeof value !== 'string') return value;
   if (is(schemaOf(form), value)) {
-    const isPath = form.kind === 'path' && typeof value === 'string' && !value.includes('-----BEGIN');
-    return isPath ? (options.toPath?.(value) ?? value) : value;
+    if (!isSecret) warnOfPlaceholder(value, reading);
+    return form.kind === 'path' ? completePath(String(value), options) : value;
   }
   if (!isSecret) return reportExpected(field, reading, 'type');
   return report(reading, `give ${expectedOf(field)}, not ${String(value).length} characters`);
+}
+
+function completePath(given: string, { toPath }: ReadOptions): string {
+  return toPath === undefined || given.includes('-----BEGIN') ? given : toPath(given);
+}
+
+/** Other fields keep their text. In a resource it is often a template, so only a config file warns. */
+function warnOfPlaceholder(value: unknown, { path, options: { warn, variablePrefix } }: Reading): void {
+  if (warn === undefined || variablePrefix !== undefined || typeof value !== 'string') return;
+  const [placeholder] = /\$\{[A-Z][A-Z\d_]*\}/.exec(value) ?? [];
+  if (placeholder !== undefined) {
+    warn(`${pathToText(path)}: ${placeholder} stays a text, because only secrets take variables`);
+  }
 }
 
 /** The value in the type of its field, if it is written in another one. */

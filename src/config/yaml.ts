@@ -11,6 +11,7 @@ import {
   Parser,
   type ScalarTag,
   visit,
+  type YAMLError,
 } from 'yaml';
 import { readField } from '../core/errors.js';
 import type { FieldPath } from './field.js';
@@ -68,9 +69,11 @@ export class YamlDocument {
     return contents === null || (isScalar(contents) && contents.value === null);
   }
 
-  /** Why the document is not valid YAML. The message never quotes the file. */
-  findFault(): PlacedFault | undefined {
-    const fault = findSyntaxFault(this.tree) ?? findLostValue(this.tree);
+  /** Why the document is not valid YAML. The message never quotes the file. `allowsTags` is for files that other programs read too. */
+  findFault({ allowsTags = false } = {}): PlacedFault | undefined {
+    const { errors, warnings } = this.tree;
+    const tag = warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED' && !allowsTags);
+    const fault = toFault(errors[0]) ?? findLostValue(this.tree) ?? toFault(tag);
     if (fault === undefined) return undefined;
     const habit = findYamlHabit(this.text);
     if (habit !== undefined) return { ...habit.place, message: `expected ${habit.expected}, found ${habit.found}` };
@@ -154,8 +157,7 @@ interface Fault {
 
 const quotesHint = 'put a text in single quotes if it begins with a sign such as *, &, !, | or >';
 
-function findSyntaxFault({ errors, warnings }: Document.Parsed): Fault | undefined {
-  const error = errors[0] ?? warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED');
+function toFault(error: YAMLError | undefined): Fault | undefined {
   if (error === undefined) return undefined;
   // These messages of the parser quote the value.
   const showsValue = ['UNEXPECTED_TOKEN', 'TAG_RESOLVE_FAILED', 'BAD_DQ_ESCAPE'].includes(error.code);

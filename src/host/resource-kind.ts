@@ -1,3 +1,5 @@
+import type { Field } from '../config/field.js';
+
 /** A file that a document names with `!file`. */
 export interface ResourceFile {
   readonly base64: string;
@@ -48,4 +50,12 @@ export interface ResourceKind {
   needs?(document: ResourceDocument): readonly string[];
   /** After an error nothing may stay open: the start is tried again. The code `unavailable` means that it waits for something. */
   start(document: ResourceDocument): RunningResource | Promise<RunningResource>;
+}
+
+/** What is known about the documents of one kind without a node. */
+export interface DocumentKind {
+  /** All fields except `kind`, `name`, `nodes` and `needs`. */
+  readonly fields: Field;
+  /** Throws if the document is wrong. It runs no code of the document and reads no variable. */
+  check(document: ResourceDocument): void | Promise<void>;
 }

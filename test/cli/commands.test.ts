@@ -47,10 +47,10 @@ describe('command line', () => {
     [['call', 's', 'm', '--timeout', 'soon'], /--timeout is "soon"/],
     [['tap', '/a', '--sample', '2'], /--sample is "2"; expected a number above 0, up to 1/],
     [['pub', '/a', '1', '--header', '=x'], /header "=x"; expected NAME=VALUE/],
-    [['node', '--listen', 'nowhere'], /--listen is "nowhere"; expected HOST:PORT/],
+    [['node', '--listen', 'nowhere'], /--listen: give host:port.+ not 'nowhere'/],
     [['node', '--config', '/no/such/file.yaml'], /config file \/no\/such\/file\.yaml cannot be read: ENOENT/],
     [['node', '--listen', '0.0.0.0:0'], /insecure-address.+ give key/],
-    [['node', '--name', 'a b'], /option name: give 1 to 63 letters.+not 'a b'/],
+    [['node', '--name', 'a b'], /--name: give 1 to 63 letters.+not 'a b'/],
     [['node', '--rule', '/no/such/rule.yaml'], /rule file \/no\/such\/rule\.yaml cannot be read/],
   ];
   for (const [args, message] of wrong) {
@@ -125,7 +125,7 @@ describe('command line', () => {
     assert.deepEqual(terminal.notes, [
       'scalebus: [invalid-options] --key has 6 characters; expected at least 16',
       'scalebus: [invalid-options] SCALEBUS_KEY has 7 characters; expected at least 16',
-      'scalebus: [invalid-options] SCALEBUS_KEY has 7 characters; expected at least 16',
+      'scalebus: [invalid-options] SCALEBUS_KEY: give 32 bytes, or a text of at least 16 characters, not 7 characters',
     ]);
     assert.deepEqual(connects, []);
   });

@@ -3,6 +3,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
+import { configFileFields } from '../../src/cli/config-fields.js';
+import { wan } from '../../src/cluster/membership/node-profiles.js';
+import { isData } from '../../src/config/field.js';
+import type { Flags } from '../../src/config/settings.js';
+import { must } from '../../src/core/assert.js';
+import { nodeFields } from '../../src/node/options/node-fields.js';
+
+const key = 'a key of some length';
 
 describe('node configuration', () => {
   let folder = '';
@@ -13,23 +21,12 @@ describe('node configuration', () => {
 
   it('is empty without flags, environment and file', () => {
     assert.deepEqual(resolveNodeConfig({}, {}), {
-      name: undefined,
-      listen: undefined,
-      advertise: undefined,
-      seeds: undefined,
-      key: undefined,
-      label: undefined,
-      data: undefined,
-      accounts: {},
-      roles: {},
-      edge: undefined,
-      tags: {},
-      insecure: false,
+      node: {},
       mqtt: undefined,
       http: undefined,
-      httpUsers: {},
       rules: [],
       load: [],
+      warnings: [],
     });
   });
 
@@ -56,18 +53,21 @@ describe('node configuration', () => {
       load: [mine.js]
     `);
     assert.deepEqual(resolveNodeConfig({ config }, {}), {
-      name: 'gateway',
-      listen: { host: '127.0.0.1', port: 7000 },
-      advertise: 'gate.example:7000',
-      seeds: ['10.0.0.1:7700', 'dns:nodes.example:7700'],
-      key: 'a key of some length',
-      label: 'plant',
-      data: join(folder, 'store'),
-      accounts: { ship: '0123456789012345', hall1: { key: 'the secret of hall 1', roles: ['hall'] } },
-      roles: { hall: { publish: ['/device/**'] } },
-      edge: undefined,
-      tags: { zone: 'a', floor: '02' },
-      insecure: true,
+      node: {
+        name: 'gateway',
+        host: '127.0.0.1',
+        port: 7000,
+        advertise: 'gate.example:7000',
+        seeds: ['10.0.0.1:7700', 'dns:nodes.example:7700'],
+        key: 'a key of some length',
+        label: 'plant',
+        data: join(folder, 'store'),
+        accounts: { ship: '0123456789012345', hall1: { key: 'the secret of hall 1', roles: ['hall'] } },
+        roles: { hall: { publish: ['/device/**'] } },
+        tags: { zone: 'a', floor: '02' },
+        insecure: true,
+      },
+      warnings: [],
       mqtt: {
         listen: ['[::1]:1883'],
         insecure: true,
@@ -79,12 +79,11 @@ describe('node configuration', () => {
           { kind: 'jwt', secret: '0123' },
         ],
       },
-      http: { host: '127.0.0.1', port: 7780 },
-      httpUsers: { anna: '0123' },
+      http: { listen: '127.0.0.1:7780', users: { anna: '0123' } },
       rules: [join(folder, 'rules/climate.yaml'), '/etc/rule.yaml'],
       load: [join(folder, 'mine.js')],
     });
-    assert.equal(resolveNodeConfig({}, { SCALEBUS_CONFIG: config }).name, 'gateway');
+    assert.equal(resolveNodeConfig({}, { SCALEBUS_CONFIG: config }).node.name, 'gateway');
   });
 
   it('prefers flags to variables, and variables to the file', () => {
@@ -103,18 +102,18 @@ describe('node configuration', () => {
     };
     const fromEnv = resolveNodeConfig({ config }, env);
     assert.deepEqual(
-      [fromEnv.name, fromEnv.label, fromEnv.key, fromEnv.insecure],
+      [fromEnv.node.name, fromEnv.node.label, fromEnv.node.key, fromEnv.node.insecure],
       ['env', 'env', 'a key of the file', false],
     );
-    assert.deepEqual([fromEnv.seeds, fromEnv.rules], [['env:1', 'env:2'], ['env.yaml']]);
+    assert.deepEqual([fromEnv.node.seeds, fromEnv.rules], [['env:1', 'env:2'], ['env.yaml']]);
     assert.deepEqual(
-      [fromEnv.listen, fromEnv.mqtt?.listen, fromEnv.advertise],
-      [{ host: 'env', port: 1 }, ['127.0.0.2:2'], 'env:3'],
+      [fromEnv.node.host, fromEnv.mqtt?.listen, fromEnv.node.advertise],
+      ['env', ['127.0.0.2:2'], 'env:3'],
     );
     const flags = { config, name: 'flag', seed: ['flag:1'], rule: [], insecure: true, listen: 'flag:9' };
     const fromFlags = resolveNodeConfig(flags, env);
-    assert.deepEqual([fromFlags.name, fromFlags.label, fromFlags.insecure], ['flag', 'env', true]);
-    assert.deepEqual([fromFlags.seeds, fromFlags.rules, fromFlags.listen?.port], [['flag:1'], [], 9]);
+    assert.deepEqual([fromFlags.node.name, fromFlags.node.label, fromFlags.node.insecure], ['flag', 'env', true]);
+    assert.deepEqual([fromFlags.node.seeds, fromFlags.rules, fromFlags.node.port], [['flag:1'], [], 9]);
   });
 
   it('ignores an empty variable', () => {
@@ -125,9 +124,12 @@ describe('node configuration', () => {
 
   it('names the source of a key that is too short, and does not show the key', () => {
     const config = write('key: secret');
-    assert.throws(() => resolveNodeConfig({ config }, {}), /node\.yaml: key has 6 characters; expected at least 16/);
-    assert.throws(() => resolveNodeConfig({}, { SCALEBUS_KEY: 'secret' }), /SCALEBUS_KEY has 6 characters/);
-    assert.throws(() => resolveNodeConfig({ key: 'secret' }, {}), /--key has 6 characters/);
+    assert.throws(
+      () => resolveNodeConfig({ config }, {}),
+      /node\.yaml:1:6: key: .+ at least 16 characters, not 6 characters$/,
+    );
+    assert.throws(() => resolveNodeConfig({}, { SCALEBUS_KEY: 'secret' }), /SCALEBUS_KEY: .+ not 6 characters$/);
+    assert.throws(() => resolveNodeConfig({ key: 'secret' }, {}), /--key: .+ not 6 characters$/);
   });
 
   it('reads a text as it was typed, also where YAML reads a number, a date or a switch', () => {
@@ -138,10 +140,10 @@ describe('node configuration', () => {
       '2024-01-01 00:00:00',
       '0x10000000000000',
     ];
-    for (const key of keys) assert.equal(resolveNodeConfig({ config: write(`key: ${key}`) }, {}).key, key);
-    const config = write('name: &same 1.0\nlabel: *same\nseeds: [10.0.0.1:7700, true]');
-    const { name, label, seeds } = resolveNodeConfig({ config }, {});
-    assert.deepEqual([name, label, seeds], ['1.0', '1.0', ['10.0.0.1:7700', 'true']]);
+    for (const one of keys) assert.equal(resolveNodeConfig({ config: write(`key: ${one}`) }, {}).node.key, one);
+    const config = write('name: &same 1.0\nlabel: *same\ntags: { a: true, b: }');
+    const { name, label, tags } = resolveNodeConfig({ config }, {}).node;
+    assert.deepEqual([name, label, tags], ['1.0', '1.0', { a: 'true', b: '' }]);
   });
 
   it('never shows what a wrong file holds, because it may be the key', () => {
@@ -167,15 +169,15 @@ describe('node configuration', () => {
 
   it('reads the passwords of users and accounts as they were typed', () => {
     for (const a of ['0123', '1e5', '1234567890123456789']) {
-      const config = write(`httpUsers: { a: ${a} }\naccounts: { a: ${a} }`);
-      const { httpUsers, accounts } = resolveNodeConfig({ config }, {});
-      assert.deepEqual([httpUsers, accounts], [{ a }, { a }]);
+      const config = write(`http: 127.0.0.1:0\nhttpUsers: { a: ${a} }\naccounts: { a: ${a.padEnd(16, '0')} }`);
+      const { http, node } = resolveNodeConfig({ config }, {});
+      assert.deepEqual([http?.users, node.accounts], [{ a }, { a: a.padEnd(16, '0') }]);
     }
   });
 
   it('reads white space of old editors and web pages, and names other habits', () => {
     for (const text of ['name: a\rlabel: b\r', '\u00a0\u00a0name: a\n  label:\u00a0b']) {
-      const { name, label } = resolveNodeConfig({ config: write(text) }, {});
+      const { name, label } = resolveNodeConfig({ config: write(text) }, {}).node;
       assert.deepEqual([name, label], ['a', 'b']);
     }
     assert.throws(() => resolveNodeConfig({ config: write('tags:\n\tzone: a') }, {}), /node\.yaml:2:1: .+ no tabs/);
@@ -187,14 +189,82 @@ describe('node configuration', () => {
     const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
     for (const bytes of [Buffer.from(`\ufeff${text}`), utf16, Buffer.from(utf16).swap16()]) {
       const config = write(bytes);
-      assert.equal(resolveNodeConfig({ config }, {}).label, 'störung');
+      assert.equal(resolveNodeConfig({ config }, {}).node.label, 'störung');
     }
     const expected = /node\.yaml:2:10: expected a file in UTF-8; save it in that encoding; found the byte 0xf6/;
     assert.throws(() => resolveNodeConfig({ config: write(Buffer.from(text, 'latin1')) }, {}), expected);
   });
 
-  it('accepts an empty file', () => {
-    assert.equal(resolveNodeConfig({ config: write('# nothing yet\n') }, {}).name, undefined);
+  it('warns of an empty file, and of a placeholder that stays a text', () => {
+    const warningsOf = (text: string): string => resolveNodeConfig({ config: write(text) }, { A: 'a' }).warnings.join();
+    for (const text of ['', '# nothing yet\n', '---\n', '{}']) assert.match(warningsOf(text), /node\.yaml is empty/);
+    assert.match(warningsOf('label: ${A}'), /node\.yaml: label: \$\{A\} stays a text/);
+  });
+
+  it('takes every option of createNode that is data', () => {
+    const config = write(`
+      profile: { kind: wan, nodes: 50 }
+      port: 7001
+      nodes: [{ name: a, address: 127.0.0.1:7001 }]
+      drain: 30s
+      rpc: { timeout: 2s, retry: { attempts: 2 } }
+      bus: { window_max: 1MiB }
+      metadata: hi
+      edge: { hub: [127.0.0.1:1], bytesPerSecond: 64KiB }
+    `);
+    assert.deepEqual(resolveNodeConfig({ config }, { SCALEBUS_HUB_KEY: key }).node, {
+      profile: wan(50),
+      port: 7001,
+      nodes: [{ name: 'a', address: '127.0.0.1:7001' }],
+      drainMs: 30_000,
+      rpc: { timeoutMs: 2000, retry: { attemptsMax: 2 } },
+      bus: { windowBytesMax: 1_048_576 },
+      metadata: Uint8Array.of(104, 105),
+      edge: { hub: ['127.0.0.1:1'], key, bytesPerSecond: 65_536 },
+    });
+    const lost = Object.keys(nodeFields.shape).filter((name) => !isData(must(configFileFields.shape[name], name)));
+    assert.deepEqual(lost, ['authenticate', 'storage', 'logger', 'metrics']);
+  });
+
+  it('resolves every secret, or names its variable', () => {
+    writeFileSync(join(folder, 'secret'), `${key}\n`);
+    const places = [
+      'key: @',
+      'acceptedKey: @',
+      'acceptedKeys:\n  - @',
+      'hub: [a:1]\nhubKey: @',
+      'accounts:\n  a: @',
+      'accounts:\n  a:\n    key: @',
+      'http: 127.0.0.1:0\nhttpUsers:\n  a: @',
+      'resources:\n  codeKey: @',
+      'registry:\n  etcd:\n    servers: a:1\n    password: @',
+      'registry:\n  mysql:\n    url: @',
+    ];
+    for (const place of places) {
+      for (const form of ['${SECRET}', '{ env: SECRET }', '!file secret']) {
+        const config = write(place.replace('@', () => form));
+        assert.ok(JSON.stringify(resolveNodeConfig({ config }, { SECRET: key })).includes(`"${key}"`), place + form);
+        if (form.includes('SECRET')) assert.throws(() => resolveNodeConfig({ config }, {}), /set the variable SECRET/);
+      }
+    }
+  });
+
+  it('does not read a key that a flag replaces', () => {
+    assert.equal(resolveNodeConfig({ config: write('key: ${UNSET}'), key }, {}).node.key, key);
+  });
+
+  it('reads the registry as a switch, addresses or fields, and lets the flag replace only the voters', () => {
+    const registryOf = (text: string, flags: Flags = {}): unknown =>
+      resolveNodeConfig({ config: write(`registry: ${text}`), ...flags }, {}).node.registry;
+    assert.equal(registryOf('true', { registry: 'false' }), undefined);
+    assert.deepEqual(registryOf('True', { registryAcceptDamage: true }), { voters: 'self', acceptDamage: true });
+    assert.deepEqual(registryOf('false', { registry: true }), { voters: 'self' });
+    assert.deepEqual(registryOf('[a:1]'), { voters: ['a:1'] });
+    assert.deepEqual(registryOf('{ voters: [x:1], sessionMs: "5000", register: 007 }', { registry: 'a:1, b:1,c:1' }), {
+      voters: ['a:1', 'b:1', 'c:1'],
+      sessionMs: 5000,
+      register: '007',
+    });
   });
 
   const wrongFiles: readonly (readonly [string, RegExp])[] = [
@@ -202,15 +272,19 @@ describe('node configuration', () => {
     ['httpUsers: { anna: !password }', /YAML finds no value here/],
     ['httpUsers: { anna: &password }', /YAML finds no value here/],
     ['roles: &all { hall: *all }', /YAML finds no value here/],
-    ['nmae: x', /there is no key nmae; the keys are name, listen/],
-    ['name: [5]', /name needs a text/],
-    ['name:', /name needs a value after the colon/],
-    ['seeds: a:1', /seeds needs a list of texts/],
-    ['rules: [[1]]', /rules needs a list of texts/],
-    ['tags: [zone]', /tags needs names and texts, such as { zone: a }/],
-    ['insecure: "yes"', /insecure needs true or false/],
-    ['listen: nowhere', /listen is "nowhere"; expected HOST:PORT/],
+    ['nmae: x', /1:1: nmae: there is no such field; did you mean name/],
+    ['name: [5]', /name: give a text/],
+    ['name:', /name: give a text, not nothing/],
+    ['seeds: a:1', /seeds: give a list of texts/],
+    ['rules: [[1]]', /rules\[0\]: give a path/],
+    ['tags: [zone]', /tags: give an object of texts/],
+    ['insecure: "yes"', /insecure: give true or false/],
+    ['listen: nowhere', /listen: give host:port.+ not 'nowhere'/],
     ['mqtt: ":1883"', /mqtt is ":1883"; expected HOST:PORT/],
+    ['listen: a:1\nport: 2', /give listen, or host and port/],
+    ['trace: true\ntelemetry: { sdk: false }', /trace and telemetry.sdk are the same/],
+    ['name: a\n---\nkind: rule', /node\.yaml:3:1: a config file has one document/],
+    ['key: !file none', /node\.yaml:1:\d+: ENOENT/],
     ['- name', /expected keys and values such as "name: gateway"/],
     ['name: [', /node\.yaml:1:\d+: /],
     ['name: a\nname: b', /node\.yaml:2:1: Map keys must be unique/],
@@ -247,10 +321,10 @@ describe('node configuration', () => {
 
   it('names the flag or variable that is wrong', () => {
     assert.throws(() => resolveNodeConfig({ mqtt: 'x' }, {}), /--mqtt is "x"; expected HOST:PORT/);
-    assert.throws(() => resolveNodeConfig({}, { SCALEBUS_LISTEN: 'x' }), /SCALEBUS_LISTEN is "x"/);
+    assert.throws(() => resolveNodeConfig({}, { SCALEBUS_LISTEN: 'x' }), /SCALEBUS_LISTEN: give host:port.+ not 'x'/);
     assert.throws(
       () => resolveNodeConfig({}, { SCALEBUS_INSECURE: 'yes' }),
-      /SCALEBUS_INSECURE is "yes"; expected true/,
+      /SCALEBUS_INSECURE: give true or false, not 'yes'/,
     );
   });
 

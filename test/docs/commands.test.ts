@@ -8,7 +8,8 @@ import { benches } from '../../bench/catalogue.js';
 import { parseOptions } from '../../bench/options.js';
 import { others } from '../../bench/others.js';
 import { explanationToLines } from '../../src/cli/explain-lines.js';
-import { configKeyNames } from '../../src/cli/config-file.js';
+import { configFields, configFileFields, flagFields } from '../../src/cli/config-fields.js';
+import { findSettings } from '../../src/config/settings.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
 import { createProgram } from '../../src/cli/commands.js';
 import { openScenarios, simScenarios } from '../../src/testing/sim-scenarios.js';
@@ -84,10 +85,6 @@ describe('commands of the documents', () => {
 });
 
 /** `mqttAcl` is SCALEBUS_MQTT_ACL. */
-function variableOf(key: string): string {
-  return `SCALEBUS_${key.replaceAll(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase()}`;
-}
-
 describe('the guide to the command line', () => {
   it('names every command and flag, and each flag beside the command that has it', async () => {
     for (const command of await commandNames()) {
@@ -104,12 +101,11 @@ describe('the guide to the command line', () => {
     const rows = [...cliGuide.matchAll(/^\| `(--\S+)[^`]*` \| `(SCALEBUS_\w+)[^|]*\| (?:`(\w+)`)? *\|/gm)];
     const flags = flagsOf(await helpOf('node')).filter((flag) => flag !== '--json' && flag !== '--help');
     assert.deepEqual(new Set(rows.map(([, flag = '']) => flag)), new Set(flags));
-    const source = readFileSync('src/cli/node-config.ts', 'utf8');
+    const settings = findSettings({ ...flagFields.shape, ...configFields.shape });
     for (const [, flag = '', variable = '', key] of rows) {
-      // Those of one text are named by a function of the key.
-      const isKnown = source.includes(`'${variable}'`) || variable === variableOf(String(key));
-      assert.ok(isKnown, `${flag} ${variable}`);
-      assert.ok(key === undefined || configKeyNames.includes(key), `${flag} ${key ?? ''}`);
+      const declared = settings.find(({ field }) => field.traits.flag?.split(' ')[0] === flag);
+      assert.equal(declared?.field.traits.variable, variable, flag);
+      assert.ok(key === undefined || key in configFileFields.shape, `${flag} ${key ?? ''}`);
     }
   });
 
@@ -122,8 +118,8 @@ describe('the guide to the command line', () => {
         const file = join(folder, 'node.yaml');
         writeFileSync(file, text);
         const config = resolveNodeConfig({ config: file }, {});
-        assert.deepEqual([config.name, config.rules], ['gateway', [join(folder, 'rules/climate.yaml')]]);
-        assert.deepEqual(config.seeds, ['10.0.0.2:7700', 'dns:nodes.example:7700']);
+        assert.deepEqual([config.node.name, config.rules], ['gateway', [join(folder, 'rules/climate.yaml')]]);
+        assert.deepEqual(config.node.seeds, ['10.0.0.2:7700', 'dns:nodes.example:7700']);
       }
     } finally {
       rmSync(folder, { recursive: true });

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import type { StreamCommandParts } from '../add-stream-commands.js';
 import { CommandFailure, exitCodes } from '../exit-code.js';
 import type { GuestFlags } from '../guest-commands.js';
-import type { NodeFlags } from '../node-config.js';
+import type { Flags } from '../../config/settings.js';
 import type { Terminal } from '../terminal.js';
 
 interface BenchFlags extends GuestFlags {
@@ -49,7 +49,7 @@ export function addOperationsCommands(program: Command, parts: StreamCommandPart
     .option('--seed <HOST:PORT>', 'address of a running node; can be repeated', gather)
     .option('--data <DIR>', 'data folder of the node')
     .option('--json', 'print JSON lines')
-    .action(async (flags: NodeFlags & { readonly json?: boolean }) => {
+    .action(async (flags: Flags & { readonly json?: boolean }) => {
       const { examine } = await import('./doctor-command.js');
       if (!(await examine(flags, terminal, flags.json === true))) throw new CommandFailure(exitCodes.failed);
     });

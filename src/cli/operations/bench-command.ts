@@ -9,7 +9,7 @@ import {
   operationsContract,
 } from '../../features/operations/operations-contract.js';
 import type { GuestWork } from '../guest-commands.js';
-import { readVariable } from '../node-config.js';
+import { readVariable } from '../../config/settings.js';
 import { readSecretPairs } from '../read-pairs.js';
 
 /** `scalebus bench`: measures each kind of work with one message at a time, and with many. */

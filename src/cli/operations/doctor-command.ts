@@ -10,13 +10,15 @@ import { checkDataFolder, judgeMachine, readMachineFacts } from '../../features/
 import { checkPort, checkSeeds, type NetworkDeps } from '../../features/operations/network-checks.js';
 import { resolveNodeOptions } from '../../node/options/node-options.js';
 import { countProcesses } from '../../node/processes/supervise.js';
-import { type NodeConfig, type NodeFlags, resolveNodeConfig } from '../node-config.js';
+import type { Flags } from '../../config/settings.js';
+import { findAddress } from '../../core/address.js';
+import { type NodeConfig, resolveNodeConfig } from '../node-config.js';
 import type { Terminal } from '../terminal.js';
 
 const colors = { ok: pc.green, warning: pc.yellow, failed: pc.red } as const;
 
 /** `scalebus doctor`. Resolves with false if a node could not work here. Warnings do not count. */
-export async function examine(flags: NodeFlags, terminal: Terminal, json: boolean): Promise<boolean> {
+export async function examine(flags: Flags, terminal: Terminal, json: boolean): Promise<boolean> {
   let hasFailed = false;
   for await (const finding of runChecks(resolveNodeConfig(flags, terminal.env))) {
     const { check, result, text, advice } = finding;
@@ -28,8 +30,11 @@ export async function examine(flags: NodeFlags, terminal: Terminal, json: boolea
 }
 
 async function* runChecks(config: NodeConfig): AsyncGenerator<Finding> {
-  const { listen, http, mqtt, data, key, acceptedKey, tls, processes = 1, seeds = [] } = config;
-  const security = withoutUndefined({ key, tls, acceptedKeys: acceptedKey === undefined ? undefined : [acceptedKey] });
+  const { mqtt, processes = 1 } = config;
+  const { host, port, data, key, acceptedKeys, tls, seeds = [] } = config.node;
+  const listen = host === undefined || port === undefined ? undefined : { host, port };
+  const http = findAddress(config.http?.listen ?? '');
+  const security = withoutUndefined({ key, tls, acceptedKeys });
   const environment = createNodeEnvironment({ logger: false }, resolveNodeOptions({}, createOptionSources()));
   const deps: NetworkDeps = {
     ...environment,

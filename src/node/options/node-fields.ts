@@ -223,7 +223,7 @@ export const nodeFields = fields({
    * `RegistryProvider` is another store. @defaultValue the voters that other members announce
    */
   registry: registryField,
-  /** What the documents of `scalebus apply` may use on this node. */
+  /** What applied documents may use on this node. */
   resources: resourceFields,
   /** Up to 64 KiB for the program, which every other member fetches once. */
   metadata: converted(bytes(), (metadata) => {

@@ -16,7 +16,8 @@ import { addressToText, findAddress } from '../../core/address.js';
 import { readField } from '../../core/errors.js';
 import { checkInteger, optionError } from '../../core/option-checks.js';
 import type { RegistryProvider } from './api/registry-backend.js';
-import { findStore, storeFields, withoutOtherStores } from './store-options.js';
+import { findStore } from './find-store.js';
+import { storeFields, withoutOtherStores } from './store-options.js';
 
 /** The addresses of the voters, in one spelling and sorted. */
 export const voterList = converted(list(address({ expected: 'each voter as host:port' })), (voters) => {

@@ -1,7 +1,7 @@
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { decodeTextFile } from '../../config/text-file.js';
-import { repairYaml } from '../../config/yaml-text.js';
 import { type RegistryOptions, resolveRegistry } from './options.js';
 
 /**
@@ -14,12 +14,16 @@ export async function readRegistryConfig(
 ): Promise<RegistryOptions> {
   const { readApplicationYaml } = await import('./external/application-yaml.js');
   try {
-    const read = decodeTextFile(await readFile(file));
-    if (read.kind !== 'text') throw new Error(`line ${read.line}: expected ${read.expected}; found ${read.found}`);
-    const options: RegistryOptions = readApplicationYaml(repairYaml(read.text), variables);
+    const options = readApplicationYaml(readText(file), variables, (path) => readText(resolve(dirname(file), path)));
     resolveRegistry(options);
     return options;
   } catch (cause) {
     throw new ClusterError('invalid-options', `${file}: ${withoutCode(errorText(cause))}`, { cause });
   }
+}
+
+function readText(path: string): string {
+  const read = decodeTextFile(readFileSync(path));
+  if (read.kind !== 'text') throw new Error(`line ${read.line}: expected ${read.expected}; found ${read.found}`);
+  return read.text;
 }

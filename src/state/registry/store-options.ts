@@ -1,9 +1,7 @@
 import type { Resolved } from '../../config/field.js';
 import { isRecord } from '../../config/faults.js';
 import { choice, code, duration, either, fields, list, secret, size, text } from '../../config/kinds.js';
-import { ClusterError } from '../../core/errors.js';
 import { clientTls } from '../../io/tls/tls-fields.js';
-import type { RegistryProvider } from './api/registry-backend.js';
 
 const login = {
   /** The user name at the server. */
@@ -67,31 +65,4 @@ export function withoutOtherStores(options: unknown): unknown {
   const type = options['type'].toLowerCase();
   const isOther = (name: string): boolean => name !== type && storeTypes.some((store) => store === name);
   return Object.fromEntries(Object.entries(options).filter(([name]) => !isOther(name)));
-}
-
-/** Returns the provider of the selected store, which loads its code on first use. Throws `invalid-options`. */
-export function findStore(options: Resolved<typeof storeFields>): RegistryProvider | undefined {
-  const given = storeTypes.filter((name) => options[name] !== undefined);
-  if (options.type === undefined && given.length > 1) throw missing('type', `one of ${given.join(', ')}`);
-  const type = options.type ?? given[0] ?? 'embedded';
-  if (type === 'embedded') return undefined;
-  if (type === 'mysql' || type === 'postgresql') {
-    const database = options[type];
-    if (database === undefined) throw missing(`${type}.url`, 'a URL such as jdbc:mysql://db:3306/shop');
-    return {
-      connect: async (context) => (await import('./external/sql/sql-backend.js')).connectSql(context, type, database),
-    };
-  }
-  const servers = options[type];
-  if (servers === undefined) throw missing(`${type}.servers`, 'host:port of each server');
-  return {
-    connect: async (context) =>
-      type === 'etcd'
-        ? new (await import('./external/etcd/etcd-backend.js')).EtcdBackend(context, servers)
-        : new (await import('./external/zookeeper/zookeeper-backend.js')).ZookeeperBackend(context, servers),
-  };
-}
-
-function missing(option: string, expected: string): ClusterError {
-  return new ClusterError('invalid-options', `option registry.${option}: it is missing; give ${expected}`);
 }

@@ -9,6 +9,7 @@ async function read(content: string | Uint8Array): Promise<RegistryOptions> {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-'));
   const file = join(folder, 'application.yaml');
   writeFileSync(file, content);
+  writeFileSync(join(folder, 'pass'), '${A}\n');
   return readRegistryConfig(file, { ZK: 'a:2181,b:2181' }).finally(() => rmSync(folder, { recursive: true }));
 }
 
@@ -44,6 +45,14 @@ describe('the registry block of an application.yaml', () => {
     ].join('\r\n');
     const expected = { type: 'zookeeper', zookeeper: { servers: 'a:2181,b:2181' }, sessionMs: 30_000 };
     assert.deepEqual(await read(Buffer.from(text, 'utf16le')), expected);
+  });
+
+  it('takes each form of a secret', async () => {
+    const forms = { '${ZK}': 'a:2181,b:2181', '{ env: ZK }': 'a:2181,b:2181', '$${ZK}': '${ZK}', '!file pass': '${A}' };
+    for (const [form, password] of Object.entries(forms)) {
+      const options = await read(`registry:\n  mysql:\n    url: mysql://db/shop\n    password: ${form}`);
+      assert.equal(options.mysql?.password, password);
+    }
   });
 
   it('says what is wrong, without a secret', async () => {

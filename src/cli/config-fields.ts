@@ -1,0 +1,231 @@
+/** What `scalebus node` takes besides the options of `createNode`, and how a config file writes those that are no data in a program. */
+import { keyField } from '../cluster/access/node-key.js';
+import { lan, local, wan } from '../cluster/membership/node-profiles.js';
+import {
+  address,
+  boolean,
+  choice,
+  converted,
+  count,
+  data,
+  either,
+  fields,
+  having,
+  list,
+  map,
+  path,
+  pem,
+  secret,
+  text,
+} from '../config/kinds.js';
+import { splitList } from '../config/read.js';
+import { toFileShape } from '../config/settings.js';
+import { textToBytes } from '../core/text.js';
+import { isRecord } from '../config/faults.js';
+import type { MqttBrokerOptions } from '../features/broker/mqtt-broker-options.js';
+import { nodeFields } from '../node/options/node-fields.js';
+import { registryFields, voterList } from '../state/registry/options.js';
+import { withoutOtherStores } from '../state/registry/store-options.js';
+
+const mqttBrokerFields = converted(data(), (value, { typed, options }): MqttBrokerOptions => {
+  const given = typed === undefined ? value : toBrokerValue(typed, '', options.toPath ?? String);
+  if (isRecord(given)) return given;
+  throw new Error('give options, such as { listen: 127.0.0.1:1883 }');
+});
+
+function toBrokerValue(tree: unknown, name: string, toPath: (path: string) => string): unknown {
+  if (name === 'headers') return tree;
+  if (Array.isArray(tree)) return tree.map((item) => toBrokerValue(item, name, toPath));
+  if (isRecord(tree)) {
+    return Object.fromEntries(Object.entries(tree).map(([key, item]) => [key, toBrokerValue(item, key, toPath)]));
+  }
+  const typed = String(tree);
+  if (/(?:Max|Ms|Copies|PerSecond|^slots)$/.test(name) && /^\d+$/.test(typed)) return Number(typed);
+  if (/^(?:insecure|mutual|verify|devices)$/.test(name) && /^(?:true|false)$/i.test(typed)) return /^t/i.test(typed);
+  return /^(?:file|aclFile|cert|key|ca|crl|publicKey)$/.test(name) && !typed.includes('-----BEGIN ')
+    ? toPath(typed)
+    : typed;
+}
+
+/** The options of the command itself. */
+export const commandFields = fields({
+  /** The address to listen on, in place of `host` and `port`. @defaultValue the first free port from 7700 on 127.0.0.1 */
+  listen: address({
+    flag: '--listen <HOST:PORT>',
+    variable: 'SCALEBUS_LISTEN',
+    about: 'address to listen on; default the first free port from 7700 on 127.0.0.1',
+  }),
+  /** Runs this many nodes that share the MQTT and HTTP ports. `auto` means one for each core. @defaultValue one node in this process */
+  processes: either([choice(['auto']), count()], {
+    expected: 'auto or a number',
+    flag: '--processes <N>',
+    variable: 'SCALEBUS_PROCESSES',
+    about: 'run N nodes that share the MQTT and HTTP ports; auto: one for each core',
+  }),
+  /** One more key that other nodes may use, while the key of the cluster changes. */
+  acceptedKey: having(keyField, { variable: 'SCALEBUS_ACCEPTED_KEY' }),
+  /** A YAML file whose block `registry` names a ZooKeeper, etcd or database. */
+  registryConfig: path({
+    flag: '--registry-config <FILE>',
+    variable: 'SCALEBUS_REGISTRY_CONFIG',
+    about: 'YAML file whose block registry names a ZooKeeper, etcd or database',
+  }),
+  /** Shows the cluster to browsers, probes and Prometheus on this address. */
+  http: address({
+    flag: '--http <HOST:PORT>',
+    variable: 'SCALEBUS_HTTP',
+    about: 'show the cluster to browsers, probes and Prometheus on this address',
+  }),
+  /** The console always needs a login, also before an account has rights for it. */
+  httpAccounts: boolean({
+    flag: '--http-accounts',
+    variable: 'SCALEBUS_HTTP_ACCOUNTS',
+    about: 'the console always needs a login, also before an account has rights for it',
+  }),
+  /** Other sites whose pages may use `scalebus/browser`. */
+  httpOrigins: list(text(), {
+    flag: '--http-origin <URL>',
+    variable: 'SCALEBUS_HTTP_ORIGINS',
+    about: 'another site whose pages may use scalebus/browser',
+  }),
+  /** The certificate for HTTPS. It is read again when it changes. */
+  httpCert: pem({
+    flag: '--http-cert <FILE>',
+    variable: 'SCALEBUS_HTTP_CERT',
+    about: 'certificate for HTTPS; it is read again when it changes',
+  }),
+  /** The private key of `httpCert`. */
+  httpKey: pem({
+    secret: true,
+    flag: '--http-key <FILE>',
+    variable: 'SCALEBUS_HTTP_KEY',
+    about: 'private key of --http-cert',
+  }),
+  /** Users of the console with their passwords. */
+  httpUsers: map(secret({ expected: 'a password' }), {
+    usual: {},
+    flag: '--http-user <NAME=PASSWORD>',
+    variable: 'SCALEBUS_HTTP_USERS',
+    about: 'user of --http; SCALEBUS_HTTP_USERS is safer',
+  }),
+  /** Runs an MQTT broker on these addresses, with commas between them: `host:port`, or a URL with `ws://`, `mqtts://`, `wss://` or `unix:`. */
+  mqtt: text({
+    flag: '--mqtt <HOST:PORT>',
+    variable: 'SCALEBUS_MQTT',
+    about: 'run an MQTT broker for clients and devices; also ws://, mqtts://, wss:// or unix:, separated by commas',
+  }),
+  /** The password file of the broker, in the format of mosquitto. */
+  mqttPasswords: path({
+    flag: '--mqtt-passwords <FILE>',
+    variable: 'SCALEBUS_MQTT_PASSWORDS',
+    about: 'password file of the broker, in the format of mosquitto',
+  }),
+  /** The ACL file of the broker, in the format of mosquitto. */
+  mqttAcl: path({
+    flag: '--mqtt-acl <FILE>',
+    variable: 'SCALEBUS_MQTT_ACL',
+    about: 'ACL file of the broker, in the format of mosquitto',
+  }),
+  /** The options of `createMqttBroker`. Here `devices` is true unless you say otherwise. */
+  mqttBroker: mqttBrokerFields,
+  /** What the devices of the broker speak: names such as `tasmota`, or files of profiles and modules. */
+  devices: list(
+    converted(text(), (given, { options }) => (/[./\\]/.test(given) ? (options.toPath?.(given) ?? given) : given)),
+    {
+      flag: '--devices <PROTOCOL>',
+      variable: 'SCALEBUS_DEVICES',
+      about: 'what devices of --mqtt speak: a name such as tasmota, or a file',
+    },
+  ),
+  /** Files with the models of products. */
+  products: list(path(), {
+    flag: '--product <FILE>',
+    variable: 'SCALEBUS_PRODUCTS',
+    about: 'model of a product, for checking its values',
+  }),
+  /** Rule files to run. */
+  rules: list(path(), { usual: [], flag: '--rule <FILE>', variable: 'SCALEBUS_RULES', about: 'rule file to run' }),
+  /** JavaScript modules with services, rule steps or a device protocol. */
+  load: list(path(), {
+    usual: [],
+    flag: '--load <FILE>',
+    variable: 'SCALEBUS_LOAD',
+    about: 'JavaScript module with services, rule steps or a device protocol',
+  }),
+});
+
+const self = converted(choice(['self', true]), () => 'self' as const);
+const voters = either(
+  [self, having(voterList, { prepare: (given) => (typeof given === 'string' ? splitList(given) : given) })],
+  {
+    expected: 'true, or a list such as [a:7700, b:7700, c:7700]',
+  },
+);
+
+/** What only flags and variables say. */
+export const flagFields = fields({
+  config: path({
+    flag: '--config <FILE>',
+    variable: 'SCALEBUS_CONFIG',
+    about: 'YAML file with these options; flags and environment variables win over it',
+  }),
+  voters: either([choice([false]), voters], {
+    expected: 'true, false, or addresses with commas between them',
+    flag: '--registry [VOTERS]',
+    variable: 'SCALEBUS_REGISTRY',
+    about: 'HOST:PORT of 1, 3 or 5 voters, separated by commas; alone: be the only voter',
+  }),
+  acceptDamage: boolean({
+    flag: '--registry-accept-damage',
+    variable: 'SCALEBUS_REGISTRY_ACCEPT_DAMAGE',
+    about: 'let the only voter start with the readable part of damaged data',
+  }),
+  isEdge: boolean({
+    flag: '--edge',
+    variable: 'SCALEBUS_EDGE',
+    about: 'run as an edge: keep records and send them to a hub',
+  }),
+});
+
+const profiles = { local, lan, wan };
+const profileKind = choice(['local', 'lan', 'wan'], { required: true });
+const sizedProfile = fields({
+  /** The kind of network. */
+  kind: profileKind,
+  /** The expected number of nodes. It is not a limit. @defaultValue 16 */
+  nodes: count(),
+});
+
+/** The options of the node and of the command, as a config file gives them. */
+export const configFields = fields({
+  ...nodeFields.shape,
+  /**
+   * Defaults for one machine, a local network or a wide one: `local`, `lan` or `wan`, or with the expected number of nodes, as in
+   * `{ kind: wan, nodes: 50 }`. @defaultValue `local` on a loopback address, else `lan`
+   */
+  profile: converted(either([profileKind, sizedProfile]), (given) =>
+    typeof given === 'string' ? profiles[given]() : profiles[given.kind](given.nodes),
+  ),
+  /** Where locks and configuration are kept: `true` makes this node the only voter, and a list names 1, 3 or 5 voters. */
+  registry: either(
+    [
+      choice([false]),
+      converted(voters, (addresses) => ({ voters: addresses })),
+      fields(
+        {
+          ...registryFields.shape,
+          /** The addresses of the 1, 3 or 5 first voters. `self` makes this node the only voter. */
+          voters,
+        },
+        { prepare: withoutOtherStores },
+      ),
+    ],
+    { expected: 'true, a list of voters, or the fields of the registry' },
+  ),
+  /** A text of up to 64 KiB for programs, which every other member fetches once. */
+  metadata: converted(text(), textToBytes),
+  ...commandFields.shape,
+});
+
+/** All keys of a config file. */
+export const configFileFields = fields(toFileShape(configFields.shape));

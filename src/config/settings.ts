@@ -1,0 +1,100 @@
+/** Fields that a flag, a variable or a short key of the config file can set. */
+import { ClusterError } from '../core/errors.js';
+import { type Field, type Form, formOf, holdsSecret, type Shape, type Variables } from './field.js';
+import { read, splitList } from './read.js';
+import { toCamelCase } from './similar-names.js';
+
+/** One such field. */
+export interface Setting {
+  /** The groups around the field, then its own name. */
+  readonly path: readonly string[];
+  readonly field: Field;
+}
+
+/** Flags as the argument parser gives them: `--tls-cert` is `tlsCert`, and a repeated flag is a list. */
+export type Flags = Readonly<Record<string, string | boolean | readonly string[] | undefined>>;
+
+/** What a process was started with. */
+export interface SettingSources {
+  readonly flags: Flags;
+  readonly env: Variables;
+  /** Completes the path of a certificate. Without a folder in front, it could be a key that lacks its first line. */
+  readonly toPemPath: (path: string) => string;
+}
+
+/** The fields with a flag, a variable or a short key, also those in groups. */
+export function findSettings(shape: Shape, above: readonly string[] = []): readonly Setting[] {
+  return Object.entries(shape).flatMap(([name, field]) => {
+    const path = [...above, name];
+    const { flag, variable, key } = field.traits;
+    if ((flag ?? variable ?? key) !== undefined) return [{ path, field }];
+    return field.form.kind === 'group' ? findSettings(field.form.shape, path) : [];
+  });
+}
+
+/** Whether the flag of a field can be given several times. */
+export function isRepeated(field: Field): boolean {
+  return ['list', 'map'].includes(formOf(field).kind);
+}
+
+/** The value of a setting and the name of its flag or variable, if one is given. A flag wins. Throws `invalid-options`. */
+export function readSetting(
+  { field }: Setting,
+  { flags, env, toPemPath }: SettingSources,
+): { readonly value: unknown; readonly from: string } | undefined {
+  const [flag = ''] = field.traits.flag?.split(' ') ?? [];
+  const { variable = '' } = field.traits;
+  const ofFlag = flags[toCamelCase(flag.slice(2))];
+  const given = ofFlag ?? readVariable(env, variable);
+  if (given === undefined) return undefined;
+  const from = ofFlag === undefined ? variable : flag;
+  const form = formOf(field);
+  const value = isRepeated(field) ? toItems(form, [given].flat().map(String), ofFlag === undefined, from) : given;
+  const paths = form.kind === 'path' && form.takesPem ? { toPath: toPemPath } : {};
+  return { from, value: read(field, value, { from: 'text', path: [from], withoutDefaults: true, ...paths }) };
+}
+
+/** A variable has commas between its items. A flag may have them too, unless a comma can be part of an item. */
+function toItems(form: Form, texts: readonly string[], isVariable: boolean, from: string): unknown {
+  const hasCommas = isVariable || (form.kind === 'list' && formOf(form.item).kind !== 'path');
+  const items = hasCommas ? texts.flatMap(splitList) : texts;
+  if (form.kind !== 'map') return items;
+  return Object.fromEntries(
+    items.map((text, index) => {
+      const at = text.indexOf('=');
+      if (at > 0) return [text.slice(0, at), text.slice(at + 1)];
+      const why = holdsSecret(form.item)
+        ? `number ${index + 1} has another form; expected NAME=SECRET`
+        : `${JSON.stringify(text)}; expected NAME=VALUE`;
+      throw new ClusterError('invalid-options', `${from} ${why}`);
+    }),
+  );
+}
+
+/** The value of a variable. An empty variable counts as not set, because shells and CI systems write it that way. */
+export function readVariable(env: Variables, variable: string): string | undefined {
+  const value = env[variable];
+  return value === '' ? undefined : value;
+}
+
+/** The fields as a config file has them: with the short keys, and without the need for what a flag or a variable can give. */
+export function toFileShape(shape: Shape): Shape {
+  const short = findSettings(shape).flatMap(({ field }) => {
+    const { key } = field.traits;
+    return key === undefined ? [] : [[key, toOptional(field)] as const];
+  });
+  return { ...loosen(shape), ...Object.fromEntries(short) };
+}
+
+function loosen(shape: Shape): Shape {
+  const entries = Object.entries(shape).map(([name, field]): [string, Field] => {
+    const { form, traits } = field;
+    if ((traits.flag ?? traits.variable) !== undefined) return [name, toOptional(field)];
+    return [name, form.kind === 'group' ? { form: { kind: 'group', shape: loosen(form.shape) }, traits } : field];
+  });
+  return Object.fromEntries(entries);
+}
+
+function toOptional({ form, traits }: Field): Field {
+  return { form, traits: { ...traits, required: false } };
+}
