@@ -91,6 +91,7 @@ function takenBy(field: Field): string {
     if (form.most < Number.MAX_SAFE_INTEGER) return `${word}, ${show(form.least)} to ${show(form.most)}`;
     return form.least > 1 ? `${word}, from ${show(form.least)}` : word;
   }
+  if (form.kind === 'data') return expectedOf(field).replace(/(?:,| that| with) .*/, '');
   if (form.kind === 'path' && form.takesPem) return 'PEM or path';
   return words[form.kind] ?? expectedOf(field);
 }

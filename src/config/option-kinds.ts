@@ -31,11 +31,6 @@ export function checkConsoleOptions(options: object): void {
   checkKinds(options, consoleKinds, 'createConsole');
 }
 
-/** The same for rules that run. */
-export function checkRuleOptions(options: object): void {
-  checkKinds(options, ruleKinds, 'startRules');
-}
-
 /** Checks the names of options and the value of each. `of` says whose options they are. */
 export function checkKinds(options: object, kinds: Kinds, of: string): void {
   checkOptionNames(options, new Set(Object.keys(kinds)), of);
@@ -172,15 +167,6 @@ const mqttBrokerKinds: Kinds = {
   sharedStrategy: text,
   confirm: text,
   moveClientsMs: count,
-};
-
-const ruleKinds: Kinds = {
-  keysMax: count,
-  concurrencyMax: count,
-  queueMax: count,
-  drainMs: (option, value) => checkInteger(option, value, 0, Number.MAX_SAFE_INTEGER),
-  steps: tableOf('rule steps, each with read and compile', (value) => hasAll(value, ['read', 'compile'])),
-  functions: tableOf('functions', (value) => typeof value === 'function'),
 };
 
 function kindOf(todo: string, holds: (value: unknown) => boolean): Check {

@@ -26,7 +26,6 @@ const documented: readonly (readonly [string, string, string])[] = [
   ['src/features/devices/gateway/device-gateway.ts', 'GatewayOptions', 'docs/reference/devices.md'],
   ['src/features/devices/api/gateway.ts', 'NodeGatewayOptions', 'docs/reference/devices.md'],
   ['src/features/devices/api/gateway.ts', 'NodeGateway', 'docs/reference/devices.md'],
-  ['src/features/rules/runner-options.ts', 'RuleRunnerOptions', 'docs/reference/devices.md'],
   ['src/features/rules/rule-compiler.ts', 'RuleExtensions', 'docs/reference/devices.md'],
   ['src/features/rules/node-rules.ts', 'NodeRules', 'docs/reference/devices.md'],
   ['src/cluster/rpc/service-types.ts', 'CallOptions', 'docs/reference/rpc.md'],

@@ -2,7 +2,7 @@
 name: too-warm
 from: /device/room/{device}/message/property/report
 where: value.properties.temperature > 28
-everyMs: 5000
+every: 5s
 key: device
 select:
   room: device
@@ -15,26 +15,26 @@ to: /alarm/too-warm/{device}
 name: fan-on
 from: /device/room/{device}/message/property/report
 where: value.properties.temperature > 28 && !value.properties.fan
-everyMs: 2000
+every: 2s
 key: device
 command:
   product: room
   device: '{device}'
   name: fan
   input: { on: true }
-  timeoutMs: 3000
+  timeout: 3s
   answerTo: /answer/fan/{device}
 ---
 # And off again once the room has cooled down. The gap between the two keeps the fan from flapping.
 name: fan-off
 from: /device/room/{device}/message/property/report
 where: value.properties.temperature < 25 && value.properties.fan
-everyMs: 2000
+every: 2s
 key: device
 command:
   product: room
   device: '{device}'
   name: fan
   input: { on: false }
-  timeoutMs: 3000
+  timeout: 3s
   answerTo: /answer/fan/{device}

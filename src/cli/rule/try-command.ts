@@ -7,7 +7,7 @@ import { textToBytes } from '../../core/text.js';
 import { resourceFields } from '../../features/rules/rule-compiler.js';
 import { faultsToError } from '../../features/rules/rule-fault.js';
 import type { RuleActivity, TrialEvent } from '../../features/rules/rule-view.js';
-import { findDurationMs } from '../../features/rules/yaml-reader.js';
+import { findDurationMs } from '../../config/units.js';
 import { readProductFiles } from '../../features/devices/products/product-files.js';
 import { createLocalHost } from '../../features/rules/cluster/local-host.js';
 import { runTrial, type TrialEnd } from '../../features/rules/trial/rule-trial.js';

@@ -119,7 +119,7 @@ export interface RuleCounters {
   in: number;
   /** Events for which `where` is true. */
   matched: number;
-  /** Events that `everyMs` held back. */
+  /** Events that `every` held back. */
   throttled: number;
   /** Events that the rule published. */
   published: number;

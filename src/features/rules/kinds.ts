@@ -32,7 +32,9 @@ export function createRuleKind(
   const { steps = {}, functions = {} } = extensions;
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
   const compile = (document: ResourceDocument): CompiledRule => {
-    const source = { file: `rule/${document.name}`, text: document.source, otherFields: resourceFields };
+    const { name, source: text, keepsPlaceholders, warn } = document;
+    const readFile = (file: string): string => textOf(document, file);
+    const source = { file: `rule/${name}`, text, otherFields: resourceFields, readFile, keepsPlaceholders, warn };
     const result = compileRules([source], clock, { ...served.language, steps, functions });
     if (result.kind === 'rules') return must(result.rules[0], 'the rule of a document');
     const details = result.faults.map(({ line, column, expected, found, example = '' }) => ({
@@ -70,15 +72,17 @@ export function createRuleKind(
   };
 }
 
-function tableOf({ files }: ResourceDocument, name: string, keyName?: string): RuleTable {
+function tableOf(document: ResourceDocument, name: string, keyName?: string): RuleTable {
+  const rows = readTable(textOf(document, name, 'with: '), keyName);
+  return { rows: () => rows, close: () => undefined };
+}
+
+function textOf({ files }: ResourceDocument, name: string, where = ''): string {
   const file = files.get(name);
   if (file === undefined) {
-    throw new ClusterError('invalid-options', `with: write "table: !file ${name}", so that every node gets the file`);
+    throw new ClusterError('invalid-options', `${where}write "table: !file ${name}", so that every node gets the file`);
   }
   const read = decodeTextFile(base64ToBytes(file.base64));
-  if (read.kind !== 'text') {
-    throw new ClusterError('invalid-options', `with: ${name}, line ${read.line}: expected ${read.expected}`);
-  }
-  const rows = readTable(read.text, keyName);
-  return { rows: () => rows, close: () => undefined };
+  if (read.kind === 'text') return read.text;
+  throw new ClusterError('invalid-options', `${where}${name}, line ${read.line}: expected ${read.expected}`);
 }

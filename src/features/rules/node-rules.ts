@@ -1,17 +1,28 @@
+import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { ClusterError } from '../../core/errors.js';
+import { dirname, resolve } from 'node:path';
+import { ClusterError, readField } from '../../core/errors.js';
+import { callback, code, fields, list, map, text } from '../../config/kinds.js';
+import { read as readFields } from '../../config/read.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import type { RuleExtensions, RuleSource } from './rule-compiler.js';
 import type { RuleFault } from './rule-fault.js';
 import type { CompiledRule } from './rule-reader.js';
-import type { RuleRunnerOptions, RuleStats } from './runner-options.js';
 import type { HostNode } from '../../host/host-node.js';
-import { checkRuleOptions, checkTexts } from '../../config/option-kinds.js';
 import { productsOf } from '../devices/api/node-products.js';
+import { type RuleRunnerOptions, type RuleStats, runnerFields } from './runner-options.js';
 import { checkRunning } from '../../host/running-node.js';
 
 /** How rules run, and what a program adds to their language. */
 export interface RuleOptions extends RuleRunnerOptions, RuleExtensions {}
+
+const isStep = (step: unknown): boolean => ['read', 'compile'].every((name) => readField(step, name) !== undefined);
+const optionFields = fields({
+  ...runnerFields.shape,
+  steps: map(code('a rule step with read and compile', isStep)),
+  functions: map(callback()),
+});
+const filesField = list(text(), { expected: "a list of texts, such as ['cool.yaml']" });
 
 /** Rules that run at one node, together with the other nodes that loaded the same files. */
 export interface NodeRules {
@@ -32,7 +43,7 @@ export async function startRules(
   options: RuleOptions = {},
 ): Promise<NodeRules> {
   checkRunning(node);
-  checkRuleOptions(options);
+  readFields(optionFields, options, { of: 'startRules' });
   const { parts } = node;
   const [rules, { startRunner }] = await Promise.all([
     compileFiles(files, node, options),
@@ -65,7 +76,7 @@ async function compileFiles(
   node: Pick<HostNode, 'parts'>,
   extensions: RuleExtensions,
 ): Promise<readonly CompiledRule[]> {
-  checkTexts('files', 'cool.yaml', files);
+  readFields(filesField, files, { of: 'startRules', path: ['files'] });
   // The libraries for YAML and CEL are loaded only by nodes that have rules.
   const [{ compileRules }, { faultsToError }] = await Promise.all([
     import('./rule-compiler.js'),
@@ -75,7 +86,7 @@ async function compileFiles(
   const faults: RuleFault[] = [];
   for (const file of files) {
     const read = decodeTextFile(await readBytes(file));
-    if (read.kind === 'text') sources.push({ file, text: read.text });
+    if (read.kind === 'text') sources.push({ file, text: read.text, readFile: (name) => readBeside(file, name) });
     else faults.push({ file, line: read.line, column: read.column, expected: read.expected, found: read.found });
   }
   const compiled = compileRules(sources, node.parts.clock, {
@@ -93,4 +104,10 @@ async function readBytes(file: string): Promise<Uint8Array> {
   } catch (cause) {
     throw new ClusterError('invalid-options', `rule file ${file} cannot be read: ${String(cause)}`, { cause });
   }
+}
+
+function readBeside(file: string, name: string): string {
+  const read = decodeTextFile(readFileSync(resolve(dirname(file), name)));
+  if (read.kind !== 'text') throw new ClusterError('invalid-options', `the file ${name} is no text`);
+  return read.text;
 }

@@ -1,15 +1,17 @@
-import { type Document, isScalar, LineCounter, parseAllDocuments, type ParsedNode, type YAMLError } from 'yaml';
-import { findYamlHabit, repairYaml } from '../../config/yaml-text.js';
+import type { ParsedNode } from 'yaml';
+import { findYamlHabit } from '../../config/yaml-text.js';
+import { parseYaml, type YamlDocument } from '../../config/yaml.js';
+import type { ReportFault } from '../../expression/api.js';
+import { ExpressionCompiler } from '../../expression/expression-compiler.js';
 import { findExample, ruleExample } from './check/field-examples.js';
 import { type FindModel, ModelCheck } from './check/model-check.js';
-import { findChild, pairsOf, scalarsOf, textOf } from './check/yaml-tree.js';
-import type { ReportFault } from '../../expression/api.js';
+import { FileField, type SecretSource } from './fields/file-field.js';
+import { findChild, placeOfTag, scalarsOf, textOf } from './fields/yaml-nodes.js';
 import type { RuleFault } from './rule-fault.js';
 import { type CompiledRule, RuleReader, type RuleReaderDeps } from './rule-reader.js';
-import { YamlReader } from './yaml-reader.js';
 
 /** A rule file: its name, for messages about faults, and its text. */
-export interface RuleSource {
+export interface RuleSource extends SecretSource {
   readonly file: string;
   readonly text: string;
   /** Fields that the caller reads itself. */
@@ -17,7 +19,7 @@ export interface RuleSource {
 }
 
 /** What files share that are compiled together. */
-export type FileScope = Omit<RuleReaderDeps, 'file' | 'yaml' | 'report'> & {
+export type FileScope = Omit<RuleReaderDeps, 'file' | 'report'> & {
   readonly findModel: FindModel | undefined;
 };
 
@@ -30,73 +32,76 @@ export class RuleFile {
   readonly faults: RuleFault[] = [];
   readonly #source: RuleSource;
   readonly #scope: FileScope;
-  readonly #text: string;
-  readonly #lines = new LineCounter();
-  readonly #yaml: YamlReader;
-  /** The rule that is being read. */
-  #rule: ParsedNode | null = null;
+  readonly #reported = new Set<string>();
+  /** The document that is being read. */
+  #document: YamlDocument | undefined;
 
   constructor(source: RuleSource, scope: FileScope) {
     this.#source = source;
     this.#scope = scope;
-    this.#text = repairYaml(source.text);
-    this.#yaml = new YamlReader(this.#text, this.#lines, this.#report);
   }
 
   /** The rules are of use only if there are no faults. */
   read(): CompiledRule[] {
-    const text = this.#text;
+    const { text } = this.#source;
     if (text.length > fileLengthMax) {
       this.#report(beginning, `a file of at most ${fileLengthMax} characters`, `${text.length}`);
       return [];
     }
-    const all = parseAllDocuments(text, { lineCounter: this.#lines, prettyErrors: false, stringKeys: true });
-    const habit = all.some(({ errors }) => errors.length > 0) ? findYamlHabit(text) : undefined;
+    const all = [...parseYaml(text)];
+    const broken = all.find(({ tree }) => tree.errors.length > 0);
+    const habit = broken && findYamlHabit(broken.text);
     if (habit !== undefined) this.#report(habit.place, habit.expected, habit.found);
     const documents = all.filter((document) => !this.#isSkipped(document));
     if (documents.length === 0) this.#report(beginning, 'a rule', all.length === 0 ? 'an empty file' : 'none');
-    return documents.flatMap(({ contents, errors }) => {
-      this.#rule = contents;
-      if (habit === undefined) this.#reportYaml(errors);
-      return errors.length > 0 || this.#hasTags(contents) ? [] : (this.#readRule(contents) ?? []);
+    // Each rule gets a compiler of its own as soon as its patterns are known.
+    const expressions = new ExpressionCompiler({ ...this.#scope, captures: [] }, this.#report);
+    return documents.flatMap((document) => {
+      this.#document = document;
+      if (habit === undefined) this.#reportYaml(document);
+      const { contents, errors } = document.tree;
+      if (contents === null || errors.length > 0 || this.#hasTags(document)) return [];
+      return this.#readRule(document, contents, expressions) ?? [];
     });
   }
 
   /** A last `---` leaves an empty document. A file of resources may have other kinds. */
-  #isSkipped({ contents, errors }: Document.Parsed): boolean {
+  #isSkipped({ tree: { contents, errors }, isEmpty }: YamlDocument): boolean {
     const kind = this.#source.otherFields === undefined ? '' : textOf(findChild(contents, 'kind')).toLowerCase();
-    return errors.length === 0 && ((isScalar(contents) && contents.source === '') || (kind !== '' && kind !== 'rule'));
+    return (
+      errors.length === 0 && ((isEmpty && textOf(contents ?? undefined) === '') || (kind !== '' && kind !== 'rule'))
+    );
   }
 
-  #readRule(rule: ParsedNode | null): CompiledRule | undefined {
+  #readRule(document: YamlDocument, node: ParsedNode, expressions: ExpressionCompiler): CompiledRule | undefined {
     const { file, otherFields } = this.#source;
     const { findModel } = this.#scope;
-    if (findModel !== undefined && rule !== null) new ModelCheck(findModel, this.#yaml, this.#report).check(rule);
-    return new RuleReader({ ...this.#scope, file, yaml: this.#yaml, report: this.#report }).read(rule, otherFields);
+    const report = this.#report;
+    if (findModel !== undefined) new ModelCheck(findModel, document, report).check(node);
+    const scope = { document, report, expressions, patterns: [], secrets: this.#source };
+    const rule = new FileField(scope, { node, offset: node.range[0], name: '' });
+    return new RuleReader({ ...this.#scope, file, report }).read(rule, otherFields);
   }
 
   /** YAML takes the `!` of `where: ! value.on` for a tag, which would turn the condition into its opposite. */
-  #hasTags(rule: ParsedNode | null): boolean {
-    const tables = new Set(pairsOf(findChild(rule, 'with')).map(([, join]) => findChild(join, 'table')));
-    const tagged = scalarsOf(rule).filter((node) => node.tag?.startsWith('!') === true && !tables.has(node));
-    for (const { tag = '', range } of tagged) {
-      const expected =
-        tag === '!file'
-          ? '!file only for a table; a secret is { file: NAME }'
-          : 'single quotes around a value that begins with !';
-      this.#report(this.#yaml.placeAt(this.#text.lastIndexOf('!', range[0])), expected, `the YAML tag ${tag}`);
+  #hasTags(document: YamlDocument): boolean {
+    const tagged = scalarsOf(document.tree.contents).filter(
+      ({ tag }) => tag?.startsWith('!') === true && tag !== '!file',
+    );
+    for (const node of tagged) {
+      const expected = 'single quotes around a value that begins with !';
+      this.#report(placeOfTag(document, node), expected, `the YAML tag ${node.tag}`);
     }
     return tagged.length > 0;
   }
 
   /** The first error of a line is the cause of the others. */
-  #reportYaml(errors: readonly YAMLError[]): void {
+  #reportYaml(document: YamlDocument): void {
+    const { lineStarts } = document.lines;
     const lines = new Set<number>();
-    for (const { pos, message, code } of errors) {
-      const place = this.#yaml.placeAt(pos[0]);
-      const line = this.#text
-        .slice(this.#lines.lineStarts[place.line - 1], this.#lines.lineStarts[place.line])
-        .slice(0, 1000);
+    for (const { pos, message, code } of document.tree.errors) {
+      const place = document.placeAt(pos[0]);
+      const line = document.text.slice(lineStarts[place.line - 1], lineStarts[place.line]).slice(0, 1000);
       const needsQuotes =
         code !== 'DUPLICATE_KEY' && /: +(!|"[^"]*" *[^\s,}]|[^\s{['"].*: )|[\w/]\{.*\}.*[}\]]|: +\{[\w.]+\}/.test(line);
       const expected = needsQuotes
@@ -108,8 +113,12 @@ export class RuleFile {
   }
 
   readonly #report: ReportFault = (place, expected, found) => {
-    const offset = (this.#lines.lineStarts[place.line - 1] ?? 0) + place.column - 1;
-    const example = findExample(this.#rule, offset) ?? ruleExample;
+    // A field may be read twice: as a text, and as an expression.
+    const known = `${place.line}:${place.column} ${expected} ${found}`;
+    if (this.#reported.has(known)) return;
+    this.#reported.add(known);
+    const offset = (this.#document?.lines.lineStarts[place.line - 1] ?? 0) + place.column - 1;
+    const example = findExample(this.#document?.tree.contents ?? null, offset) ?? ruleExample;
     this.faults.push({ file: this.#source.file, ...place, expected, found, example });
   };
 }

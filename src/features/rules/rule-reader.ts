@@ -1,4 +1,4 @@
-import type { ParsedNode } from 'yaml';
+import { expectedOf } from '../../config/faults.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { parsePattern, type TopicPattern } from '../../core/topic.js';
@@ -10,12 +10,11 @@ import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
 import { builtInNames, ExpressionCompiler } from '../../expression/expression-compiler.js';
 import type { PlacedText, ReportFault } from '../../expression/api.js';
-import { PlanReader, type RuleMemory, stateFields } from './fields/plan-reader.js';
+import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields/plan-reader.js';
 import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
-import { TemplateCompiler } from '../../expression/template-compiler.js';
-import { YamlField, type FieldScope } from './yaml-field.js';
-import type { YamlFields, YamlReader } from './yaml-reader.js';
+import type { FieldScope, FileField } from './fields/file-field.js';
+import { ruleFields } from './options.js';
 
 /** A rule that has been read and checked completely. */
 export interface CompiledRule extends RuleMemory {
@@ -41,7 +40,6 @@ export type RulePlacement = 'one' | 'spread';
 /** What reading the rules of one file needs. */
 export interface RuleReaderDeps {
   readonly file: string;
-  readonly yaml: YamlReader;
   readonly report: ReportFault;
   readonly clock: Clock;
   readonly steps: RuleSteps;
@@ -64,8 +62,8 @@ export class RuleReader {
   }
 
   /** Reports all faults of a rule. The result is of use only if there were none. */
-  read(node: ParsedNode | null, otherFields: readonly string[] = []): CompiledRule | undefined {
-    const { yaml, file } = this.#deps;
+  read(rule: FileField, otherFields: readonly string[] = []): CompiledRule | undefined {
+    const { file, steps } = this.#deps;
     const known = [
       'name',
       'from',
@@ -77,51 +75,47 @@ export class RuleReader {
       ...stateFields,
       ...otherFields,
     ];
-    const fields = yaml.fields(node, 'a rule: a map with name, from, and to or command', known);
-    if (fields === undefined) return undefined;
-    const name = this.#readName(fields) ?? '';
-    const { steps, report } = this.#deps;
-    // A step of the program wins over a newer field of the same name.
-    const find: YamlFields['find'] = (of) =>
-      stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : fields.find(of);
-    const isTimed = find('at') !== undefined;
-    const from = isTimed ? [] : this.#readFrom(fields);
+    const given = rule.open(ruleFields, known);
+    if (!rule.isMap) return undefined;
+    const name = this.#readName(given.required('name'));
+    const isTimed = given.optional('at') !== undefined && !Object.hasOwn(steps, 'at');
+    const from = isTimed ? [] : readFrom(given.required('from'));
     const scope = this.#createScope(from, isTimed);
-    const reader = new PlanReader((of, expressions) => toField(find(of), scope, expressions), scope.expressions);
-    const field = (of: string): YamlField | undefined => toField(fields.find(of), scope, reader.outputExpressions);
+    // A step of the program wins over a newer field of the same name.
+    const planned = given.map((one, of) =>
+      stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : one.with(scope),
+    );
+    const reader = new PlanReader(planned, scope.expressions);
+    const fields = given.map((one) => one.with({ ...scope, expressions: reader.outputExpressions }));
+    const [find, field] = [planned.optional, fields.optional];
     const hasEach = find('each') !== undefined;
-    const keyOf = field('key')?.expression('an expression that gives a text');
+    const keyOf = fields.get('key');
     const key: RuleValue<string> | undefined = keyOf === undefined ? undefined : (message) => String(keyOf(message));
     const unplanned = this.#filters.filter((one) => one.name !== 'where' && (one.name !== 'everyMs' || !hasEach));
     const filters = readSteps(unplanned, field);
     const flow = readFlow(steps, field);
     const actions =
       find('alarm') !== undefined && find('to') === undefined ? [publishAlarm(name), ...flow.actions] : flow.actions;
-    if (actions.length === 0) report(fields.place, 'an action, such as "to", "command" or "steps"', 'none');
+    if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
     return {
       ...reader.finish(name),
       name,
       file,
       from: from.map(({ text }) => text),
-      placement: yaml.choice(fields.find('placement'), ['one', 'spread']),
+      placement: fields.get('placement'),
       key: key ?? (hasEach ? stateKeyOf : undefined),
       filters,
       capturesOf: createCaptureReader(scope.patterns),
       buildActions: (context, fail) => buildFlow({ ...flow, actions }, context, fail),
-      text: yaml.documentOf(node),
-      explainWhere: explainCondition(fields.find('where'), reader.eventExpressions),
+      text: textOf(rule),
+      explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
     };
   }
 
-  #readName(fields: YamlFields): string | undefined {
-    const { yaml, report, names, file } = this.#deps;
-    const node = fields.find('name');
-    if (node === undefined) {
-      report(fields.place, 'a field "name": the name of the rule, unique in the cluster', 'none');
-      return undefined;
-    }
-    const name = yaml.text(node, 'the name of the rule, unique in the cluster');
-    if (name === undefined) return undefined;
+  #readName(field: FileField): string {
+    const { report, names, file } = this.#deps;
+    const name = field.placed(expectedOf(ruleFields.shape.name));
+    if (name === undefined) return '';
     const { text } = name;
     if (!/^[A-Za-z0-9][\w.-]{0,62}$/.test(text)) {
       report(name.place(0), 'a name of up to 63 letters, digits, . _ or -', JSON.stringify(text.slice(0, 80)));
@@ -130,14 +124,6 @@ export class RuleReader {
     if (earlier !== undefined) report(name.place(0), 'a name of its own', `${text}, which ${earlier} has`);
     names.set(text, file);
     return text;
-  }
-
-  #readFrom(fields: YamlFields): PlacedText[] {
-    const node = fields.find('from');
-    const what = 'a topic pattern or a list of them, such as /device/boiler/{device}/message/property/report';
-    if (node !== undefined) return this.#deps.yaml.texts(node, what);
-    this.#deps.report(fields.place, `a field "from": ${what}`, 'none');
-    return [];
   }
 
   #parse(placed: PlacedText): readonly TopicPattern[] {
@@ -151,13 +137,12 @@ export class RuleReader {
     }
   }
 
-  #createScope(from: readonly PlacedText[], isTimed: boolean): FieldScope {
+  #createScope(from: readonly PlacedText[], isTimed: boolean): Pick<FieldScope, 'expressions' | 'patterns'> {
     const patterns = from.flatMap((placed) => this.#parse(placed));
-    const { yaml, report, clock, functions } = this.#deps;
+    const { report, clock, functions } = this.#deps;
     // Without a correct pattern the names are unknown. Expressions then accept every name, because more faults would only hide the first one.
     const captures = patterns.length === 0 && !isTimed ? undefined : this.#readCaptures(patterns, from);
-    const expressions = new ExpressionCompiler({ captures, functions, clock }, report);
-    return { yaml, report, expressions, templates: new TemplateCompiler(expressions, report), patterns };
+    return { expressions: new ExpressionCompiler({ captures, functions, clock }, report), patterns };
   }
 
   /** The names that every pattern captures. */
@@ -173,14 +158,16 @@ export class RuleReader {
   }
 }
 
-function toField(
-  node: ParsedNode | undefined,
-  scope: FieldScope,
-  expressions: ExpressionCompiler,
-): YamlField | undefined {
-  return (
-    node && new YamlField({ ...scope, expressions, templates: new TemplateCompiler(expressions, scope.report) }, node)
-  );
+function readFrom(field: FileField): PlacedText[] {
+  const what = expectedOf(ruleFields.shape.from);
+  return field.items(what).flatMap((item) => item.placed(what) ?? []);
+}
+
+/** The text of the document of a rule, with its comments. */
+function textOf({ node, scope }: FileField): string {
+  const [start = 0, , end = 0] = node?.range ?? [];
+  const { text } = scope.document;
+  return text.slice(text.lastIndexOf('\n---', start) + 1, end).replace(/^---\s*?\n/, '');
 }
 
 interface NamedStep {
@@ -193,7 +180,7 @@ function namesOf(steps: readonly NamedStep[]): string[] {
 }
 
 /** Reads the fields of those steps that the rule has, in the order of the table. */
-function readSteps(steps: readonly NamedStep[], field: (name: string) => YamlField | undefined): CreateNode[] {
+function readSteps(steps: readonly NamedStep[], field: RuleMap['optional']): CreateNode[] {
   return steps.flatMap(({ name, step }) => {
     const found = field(name);
     if (found === undefined && step.default === undefined) return [];

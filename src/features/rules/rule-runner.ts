@@ -1,10 +1,11 @@
+import { read } from '../../config/read.js';
 import { assert } from '../../core/assert.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Startable } from '../../core/life-cycle.js';
 import type { RuleKeyInfo, RuleTrace } from './api/rule-state.js';
 import type { CompiledRule } from './rule-reader.js';
-import type { RuleRunnerDeps, RuleRunnerOptions, RuleStats } from './runner-options.js';
+import { type RuleRunnerDeps, type RuleRunnerOptions, type RuleStats, runnerFields } from './runner-options.js';
 import { RunningRule } from './running-rule.js';
 import type { KeyedRule } from './state/keyed-rule.js';
 
@@ -23,7 +24,8 @@ export class RuleRunner implements Startable {
   #stopping: Promise<void> | undefined;
 
   constructor(deps: RuleRunnerDeps, rules: readonly CompiledRule[], options: RuleRunnerOptions = {}) {
-    this.#rules = rules.map((rule) => new RunningRule(deps, rule, options));
+    const settings = read(runnerFields, options, { of: 'startRules', allowsUnknown: true });
+    this.#rules = rules.map((rule) => new RunningRule(deps, rule, settings));
   }
 
   /** Resolves when this node has subscribed. The bus informs the other nodes. If it rejects, no rule runs. */

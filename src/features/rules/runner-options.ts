@@ -1,3 +1,5 @@
+import type { Given, Resolved } from '../../config/field.js';
+import { count, duration, fields } from '../../config/kinds.js';
 import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { BusApi } from '../../cluster/bus/api.js';
@@ -17,16 +19,22 @@ export interface RuleRunnerDeps {
 }
 
 /** How rules run. */
-export interface RuleRunnerOptions {
-  /** Events of one rule that are handled at the same time. Only steps that wait, such as commands, reach this number. @defaultValue 256 */
-  readonly concurrencyMax?: number;
-  /** Events of one rule that can wait. Beyond it the oldest ones are dropped and counted as lost. @defaultValue 4096 */
-  readonly queueMax?: number;
-  /** Longest time that `stop` waits for running commands, in milliseconds. @defaultValue 2000 */
-  readonly drainMs?: number;
-  /** Keys that one rule remembers at this node. Beyond it the key that was unused for longest is forgotten, unless it has a timer or an alarm. @defaultValue 100000 */
-  readonly keysMax?: number;
-}
+export const runnerFields = fields({
+  /** Keys that one rule remembers at this node. Beyond it the key that was unused for longest is forgotten, unless it has a timer or an alarm. */
+  keysMax: count({ usual: 100_000 }),
+  /** Events of one rule that are handled at the same time. Only steps that wait, such as commands, reach this number. */
+  concurrencyMax: count({ usual: 256 }),
+  /** Events of one rule that can wait. Beyond it the oldest ones are dropped and counted as lost. */
+  queueMax: count({ usual: 4096 }),
+  /** Longest time that `stop` waits for running commands. */
+  drainMs: duration({ usual: '2s', least: 0 }),
+});
+
+/** How rules run. */
+export interface RuleRunnerOptions extends Given<typeof runnerFields> {}
+
+/** The same with all defaults. */
+export type RunnerSettings = Resolved<typeof runnerFields>;
 
 /** The state of one rule at this node. */
 export interface RuleStats {

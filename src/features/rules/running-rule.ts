@@ -9,7 +9,7 @@ import type { RunActions } from './flow/flow-runner.js';
 import { RuleMonitor } from './rule-monitor.js';
 import { buildForEvents, buildForOutputs } from './rule-program.js';
 import type { CompiledRule } from './rule-reader.js';
-import type { RuleRunnerDeps, RuleRunnerOptions, RuleStats } from './runner-options.js';
+import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.js';
 import { readAlarmRequest } from './state/alarm-requests.js';
 import { alarmTopic } from './state/alarm-topic.js';
 import { KeyedRule } from './state/keyed-rule.js';
@@ -24,7 +24,7 @@ export class RunningRule {
   /** Only a rule with state has it. */
   keyed: KeyedRule | undefined = undefined;
   readonly #deps: RuleRunnerDeps;
-  readonly #options: Required<RuleRunnerOptions>;
+  readonly #options: RunnerSettings;
   readonly #cancel = new CancelSource();
   readonly #running = new Set<Promise<void>>();
   /** By a text that changes when the subscription must change. */
@@ -33,10 +33,9 @@ export class RunningRule {
   #joins: RuleJoins | undefined;
   #isPaused = false;
 
-  constructor(deps: RuleRunnerDeps, rule: CompiledRule, options: RuleRunnerOptions) {
-    const { concurrencyMax = 256, queueMax = 4096, drainMs = 2000, keysMax = 100_000 } = options;
+  constructor(deps: RuleRunnerDeps, rule: CompiledRule, options: RunnerSettings) {
     this.#deps = deps;
-    this.#options = { concurrencyMax, queueMax, drainMs, keysMax };
+    this.#options = options;
     this.rule = rule;
     this.monitor = new RuleMonitor(rule.name, deps);
   }

@@ -50,9 +50,9 @@ describe('options of gateways and rules', () => {
 
   it('of rules are checked too', async () => {
     for (const [options, message] of [
-      [{ drainMS: 5 }, /startRules takes no option drainMS; give keysMax, concurrencyMax, queueMax, drainMs/],
+      [{ drainMS: 5 }, /startRules takes no option drainMS; did you mean drainMs\? Or give keysMax, concurrencyMax/],
       [{ queueMax: '5' }, /option queueMax: give a whole number of at least 1, not '5'/],
-      [{ drainMs: -1 }, /option drainMs: give a whole number of at least 0, not -1/],
+      [{ drainMs: -1 }, /option drainMs: give a time, with a unit .*, not -1/],
     ] as const) {
       await assert.rejects(startRules(node, [], options as object), isRefusal(message));
     }

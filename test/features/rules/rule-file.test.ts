@@ -20,7 +20,7 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
   [
     'a field that no rule has',
     `${good}when: value.x > 1\n`,
-    '4:1: expected one of name, from, where, everyMs, key, select, to, command, call, http, notify, stream, bridge, set, delay, steps, parallel, retry, onFailure, placement, each, with, window, aggregate, having, alarm, time, late, at, timeZone, strict, found "when"',
+    '4:1: expected one of name, from, where, every, key, select, to, command, call, http, notify, stream, bridge, set, delay, steps, parallel, retry, onFailure, placement, each, with, window, aggregate, having, alarm, time, late, at, timeZone, strict, found "when"',
   ],
   [
     'everything missing',
@@ -87,12 +87,12 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
   [
     'a time that is no number',
     `${good}everyMs: soon\n`,
-    '4:10: expected a whole number of milliseconds, 1 or more, found "soon"',
+    '4:10: expected the least time between two outputs, such as 5s (a number above 0 with ms, s, m, h or d), found "soon"',
   ],
   [
     'a time of nothing',
     `${good}everyMs: 0\n`,
-    '4:10: expected a whole number of milliseconds, 1 or more, found number 0',
+    '4:10: expected the least time between two outputs, such as 5s (a number above 0 with ms, s, m, h or d), found number 0',
   ],
   ['a placement that there is not', `${good}placement: two\n`, '4:12: expected one of one, spread, found "two"'],
   [
@@ -194,7 +194,7 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
     'several things at once, each in its place',
     'name: r\nfrom: /a/{x}\nwhere: y\neveryMs: -1\nto: /b/{q}\n',
     `3:8: expected one of value, topic, headers, source, nowMs, x (a text is written with quotes of its own: '"text"'), found Unknown variable: y`,
-    '4:10: expected a whole number of milliseconds, 1 or more, found number -1',
+    '4:10: expected the least time between two outputs, such as 5s (a number above 0 with ms, s, m, h or d), found number -1',
     `5:9: expected one of value, topic, headers, source, nowMs, x (a text is written with quotes of its own: '"text"'), found Unknown variable: q`,
   ],
 ];

@@ -1,17 +1,23 @@
-import { isMap, isSeq, LineCounter, type ParsedNode, parseDocument } from 'yaml';
+import { isMap, isSeq, type ParsedNode } from 'yaml';
+import { parseYaml } from '../../../config/yaml.js';
 import type { RuleSteps } from '../api.js';
 import { flowFields } from '../flow/flow-reader.js';
 import type { FlowBox, RuleFlow } from '../rule-view.js';
-import { findChild, itemsOf, pairsOf, textOf } from './yaml-tree.js';
+import { findChild, itemsOf, pairsOf, textOf } from '../fields/yaml-nodes.js';
 
 /** The drawing of one correct rule. */
 export function describeFlow(text: string, steps: RuleSteps): RuleFlow {
-  const lineCounter = new LineCounter();
-  const rule = parseDocument(text, { lineCounter }).contents;
+  const [document] = parseYaml(text);
+  const rule = document?.tree.contents ?? null;
   const actions = flowFields(steps).filter((name) => name !== 'retry' && name !== 'onFailure');
-  const filters = Object.keys(steps).filter((name) => !actions.includes(name));
+  const filters = [...new Set([...Object.keys(steps), 'every'])].filter((name) => !actions.includes(name));
   const toBox = (node: ParsedNode, kind: string, id: string, path: string): FlowBox => {
-    const box = { id, kind, line: lineCounter.linePos(node.range[0]).line };
+    // The step `everyMs` is also written `every`, unless the program has a step of that name.
+    const box = {
+      id: id === 'every' && !Object.hasOwn(steps, id) ? 'everyMs' : id,
+      kind,
+      line: document?.placeAt(node.range[0]).line ?? 1,
+    };
     return kind === 'steps' || kind === 'parallel'
       ? { ...box, text: '', steps: toList(node, path) }
       : { ...box, text: toLine(node) };

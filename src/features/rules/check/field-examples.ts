@@ -16,7 +16,7 @@ export const fieldExamples: Readonly<Record<string, string>> = {
   aggregate: '{ mean: { avg: value.properties.temperature }, samples: count }',
   having: 'samples >= 3',
   alarm: '{ raise: value.properties.temperature > 80, for: 30s }',
-  everyMs: '5000',
+  every: '5s',
   key: 'device',
   select: `{ temperature: value.properties.temperature, unit: '"C"' }`,
   placement: 'spread',
@@ -30,7 +30,7 @@ export const fieldExamples: Readonly<Record<string, string>> = {
   set: '{ map: latest, key: device, value: value.properties }',
   steps: '[{ to: /first }, { delay: 1s }, { to: /second }]',
   parallel: '[{ to: /first }, { to: /second }]',
-  retry: '{ times: 3, wait: 1s }',
+  retry: '{ attempts: 4, backoff: 1s }',
   onFailure: '[{ to: /failed, select: error }]',
   if: 'value.properties.temperature > 30',
   else: '[{ to: /other }]',
@@ -47,7 +47,9 @@ export function findExample(node: ParsedNode | null, offset: number): string | u
   if (isSeq(node)) return node.items.map((item) => findExample(item, offset)).find(Boolean);
   if (!isMap(node)) return undefined;
   const pair = node.items.findLast(({ key, value }) => key.range[1] <= offset && offset <= (value ?? key).range[1]);
-  const name = isScalar(pair?.key) ? findSpelling(String(pair.key.value), Object.keys(fieldExamples)) : undefined;
+  const name = isScalar(pair?.key)
+    ? findSpelling(String(pair.key.value).replace(/_?ms$/i, ''), Object.keys(fieldExamples))
+    : undefined;
   if (pair === undefined || name === undefined) return undefined;
   const inner = ['steps', 'parallel', 'else', 'onFailure'].includes(name) ? findExample(pair.value, offset) : undefined;
   return inner ?? `${name}: ${fieldExamples[name] ?? ''}`;

@@ -1,10 +1,10 @@
 import type { ParsedNode } from 'yaml';
+import type { YamlDocument } from '../../../config/yaml.js';
 import { segmentToText } from '../../../core/topic.js';
 import type { ThingModel, ValueModel } from '../../devices/api/product.js';
 import type { ReportFault, TextPlace } from '../../../expression/api.js';
-import type { YamlReader } from '../yaml-reader.js';
 import { suggestName } from '../../../config/similar-names.js';
-import { findChild, itemsOf, pairsOf, scalarsOf, textOf } from './yaml-tree.js';
+import { findChild, itemsOf, pairsOf, placeIn, scalarsOf, textOf } from '../fields/yaml-nodes.js';
 
 /** Finds the model of a product. */
 export type FindModel = (product: string) => ThingModel | undefined;
@@ -14,12 +14,12 @@ type Fields = Readonly<Record<string, ValueModel>>;
 /** Compares the names of properties, events and commands in a rule with the models of the products that it names. */
 export class ModelCheck {
   readonly #findModel: FindModel;
-  readonly #yaml: YamlReader;
+  readonly #document: YamlDocument;
   readonly #report: ReportFault;
 
-  constructor(findModel: FindModel, yaml: YamlReader, report: ReportFault) {
+  constructor(findModel: FindModel, document: YamlDocument, report: ReportFault) {
     this.#findModel = findModel;
-    this.#yaml = yaml;
+    this.#document = document;
     this.#report = report;
   }
 
@@ -37,7 +37,7 @@ export class ModelCheck {
     const model = this.#findModel(segmentToText(product));
     const event = /^\/message\/event\/([^/*{,]+)$/.exec(rest)?.[1];
     if (event !== undefined) {
-      this.#expect(this.#yaml.place(node), `an event of ${product}`, segmentToText(event), model?.events);
+      this.#expect(this.#place(node), `an event of ${product}`, segmentToText(event), model?.events);
     }
     return model?.properties;
   }
@@ -48,7 +48,7 @@ export class ModelCheck {
       let offset = match.index + head.length;
       let maps = sources;
       for (const name of path.split('.').slice(0, call === undefined ? undefined : -1)) {
-        const place = this.#yaml.text(node, 'an expression')?.place(offset) ?? this.#yaml.place(node);
+        const place = placeIn(this.#document, node, textOf(node), offset);
         this.#expect(place, 'a property of the product', name, Object.assign({}, ...maps));
         const inner = maps.filter((map) => Object.hasOwn(map, name)).map((map) => map[name]?.fields);
         if (inner.length === 0 || !inner.every((fields) => fields !== undefined)) break;
@@ -69,12 +69,16 @@ export class ModelCheck {
     const name = textOf(field);
     if (model?.commands === undefined || name === '' || name.includes('{')) return;
     const commands = { read: {}, write: {}, ...model.commands };
-    this.#expect(this.#yaml.place(field), `a command of ${textOf(product)}`, name, commands);
+    this.#expect(this.#place(field), `a command of ${textOf(product)}`, name, commands);
     const fields =
       name === 'write' && !(name in model.commands) ? model.properties : model.commands[name]?.input?.fields;
     for (const [given, value] of pairsOf(input)) {
-      this.#expect(this.#yaml.place(value), `an input of ${name}`, given, fields);
+      this.#expect(this.#place(value), `an input of ${name}`, given, fields);
     }
+  }
+
+  #place(node: ParsedNode | undefined): TextPlace {
+    return this.#document.placeAt(node?.range[0] ?? 0);
   }
 
   #expect(place: TextPlace, what: string, name: string, known: object | undefined): void {

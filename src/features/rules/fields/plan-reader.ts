@@ -1,11 +1,13 @@
+import { expectedOf } from '../../../config/faults.js';
 import { hashText } from '../../../core/hash.js';
 import type { RulePlan } from '../machine/rule-plan.js';
-import { dayMs } from '../machine/window-calendar.js';
-import type { RuleField, RuleValue } from '../api.js';
+import type { RuleValue } from '../api.js';
 import { builtInNames, type ExpressionCompiler } from '../../../expression/expression-compiler.js';
+import { ruleFields } from '../options.js';
+import type { FileField, FileMap } from './file-field.js';
 import { readAlarm } from './read-alarm.js';
-import { type JoinPlan, readJoins, readKey } from './read-joins.js';
-import { readEventTime, readSchedule, readTimeZone } from './read-times.js';
+import { type JoinPlan, readJoins, toKey } from './read-joins.js';
+import { readSchedule, readTimeZone, toEventTime } from './read-times.js';
 import { readAggregates, readWindow } from './read-window.js';
 
 /** The fields that give a rule a memory. */
@@ -37,8 +39,8 @@ export interface RuleMemory {
   readonly role: { readonly name: string; readonly strict: boolean } | undefined;
 }
 
-/** Finds a field, whose expressions then use this compiler. */
-export type FindField = (name: string, expressions: ExpressionCompiler) => RuleField | undefined;
+/** The fields of one rule. */
+export type RuleMap = FileMap<typeof ruleFields.shape>;
 
 /** Reads the fields of a rule in the order of their work. Each can use the names that those before it add. */
 export class PlanReader {
@@ -46,7 +48,8 @@ export class PlanReader {
   readonly eventExpressions: ExpressionCompiler;
   /** For the actions. */
   readonly outputExpressions: ExpressionCompiler;
-  readonly #find: (name: string) => RuleField | undefined;
+  readonly #fields: RuleMap;
+  readonly #find: RuleMap['optional'];
   #expressions: ExpressionCompiler;
   readonly #plan: Omit<RulePlan, 'name' | 'shape' | 'keeps' | 'everyMs'>;
   readonly #each: RuleValue<string> | undefined;
@@ -57,31 +60,32 @@ export class PlanReader {
   #usedEarly: readonly string[] = [];
   readonly #isWhereFirst: boolean;
 
-  constructor(findField: FindField, expressions: ExpressionCompiler) {
+  constructor(given: RuleMap, expressions: ExpressionCompiler) {
     this.#expressions = expressions;
-    const find = (name: string): RuleField | undefined => findField(name, this.#expressions);
+    const fields = given.map((field) => field.with({ expressions: this.#expressions }));
+    const find = fields.optional;
+    this.#fields = fields;
     this.#find = find;
     this.#hasNames = stateFields.some((name) => find(name) !== undefined);
     this.#checkCombination();
-    const eachWhat = 'an expression that gives the key, such as device';
-    const eachText = this.#textOf('each', eachWhat);
-    this.#each = eachText === '' ? undefined : ifGiven(find('each'), (field) => readKey(field, eachWhat));
-    const timeText = this.#textOf('time', 'an expression, such as value.timeMs');
-    const time = timeText === '' ? undefined : ifGiven(find('time'), readEventTime);
+    const eachText = this.#textOf('each');
+    this.#each = ifGiven(fields.get('each'), toKey);
+    this.#textOf('time');
+    const time = ifGiven(fields.get('time'), toEventTime);
     if (this.#hasNames) this.#addStateNames(eachText);
     this.#joins = readJoins(find('with'), find('alarm') === undefined ? [] : [eachText, 'key']);
     this.eventExpressions = this.#addNames(this.#joins.map(({ name }) => name));
-    const where = find('where')?.condition('a condition, such as value.properties.temperature > 30');
+    const where = fields.get('where');
     this.#isWhereFirst = !this.#hasNames && [...expressions.used].every((name) => builtInNames.includes(name));
     this.#plan = {
       keyCapture: expressions.names.includes(eachText) && !builtInNames.includes(eachText) ? eachText : undefined,
       time,
-      lateMs: time === undefined ? 0 : readLate(find('late')),
+      lateMs: time === undefined ? 0 : fields.get('late'),
       nextAt: this.#readAt(),
       where,
       window: ifGiven(find('window'), (field) => this.#readWindow(field)),
       alarm: ifGiven(find('alarm'), readAlarm),
-      select: find('select')?.value(),
+      select: fields.get('select'),
     };
     if (this.#plan.alarm?.silentMs !== undefined) {
       find('window')?.refuse('a rule of its own for silent', 'a window beside it');
@@ -94,18 +98,17 @@ export class PlanReader {
     const { alarm, window, time, nextAt } = this.#plan;
     const keeps = this.#findKeeps();
     const joins = this.#joins.map((join) => ({ ...join, isWatched: join.isWatched && alarm?.silentMs !== undefined }));
-    const throttle = this.#each === undefined ? undefined : this.#find('everyMs');
+    const everyMs = this.#each === undefined ? undefined : this.#fields.get('everyMs');
     const hasState =
-      (alarm ?? window ?? time ?? nextAt ?? throttle) !== undefined ||
+      (alarm ?? window ?? time ?? nextAt ?? everyMs) !== undefined ||
       Object.values(keeps).includes(true) ||
       joins.some(({ kind }) => kind === 'latest');
-    const everyMs = throttle?.count('a whole number of milliseconds, 1 or more');
     const plan = { ...this.#plan, name, keeps, everyMs, shape: hashText(JSON.stringify(this.#meaning)) >>> 0 };
     return { plan, each: this.#each, joins, isWhereFirst: this.#isWhereFirst, role: this.#readRole(name, hasState) };
   }
 
   #readRole(name: string, hasState: boolean): RuleMemory['role'] {
-    const strict = this.#find('strict')?.choice(['false', 'true']) === 'true';
+    const strict = this.#fields.get('strict');
     if (strict && !hasState) {
       this.#find('strict')?.refuse('strict in a rule with at, alarm or window', 'a rule without state');
     }
@@ -140,7 +143,7 @@ export class PlanReader {
     if (find('alarm') !== undefined) {
       find('everyMs')?.refuse(
         '"for" or "clear" in the alarm to calm it',
-        'everyMs, which could hold back the end of an alarm',
+        'every, which could hold back the end of an alarm',
       );
     }
   }
@@ -154,7 +157,7 @@ export class PlanReader {
     this.#addNames(stateNames);
   }
 
-  #readWindow(field: RuleField): RulePlan['window'] {
+  #readWindow(field: FileField): RulePlan['window'] {
     const { meaning, ...ends } = readWindow(field, this.#find('timeZone'));
     const aggregates = readAggregates(this.#find('aggregate'));
     // A new name for an aggregate does not change what it holds.
@@ -165,20 +168,20 @@ export class PlanReader {
     const { used } = this.#addNames([...aggregates.map(({ name }) => name), 'windowStartMs', 'windowEndMs']);
     this.#usedEarly = [...used];
     used.clear();
-    return { ...ends, aggregates, having: this.#find('having')?.condition('a condition, such as samples >= 3') };
+    return { ...ends, aggregates, having: this.#fields.get('having') };
   }
 
   #readAt(): RulePlan['nextAt'] {
     const field = this.#find('at');
     if (field === undefined) return undefined;
     const timeZone = readTimeZone(this.#find('timeZone'));
-    const text = field.literal("a cron expression, such as '0 7 * * 1-5'");
+    const text = field.read(ruleFields.shape.at);
     this.#meaning.push(text.trim().split(/\s+/), timeZone);
     return text === '' ? undefined : readSchedule(field, timeZone);
   }
 
-  #textOf(name: string, what: string): string {
-    const text = this.#find(name)?.literal(what).trim() ?? '';
+  #textOf(name: 'each' | 'time'): string {
+    const text = this.#find(name)?.literal(expectedOf(ruleFields.shape[name])).trim() ?? '';
     this.#meaning.push(withoutSpaces(text));
     return text;
   }
@@ -196,16 +199,8 @@ const needs = [
   ['timeZone', ['window', 'at'], "window: 1d or at: '0 7 * * *'"],
 ] as const;
 
-function ifGiven<T>(field: RuleField | undefined, read: (field: RuleField) => T): T | undefined {
-  return field === undefined ? undefined : read(field);
-}
-
-function readLate(field: RuleField | undefined): number {
-  const what = 'how long to wait for late events, such as 10s';
-  if (field === undefined) return 5000;
-  const lateMs = /^(?:0(?:ms|s)?)?$/.test(field.literal(what)) ? 0 : field.duration(what);
-  if (lateMs > dayMs) field.refuse('1d or less', field.literal(what));
-  return lateMs;
+function ifGiven<In, Out>(given: In | undefined, read: (given: In) => Out): Out | undefined {
+  return given === undefined ? undefined : read(given);
 }
 
 /** Spaces inside quotes stay. */

@@ -1,5 +1,8 @@
+import { expectedOf } from '../../../config/faults.js';
 import { ClusterError } from '../../../core/errors.js';
-import type { RuleField, RuleValue } from '../api.js';
+import type { RuleValue } from '../api.js';
+import { joinFields, joinWhat, ruleFields } from '../options.js';
+import type { FileField } from './file-field.js';
 
 /** One name of `with`. */
 export interface JoinPlan {
@@ -15,26 +18,23 @@ export interface JoinPlan {
 }
 
 /** Reads `with`. Each join can use those before it. `watched` are the expressions that give the key of a `silent` alarm. */
-export function readJoins(field: RuleField | undefined, watched: readonly string[]): JoinPlan[] {
+export function readJoins(field: FileField | undefined, watched: readonly string[]): JoinPlan[] {
   const joins: JoinPlan[] = [];
-  for (const [name, one] of field?.entries(
-    'names with their sources, such as limit: { table: limits.csv, key: product }',
-  ) ?? []) {
+  for (const [name, one] of field?.entries(expectedOf(ruleFields.shape.with)) ?? []) {
     if (checkName(name, one)) joins.push(readJoin(name, one.withVariables(joins.map((join) => join.name)), watched));
   }
   return joins;
 }
 
 /** Reports a name that expressions cannot get. */
-export function checkName(name: string, field: RuleField): boolean {
+export function checkName(name: string, field: FileField): boolean {
   if (field.isFreeName(name)) return true;
   field.refuse('a name of letters, digits and _ that expressions do not have yet', JSON.stringify(name));
   return false;
 }
 
-/** An expression whose text or number is a key. */
-export function readKey(field: RuleField, what: string): RuleValue<string> {
-  const keyOf = field.expression(what);
+/** Makes a key of the text or number that an expression gives. */
+export function toKey(keyOf: RuleValue): RuleValue<string> {
   return (message) => {
     const key = keyOf(message);
     if (typeof key === 'string') return key;
@@ -46,14 +46,14 @@ export function readKey(field: RuleField, what: string): RuleValue<string> {
   };
 }
 
-function readJoin(name: string, field: RuleField, watched: readonly string[]): JoinPlan {
-  const what = "{ table: limits.csv, key: product }, { map: limits, key: product } or { latest: '/weather/{city}' }";
-  const fields = field.fields(what, ['table', 'map', 'latest', 'key']);
+function readJoin(name: string, field: FileField, watched: readonly string[]): JoinPlan {
+  const what = joinWhat;
+  const fields = field.open(joinFields);
   const [kind = 'table', second] = (['table', 'map', 'latest'] as const).filter(
     (one) => fields.optional(one) !== undefined,
   );
   if (second !== undefined) field.refuse(what, `both ${kind} and ${second}`);
-  const source = fields.required(kind).literal(what);
+  const source = fields.required(kind).placed(what, kind === 'table')?.text ?? '';
   if (kind === 'latest') {
     fields.optional('key')?.refuse("the key inside the topic, as in '/weather/{city}'", 'a field key');
     const topicOf = fields.required(kind).topic(what, { isPublished: false });
@@ -63,8 +63,7 @@ function readJoin(name: string, field: RuleField, watched: readonly string[]): J
     const keyOf: RuleValue<string> = source.startsWith('/') ? topicOf : (message) => `/${topicOf(message)}`;
     return { name, kind, source: pattern, keyOf, isWatched: false };
   }
-  const keyWhat = 'an expression that gives the key to look up, such as device';
-  const keyOf = readKey(fields.required('key'), keyWhat);
-  const keyText = fields.optional('key')?.literal(keyWhat).trim() ?? '';
+  const [key, keyWhat] = [fields.required('key'), expectedOf(joinFields.shape.key)];
+  const [keyOf, keyText] = [toKey(key.expression(keyWhat)), key.literal(keyWhat).trim()];
   return { name, kind, source, keyOf, keyText, isWatched: watched.includes(keyText) };
 }

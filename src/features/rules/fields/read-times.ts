@@ -1,11 +1,13 @@
 import { Cron } from 'croner';
+import { expectedOf } from '../../../config/faults.js';
 import { isDate } from '../../../core/data.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
 import type { RuleField, RuleValue } from '../api.js';
+import { ruleFields } from '../options.js';
 
 /** Reads `timeZone`. */
 export function readTimeZone(field: RuleField | undefined): string {
-  const what = 'a time zone, such as Europe/Berlin';
+  const what = expectedOf(ruleFields.shape.timeZone);
   const timeZone = field?.literal(what) ?? '';
   if (timeZone === '') return 'UTC';
   try {
@@ -28,7 +30,7 @@ export function zoneToOffsets(timeZone: string): (timeMs: number) => number {
 
 /** Reads `at`, and returns a function that gives its first time after a time. */
 export function readSchedule(field: RuleField, timezone: string): (afterMs: number) => number {
-  const what = "a cron expression, such as '0 7 * * 1-5'";
+  const what = expectedOf(ruleFields.shape.at);
   const text = field.literal(what).trim();
   let cron: Cron | undefined;
   const nextAt = (afterMs: number): number => {
@@ -48,9 +50,8 @@ export function readSchedule(field: RuleField, timezone: string): (afterMs: numb
   return nextAt;
 }
 
-/** Reads `time`. */
-export function readEventTime(field: RuleField): RuleValue<number> {
-  const timeOf = field.expression('an expression that gives milliseconds since 1970, such as value.timeMs');
+/** Makes milliseconds of what the expression of `time` gives. */
+export function toEventTime(timeOf: RuleValue): RuleValue<number> {
   return (message) => {
     const given = timeOf(message);
     // Without a zone the result would depend on the node.

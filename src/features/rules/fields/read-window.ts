@@ -1,43 +1,37 @@
 import { type Aggregate, aggregateKinds } from '../machine/aggregates.js';
 import { type WindowPlan, windowsMax } from '../machine/rule-plan.js';
 import { dayMs, WindowCalendar } from '../machine/window-calendar.js';
-import type { RuleField, RuleFieldMap } from '../api.js';
+import { aggregateFields, aggregateWhat, windowFields, windowWhat } from '../options.js';
+import type { FileField } from './file-field.js';
 import { checkName } from './read-joins.js';
 import { readTimeZone, zoneToOffsets } from './read-times.js';
 
 /** When the windows of a rule end. `meaning` is equal for equal windows, however they are written. */
 export type WindowEnds = Omit<WindowPlan, 'aggregates' | 'having'> & { readonly meaning: readonly unknown[] };
 
-const windowWhat = 'a window: 5m, { size: 1h, every: 5m }, { count: 20 } or { idle: 30s, max: 10m }';
 /** Without it the last events of a device that stops would never be reported. */
 const countIdleMs = 3_600_000;
 const aggregatesMax = 64;
 
 /** Reads `window`. `zone` is the field `timeZone` of the rule. */
-export function readWindow(field: RuleField, zone: RuleField | undefined): WindowEnds {
+export function readWindow(field: FileField, zone: FileField | undefined): WindowEnds {
   if (!field.isMap) return readRoundWindow(field, undefined, zone);
-  const fields = field.fields(windowWhat, ['size', 'every', 'timeZone', 'count', 'idle', 'max']);
+  const fields = field.open(windowFields);
   const size = fields.optional('size');
-  for (const name of size === undefined ? ['every', 'timeZone'] : ['count', 'idle', 'max']) {
-    fields.optional(name)?.refuse(windowWhat, `${name} ${size === undefined ? 'without' : 'with'} size`);
+  if (size !== undefined) {
+    fields.refuse(['count', 'idle', 'max'], windowWhat, 'with size');
+    return readRoundWindow(size, fields.optional('every'), fields.optional('timeZone') ?? zone);
   }
-  if (size !== undefined) return readRoundWindow(size, fields.optional('every'), fields.optional('timeZone') ?? zone);
-  return readOpenWindow(field, fields);
-}
-
-function readOpenWindow(field: RuleField, fields: RuleFieldMap): WindowEnds {
-  const count = fields.optional('count')?.count('a number of events, such as 20') ?? Infinity;
-  const maxMs = fields.optional('max')?.duration('the longest time of a window, such as 10m') ?? Infinity;
-  const idle = fields.optional('idle');
-  const idleMs =
-    idle?.duration('the pause that ends a window, such as 30s') ?? (maxMs < Infinity ? maxMs : countIdleMs);
+  fields.refuse(['every', 'timeZone'], windowWhat, 'without size');
+  const [count = Infinity, maxMs = Infinity, idle] = [fields.get('count'), fields.get('max'), fields.get('idle')];
+  const idleMs = idle ?? (maxMs < Infinity ? maxMs : countIdleMs);
   if (idle === undefined && Math.min(count, maxMs) === Infinity) field.refuse(windowWhat, 'a window that never ends');
   return { calendar: undefined, count, idleMs, maxMs, meaning: [count, idleMs, maxMs] };
 }
 
-function readRoundWindow(size: RuleField, every: RuleField | undefined, zone: RuleField | undefined): WindowEnds {
-  const sizeMs = size.duration(windowWhat);
-  const everyMs = every?.duration('the time between the ends of two windows, such as 5m') ?? sizeMs;
+function readRoundWindow(size: FileField, every: FileField | undefined, zone: FileField | undefined): WindowEnds {
+  const sizeMs = size.read(windowFields.shape.size);
+  const everyMs = every?.read(windowFields.shape.every) ?? sizeMs;
   const timeZone = readTimeZone(zone);
   const step = every ?? size;
   if (dayMs % everyMs !== 0 && everyMs % dayMs !== 0) {
@@ -50,9 +44,9 @@ function readRoundWindow(size: RuleField, every: RuleField | undefined, zone: Ru
 }
 
 /** Reads `aggregate`. `text` is the expression as it is written. */
-export function readAggregates(field: RuleField | undefined): (Aggregate & { readonly text: string })[] {
+export function readAggregates(field: FileField | undefined): (Aggregate & { readonly text: string })[] {
   if (field === undefined) return [countAll('count')];
-  const what = `count, or one of ${aggregateKinds.join(', ')} with an expression, such as { avg: value.properties.temperature }`;
+  const what = aggregateWhat;
   const entries = field.entries('names with their aggregates, such as power: { max: value.properties.power }');
   if (entries.length > aggregatesMax) field.refuse(`at most ${aggregatesMax} aggregates`, String(entries.length));
   return entries.flatMap(([name, one]) => {
@@ -62,7 +56,7 @@ export function readAggregates(field: RuleField | undefined): (Aggregate & { rea
       if (word !== '' && word.toLowerCase() !== 'count') one.refuse(what, JSON.stringify(word));
       return countAll(name);
     }
-    const fields = one.fields(what, aggregateKinds);
+    const fields = one.open(aggregateFields);
     const kind = aggregateKinds.find((known) => fields.optional(known) !== undefined);
     if (one.entries(what).length !== 1) one.refuse(what, 'none or several');
     if (kind === undefined) return countAll(name);

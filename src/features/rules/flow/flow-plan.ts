@@ -1,4 +1,5 @@
 import { ClusterError, errorText } from '../../../core/errors.js';
+import type { Retry } from '../../../core/time/backoff.js';
 import type { RuleContext, RuleField, RuleNode, RuleStep, RuleValue } from '../api.js';
 
 /** The actions of a rule, as they were read. */
@@ -21,7 +22,7 @@ export interface StepPlan {
   readonly otherwise?: readonly StepPlan[] | undefined;
   readonly items?: RuleValue | undefined;
   readonly select?: RuleValue | undefined;
-  readonly retry?: RetryPlan | undefined;
+  readonly retry?: Retry | undefined;
   readonly onFailure?: readonly StepPlan[] | undefined;
   readonly isOptional?: boolean;
 }
@@ -30,12 +31,6 @@ export interface StepPlan {
 export type StepWork =
   | { readonly kind: 'action' | 'filter'; readonly create: CreateNode }
   | { readonly kind: 'steps' | 'parallel'; readonly steps: readonly StepPlan[] };
-
-/** How often an action is tried again. The wait doubles each time. */
-export interface RetryPlan {
-  readonly times: number;
-  readonly waitMs: number;
-}
 
 /** Makes a running step. */
 export type CreateNode = (context: RuleContext) => RuleNode;

@@ -1,10 +1,14 @@
-import type { RuleField, RuleSteps } from '../api.js';
+import { findSpelling } from '../../../config/similar-names.js';
+import type { Retry } from '../../../core/time/backoff.js';
+import type { RuleSteps } from '../api.js';
+import type { FileField } from '../fields/file-field.js';
+import { retriesField, retryFields, stepFields, timesFields } from '../options.js';
 import { delay } from '../steps/delay.js';
 import { selectedValue } from '../steps/step-parts.js';
-import { type FlowPlan, readStep, type RetryPlan, type StepPlan, type StepWork } from './flow-plan.js';
+import { type FlowPlan, readStep, type StepPlan, type StepWork } from './flow-plan.js';
 
 /** Finds a field of a rule or of a step. */
-type FindField = (name: string) => RuleField | undefined;
+type FindField = (name: string) => FileField | undefined;
 
 /** The fields of a rule that `readFlow` reads. */
 export function flowFields(steps: RuleSteps): string[] {
@@ -18,9 +22,8 @@ export function readFlow(steps: RuleSteps, find: FindField): FlowPlan {
 }
 
 const listFields = ['steps', 'parallel'] as const;
-const stepFields = ['name', 'if', 'else', 'forEach', 'select', 'retry', 'onFailure', 'optional'];
+const stepNames = ['name', 'if', 'else', 'forEach', 'select', 'retry', 'onFailure', 'optional'];
 const depthMax = 8;
-const retriesMax = 20;
 
 class FlowReader {
   readonly #steps: RuleSteps;
@@ -28,7 +31,7 @@ class FlowReader {
   /** Results and other names that the next step can use. */
   #visible: readonly string[] = [];
   /** The `retry` of the nearest step or rule that has one. */
-  #retry: RetryPlan | undefined;
+  #retry: Retry | undefined;
 
   constructor(steps: RuleSteps) {
     this.#steps = steps;
@@ -56,7 +59,7 @@ class FlowReader {
   }
 
   /** Steps that run side by side cannot use each other's results. */
-  #readList(field: RuleField, path: string): StepPlan[] {
+  #readList(field: FileField, path: string): StepPlan[] {
     if (path.split('.').length > depthMax * 2) {
       field.refuse(`steps that are nested at most ${depthMax} deep`, 'more');
       return [];
@@ -73,19 +76,19 @@ class FlowReader {
     return steps;
   }
 
-  #readItem(item: RuleField, path: string): StepPlan {
+  #readItem(item: FileField, path: string): StepPlan {
     const kinds = [...new Set([...Object.keys(this.#steps), ...listFields])].filter(
-      (name) => !stepFields.includes(name),
+      (name) => !stepNames.includes(name),
     );
-    const fields = item.fields('a step: a map with one action, such as to or command', [...stepFields, ...kinds]);
-    const find: FindField = (name) => fields.optional(name)?.withVariables(this.#visible);
+    const fields = item.open(stepFields, [...stepNames, ...kinds]).map((field) => field.withVariables(this.#visible));
+    const find = fields.optional;
     const [before, outerRetry] = [this.#visible, this.#retry];
-    const items = find('forEach')?.expression('an expression that gives a list');
+    const items = fields.get('forEach');
     if (items !== undefined) this.#visible = [...before, 'item'];
-    const condition = find('if')?.condition('a condition, such as value.level < 20');
-    const select = find('select')?.value();
+    const condition = fields.get('if');
+    const select = fields.get('select');
     const retry = readRetry(find('retry')) ?? outerRetry;
-    const given = kinds.filter((name) => fields.optional(name) !== undefined);
+    const given = kinds.filter((name) => find(name) !== undefined);
     if (given.length > 1) item.refuse('one action in each step; begin the next step with -', given.join(' and '));
     this.#retry = retry;
     const work = this.#readWork(given[0] ?? '', find, path);
@@ -96,7 +99,7 @@ class FlowReader {
     const otherwise = this.#readElse(find, path);
     const onFailure = this.#readFailurePath(find('onFailure'), `${path}.onFailure`);
     if (items !== undefined) this.#visible = before;
-    const isOptional = find('optional')?.choice(['true', 'false']) === 'true';
+    const isOptional = fields.get('optional');
     return {
       path,
       work,
@@ -125,7 +128,7 @@ class FlowReader {
     return this.#readList(field, `${path}.else`);
   }
 
-  #readFailurePath(field: RuleField | undefined, path: string): StepPlan[] | undefined {
+  #readFailurePath(field: FileField | undefined, path: string): StepPlan[] | undefined {
     if (field === undefined) return undefined;
     const before = this.#visible;
     this.#visible = [...before, 'error'];
@@ -134,8 +137,8 @@ class FlowReader {
     return steps;
   }
 
-  #readName(field: RuleField | undefined): string | undefined {
-    const name = field?.literal('the name of the step') ?? '';
+  #readName(field: FileField | undefined): string | undefined {
+    const name = field?.read(stepFields.shape.name) ?? '';
     if (field === undefined || name === '') return undefined;
     if (!field.isFreeName(name) || [...this.#names, 'error', 'item'].includes(name)) {
       field.refuse('a name of letters, digits and _ that expressions do not have yet', JSON.stringify(name));
@@ -156,14 +159,19 @@ const computeValue: StepWork = {
   }),
 };
 
-function readRetry(field: RuleField | undefined): RetryPlan | undefined {
+function readRetry(field: FileField | undefined): Retry | undefined {
   if (field === undefined) return undefined;
-  const fields = field.isMap ? field.fields('a map with times and wait', ['times', 'wait']) : undefined;
-  const count = fields?.required('times') ?? field;
-  const what = `a number of retries from 0 to ${retriesMax}`;
-  const text = count.literal(what);
-  if (!/^\d*$/.test(text) || Number(text) > retriesMax) count.refuse(what, text);
-  const waitMs = fields?.optional('wait')?.duration('the time before the first retry, such as 1s') ?? 1000;
-  if (waitMs > 60_000) fields?.optional('wait')?.refuse('a wait of at most 1m', 'more');
-  return { times: Number(text), waitMs };
+  const usual = { backoffMs: 1000, backoffMaxMs: 60_000 };
+  if (!field.isMap) return { ...usual, attempts: field.read(retriesField) + 1 };
+  const names = field.entries('a map').map(([name]) => name);
+  const has = (name: string): boolean => findSpelling(name, names) !== undefined;
+  if (has('times') || (has('wait') && !has('attempts'))) {
+    const { times, wait } = field.read(timesFields);
+    return { ...usual, attempts: times + 1, backoffMs: wait };
+  }
+  const fields = field.open(retryFields);
+  const retry = fields.all();
+  // The default must not shorten a pause that the rule asks for.
+  const backoffMaxMs = Math.max(retry.backoffMs, retry.backoffMaxMs);
+  return fields.optional('backoffMaxMs') === undefined ? { ...retry, backoffMaxMs } : retry;
 }

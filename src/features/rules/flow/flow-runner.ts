@@ -1,11 +1,11 @@
 import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.js';
 import { isThenable } from '../../../core/thenable.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
+import { type Retry, retryDelayMs } from '../../../core/time/backoff.js';
 import type { StepReport } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
 import { createRuleCounters } from '../rule-counters.js';
 import { ignoreOutput, wait } from '../steps/step-parts.js';
-import type { FlowPlan, RetryPlan, StepPlan } from './flow-plan.js';
+import type { FlowPlan, StepPlan } from './flow-plan.js';
 import { withSpans } from './step-spans.js';
 
 /** Runs all actions of a rule. It never throws or rejects, and returns a promise only if a step waits. */
@@ -40,7 +40,6 @@ interface Failure {
 type Run = (message: RuleMessage) => End | Promise<End>;
 
 const itemsMax = 10_000;
-const retryWaitMsMax = 60_000;
 
 /** The same message would fail in the same way again. */
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -124,12 +123,12 @@ class FlowBuilder {
     return Promise.resolve(running).then(finish, (error: unknown) => this.#failed(plan, message, error));
   }
 
-  #withRetries(plan: StepPlan, node: RuleNode, { times, waitMs }: RetryPlan): RuleNode {
+  #withRetries(plan: StepPlan, node: RuleNode, retry: Retry): RuleNode {
     const context = this.#context;
     const handle: RuleNode['handle'] = async (given, output) => {
       const id = given.id ?? context.services?.createId();
       const message = id === undefined ? given : { ...given, id };
-      for (let retries = 0; retries < times; retries += 1) {
+      for (let retries = 0; retries < retry.attempts - 1; retries += 1) {
         try {
           return await node.handle(message, output);
         } catch (thrown) {
@@ -138,7 +137,7 @@ class FlowBuilder {
           context.counters.retried += 1;
           this.#report(plan, { outcome: 'retried', why: error.message });
         }
-        await wait(context, retryDelayMs({ backoffMs: waitMs, backoffMaxMs: retryWaitMsMax }, retries));
+        await wait(context, retryDelayMs(retry, retries));
       }
       return node.handle(message, output);
     };

@@ -1,18 +1,13 @@
-import type { RuleStep, RuleValue } from '../api.js';
+import type { Resolved } from '../../../config/field.js';
+import type { RuleStep } from '../api.js';
+import type { FileField } from '../fields/file-field.js';
+import { callFields } from '../options.js';
 import { countHop } from '../rule-hops.js';
-import { createAction, readTimeout, selectedValue, servicesOf, withStepId } from './step-parts.js';
+import { createAction, selectedValue, servicesOf, withStepId } from './step-parts.js';
 
 /** `call`: calls a method of a service and hands on its answer. */
-export const call: RuleStep<CallSettings> = {
-  read: (field): CallSettings => {
-    const fields = field.fields('a call: a map with service and method', ['service', 'method', 'input', 'timeoutMs']);
-    return {
-      service: fields.required('service').literal('the name of a service'),
-      method: fields.required('method').literal('the name of a method'),
-      input: fields.optional('input')?.value(),
-      timeoutMs: readTimeout(fields),
-    };
-  },
+export const call: RuleStep<Resolved<typeof callFields>> = {
+  read: (field: FileField) => field.read(callFields),
   compile: ({ service, method, input, timeoutMs }, context) => {
     const services = servicesOf(context);
     return createAction('call', (message) => {
@@ -27,10 +22,3 @@ export const call: RuleStep<CallSettings> = {
     });
   },
 };
-
-interface CallSettings {
-  readonly service: string;
-  readonly method: string;
-  readonly input: RuleValue | undefined;
-  readonly timeoutMs: number;
-}

@@ -1,53 +1,29 @@
+import type { Resolved } from '../../../config/field.js';
 import { commandTopic } from '../../devices/api/device-topic.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { CommandDelivery, CommandOutcome } from '../api/rule-services.js';
-import type { RuleContext, RuleFieldMap, RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';
+import type { RuleContext, RuleMessage, RuleNode, RuleStep } from '../api.js';
+import type { FileField } from '../fields/file-field.js';
+import { commandFields } from '../options.js';
 import { countHop, idHeader } from '../rule-hops.js';
-import { readTimeout, servicesOf, withStepId } from './step-parts.js';
+import { servicesOf, withStepId } from './step-parts.js';
 
 /** `command`: sends a command to a device and hands on its answer. */
 export const command: RuleStep<CommandSettings> = {
-  read: (field): CommandSettings => {
-    const fields = field.fields('a command: a map with product, device and name', fieldNames);
-    return {
-      product: fields.required('product').text("the device's product, which may hold {expressions}"),
-      device: fields.required('device').text("the device's id, such as '{device}'"),
-      name: fields.required('name').text('the name of the command'),
-      input: fields.optional('input')?.value(),
-      timeoutMs: readTimeout(fields),
-      delivery: readDelivery(fields),
-      answerTo: fields.optional('answerTo')?.topic('a topic, such as /answer/{device}'),
-    };
+  read: (field: FileField): CommandSettings => {
+    const fields = field.open(commandFields);
+    const { wait, ifOffline, keepMs, ...settings } = fields.all();
+    if (ifOffline === 'fail') fields.optional('keepMs')?.refuse('keep together with "ifOffline: keep"', 'it alone');
+    if (wait === 'replied' && ifOffline === 'fail') return settings;
+    return { ...settings, delivery: { wait, ifOffline, ...(keepMs === undefined ? {} : { keepMs }) } };
   },
   compile: (settings, context) => new CommandNode(context, settings),
 };
 
 /** Which device gets which command. */
-export interface CommandSettings {
-  readonly product: RuleValue<string>;
-  readonly device: RuleValue<string>;
-  readonly name: RuleValue<string>;
-  readonly input: RuleValue | undefined;
-  readonly timeoutMs: number;
+export interface CommandSettings extends Omit<Resolved<typeof commandFields>, keyof CommandDelivery> {
   /** With it the command goes through the directory of devices. */
   readonly delivery?: CommandDelivery | undefined;
-  /** The topic for the device's answer, or for the reason why there is none. */
-  readonly answerTo: RuleValue<string> | undefined;
-}
-
-const fieldNames = ['product', 'device', 'name', 'input', 'timeoutMs', 'answerTo', 'wait', 'ifOffline', 'keepMs'];
-
-function readDelivery(fields: RuleFieldMap): CommandDelivery | undefined {
-  const wait = fields.optional('wait')?.choice(['replied', 'sent']) ?? 'replied';
-  const ifOffline = fields.optional('ifOffline')?.choice(['fail', 'keep']) ?? 'fail';
-  const keep = fields.optional('keepMs');
-  if (ifOffline === 'fail') keep?.refuse('keepMs together with "ifOffline: keep"', 'it alone');
-  if (wait === 'replied' && ifOffline === 'fail') return undefined;
-  return {
-    wait,
-    ifOffline,
-    ...(keep === undefined ? {} : { keepMs: keep.count('a whole number of milliseconds, 1 or more') }),
-  };
 }
 
 class CommandNode implements RuleNode {

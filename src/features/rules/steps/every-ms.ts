@@ -1,11 +1,13 @@
 import type { Clock } from '../../../core/clock.js';
 import { KeyLimit } from '../../../core/time/rate-limit.js';
 import type { RuleCounters, RuleMessage, RuleNode, RuleStep } from '../api.js';
+import type { FileField } from '../fields/file-field.js';
+import { actionFields } from '../options.js';
 
-/** `everyMs`: in that time at most one message of each key goes on. The key is the rule's `key`, or else the topic. */
+/** `every`: in that time at most one message of each key goes on. The key is the rule's `key`, or else the topic. */
 export const everyMs: RuleStep<number> = {
   role: 'filter',
-  read: (field) => field.count('a whole number of milliseconds, 1 or more'),
+  read: (field: FileField) => field.read(actionFields.everyMs),
   compile: (periodMs, { clock, counters, key = topicOf }) =>
     new Throttle(clock, { periodMs, key, keysMax: throttleKeysMax }, counters),
 };

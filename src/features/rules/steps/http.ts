@@ -1,26 +1,24 @@
+import { expectedOf } from '../../../config/faults.js';
+import type { Shape } from '../../../config/field.js';
 import { ClusterError } from '../../../core/errors.js';
 import { toJson } from '../../../core/plain-json.js';
 import type { HttpAnswer } from '../api/rule-services.js';
-import type { RuleContext, RuleField, RuleFieldMap, RuleMessage, RuleStep, RuleValue } from '../api.js';
-import {
-  createAction,
-  findActionId,
-  readSecretText,
-  readTimeout,
-  type SecretText,
-  selectedValue,
-  servicesOf,
-} from './step-parts.js';
+import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.js';
+import type { FileField, FileMap } from '../fields/file-field.js';
+import { secretMark, type SecretText, toOutline } from '../fields/read-secret.js';
+import { headerField, httpFields } from '../options.js';
+import { createAction, findActionId, selectedValue, servicesOf } from './step-parts.js';
 import { UsedSecrets } from './used-secrets.js';
 import { readStepTls, type StepTls } from './step-tls.js';
 
 /** `http`: sends a request and hands on `{ status, body }`. A status outside 200 to 299 fails the step. */
 export const http: RuleStep<HttpTarget & { readonly body: RuleValue | undefined }> = {
-  read: (field) => {
-    const fields = field.fields('a request: a map with url', ['url', 'method', 'headers', 'body', 'timeoutMs', 'tls']);
-    const method = fields.optional('method')?.choice(['POST', 'GET', 'PUT', 'PATCH', 'DELETE']) ?? 'POST';
+  read: (field: FileField) => {
+    const fields = field.open(httpFields);
+    const method = fields.get('method');
     if (method === 'GET') fields.optional('body')?.refuse('no body with the method GET', 'one');
-    return { ...readHttpTarget(fields, 'url'), method, body: fields.optional('body')?.value() };
+    const target = readHttpTarget(fields, 'url');
+    return { ...target, method, timeoutMs: fields.get('timeoutMs'), body: fields.get('body') };
   },
   compile: (target, context) => {
     const hasBody = target.method !== 'GET' && target.method !== 'DELETE';
@@ -32,25 +30,22 @@ export const http: RuleStep<HttpTarget & { readonly body: RuleValue | undefined 
 /** Where a request goes. */
 export interface HttpTarget {
   readonly method: string;
-  readonly url: SecretText;
+  readonly url: SecretText['piecesOf'];
   readonly headers: readonly (readonly [string, SecretText])[];
   readonly timeoutMs: number;
   readonly tls: StepTls;
 }
 
-/** Reads the URL, `headers`, `timeoutMs` and `tls` of a POST. */
-export function readHttpTarget(fields: RuleFieldMap, urlName: string): HttpTarget {
+/** Reads the URL, `headers` and `tls` of a request. */
+export function readHttpTarget(
+  fields: Pick<FileMap<Shape>, 'optional' | 'required'>,
+  urlName: string,
+): Omit<HttpTarget, 'method' | 'timeoutMs'> {
   const headers = (fields.optional('headers')?.entries('a map of headers') ?? []).map(([name, field]) => {
     if (!/^[\w.-]+$/.test(name)) field.refuse('a header name of letters, digits and -', JSON.stringify(name));
-    return [name.toLowerCase(), readSecretText(field, (plain) => plain.text('the text of the header'))] as const;
+    return [name.toLowerCase(), field.read(headerField)] as const;
   });
-  return {
-    method: 'POST',
-    url: readSecretText(fields.required(urlName), readUrl),
-    headers,
-    timeoutMs: readTimeout(fields),
-    tls: readStepTls(fields.optional('tls')),
-  };
+  return { url: readUrl(fields.required(urlName)), headers, tls: readStepTls(fields.optional('tls')) };
 }
 
 /** Rejects with `unavailable` for a status that may pass, and with `rejected` for other statuses outside 200 to 299. */
@@ -68,9 +63,9 @@ export async function sendRequest(
   const { traceparent = '' } = message.headers;
   if (/^[\da-f-]{55}$/.test(traceparent)) headers['traceparent'] = traceparent;
   const secrets = new UsedSecrets(services);
-  for (const [name, text] of target.headers) headers[name] = await text(message, secrets);
-  const url = await target.url(message, secrets);
-  const secure = await target.tls(message, services);
+  for (const [name, text] of target.headers) headers[name] = await secrets.resolve(text.piecesOf(message));
+  const url = await secrets.resolve(target.url(message));
+  const secure = await target.tls(message, new UsedSecrets(services));
   const answer = await services.fetch({ method, url, headers, body, timeoutMs, ...secure }, context.cancel);
   const { status } = answer;
   if (status >= 200 && status < 300) return answer;
@@ -90,16 +85,14 @@ function encodeBody(value: unknown): { body: string | Uint8Array | undefined; he
 }
 
 /** The host is fixed, so that no device can choose where a request goes. */
-function readUrl(field: RuleField): RuleValue<string> {
-  const what = 'a URL that begins with http:// or https:// and a host without {expressions} or password';
-  const text = field.literal(what);
-  if (text === '') return () => '';
-  if (!/^https?:\/\/[^\s/\\?#{}@]+([/?]|$)/i.test(text)) field.refuse(what, 'another text');
-  const urlOf = field.text(what, encodeURIComponent);
-  const nameless = countNameless(text.replaceAll(/\{[^{}]*\}/g, 'x'));
+function readUrl(field: FileField): HttpTarget['url'] {
+  const url = field.read(httpFields.shape.url);
+  const text = url.outline.startsWith(secretMark) ? `https://${url.outline}` : url.outline;
+  if (!/^https?:\/\/[^\s/\\?#{}@]+([/?]|$)/i.test(text)) field.refuse(expectedOf(httpFields.shape.url), 'another text');
+  const nameless = countNameless(url.outline.replaceAll(/\{[^{}]*\}/g, 'x'));
   return (message) => {
-    const url = urlOf(message);
-    if (countNameless(url) === nameless) return url;
+    const pieces = url.piecesOf(message);
+    if (countNameless(toOutline(pieces)) === nameless) return pieces;
     throw new ClusterError('invalid-value', 'an empty text, "." or ".." cannot be a part of a URL before its ?');
   };
 }

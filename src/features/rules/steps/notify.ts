@@ -1,25 +1,26 @@
+import { expectedOf } from '../../../config/faults.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { toJson } from '../../../core/plain-json.js';
-import type { RuleContext, RuleField, RuleFieldMap, RuleMessage, RuleStep, RuleValue } from '../api.js';
+import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.js';
+import type { FileField, FileMap } from '../fields/file-field.js';
+import { secretMark } from '../fields/read-secret.js';
+import { addressField, mailFields, notifyFields } from '../options.js';
 import { readHttpTarget, sendRequest } from './http.js';
 import { RepeatLimit } from './repeat-limit.js';
-import { findActionId, readSecretText, readTimeout, type SecretText, servicesOf } from './step-parts.js';
+import { findActionId, servicesOf } from './step-parts.js';
 import { readStepTls } from './step-tls.js';
+import { UsedSecrets } from './used-secrets.js';
 
 /** `notify`: sends a text to people, by mail or webhook. It hands on the text, or nothing if the repeat limit held it back. */
 export const notify: RuleStep<NotifySettings> = {
-  read: (field): NotifySettings => {
-    const fields = field.fields('a map with text, and mail or webhook', fieldNames);
+  read: (field: FileField): NotifySettings => {
+    const fields = field.open(notifyFields);
     const mail = fields.optional('mail');
-    for (const name of mail === undefined ? ['subject'] : ['webhook', 'body', 'headers']) {
-      fields.optional(name)?.refuse('mail with subject, or webhook with body and headers', `${name} beside the other`);
-    }
-    return {
-      text: fields.required('text').text('the text of the message, which may hold {expressions}'),
-      send: mail === undefined ? readWebhook(fields) : readMail(mail, fields),
-      everyMs: fields.optional('every')?.duration('the least time between two messages, such as 15m'),
-      key: fields.optional('key')?.expression('an expression that gives what is limited separately'),
-    };
+    const others = mail === undefined ? ['subject'] : ['webhook', 'body', 'headers'];
+    fields.refuse(others, 'mail with subject, or webhook with body and headers', 'beside the other');
+    const text = fields.get('text');
+    const send = mail === undefined ? readWebhook(fields) : readMail(mail, fields);
+    return { text, send, everyMs: fields.get('every'), key: fields.get('key') };
   },
   compile: (settings, context) => {
     const limit = settings.everyMs === undefined ? undefined : new RepeatLimit(context, settings.everyMs);
@@ -47,7 +48,7 @@ interface NotifySettings {
 
 type Send = (context: RuleContext, message: RuleMessage, text: string) => Promise<unknown>;
 
-const fieldNames = ['mail', 'webhook', 'subject', 'text', 'body', 'headers', 'every', 'key', 'timeoutMs', 'tls'];
+type NotifyMap = FileMap<typeof notifyFields.shape>;
 
 /** The message about a raised alarm must not hold back the one about its end, or about a higher severity. */
 function defaultKey({ key }: RuleContext, message: RuleMessage): unknown {
@@ -55,8 +56,12 @@ function defaultKey({ key }: RuleContext, message: RuleMessage): unknown {
   return [key?.(message) ?? message.topic, readField(alarm, 'active'), readField(alarm, 'severity')];
 }
 
-function readWebhook(fields: RuleFieldMap): Send {
-  const target = readHttpTarget(fields, 'webhook');
+function readWebhook(fields: NotifyMap): Send {
+  const target = {
+    ...readHttpTarget(fields, 'webhook'),
+    method: 'POST',
+    timeoutMs: fields.get('timeoutMs'),
+  };
   const body = fields.optional('body')?.withVariables(['text']).value();
   return (context, message, text) => {
     const value = body?.({ ...message, variables: { ...message.variables, text } }) ?? { text };
@@ -64,25 +69,25 @@ function readWebhook(fields: RuleFieldMap): Send {
   };
 }
 
-function readMail(field: RuleField, outer: RuleFieldMap): Send {
-  const fields = field.fields('a map with server, from and to', ['server', 'user', 'password', 'from', 'to']);
-  const server = readSecretText(fields.required('server'), readServer);
-  const [user, password] = ['user', 'password'].map((name) => readLogin(fields.optional(name)));
+function readMail(field: FileField, outer: NotifyMap): Send {
+  const fields = field.open(mailFields);
+  const [server, user, password] = [fields.get('server'), fields.get('user'), fields.get('password')];
+  const url = server.outline.startsWith(secretMark) ? `smtp://${server.outline}` : server.outline;
+  if (!/^smtps?:\/\/[^\s/?{}@]+\/?$/i.test(url)) {
+    fields.required('server').refuse(expectedOf(mailFields.shape.server), 'another text');
+  }
   const from = readAddress(fields.required('from'));
-  const to = fields
-    .required('to')
-    .items('a mail address or a list of them')
-    .map((item) => readAddress(item));
-  const subject = outer.optional('subject')?.text('the subject, which may hold {expressions}');
-  const timeoutMs = readTimeout(outer);
+  const to = fields.required('to').items(expectedOf(mailFields.shape.to)).map(readAddress);
+  const [subject, timeoutMs] = [outer.get('subject'), outer.get('timeoutMs')];
   const tls = readStepTls(outer.optional('tls'));
   return async (context, message, text) => {
     const services = servicesOf(context);
+    const secrets = new UsedSecrets(services);
     const mail = {
-      server: await server(message, services),
-      user: await user?.(message, services),
-      password: await password?.(message, services),
-      ...(await tls(message, services)),
+      server: await secrets.resolve(server.piecesOf(message)),
+      user: user && (await secrets.resolve(user.piecesOf(message))),
+      password: password && (await secrets.resolve(password.piecesOf(message))),
+      ...(await tls(message, secrets)),
       from: from(message),
       to: to.map((address) => address(message)),
       subject: (subject?.(message) ?? text).replaceAll(/\s+/g, ' ').trim().slice(0, 200),
@@ -91,29 +96,13 @@ function readMail(field: RuleField, outer: RuleFieldMap): Send {
   };
 }
 
-function readServer(field: RuleField): RuleValue<string> {
-  const what = 'smtp://HOST:PORT or smtps://HOST:PORT, without user and password';
-  const text = field.literal(what);
-  if (text !== '' && !/^smtps?:\/\/[^\s/?{}@]+\/?$/i.test(text)) field.refuse(what, 'another text');
-  return () => text;
-}
-
-function readLogin(field: RuleField | undefined): SecretText | undefined {
-  if (field === undefined) return undefined;
-  return readSecretText(field, (plain) => {
-    const text = plain.literal('a text, { env: NAME } or { file: NAME }');
-    return () => text;
-  });
-}
-
 const oneAddress = /^[^\s@,;:<>"()]+@[^\s@,;:<>"()]+$/;
 
-function readAddress(field: RuleField): RuleValue<string> {
-  const what = 'one mail address, such as ann@example.com';
+function readAddress(field: FileField): RuleValue<string> {
+  const what = expectedOf(addressField);
   const text = field.literal(what);
-  if (text === '') return () => '';
-  if (!text.includes('{') && !oneAddress.test(text)) field.refuse(what, JSON.stringify(text));
-  const addressOf = field.text(what);
+  if (text !== '' && !text.includes('{') && !oneAddress.test(text)) field.refuse(what, JSON.stringify(text));
+  const addressOf = field.read(addressField);
   return (message) => {
     const address = addressOf(message);
     if (oneAddress.test(address)) return address;

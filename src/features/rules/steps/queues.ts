@@ -1,9 +1,11 @@
-import type { RuleField, RuleStep, RuleValue } from '../api.js';
+import type { RuleStep, RuleValue } from '../api.js';
+import type { FileField } from '../fields/file-field.js';
+import { actionFields } from '../options.js';
 import { createAction, servicesOf, toOutput } from './step-parts.js';
 
 /** `stream`: appends the selected value to a stream and hands on its sequence number. */
 export const stream: RuleStep<Target> = {
-  read: (field) => readTarget(field, 'stream'),
+  read: (field: FileField) => toTarget(field.read(actionFields.stream)),
   compile: ({ name, topic }, context) => {
     const services = servicesOf(context);
     return createAction('stream', (message) => services.append(name, toOutput(context, message, topic(message))));
@@ -12,7 +14,7 @@ export const stream: RuleStep<Target> = {
 
 /** `bridge`: puts the selected value into the queue of a bridge. */
 export const bridge: RuleStep<Target> = {
-  read: (field) => readTarget(field, 'bridge'),
+  read: (field: FileField) => toTarget(field.read(actionFields.bridge)),
   compile: ({ name, topic }, context) => {
     const services = servicesOf(context);
     return createAction('bridge', (message) => services.forward(name, toOutput(context, message, topic(message))));
@@ -24,10 +26,7 @@ interface Target {
   readonly topic: RuleValue<string>;
 }
 
-function readTarget(field: RuleField, kind: string): Target {
-  const fields = field.isMap ? field.fields('a map with name and topic', ['name', 'topic']) : undefined;
-  return {
-    name: (fields?.required('name') ?? field).literal(`the name of a ${kind}`),
-    topic: fields?.optional('topic')?.topic('a topic, such as /hot/{device}') ?? ((message) => message.topic),
-  };
+function toTarget(given: string | (Pick<Target, 'name'> & Partial<Target>)): Target {
+  const { name, topic } = typeof given === 'string' ? { name: given, topic: undefined } : given;
+  return { name, topic: topic ?? ((message) => message.topic) };
 }

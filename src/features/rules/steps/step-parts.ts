@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import { waitFor } from '../../../core/time/waiting.js';
 import type { RuleOutput, RuleServices } from '../api/rule-services.js';
-import type { RuleContext, RuleField, RuleFieldMap, RuleMessage, RuleNode, RuleValue } from '../api.js';
+import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
 import { countHop } from '../rule-hops.js';
 
 /** The `output` of a step whose result nobody uses. A step that gets it need not build a result. */
@@ -45,35 +45,6 @@ export function toOutput(context: RuleContext, message: RuleMessage, topic: stri
     ...(id === undefined ? {} : { id }),
     ...(context.key === undefined ? {} : { key: context.key(message) }),
   };
-}
-
-/** The field `timeoutMs` of an action. */
-export function readTimeout(fields: RuleFieldMap): number {
-  const field = fields.optional('timeoutMs');
-  const timeoutMs = field?.count('a whole number of milliseconds, 1 or more') ?? 10_000;
-  if (timeoutMs >= 2 ** 31) field?.refuse('a timeout of at most 24 days', String(timeoutMs));
-  return timeoutMs;
-}
-
-/** A text that may come from outside the rule file. */
-export type SecretText = (message: RuleMessage, services: Pick<RuleServices, 'readSecret'>) => string | Promise<string>;
-
-/** A rule chooses its server. Without these limits, its author could send any secret of a node there. */
-const secretNames = {
-  env: { form: /^RULE_\w+$/, what: 'a variable that begins with RULE_' },
-  file: { form: /^\w[\w.-]*$/, what: 'the name of a file in the folder SCALEBUS_RULE_SECRETS, without a path' },
-};
-
-/** Reads `{ env: NAME }`, `{ file: NAME }`, or else what `readPlain` takes. */
-export function readSecretText(field: RuleField, readPlain: (field: RuleField) => RuleValue<string>): SecretText {
-  if (!field.isMap) return readPlain(field);
-  const fields = field.fields('{ env: NAME } or { file: NAME }', ['env', 'file']);
-  const source = fields.optional('file') === undefined ? 'env' : 'file';
-  if (source === 'file') fields.optional('env')?.refuse('env or file', 'both');
-  const name = fields.required(source).literal('the name of an environment variable or a file');
-  const { form, what } = secretNames[source];
-  if (name !== '' && !form.test(name)) fields.required(source).refuse(what, JSON.stringify(name));
-  return (_, services) => services.readSecret(source, name);
 }
 
 /** Waits. Rejects with `cancelled` when the rule stops. */

@@ -1,32 +1,27 @@
+import { expectedOf } from '../../../config/faults.js';
 import { type ConnectTls, isPem, pemFields } from '../../../io/tls/tls-options.js';
-import type { RuleField } from '../api.js';
-import { readSecretText, type SecretText } from './step-parts.js';
+import type { RuleMessage } from '../api.js';
+import type { FileField } from '../fields/file-field.js';
+import { secretMark } from '../fields/read-secret.js';
+import { tlsFields } from '../options.js';
+import type { UsedSecrets } from './used-secrets.js';
 
 /** Gives `{ tls }` with the current secrets, or nothing for a step without that field. */
-export type StepTls = (...given: Parameters<SecretText>) => Promise<{ readonly tls?: ConnectTls }>;
+export type StepTls = (message: RuleMessage, secrets: UsedSecrets) => Promise<{ readonly tls?: ConnectTls }>;
 
-const textNames = ['ca', 'cert', 'key', 'passphrase', 'crl', 'servername'];
-
-/** Reads the field `tls`. A rule may use only its secrets, so a plain text is never a path. */
-export function readStepTls(field: RuleField | undefined): StepTls {
+/** Reads the field `tls`. */
+export function readStepTls(field: FileField | undefined): StepTls {
   if (field === undefined) return () => Promise.resolve({});
-  const fields = field.fields('a map such as { ca: { file: ca.pem } }', [...textNames, 'verify']);
-  const texts = textNames.flatMap((name) => {
-    const part = fields.optional(name);
-    return part === undefined ? [] : [[name, readSecretText(part, (plain) => readPlain(name, plain))] as const];
-  });
-  const verify = fields.optional('verify')?.choice(['true', 'false']);
-  return async (message, services) => {
+  const fields = field.open(tlsFields);
+  const { verify, ...texts } = fields.all();
+  for (const name of pemFields) {
+    const text = texts[name]?.outline ?? secretMark;
+    if (text === secretMark || isPem(text)) continue;
+    fields.required(name).refuse(expectedOf(tlsFields.shape.ca), 'another text');
+  }
+  return async (message, secrets) => {
     const read: Record<string, string> = {};
-    for (const [name, text] of texts) read[name] = await text(message, services);
-    return { tls: { ...read, ...(verify !== undefined && { rejectUnauthorized: verify === 'true' }) } };
+    for (const [name, text] of Object.entries(texts)) read[name] = await secrets.resolve(text.piecesOf(message));
+    return { tls: { ...read, ...(verify !== undefined && { rejectUnauthorized: verify }) } };
   };
-}
-
-function readPlain(name: string, field: RuleField): () => string {
-  const isPemField = pemFields.some((one) => one === name);
-  const what = `${isPemField ? 'PEM text' : 'a text'}, { env: NAME } or { file: NAME }`;
-  const text = field.literal(what);
-  if (isPemField && text !== '' && !isPem(text)) field.refuse(what, 'another text');
-  return () => text;
 }

@@ -1,4 +1,6 @@
 import type { RuleStep, RuleValue } from '../api.js';
+import type { FileField } from '../fields/file-field.js';
+import { actionFields } from '../options.js';
 import { countHop } from '../rule-hops.js';
 import { ignoreOutput, withStepId } from './step-parts.js';
 
@@ -7,7 +9,7 @@ import { ignoreOutput, withStepId } from './step-parts.js';
  * that a ring of rules ends.
  */
 export const to: RuleStep<RuleValue<string>> = {
-  read: (field) => field.topic('a topic, such as /alarm/{device}'),
+  read: (field: FileField) => field.read(actionFields.to),
   compile: (topicOf, context) => ({
     kind: 'publish',
     handle(message, output) {

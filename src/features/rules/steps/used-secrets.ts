@@ -1,4 +1,5 @@
 import type { RuleServices } from '../api/rule-services.js';
+import type { NamedSecret } from '../fields/read-secret.js';
 
 /** The secrets of one request. Servers repeat a wrong path or token in their answer, which goes to the log and the console. */
 export class UsedSecrets {
@@ -9,14 +10,21 @@ export class UsedSecrets {
     this.#services = services;
   }
 
-  async readSecret(source: 'env' | 'file', name: string): Promise<string> {
-    const secret = await this.#services.readSecret(source, name);
-    this.#parts.push(secret, ...(secret.match(/[\w-]{6,}/g) ?? []));
-    return secret;
+  /** Joins the pieces of a text, and reads each secret in it. */
+  async resolve(pieces: readonly (string | NamedSecret)[]): Promise<string> {
+    let text = '';
+    for (const piece of pieces) text += typeof piece === 'string' ? piece : await this.#read(piece);
+    return text;
   }
 
   /** Replaces each secret, and each longer word of one. */
   hide(text: string): string {
     return this.#parts.reduce((rest, part) => rest.replaceAll(part, '***'), text);
+  }
+
+  async #read({ source, name, text }: NamedSecret): Promise<string> {
+    const secret = text ?? (await this.#services.readSecret(source, name));
+    this.#parts.push(secret, ...(secret.match(/[\w-]{6,}/g) ?? []));
+    return secret;
   }
 }

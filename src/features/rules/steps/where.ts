@@ -1,10 +1,12 @@
 import type { RuleStep, RuleValue } from '../api.js';
+import type { FileField } from '../fields/file-field.js';
+import { actionFields } from '../options.js';
 
 /** `where`: only messages for which the condition is true go on. */
 export const where: RuleStep<RuleValue<boolean>> = {
   role: 'filter',
   default: () => true,
-  read: (field) => field.condition('a condition, such as value.properties.temperature > 30'),
+  read: (field: FileField) => field.read(actionFields.where),
   compile: (holds, { counters }) => ({
     kind: 'where',
     handle(message, output) {

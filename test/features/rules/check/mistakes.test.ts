@@ -59,7 +59,7 @@ describe('mistakes in rules', () => {
     );
     for (const text of [
       ruleExample,
-      linesOf(others.filter((name) => name !== 'everyMs')),
+      linesOf(others.filter((name) => name !== 'every')),
       linesOf(others.filter((name) => name !== 'alarm')),
       linesOf(['name', 'from', 'each', 'stream', ...windowed]),
       linesOf(['name', 'at', 'timeZone', 'stream']),

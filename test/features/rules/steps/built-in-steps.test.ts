@@ -55,7 +55,6 @@ checkRuleNode(mocha, 'command', () => {
     name: () => 'fan',
     input: ({ value }: RuleMessage) => value,
     timeoutMs: 1000,
-    answerTo: undefined,
   };
   return {
     node: compile(command, settings, { bus, clock: simulator }),

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
 import { createNode } from '../../../../src/node/create-node.js';
 import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
+import { startRules } from '../../../../src/features/rules/node-rules.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { runRuleText } from '../cluster-rules.js';
 import { outputsOf } from '../trial-fixture.js';
@@ -67,6 +68,43 @@ describe('steps that reach other servers', () => {
     statuses.push(0);
     assert.match(String(await run(`http: { url: 'http://${web.host}', timeoutMs: 50 }`)), /within 50 ms/);
     statuses.length = 0;
+  });
+
+  it('resolve a variable inside a URL, a header and a password', async () => {
+    process.env['RULE_TEST_TOKEN'] = 'T0/B1';
+    const headers = "{ authorization: 'Bearer ${RULE_TEST_TOKEN}', price: '${value}' }";
+    await run(`http: { url: 'http://${web.host}/\${RULE_TEST_TOKEN}/{value}', headers: ${headers} }`, 'a/b');
+    process.env['RULE_TEST_TOKEN'] = `http://${web.host}`;
+    await run("http: { url: '${RULE_TEST_TOKEN}/{value}' }", 5);
+    assert.deepEqual(
+      web.got.map((got) => [got.line, got.headers.authorization, got.headers['price']]),
+      [
+        ['POST /T0/B1/a%2Fb', 'Bearer T0/B1', '$a/b'],
+        ['POST /5', undefined, undefined],
+      ],
+    );
+    process.env['RULE_TEST_TOKEN'] = 'hush';
+    const login = `server: 'smtp://${mail.host}', user: ann, password: '\${RULE_TEST_TOKEN}'`;
+    await run(`notify: { mail: { ${login}, from: a@example.com, to: b@example.com }, text: hot }`);
+    assert.ok(mail.got.includes(`AUTH PLAIN ${Buffer.from('\0ann\0hush').toString('base64')}`), mail.got.join('\n'));
+  });
+
+  it('take a secret from a file beside the rule file', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'scalebus-rule-'));
+    try {
+      const file = join(folder, 'r.yaml');
+      const http = `{ url: 'http://${web.host}', headers: { token: !file token.txt } }`;
+      writeFileSync(file, `name: r\nfrom: /in\nsteps: [{ http: ${http} }, { to: /end }]`);
+      await assert.rejects(startRules(node, [file]), /r.yaml:3:.*token.txt/);
+      writeFileSync(join(folder, 'token.txt'), 'hush\r\n');
+      await startRules(node, [file]);
+      const end = new Promise((resolve) => node.bus.subscribe('/end', resolve));
+      node.bus.publish('/in', 1);
+      await end;
+      assert.equal(web.got[0]?.headers['token'], 'hush');
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
   });
 
   it('read only the secrets that are meant for rules, and none in a trial', async () => {

@@ -1,0 +1,63 @@
+import type { Field, PresenceIn, Resolved, ResolvedShape, Shape } from '../../../config/field.js';
+import { read } from '../../../config/read.js';
+import type { RuleField, RuleFieldMap } from '../api.js';
+
+/** A field that can be read by its declaration. */
+interface ReadableField extends RuleField {
+  readonly name: string;
+  read(declared: Field): unknown;
+}
+
+/** The fields of one map in a rule file, with their declarations. */
+export class FieldMap<S extends Shape, F extends ReadableField> implements RuleFieldMap {
+  readonly optional: (name: string) => F | undefined;
+  readonly #shape: S;
+  readonly #missing: (name: string) => F;
+
+  constructor(shape: S, find: (name: string) => F | undefined, missing: (name: string) => F) {
+    this.optional = find;
+    this.#shape = shape;
+    this.#missing = missing;
+  }
+
+  readonly required = (name: string): F => this.optional(name) ?? this.#missing(name);
+
+  /** The value of one field, or its default. */
+  get<Name extends keyof S & string>(
+    name: Name,
+  ): Resolved<S[Name]> | (PresenceIn<S[Name]> extends 'optional' ? undefined : never);
+  get(name: string): unknown {
+    const declared = this.#shape[name];
+    const field = declared?.traits.required === true ? this.required(name) : this.optional(name);
+    if (declared === undefined || field !== undefined) return declared && field?.read(declared);
+    return declared.traits.usual === undefined ? undefined : read(declared, declared.traits.usual);
+  }
+
+  /** The values of all fields. */
+  all(): ResolvedShape<S>;
+  all(): unknown {
+    const entries = Object.keys(this.#shape).map((name) => [name, this.get(name)] as const);
+    return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+  }
+
+  /** The same map, with each field changed or hidden. */
+  map(change: (field: F, name: string) => F | undefined): FieldMap<S, F> {
+    const find = (name: string): F | undefined => {
+      const field = this.optional(name);
+      return field && change(field, name);
+    };
+    return new FieldMap(this.#shape, find, this.#missing);
+  }
+
+  /** Reports each of these fields that the map lacks. */
+  require(names: readonly (keyof S & string)[]): void {
+    for (const [name, declared] of Object.entries(this.#shape)) {
+      if (names.includes(name) && this.optional(name) === undefined) this.#missing(name).read(declared);
+    }
+  }
+
+  /** Reports each of these fields that the map has. `found` follows the name of the field. */
+  refuse(names: readonly string[], expected: string, found: string): void {
+    for (const field of names.map(this.optional)) field?.refuse(expected, `${field.name} ${found}`);
+  }
+}

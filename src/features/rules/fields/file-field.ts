@@ -1,0 +1,325 @@
+import { isMap, isScalar, isSeq, type ParsedNode } from 'yaml';
+import { expectedOf } from '../../../config/faults.js';
+import {
+  type Field,
+  type FieldFault,
+  type Group,
+  type Resolved,
+  type Shape,
+  unitNameOf,
+} from '../../../config/field.js';
+import { choice, count, duration, fields } from '../../../config/kinds.js';
+import { readValue } from '../../../config/read.js';
+import { findSpelling, suggestName } from '../../../config/similar-names.js';
+import { durationToText } from '../../../config/units.js';
+import type { YamlDocument } from '../../../config/yaml.js';
+import { matchesSegments, type TopicPattern, topicToSegments } from '../../../core/topic.js';
+import type { PlacedText, ReportFault, TextPlace } from '../../../expression/api.js';
+import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
+import { TemplateCompiler } from '../../../expression/template-compiler.js';
+import type { RuleField, RuleFieldMap, RuleValue } from '../api.js';
+import { FieldMap } from './field-map.js';
+import { describe, placeIn, placeOfTag } from './yaml-nodes.js';
+
+/** Where the secrets of one file come from. */
+export interface SecretSource {
+  /** Gives the text for `!file`, or throws. A rule that is only checked or tried has none. */
+  readonly readFile?: (name: string) => string;
+  /** The rule was stored before placeholders were resolved, so they stay its text. */
+  readonly keepsPlaceholders?: boolean | undefined;
+  readonly warn?: ((message: string) => void) | undefined;
+}
+
+/** What the fields of one rule share. */
+export interface FieldScope {
+  readonly document: YamlDocument;
+  readonly report: ReportFault;
+  readonly expressions: ExpressionCompiler;
+  /** The topics that the rule subscribes to. */
+  readonly patterns: readonly TopicPattern[];
+  readonly secrets: SecretSource;
+}
+
+/** Where a field stands. Without a node it is missing, and reading it reports that. */
+interface Spot {
+  readonly node: ParsedNode | undefined;
+  readonly offset: number;
+  /** The name that the documents use for it. */
+  readonly name: string;
+  /** It stands under the name without `Ms`. */
+  readonly needsUnit?: boolean;
+}
+
+/** A map of a rule file with these declarations. */
+export type FileMap<S extends Shape> = FieldMap<S, FileField>;
+
+/** A field of a rule file. Built-in steps read it by their declarations, and the steps of programs by the methods of `RuleField`. */
+export class FileField implements RuleField {
+  readonly scope: FieldScope;
+  readonly #spot: Spot;
+
+  constructor(scope: FieldScope, spot: Spot) {
+    this.scope = scope;
+    this.#spot = spot;
+  }
+
+  get node(): ParsedNode | undefined {
+    return this.#spot.node;
+  }
+
+  get name(): string {
+    return this.#spot.name;
+  }
+
+  get isMap(): boolean {
+    return isMap(this.node);
+  }
+
+  /** The value of the field. After a mistake it is a stand-in. */
+  read<F extends Field>(declared: F): Resolved<F>;
+  read(declared: Field): unknown {
+    const { form } = declared;
+    const what = expectedOf(declared);
+    if (isCompiled(form)) return form.compile(this, what);
+    if (form.kind === 'text') return this.literal(what);
+    if (form.kind === 'group') return this.open({ traits: declared.traits, form, shape: form.shape }).all();
+    if (form.kind === 'list') return this.items(what).map((item) => item.read(form.item));
+    if (form.kind !== 'either') return this.#readLeaf(declared, what);
+    return this.read(
+      form.choices.find((one) => (one.form.kind === 'group') === this.isMap) ?? form.choices[0] ?? declared,
+    );
+  }
+
+  /** A map with these names and no others. By default they are those of the group. */
+  open<S extends Shape>(group: Group<S>, names: readonly string[] = Object.keys(group.shape)): FileMap<S> {
+    const { node, scope } = this;
+    const shape: Shape = group.shape;
+    // A step of the program wins over the name without `Ms`.
+    const shown = names.map((name) => {
+      const short =
+        Object.hasOwn(shape, name) && shape[name] !== undefined ? unitNameOf(shape, name, shape[name]) : undefined;
+      return short === undefined || findSpelling(short, names) !== undefined ? name : short;
+    });
+    const found = new Map<string, FileField>();
+    if (!isMap(node)) this.refuse(expectedOf(group), describe(node));
+    for (const { key, value } of isMap(node) ? node.items : []) {
+      const given = isScalar(key) ? String(key.value) : '';
+      const spelling = findSpelling(given, [...names, ...shown]);
+      const index = [...names, ...shown].indexOf(spelling ?? '') % names.length;
+      const [name, short = ''] = [names[index], shown[index]];
+      const place = scope.document.placeAt(key.range[0]);
+      if (name === undefined) scope.report(place, `one of ${shown.join(', ')}`, suggestName(given, shown));
+      else if (found.has(name)) scope.report(place, `the field ${short} once`, `${given} as well`);
+      else if (value !== null) found.set(name, this.#child(value, short, spelling !== name));
+    }
+    // One fault is enough for a map that is none.
+    const missing = isMap(node) ? scope : { ...scope, report: () => undefined };
+    return new FieldMap(
+      group.shape,
+      (name) => found.get(name),
+      (name) => new FileField(missing, { ...this.#spot, node: undefined, name }),
+    );
+  }
+
+  /** The same field in another scope. */
+  with(change: Partial<FieldScope>): FileField {
+    return new FileField({ ...this.scope, ...change }, this.#spot);
+  }
+
+  /** A text with its positions. A number or a word such as `true` counts as the text that the file has, because an expression may look like that. */
+  placed(what: string, takesFile = false): PlacedText | undefined {
+    const { node, scope } = this;
+    if (node?.tag === '!file' && !takesFile) {
+      scope.report(placeOfTag(scope.document, node), '!file only for a table or a secret', 'the YAML tag !file');
+      return undefined;
+    }
+    const text =
+      isScalar(node) && node.value !== null ? (typeof node.value === 'string' ? node.value : node.source) : '';
+    if (node !== undefined && text.trim() !== '') {
+      return { text, place: (offset) => placeIn(scope.document, node, text, offset) };
+    }
+    this.refuse(what, describe(node));
+    return undefined;
+  }
+
+  get templates(): TemplateCompiler {
+    return new TemplateCompiler(this.scope.expressions, this.scope.report);
+  }
+
+  condition(what: string): RuleValue<boolean> {
+    return this.#compile(what, (text) => this.scope.expressions.compileCondition(text)) ?? (() => false);
+  }
+
+  expression(what: string): RuleValue {
+    return this.#compile(what, (text) => this.scope.expressions.compile(text)) ?? (() => undefined);
+  }
+
+  text(what: string, escape?: (text: string) => string): RuleValue<string> {
+    return this.#compile(what, (text) => this.templates.compileText(text, escape)) ?? (() => '');
+  }
+
+  topic(what: string, options?: { readonly isPublished: boolean }): RuleValue<string> {
+    const patterns = options?.isPublished === false ? [] : this.scope.patterns;
+    return this.#compile(what, (text) => this.#compileTopic(text, patterns)) ?? (() => '');
+  }
+
+  value(): RuleValue {
+    return this.node === undefined ? this.expression('a value') : this.#valueAt(0);
+  }
+
+  count(what: string): number {
+    return this.read(count({ expected: what }));
+  }
+
+  duration(what: string): number {
+    return this.read(duration({ expected: what, bare: 'refused' }));
+  }
+
+  literal(what: string): string {
+    return this.placed(what)?.text ?? '';
+  }
+
+  choice<Word extends string>(words: readonly [Word, ...Word[]]): Word {
+    return this.read(choice(words, { expected: `one of ${words.join(', ')}` }));
+  }
+
+  entries(what: string): readonly (readonly [string, FileField])[] {
+    const { node } = this;
+    if (!isMap(node)) this.refuse(what, describe(node));
+    return (isMap(node) ? node.items : []).map(({ key, value }) => {
+      const name = isScalar(key) ? String(key.value) : '';
+      return [name, new FileField(this.scope, { node: value ?? undefined, offset: (value ?? key).range[0], name })];
+    });
+  }
+
+  items(what: string): readonly FileField[] {
+    const { node } = this;
+    if (node !== undefined && !isSeq(node)) return [this];
+    const items = node?.items ?? [];
+    if (items.length === 0) this.refuse(what, 'an empty list');
+    return items.map((item) => this.#child(item));
+  }
+
+  withVariables(names: readonly string[]): FileField {
+    const { expressions } = this.scope;
+    const missing = names.filter((name) => !expressions.names.includes(name));
+    return missing.length === 0 ? this : this.with({ expressions: expressions.withVariables(missing) });
+  }
+
+  isFreeName(name: string): boolean {
+    if (this.node === undefined || !/^[A-Za-z]\w{0,62}$/.test(name) || name in Object.prototype) return false;
+    return !reservedNames.test(name) && !this.scope.expressions.names.includes(name);
+  }
+
+  fields(what: string, names: readonly string[]): RuleFieldMap {
+    return this.open(fields({}, { expected: what }), names);
+  }
+
+  refuse(expected: string, found: string): void {
+    if (this.node === undefined) this.scope.report(this.#place, `a field "${this.name}": ${expected}`, 'none');
+    else this.scope.report(this.#place, expected, found);
+  }
+
+  get #place(): TextPlace {
+    return this.scope.document.placeAt(this.#spot.offset);
+  }
+
+  #child(node: ParsedNode, name = '', needsUnit = false): FileField {
+    return new FileField(this.scope, { node, offset: node.range[0], name, needsUnit });
+  }
+
+  #readLeaf(declared: Field, given: string): unknown {
+    const { form } = declared;
+    const { node, needsUnit = false } = this.#spot;
+    const what = form.kind === 'duration' && node !== undefined ? `${given} (${describeTimes(form)})` : given;
+    if (this.placed(what) !== undefined && isScalar(node)) {
+      const faults: FieldFault[] = [];
+      const options = { from: 'file' } as const;
+      const value = readValue(declared, {
+        value: node.value,
+        typed: node.source,
+        path: [],
+        options,
+        faults,
+        needsUnit,
+      });
+      if (faults.length === 0) return value;
+      this.refuse(what, describe(node));
+    }
+    if (form.kind === 'choice') return form.words[0];
+    return form.kind === 'boolean' ? false : form.kind === 'duration' ? standInMs : 1;
+  }
+
+  #compile<T>(what: string, compile: (text: PlacedText) => T | undefined): T | undefined {
+    const text = this.placed(what);
+    return text === undefined ? undefined : compile(text);
+  }
+
+  #compileTopic(placed: PlacedText, patterns: FieldScope['patterns']): RuleValue<string> | undefined {
+    const { text } = placed;
+    const topic = this.templates.compileTopic(placed);
+    if (topic === undefined || text.includes('{')) return topic;
+    const segments = topicToSegments(text.startsWith('/') ? text : `/${text}`);
+    if (patterns.some((pattern) => matchesSegments(pattern.segments, segments))) {
+      this.scope.report(placed.place(0), 'a topic that the rule does not listen to itself', text);
+    }
+    return topic;
+  }
+
+  #valueAt(depth: number): RuleValue {
+    const { node } = this;
+    if (depth > depthMax) {
+      this.refuse(`nesting of at most ${depthMax}`, 'more');
+      return () => undefined;
+    }
+    if (isMap(node)) return this.#mapOf(node.items, depth);
+    if (isSeq(node)) {
+      const items = node.items.map((item) => this.#child(item).#valueAt(depth + 1));
+      return (message) => items.map((item) => item(message));
+    }
+    const value = isScalar(node) ? node.value : undefined;
+    if (value === null || typeof value === 'number' || typeof value === 'boolean') return () => value;
+    return this.expression('an expression, a number, true or false, a map or a list');
+  }
+
+  #mapOf(items: readonly { key: ParsedNode; value: ParsedNode | null }[], depth: number): RuleValue {
+    const parts: { readonly name: string; readonly compute: RuleValue }[] = [];
+    for (const { key, value } of items) {
+      const name = isScalar(key) ? String(key.value) : '';
+      // YAML 1.1 merges the fields of another map here. YAML 1.2 does not, and would make a field of that name.
+      if (name === '<<') this.#child(key).refuse('each field by itself; rules merge no maps', '<<');
+      else if (value !== null) parts.push({ name, compute: this.#child(value).#valueAt(depth + 1) });
+    }
+    // The copy has all its fields from the start, which is fast, and makes `__proto__` an ordinary name.
+    const shape: Record<string, unknown> = Object.fromEntries(parts.map(({ name }) => [name, null]));
+    return (message) => {
+      const map = { ...shape };
+      for (const { name, compute } of parts) map[name] = compute(message);
+      return map;
+    };
+  }
+}
+
+/** The form of a field that has expressions. It says how the field is compiled. */
+export interface Compiled {
+  compile(field: FileField, what: string): unknown;
+}
+
+function isCompiled(form: object): form is Compiled {
+  return 'compile' in form;
+}
+
+function describeTimes({ least, most }: { readonly least: number; readonly most: number }): string {
+  const limit = most < Number.MAX_SAFE_INTEGER ? `, ${durationToText(most)} or less` : '';
+  return `${least === 1 ? 'a number above 0' : `${durationToText(least)} or more,`} with ms, s, m, h or d${limit}`;
+}
+
+/** Nobody writes a deeper value by hand. */
+const depthMax = 16;
+
+/** A time that every field accepts, so that one mistake gives one fault. */
+const standInMs = 60_000;
+
+/** Words and types of the expression language. */
+const reservedNames =
+  /^(as|break|const|continue|else|for|function|if|import|in|let|loop|package|namespace|return|var|void|while|prototype|true|false|null|null_type|bool|bytes|double|dyn|int|uint|list|map|string|type|optional|google|cel)$/;

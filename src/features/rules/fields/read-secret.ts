@@ -1,0 +1,104 @@
+import { findPlaceholderWarning, type SecretPart, splitSecret } from '../../../config/secret-text.js';
+import { errorText } from '../../../core/errors.js';
+import type { PlacedText } from '../../../expression/api.js';
+import type { RuleMessage, RuleValue } from '../api.js';
+import type { FileField } from './file-field.js';
+
+/** A secret by its name. One that came by `!file` has its text already. */
+export type NamedSecret = Exclude<SecretPart, string> & { readonly text?: string };
+
+/** A text whose secrets are read at each use. */
+export interface SecretText {
+  /** The text as it is written, with `secretMark` in place of each secret. */
+  readonly outline: string;
+  piecesOf(message: RuleMessage): readonly (string | NamedSecret)[];
+}
+
+/** Stands for a secret in a text that is checked. */
+export const secretMark = '\0';
+
+/** A rule chooses its server. Without these limits, its author could send any secret of a node there. */
+const secretNames = {
+  env: { form: /^RULE_\w+$/, what: 'a variable that begins with RULE_' },
+  file: { form: /^\w[\w.-]*$/, what: 'the name of a file in the folder SCALEBUS_RULE_SECRETS, without a path' },
+};
+
+/** Reads `{ env: NAME }`, `{ file: NAME }`, `!file`, or a text with `${NAME}`. With `escape` the text is a template. */
+export function readSecret(field: FileField, what: string, escape?: (text: string) => string): SecretText {
+  if (field.isMap) return toSecret([readNamed(field)]);
+  const placed = field.placed(what, true);
+  if (placed === undefined) return toSecret([standIn]);
+  try {
+    if (field.node?.tag === '!file') return toSecret([readFile(field, placed.text)]);
+    return escape === undefined ? toSecret(readPlain(field, placed.text)) : readTemplate(field, placed, escape);
+  } catch (error) {
+    field.refuse(what, `a mistake: ${errorText(error)}`);
+    return toSecret([standIn]);
+  }
+}
+
+/** Joins pieces, with `secretMark` in place of each secret. */
+export function toOutline(pieces: readonly (string | NamedSecret)[]): string {
+  return pieces.map((piece) => (typeof piece === 'string' ? piece : secretMark)).join('');
+}
+
+const standIn: NamedSecret = { source: 'file', name: '' };
+
+function toSecret(pieces: readonly (string | NamedSecret)[]): SecretText {
+  return { outline: toOutline(pieces), piecesOf: () => pieces };
+}
+
+function readNamed(field: FileField): NamedSecret {
+  const fields = field.fields('{ env: NAME } or { file: NAME }', ['env', 'file']);
+  const source = fields.optional('file') === undefined ? 'env' : 'file';
+  if (source === 'file') fields.optional('env')?.refuse('env or file', 'both');
+  const name = fields.required(source).literal('the name of an environment variable or a file');
+  return checkName(fields.required(source), { source, name });
+}
+
+function checkName(field: Pick<FileField, 'refuse'>, secret: NamedSecret): NamedSecret {
+  const { form, what } = secretNames[secret.source];
+  if (secret.name !== '' && !form.test(secret.name)) field.refuse(what, JSON.stringify(secret.name));
+  return secret;
+}
+
+function readFile({ scope }: FileField, name: string): NamedSecret {
+  const text = scope.secrets.readFile?.(name).trim() ?? `!file ${name}`;
+  if (text === '') throw new Error(`the file ${name} is empty`);
+  return { source: 'file', name, text };
+}
+
+function readPlain(field: FileField, text: string): readonly SecretPart[] {
+  const { keepsPlaceholders, warn } = field.scope.secrets;
+  if (keepsPlaceholders !== true) {
+    return splitSecret(text).map((part) => (typeof part === 'string' ? part : checkName(field, part)));
+  }
+  const warning = findPlaceholderWarning(text);
+  if (warning !== undefined) warn?.(`${field.name}: ${warning}`);
+  return [text];
+}
+
+/** `${device}` is a dollar sign before an expression, so only a name that expressions do not have is a placeholder. */
+function readTemplate(field: FileField, placed: PlacedText, escape: (text: string) => string): SecretText {
+  const written: (string | NamedSecret)[] = [];
+  const parts: (RuleValue<string> | NamedSecret)[] = [];
+  let done = 0;
+  const addText = (end: number): void => {
+    const [start, text] = [done, placed.text.slice(done, end)];
+    written.push(text);
+    parts.push(field.templates.compileText({ text, place: (at) => placed.place(start + at) }, escape) ?? standIn);
+  };
+  for (const { 0: whole, 1: name = '', index } of placed.text.matchAll(/\$\{(\w+)\}/g)) {
+    if (!field.isFreeName(name)) continue;
+    addText(index);
+    const secret = checkName(field, { source: 'env', name });
+    written.push(secret);
+    parts.push(secret);
+    done = index + whole.length;
+  }
+  addText(placed.text.length);
+  return {
+    outline: toOutline(written),
+    piecesOf: (message) => parts.map((part) => (typeof part === 'function' ? part(message) : part)),
+  };
+}

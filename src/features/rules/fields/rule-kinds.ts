@@ -1,0 +1,48 @@
+import type { Field } from '../../../config/field.js';
+import { data, lateSecret, text } from '../../../config/kinds.js';
+import type { RuleValue } from '../api.js';
+import type { Compiled, FileField } from './file-field.js';
+import { readSecret, type SecretText } from './read-secret.js';
+
+type Kind<Out> = Field<unknown, Out, 'optional'>;
+
+/** `written` is what editors accept for the field. */
+function compiled<Out>(written: Field, expected: string, compile: (field: FileField, what: string) => Out): Kind<Out> {
+  const form: Field['form'] & Compiled = { ...written.form, compile };
+  return { form, traits: { expected } };
+}
+
+/** An expression that gives true or false. */
+export function condition(expected: string): Kind<RuleValue<boolean>> {
+  return compiled(data(), expected, (field, what) => field.condition(what));
+}
+
+/** An expression. */
+export function expression(expected: string): Kind<RuleValue> {
+  return compiled(data(), expected, (field, what) => field.expression(what));
+}
+
+/** A text that may contain `{expressions}`. */
+export function template(expected: string): Kind<RuleValue<string>> {
+  return compiled(text(), expected, (field, what) => field.text(what));
+}
+
+/** A topic to publish on. Each `{expression}` becomes one segment. */
+export function topic(expected: string): Kind<RuleValue<string>> {
+  return compiled(text(), expected, (field, what) => field.topic(what));
+}
+
+/** Maps, lists, numbers, true, false and null; each text in them is an expression. */
+export function value(): Kind<RuleValue> {
+  return compiled(data(), 'a value with expressions', (field) => field.value());
+}
+
+/** A text that may be a secret, or hold some. With `escape` it may contain `{expressions}`, whose results go through that function. */
+export function secret(expected: string, escape?: (text: string) => string): Kind<SecretText> {
+  return compiled(lateSecret(), expected, (field, what) => readSecret(field, what, escape));
+}
+
+/** The same field, which must be given. */
+export function required<In, Out>(field: Field<In, Out>): Field<In, Out, 'required'> {
+  return { form: field.form, traits: { ...field.traits, required: true } };
+}

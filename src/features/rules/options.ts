@@ -1,0 +1,387 @@
+import type { Field } from '../../config/field.js';
+import { boolean, choice, count, duration, either, fields, having, lazy, list, map, text } from '../../config/kinds.js';
+import { retry } from '../../config/retry-field.js';
+import { alarmSeverities } from './api/rule-state.js';
+import { condition, expression, required, secret, template, topic, value } from './fields/rule-kinds.js';
+import { aggregateKinds } from './machine/aggregates.js';
+
+const time = (expected: string): Field<unknown, number, 'optional'> => duration({ expected, bare: 'refused' });
+const timeoutMs = duration({ usual: '10s', most: 2 ** 31 - 1, expected: 'a timeout, such as 10s' });
+const timeZone = text({ expected: 'a time zone, such as Europe/Berlin' });
+const url = secret(
+  'a URL that begins with http:// or https:// and a host without {expressions} or password',
+  encodeURIComponent,
+);
+const login = secret('a text, ${NAME}, { env: NAME }, { file: NAME } or !file');
+
+const pem = secret('PEM text, ${NAME}, { env: NAME }, { file: NAME } or !file');
+
+/** The field `tls` of a step. A rule may use only its secrets, so a plain text is never a path. */
+export const tlsFields = fields(
+  {
+    /** The authorities that the certificate of the server must come from. @defaultValue those that Node.js trusts */
+    ca: pem,
+    /** The certificate of this side, with its chain. */
+    cert: pem,
+    /** The private key of `cert`. */
+    key: pem,
+    /** The passphrase of an encrypted `key`. */
+    passphrase: login,
+    /** The list of revoked certificates. */
+    crl: pem,
+    /** The name that the certificate of the server must have. @defaultValue the host */
+    servername: login,
+    /** `false` accepts every certificate, so anybody can pose as the server. @defaultValue true */
+    verify: boolean(),
+  },
+  { expected: 'a map such as { ca: { file: ca.pem } }' },
+);
+
+/** The value of one header of a request. */
+export const headerField = secret('the text of the header', String);
+
+/** One mail address. */
+export const addressField = template('one mail address, such as ann@example.com');
+
+/** The step `command`. */
+export const commandFields = fields(
+  {
+    /** The product of the device. It may hold `{expressions}`. */
+    product: required(template("the device's product, which may hold {expressions}")),
+    /** The id of the device, such as `'{device}'`. */
+    device: required(template("the device's id, such as '{device}'")),
+    /** The name of the command. It may hold `{expressions}`. */
+    name: required(template('the name of the command')),
+    /** What the device gets. Each text in it is an expression. */
+    input: value(),
+    /** The longest wait for the answer. */
+    timeoutMs,
+    /** The topic for the answer of the device, or for the reason why there is none. */
+    answerTo: topic('a topic, such as /answer/{device}'),
+    /** Whether the step waits for the answer, or only until the command is sent. */
+    wait: choice(['replied', 'sent'], { usual: 'replied' }),
+    /** Whether a command to a device that is offline fails, or is kept until the device returns. */
+    ifOffline: choice(['fail', 'keep'], { usual: 'fail' }),
+    /** With `ifOffline: keep`: how long the command is kept. */
+    keepMs: duration({ expected: 'how long the command is kept, such as 1h' }),
+  },
+  { expected: 'a command: a map with product, device and name' },
+);
+
+/** The step `call`. */
+export const callFields = fields(
+  {
+    /** The name of the service. */
+    service: required(text({ expected: 'the name of a service' })),
+    /** The name of its method. */
+    method: required(text({ expected: 'the name of a method' })),
+    /** The input of the method. Each text in it is an expression. @defaultValue the result of `select` */
+    input: value(),
+    /** The longest wait for the answer. */
+    timeoutMs,
+  },
+  { expected: 'a call: a map with service and method' },
+);
+
+/** The step `http`. */
+export const httpFields = fields(
+  {
+    /** Where the request goes. It may hold secrets, and `{expressions}` after the host. */
+    url: required(url),
+    /** The method of the request. */
+    method: choice(['POST', 'GET', 'PUT', 'PATCH', 'DELETE'], { usual: 'POST' }),
+    /** Headers by name. Their texts may hold secrets and `{expressions}`. */
+    headers: map(headerField),
+    /** Each text in it is an expression. @defaultValue the result of `select`, but none for `GET` and `DELETE` */
+    body: value(),
+    /** The longest wait for the answer. */
+    timeoutMs,
+    /** Certificates for a URL with `https://`. */
+    tls: tlsFields,
+  },
+  { expected: 'a request: a map with url' },
+);
+
+/** The field `mail` of the step `notify`. */
+export const mailFields = fields(
+  {
+    /** `smtp://HOST:PORT` or `smtps://HOST:PORT`. It may be a secret. */
+    server: required(secret('smtp://HOST:PORT or smtps://HOST:PORT, without user and password')),
+    /** The user at the server. It may be a secret. */
+    user: login,
+    /** The password of the user. It is a secret. */
+    password: login,
+    /** The address of the sender. It may hold `{expressions}`. */
+    from: required(addressField),
+    /** One address, or a list of them. They may hold `{expressions}`. */
+    to: required(list(addressField, { single: true, expected: 'a mail address or a list of them' })),
+  },
+  { expected: 'a map with server, from and to' },
+);
+
+/** The step `notify`. */
+export const notifyFields = fields(
+  {
+    /** Sends the text as mail. */
+    mail: mailFields,
+    /** Posts the text to this URL. It may hold secrets, and `{expressions}` after the host. */
+    webhook: url,
+    /** The subject of the mail. @defaultValue the text */
+    subject: template('the subject, which may hold {expressions}'),
+    /** The message. It may hold `{expressions}`. */
+    text: required(template('the text of the message, which may hold {expressions}')),
+    /** What the webhook gets. Its expressions know the finished `text`. @defaultValue `{ text: text }` */
+    body: value(),
+    /** Headers for the webhook, by name. Their texts may hold secrets and `{expressions}`. */
+    headers: map(headerField),
+    /** At most one message of each key passes in this time. */
+    every: time('the least time between two messages, such as 15m'),
+    /** What `every` limits separately. @defaultValue the key of the rule or else the topic, with the state of an alarm */
+    key: expression('an expression that gives what is limited separately'),
+    /** The longest wait for the server. */
+    timeoutMs,
+    /** Certificates for the server. With it, mail leaves only with TLS. */
+    tls: tlsFields,
+  },
+  { expected: 'a map with text, and mail or webhook' },
+);
+
+/** The step `set`. */
+export const setFields = fields(
+  {
+    /** The name of the shared map. */
+    map: required(text({ expected: 'the name of a shared map' })),
+    /** An expression that gives the key of the entry. */
+    key: required(expression('an expression that gives the key, such as device')),
+    /** Each text in it is an expression. `null` deletes the entry. @defaultValue the result of `select` */
+    value: value(),
+    /** How long the entry stays. @defaultValue for ever */
+    ttl: time('how long the entry stays, such as 1h'),
+  },
+  { expected: 'a map with map, key and value' },
+);
+
+function queue(kind: string) {
+  const name = required(text({ expected: `the name of a ${kind}` }));
+  const long = fields({
+    /** The name of the stream or bridge. */
+    name,
+    /** The topic that the event gets there. @defaultValue the one that it came on */
+    topic: topic('a topic, such as /hot/{device}'),
+  });
+  return either([name, long]);
+}
+
+/** The long form of `retry`. */
+export const retryFields = retry({ attempts: 3, backoff: '1s', backoffMax: '1m', attemptsMax: 21 });
+
+/** The short form of `retry`. It counts the tries after the first one. */
+export const retriesField = count({ least: 0, most: 20, expected: 'a number of retries from 0 to 20' });
+
+/** The older form of `retry`. It counts the tries after the first one. */
+export const timesFields = fields(
+  {
+    times: required(retriesField),
+    wait: duration({
+      usual: '1s',
+      bare: 'refused',
+      most: '1m',
+      expected: 'the time before the first retry, such as 1s',
+    }),
+  },
+  { isOld: true },
+);
+
+const steps: Field<unknown, unknown, 'optional'> = having(
+  lazy(() => stepList),
+  { expected: 'a list of steps' },
+);
+
+/** What a rule and an item of `steps` have in common. */
+export const actionFields = {
+  /** A condition. Only the events for which it is true go on. */
+  where: condition('a condition, such as value.properties.temperature > 30'),
+  /** At most one output of each key passes in this time; not with `alarm`. Without `each` it counts by `key` or by topic, and only in the memory of one node. */
+  everyMs: duration({ expected: 'the least time between two outputs, such as 5s' }),
+  /** The value that actions send. Each text in it is an expression. @defaultValue the value of the event, or the aggregates */
+  select: value(),
+  /** Publishes on this topic. An `{expression}` becomes one segment. */
+  to: topic('a topic, such as /alarm/{device}'),
+  /** Sends a command to a device. */
+  command: commandFields,
+  /** Calls a method of a service. */
+  call: callFields,
+  /** Sends a request. */
+  http: httpFields,
+  /** Sends a text to people, by mail or webhook. */
+  notify: notifyFields,
+  /** Appends to a stream. */
+  stream: queue('stream'),
+  /** Puts the event into the queue of a bridge. */
+  bridge: queue('bridge'),
+  /** Writes an entry of a shared map. */
+  set: setFields,
+  /** Steps that run in order. */
+  steps,
+  /** Steps that run side by side. */
+  parallel: steps,
+  /** How often each action is tried. @defaultValue once */
+  retry: either([retryFields, retriesField, timesFields]),
+  /** Steps that run after a failure. They know `error.step`, `error.code` and `error.message`. */
+  onFailure: steps,
+};
+
+/** An item of `steps`. */
+export const stepFields = fields(
+  {
+    /** Later steps get the result under this name. */
+    name: text({ expected: 'the name of the step' }),
+    /** The step runs only if this condition is true. */
+    if: condition('a condition, such as value.level < 20'),
+    /** The steps that run if the condition of `if` is false. */
+    else: steps,
+    /** The step runs for each `item` of this list, in order, up to 10,000. */
+    forEach: expression('an expression that gives a list'),
+    /** The next step runs although this one has failed. */
+    optional: boolean({ usual: false }),
+    /** Waits before the next step. */
+    delay: duration({
+      bare: 'refused',
+      most: '1h',
+      expected: 'a time, such as 5s; an alarm with "for" or "silent" can wait longer',
+    }),
+    ...actionFields,
+  },
+  { expected: 'a step: a map with one action, such as to or command' },
+);
+
+const stepList = list(stepFields, { single: true });
+
+/** What `window` takes. */
+export const windowWhat = 'a window: 5m, { size: 1h, every: 5m }, { count: 20 } or { idle: 30s, max: 10m }';
+
+/** The long form of `window`. */
+export const windowFields = fields(
+  {
+    /** The length of a window that ends at round times. */
+    size: time(windowWhat),
+    /** The time between the ends of two such windows. @defaultValue `size` */
+    every: time('the time between the ends of two windows, such as 5m'),
+    /** The zone whose days the windows follow. @defaultValue that of the rule */
+    timeZone,
+    /** A window ends after this number of events. */
+    count: count({ expected: 'a number of events, such as 20' }),
+    /** A window ends after a pause of this length. @defaultValue `max`, or else `1h` */
+    idle: time('the pause that ends a window, such as 30s'),
+    /** A window ends this long after its first event. */
+    max: time('the longest time of a window, such as 10m'),
+  },
+  { expected: windowWhat },
+);
+
+/** What one name of `aggregate` takes. */
+export const aggregateWhat = `count, or one of ${aggregateKinds.join(', ')} with an expression, such as { avg: value.properties.temperature }`;
+
+/** An aggregate with its expression. */
+export const aggregateFields = fields(
+  Object.fromEntries(aggregateKinds.map((kind) => [kind, expression(aggregateWhat)])),
+  { expected: aggregateWhat },
+);
+
+const severityFields = fields(
+  Object.fromEntries(
+    alarmSeverities.map((name) => [name, condition('a condition, such as value.properties.temperature > 95')]),
+  ),
+);
+
+/** The field `alarm`. */
+export const alarmFields = fields(
+  {
+    /** The condition that raises the alarm. */
+    raise: condition('a condition, such as value.properties.temperature > 80'),
+    /** The condition that clears it. @defaultValue `raise` is false */
+    clear: condition('a condition, such as value.properties.temperature < 75'),
+    /** The time for which `raise` must hold. */
+    for: time('the time for which raise must hold, such as 30s'),
+    /** How often `raise` must be true in the time `within`. */
+    times: count({
+      most: 1000,
+      expected: 'how often raise must be true, such as 3, and at most 1000; count more in a window',
+    }),
+    /** The time in which `times` are counted. */
+    within: time('the time in which times are counted, such as 10m'),
+    /** In place of `raise`: the time without an event that raises the alarm. */
+    silent: time('the time without an event, such as 10m'),
+    /** The time between two reminders. */
+    repeat: duration({ bare: 'refused', least: '1m', expected: 'the time between two reminders, such as 15m' }),
+    /** A severity, or severities with their conditions. */
+    severity: either([choice(alarmSeverities), severityFields], { usual: 'warning' }),
+  },
+  { expected: 'an alarm, such as { raise: value.properties.temperature > 80, for: 30s } or { silent: 10m }' },
+);
+
+/** What one name of `with` takes. */
+export const joinWhat =
+  "{ table: limits.csv, key: product }, { map: limits, key: product } or { latest: '/weather/{city}' }";
+
+/** One name of `with`. */
+export const joinFields = fields(
+  {
+    /** A CSV file. In a resource, write `!file` before its name. */
+    table: text(),
+    /** The name of a shared map. */
+    map: text(),
+    /** A topic with `{expressions}`, whose last value is joined. */
+    latest: text(),
+    /** For `table` and `map`: an expression that gives the key to look up. */
+    key: expression('an expression that gives the key to look up, such as device'),
+  },
+  { expected: joinWhat },
+);
+
+/** A rule in a file or a resource. */
+export const ruleFields = fields(
+  {
+    /** Unique in the cluster. Nodes that load a rule of the same name share its events and its state. */
+    name: required(text({ expected: 'the name of the rule, unique in the cluster' })),
+    /** A topic pattern, or a list of them. Expressions know the names in `{braces}`. */
+    from: list(text(), {
+      single: true,
+      expected: 'a topic pattern or a list of them, such as /device/boiler/{device}/message/property/report',
+    }),
+    /** A cron expression, in place of `from`. */
+    at: text({ expected: "a cron expression, such as '0 7 * * 1-5'" }),
+    /** The time zone of `at` and `window`. @defaultValue `UTC` */
+    timeZone,
+    /** An expression that gives the key that state belongs to, such as `device`. @defaultValue one key, `all` */
+    each: expression('an expression that gives the key, such as device'),
+    /** An expression that gives the time of the event. @defaultValue the time of its arrival */
+    time: expression('an expression that gives milliseconds since 1970, such as value.timeMs'),
+    /** With `time`: how long to wait for older events. */
+    late: duration({
+      usual: '5s',
+      bare: 'refused',
+      least: 0,
+      most: '1d',
+      expected: 'how long to wait for late events, such as 10s',
+    }),
+    /** Gives names to a row of a table, the last value of a topic, or an entry of a shared map. */
+    with: map(joinFields, { expected: 'names with their sources, such as limit: { table: limits.csv, key: product }' }),
+    /** Collects events. A time alone is its `size`. */
+    window: either([windowFields.shape.size, windowFields]),
+    /** What a window computes, by name. @defaultValue `{ count: count }` */
+    aggregate: map(either([choice(['count']), aggregateFields])),
+    /** Only the windows for which this condition is true go on. */
+    having: condition('a condition, such as samples >= 3'),
+    /** Raises and clears an alarm. */
+    alarm: alarmFields,
+    ...actionFields,
+    /** An expression that gives the key of what is published. @defaultValue `each` */
+    key: expression('an expression that gives a text'),
+    /** With `one`, all events go to one node. With `spread`, the key of an event decides which node gets it. */
+    placement: choice(['one', 'spread'], { usual: 'one' }),
+    /** A key then never has two owners, and stops in a part of the cluster without a majority. */
+    strict: boolean({ usual: false }),
+  },
+  { expected: 'a rule: a map with name, from, and to or command' },
+);

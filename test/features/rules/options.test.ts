@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict';
+import { fieldToSchema } from '../../../src/config/json-schema.js';
+import type { RuleSteps } from '../../../src/features/rules/api.js';
+import { describeFlow } from '../../../src/features/rules/check/describe-flow.js';
+import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
+import { ruleFields, stepFields } from '../../../src/features/rules/options.js';
+import { compileRules, type RuleSource } from '../../../src/features/rules/rule-compiler.js';
+import { faultToText } from '../../../src/features/rules/rule-fault.js';
+import type { CompiledRule } from '../../../src/features/rules/rule-reader.js';
+import { builtInSteps } from '../../../src/features/rules/steps/built-in-steps.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+import { runRuleText } from './cluster-rules.js';
+
+const head = 'name: r\nfrom: /in/{device}\n';
+const mailWith = (password: string): string =>
+  `notify: { text: a, mail: { server: 'smtp://m', user: u, password: '${password}', from: a@b, to: c@d } }`;
+
+describe('the fields of a rule', () => {
+  it('take every time with a unit, and with its older name', () => {
+    for (const line of ['every: 5s', 'everyMs: 5000', 'every_ms: 5000', 'everyMs: 5s']) {
+      assert.equal(compile(`each: device\n${line}\nto: /b`).plan.everyMs, 5000, line);
+    }
+    const command = 'product: p, device: d, name: n, if_offline: keep';
+    assert.deepEqual(faultsOf(`command: { ${command}, timeout: 3s, keep: 2h }`), []);
+    assert.deepEqual(faultsOf(`command: { ${command}, timeoutMs: 3000, keepMs: 7200000 }`), []);
+    assert.deepEqual(faultsOf('steps: [{ every: 1m }, { call: { service: s, method: m, timeout: 1s } }]'), []);
+  });
+
+  it('refuse a time without its unit, and one that stands under both names', () => {
+    assert.match(faultsOf('every: 5\nto: /b').join(), /3:8: .*with ms, s, m, h or d/);
+    assert.match(faultsOf("http: { url: 'http://a', timeout: 5 }").join(), /3:35: .*with ms, s, m, h or d/);
+    assert.match(faultsOf('every: 5s\neveryMs: 5000\nto: /b').join(), /4:1: expected the field every once/);
+  });
+
+  it('leave the name every to a step of the program', () => {
+    const read: string[] = [];
+    const every = defineRuleStep({
+      read: (field) => read.push(field.literal('a word')),
+      compile: () => () => undefined,
+    });
+    const { plan } = compile('each: device\nevery: day\neveryMs: 5000', { every });
+    assert.deepEqual([read, plan.everyMs], [['day'], 5000]);
+  });
+
+  it('draw every as the step that reports it', () => {
+    const { stages } = describeFlow(`${head}every: 5s\nto: /b`, builtInSteps);
+    assert.deepEqual(stages.at(-1), { id: 'everyMs', kind: 'every', line: 3, text: '5s' });
+  });
+
+  it('keep the shape that stored state has', () => {
+    const texts = [
+      'each: device\nalarm: { raise: value > 1, for: 30s }',
+      'each: device\ntime: value.at\nwindow: { size: 1h, every: 5m }\naggregate: { mean: { avg: value.t } }\nto: /b',
+      'window: { count: 20, idle: 30s }\nto: /b',
+    ];
+    assert.deepEqual(
+      texts.map((text) => compile(text).plan.shape),
+      [1_756_039_770, 1_729_425_716, 1_704_687_994],
+    );
+  });
+
+  it('are declared for every built-in step, and give a schema', () => {
+    assert.deepEqual(
+      Object.keys(builtInSteps).filter((name) => !(name in stepFields.shape)),
+      [],
+    );
+    assert.match(JSON.stringify(fieldToSchema(ruleFields, { isFile: true })), /"every":\{.*"backoffMax":\{/);
+  });
+});
+
+describe('retry in a rule', () => {
+  const forms: readonly (readonly [string, readonly number[]])[] = [
+    ['{ attempts: 4, backoff: 2s, backoff_max: 5s }', [0, 2000, 6000, 11_000]],
+    ['{ attempts: 2, backoff: 5m }', [0, 300_000]],
+    ['{ attempts: 1 }', [0]],
+    ['{ times: 3, wait: 40s }', [0, 40_000, 100_000, 160_000]],
+    ['2', [0, 1000, 3000]],
+  ];
+  for (const [retry, expected] of forms) {
+    it(`tries at the times that ${retry} says`, async () => {
+      const times: number[] = [];
+      const fail = defineRuleStep({
+        read: () => undefined,
+        compile:
+          (_settings, { clock }) =>
+          () => {
+            times.push(clock.wallMs());
+            throw new Error('down');
+          },
+      });
+      const cluster = new SimCluster(1, ['a']);
+      await cluster.startAll();
+      await cluster.settle(runRuleText(cluster.node('a'), `${head}fail: 1\nretry: ${retry}`, { fail }));
+      cluster.node('a').bus.publish('/in/a', 1);
+      await cluster.pass(310_000);
+      assert.deepEqual(
+        times.map((ms) => Math.round((ms - (times[0] ?? 0)) / 1000) * 1000),
+        expected,
+      );
+    });
+  }
+
+  it('is refused in a mixture of both forms', () => {
+    assert.match(faultsOf('to: /b\nretry: { attempts: 2, wait: 1s }').join(), /one of attempts, backoff, backoffMax/);
+  });
+});
+
+describe('a secret in a rule', () => {
+  it('names only variables that begin with RULE_', () => {
+    for (const step of [
+      mailWith('${HOME}'),
+      "http: { url: '${HOME}' }",
+      "http: { url: 'http://a', headers: { token: 'Bearer ${HOME}' } }",
+    ]) {
+      assert.match(faultsOf(step).join(), /begins with RULE_, found "HOME"/, step);
+    }
+    assert.match(faultsOf(mailWith('${RULE_A:-x}')).join(), /with nothing else in the braces/);
+  });
+
+  it('does not let an expression into the host', () => {
+    assert.match(faultsOf("http: { url: '${RULE_URL}{device}' }").join(), /a host without/);
+  });
+
+  it('keeps a stored placeholder as text, and warns of it', () => {
+    const warnings: string[] = [];
+    assert.deepEqual(
+      faultsOf(mailWith('${HOME}'), { keepsPlaceholders: true, warn: (line) => warnings.push(line) }),
+      [],
+    );
+    assert.match(warnings.join(), /^password: .*\$\{HOME\}/);
+  });
+
+  it('is the only place for !file, beside a table', () => {
+    assert.match(faultsOf('to: !file topic.txt').join(), /3:5: expected !file only for a table or a secret/);
+    assert.deepEqual(faultsOf('http: { url: !file url.txt }'), []);
+  });
+});
+
+function compile(rest: string, steps: RuleSteps = {}): CompiledRule {
+  const result = compileRules([{ file: 'r', text: head + rest }], new Simulator({ seed: 1 }), { steps });
+  assert.ok(result.kind === 'rules' && result.rules[0] !== undefined, JSON.stringify(result));
+  return result.rules[0];
+}
+
+function faultsOf(rest: string, more: Partial<RuleSource> = {}): string[] {
+  const result = compileRules([{ file: 'r', text: head + rest, ...more }], new Simulator({ seed: 1 }));
+  return result.kind === 'faulty' ? result.faults.map((fault) => faultToText(fault)) : [];
+}
