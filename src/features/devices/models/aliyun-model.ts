@@ -1,6 +1,7 @@
+import { findNumber } from '../../../config/read-leaf.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import type { ThingModel, ValueModel } from '../api/product.js';
-import { type DocumentField, findNumber } from './document-field.js';
+import type { DocumentField } from './document-field.js';
 import { readListed, readRange } from './own-model.js';
 
 /** Reads a thing model (TSL) of Aliyun IoT, in its complete or its simplified form. */

@@ -1,8 +1,9 @@
+import { isRecord } from '../../../config/faults.js';
 import type { Logger } from '../../../core/logger.js';
 import { describeGiven } from '../../../core/option-checks.js';
 import type { Counter, Metrics } from '../../../io/metrics/api.js';
 import type { Checked, Product, ProductModel, ValueModel } from '../api/product.js';
-import { findOwn, isRecord } from './document-field.js';
+import { findOwn } from './document-field.js';
 import { listNames, ValueCheck } from './value-check.js';
 
 /** Where a product reports wrong values. */

@@ -1,15 +1,25 @@
+import { isRecord, pathToText } from '../../../config/faults.js';
+import type { Field, FieldFault, FieldPath, Group, Resolved, ResolvedShape, Shape } from '../../../config/field.js';
+import { boolean, choice, number, text } from '../../../config/kinds.js';
+import { readValue } from '../../../config/read.js';
+import { findSpelling } from '../../../config/similar-names.js';
 import { ClusterError } from '../../../core/errors.js';
 import { describeGiven } from '../../../core/option-checks.js';
 
-/** A value of a parsed file, with its path. A wrong value throws `invalid-options` with `details.path`, from which a caller finds the line. */
+const kinds = { text: text(), number: number(), flag: boolean() };
+
+/**
+ * A place in a parsed file, for what no declaration can describe: expressions, and the models of other platforms. A wrong value throws
+ * `invalid-options`. The `details` of the error have the path of each mistake, from which a caller finds the line.
+ */
 export class DocumentField {
   /** An empty value is `undefined`. */
   readonly value: unknown;
-  readonly #path: readonly (string | number)[];
+  readonly #path: FieldPath;
   /** The same value with each scalar as it was typed, if that is known: `007`, not 7. */
   readonly #typed: unknown;
 
-  constructor(value: unknown, path: readonly (string | number)[] = [], typed?: unknown) {
+  constructor(value: unknown, path: FieldPath = [], typed?: unknown) {
     this.#typed = typed;
     this.value = value ?? undefined;
     this.#path = path;
@@ -28,11 +38,20 @@ export class DocumentField {
     return new DocumentField(value, [...this.#path, name], typed);
   }
 
-  /** Throws unless it is a map with no other fields than these. */
-  only(names: readonly string[]): this {
-    const other = this.entries().find(([name]) => !names.includes(name));
-    if (other !== undefined) throw other[1].error(`there is no such field; give ${names.join(', ')}`);
-    return this;
+  /** A declared field, in any of its spellings. */
+  part(name: string): DocumentField {
+    return this.at((isRecord(this.value) ? findSpelling(name, Object.keys(this.value)) : undefined) ?? name);
+  }
+
+  /** Reads a map by its declaration. The caller reads the fields `others` itself. An empty value counts as not given. */
+  fields<S extends Shape, Other extends string = never>(
+    group: Group<S>,
+    others?: readonly Other[],
+  ): Omit<ResolvedShape<S>, Other>;
+  fields(group: Group, others: readonly string[] = []): unknown {
+    const skipped = new Set(others.map((name) => this.part(name).#path.at(-1)));
+    const given = this.entries().filter(([name]) => !skipped.has(name));
+    return this.#read(group, Object.fromEntries(given.map(([name, field]) => [name, field.given?.value ?? null])));
   }
 
   /** The fields of a map; none if it is missing. */
@@ -50,34 +69,19 @@ export class DocumentField {
   }
 
   text(): string {
-    if (typeof this.value === 'number') return typeof this.#typed === 'string' ? this.#typed : String(this.value);
-    if (typeof this.value !== 'string' || this.value === '') throw this.expected('a text');
-    return this.value;
+    return this.#read(kinds.text);
   }
 
-  /** Also reads a number in quotes, as other platforms write them. */
   number(): number {
-    const number = findNumber(this.value);
-    if (number === undefined) throw this.expected('a number');
-    return number;
-  }
-
-  count(): number {
-    const number = findNumber(this.value) ?? 0;
-    if (!Number.isSafeInteger(number) || number < 1) throw this.expected('a whole number of at least 1');
-    return number;
+    return this.#read(kinds.number);
   }
 
   flag(): boolean {
-    if (this.value === true || this.value === 'true') return true;
-    if (this.value === false || this.value === 'false') return false;
-    throw this.expected('true or false');
+    return this.#read(kinds.flag);
   }
 
   word<const Word extends string>(words: readonly Word[]): Word {
-    const found = words.find((word) => word === this.value);
-    if (found === undefined) throw this.expected(`one of ${words.join(', ')}`);
-    return found;
+    return this.#read(choice(words, { expected: `one of ${words.join(', ')}` }));
   }
 
   expected(what: string): ClusterError {
@@ -86,27 +90,26 @@ export class DocumentField {
 
   error(why: string): ClusterError {
     const path = this.#path;
-    const where = path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('');
-    const message = where === '' ? why : `${where.replace(/^\./, '')}: ${why}`;
-    return new ClusterError('invalid-options', message, { details: { path } });
+    return toError([{ path, about: 'value', message: path.length === 0 ? why : `${pathToText(path)}: ${why}` }]);
   }
+
+  #read<F extends Field>(field: F, value?: unknown): Resolved<F>;
+  #read(field: Field, value: unknown = this.value ?? null): unknown {
+    const faults: FieldFault[] = [];
+    const options = { from: 'file', allowsEmpty: true } as const;
+    const result = readValue(field, { value, typed: this.#typed, path: this.#path, options, faults });
+    if (faults.length > 0) throw toError(faults.slice(0, 10));
+    return result;
+  }
+}
+
+function toError(details: readonly FieldFault[]): ClusterError {
+  return new ClusterError('invalid-options', details.map(({ message }) => message).join('\n'), { details });
 }
 
 const depthMax = 64;
 
-/** Whether a value has named fields. */
-export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);
-}
-
 /** Looks up a name from outside, which may be `constructor`. */
 export function findOwn<T>(table: Readonly<Record<string, T>> | undefined, name: string): T | undefined {
   return table !== undefined && Object.hasOwn(table, name) ? table[name] : undefined;
-}
-
-/** A finite number, also from decimal text. */
-export function findNumber(value: unknown): number | undefined {
-  const isDecimal = typeof value === 'string' && /^\s*[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?\s*$/i.test(value);
-  const number = isDecimal ? Number(value) : value;
-  return typeof number === 'number' && Number.isFinite(number) ? number : undefined;
 }

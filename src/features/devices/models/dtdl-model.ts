@@ -1,6 +1,7 @@
+import { isRecord } from '../../../config/faults.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import type { CommandModel, ThingModel, ValueModel } from '../api/product.js';
-import { type DocumentField, isRecord } from './document-field.js';
+import type { DocumentField } from './document-field.js';
 import { readListed } from './own-model.js';
 
 /** Reads DTDL 2. The first interface is the device; the others are those that it names. Nothing is fetched. */

@@ -1,13 +1,16 @@
+import { isRecord } from '../../../config/faults.js';
+import { findSpelling } from '../../../config/similar-names.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
-import { type DocumentField, isRecord } from './document-field.js';
+import { commandFields, eventFields, valueFields, valueTypes } from '../products/product-fields.js';
+import type { DocumentField } from './document-field.js';
 
 /** Reads `properties`, `events` and `commands` in the YAML of scalebus. */
 export function readOwnModel(root: DocumentField): ThingModel {
   return withoutUndefined({
-    properties: readNamed(root.at('properties'), readValue),
-    events: readNamed(root.at('events'), readEvent),
-    commands: readNamed(root.at('commands'), readCommand),
+    properties: readNamed(root.part('properties'), readValue),
+    events: readNamed(root.part('events'), readEvent),
+    commands: readNamed(root.part('commands'), readCommand),
   });
 }
 
@@ -16,17 +19,15 @@ function readNamed<T>(field: DocumentField, read: (item: DocumentField) => T): R
 }
 
 function readEvent(field: DocumentField): EventModel {
-  field.only(['title', 'data']);
-  return withoutUndefined({ title: field.at('title').given?.text(), data: findValue(field.at('data')) });
+  return withoutUndefined({ ...field.fields(eventFields, ['data']), data: findValue(field.part('data')) });
 }
 
 function readCommand(field: DocumentField): CommandModel {
-  field.only(['title', 'input', 'output']);
-  const title = field.at('title').given?.text();
-  return withoutUndefined({ title, input: findValue(field.at('input')), output: findValue(field.at('output')) });
+  const given = field.fields(commandFields, ['input', 'output']);
+  return withoutUndefined({ ...given, input: findValue(field.part('input')), output: findValue(field.part('output')) });
 }
 
-const types = ['number', 'integer', 'boolean', 'text', 'time', 'object', 'list', 'any'] as const;
+const limits = ['min', 'max', 'lengthMax', 'oneOf', 'fields', 'items'];
 
 const limitsOf: Readonly<Record<ValueModel['type'], readonly string[]>> = {
   number: ['min', 'max', 'oneOf'],
@@ -45,42 +46,50 @@ function findValue(field: DocumentField): ValueModel | undefined {
 
 /** A type alone, a map with `type`, or the fields of an object. */
 function readValue(field: DocumentField): ValueModel {
-  if (!isRecord(field.value)) return { type: field.word(types) };
+  if (!isRecord(field.value)) return { type: field.word(valueTypes) };
+  // The names in an object are the user's, so only this spelling says that a type follows.
   if (typeof field.at('type').value !== 'string') return readFields(field);
-  const type = field.at('type').word(types);
-  field.only(['type', 'title', 'unit', 'write', 'required', ...limitsOf[type]]);
-  if (field.at('oneOf').given?.items().length === 0) throw field.at('oneOf').error('give at least one choice');
+  const { type, title, unit, lengthMax, write, required } = field.fields(valueFields, [
+    'min',
+    'max',
+    'oneOf',
+    'fields',
+    'items',
+  ]);
+  for (const [name, limit] of field.entries()) {
+    const known = findSpelling(name, limits);
+    if (known !== undefined && !limitsOf[type].includes(known)) throw limit.error(`the type ${type} has no such field`);
+  }
+  const oneOf = field.part('oneOf').given?.items();
+  if (oneOf?.length === 0) throw field.part('oneOf').error('give at least one choice');
   return withoutUndefined({
     type,
-    title: field.at('title').given?.text(),
-    unit: field.at('unit').given?.text(),
+    title,
+    unit,
     ...readRange(field),
-    lengthMax: field.at('lengthMax').given?.count(),
-    oneOf: field
-      .at('oneOf')
-      .given?.items()
-      .map((item) => (type === 'text' ? item.text() : item.number())),
-    fields: readNamed(field.at('fields'), readValue),
-    items: findValue(field.at('items')),
-    write: field.at('write').given?.flag(),
-    required: field.at('required').given?.flag(),
+    lengthMax,
+    oneOf: oneOf?.map((item) => (type === 'text' ? item.text() : item.number())),
+    fields: readNamed(field.part('fields'), readValue),
+    items: findValue(field.part('items')),
+    write,
+    required,
   });
 }
 
 function readFields(field: DocumentField): ValueModel {
   const lacksType = ['unit', 'min', 'max', 'oneOf', 'write'].some((name) => {
     const { value } = field.at(name);
-    return value !== undefined && !isRecord(value) && !types.some((type) => type === value);
+    return value !== undefined && !isRecord(value) && !valueTypes.some((type) => type === value);
   });
-  if (lacksType) throw field.error(`give it a type, one of ${types.join(', ')}`);
+  if (lacksType) throw field.error(`give it a type, one of ${valueTypes.join(', ')}`);
   return { type: 'object', fields: readNamed(field, readValue) ?? {} };
 }
 
 /** Reads `min` and `max`. */
 export function readRange(field: DocumentField): Pick<ValueModel, 'min' | 'max'> {
-  const min = field.at('min').given?.number();
-  const max = field.at('max').given?.number();
-  if (min !== undefined && max !== undefined && max < min) throw field.at('max').expected(`at least ${min}`);
+  const min = field.part('min').given?.number();
+  const max = field.part('max').given?.number();
+  if (min !== undefined && max !== undefined && max < min) throw field.part('max').expected(`at least ${min}`);
   return withoutUndefined({ min, max });
 }
 

@@ -1,27 +1,25 @@
 import { errorText } from '../../../core/errors.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
-import type { ProductModel, ProductPolicy, ThingModel } from '../api/product.js';
+import type { ProductModel, ThingModel } from '../api/product.js';
+import { productFields } from '../products/product-fields.js';
 import { readAliyunModel } from './aliyun-model.js';
 import { DocumentField } from './document-field.js';
 import { readDtdlModel } from './dtdl-model.js';
 import { readJetLinksModel } from './jetlinks-model.js';
 import { readOwnModel } from './own-model.js';
 
-const policyNames = ['ifInvalid', 'ifUnknown', 'ifUnreachable', 'onlineForMs', 'silentAfterMs', 'login'];
-
 /** Reads a product, or the model of another platform. `defaultName` is for one that does not name itself. Throws `invalid-options`. */
 export function readProduct(document: unknown, defaultName: string, typed?: unknown): ProductModel {
   const root = new DocumentField(document, [], typed);
-  const foreign = root.at('kind').given === undefined ? findForeignModel(root.items()) : undefined;
+  const foreign = root.part('kind').given === undefined ? findForeignModel(root.items()) : undefined;
   if (foreign !== undefined) return { name: defaultName, ...foreign };
-  root.at('kind').given?.word(['product']);
-  root.only(['kind', 'name', 'product', 'title', 'model', 'properties', 'events', 'commands', ...policyNames]);
-  const base = readModelField(root.at('model'));
+  root.part('kind').given?.word(['product']);
+  const settings = root.fields(productFields, ['kind', 'name', 'product', 'model', 'properties', 'events', 'commands']);
+  const base = readModelField(root.part('model'));
   const own = readOwnModel(root);
   return withoutUndefined({
     name: findName(root) ?? defaultName,
-    title: root.at('title').given?.text(),
-    ...readPolicy(root),
+    ...settings,
     properties: merge(base.properties, own.properties),
     events: merge(base.events, own.events),
     commands: merge(base.commands, own.commands),
@@ -29,24 +27,13 @@ export function readProduct(document: unknown, defaultName: string, typed?: unkn
 }
 
 function findName(root: DocumentField): string | undefined {
-  const field = root.at('name').given ?? root.at('product').given;
+  const field = root.part('name').given ?? root.part('product').given;
   if (field?.text().includes('/') === true) throw field.expected('a name without /');
   return field?.text();
 }
 
 function merge<T extends object>(base: T | undefined, own: T | undefined): T | undefined {
   return base === undefined ? own : { ...base, ...own };
-}
-
-function readPolicy(root: DocumentField): ProductPolicy {
-  return withoutUndefined({
-    ifInvalid: root.at('ifInvalid').given?.word(['count', 'refuse']),
-    ifUnknown: root.at('ifUnknown').given?.word(['accept', 'register', 'refuse']),
-    ifUnreachable: root.at('ifUnreachable').given?.word(['accept', 'refuse']),
-    onlineForMs: root.at('onlineForMs').given?.count(),
-    silentAfterMs: root.at('silentAfterMs').given?.count(),
-    login: root.at('login').given?.word(['jetlinks']),
-  });
 }
 
 function readModelField(field: DocumentField): ThingModel {

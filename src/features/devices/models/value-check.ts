@@ -1,7 +1,9 @@
+import { isRecord } from '../../../config/faults.js';
+import { findNumber } from '../../../config/read-leaf.js';
 import { isDate } from '../../../core/data.js';
 import { describeGiven } from '../../../core/option-checks.js';
 import type { ValueModel } from '../api/product.js';
-import { findNumber, findOwn, isRecord } from './document-field.js';
+import { findOwn } from './document-field.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -1,49 +1,27 @@
-import { type Document, isNode, LineCounter, parseAllDocuments, parseDocument } from 'yaml';
+import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
-import { findYamlHabit, repairYaml } from '../../../config/yaml-text.js';
-import { YamlDocument } from '../../../config/yaml.js';
+import type { ResourceFault, ResourceSource } from '../../../state/resources/api.js';
 import { contentOf } from '../../../state/resources/api/open-document.js';
-import type { ResourceSource } from '../../../state/resources/api.js';
-
-const yamlOptions = {
-  prettyErrors: false,
-  stringKeys: true,
-  customTags: [{ tag: '!file', resolve: (name: string) => name }],
-};
+import { findOwn } from '../models/document-field.js';
 
 /** Reads each document of a YAML or JSON file. Throws `invalid-options` with file, line and column. */
 export function readDocuments<T>(
-  { file, text: given, files = {} }: ResourceSource,
+  { file, text, files = {} }: ResourceSource,
   read: (value: unknown, typed: unknown) => T,
 ): readonly T[] {
-  const text = repairYaml(given);
-  const hint = /\.json$/i.test(file) ? 'JSON allows no comments' : 'a value with ": ", braces or ! needs quotes';
-  const lineCounter = new LineCounter();
-  const refuse = (offset: number, cause: unknown): ClusterError => {
-    const { line, col } = lineCounter.linePos(offset);
-    return new ClusterError('invalid-options', `${file}:${line}:${col}: ${withoutCode(errorText(cause))}`, { cause });
+  const refuse = (faults: readonly Fault[], cause?: unknown): ClusterError => {
+    const lines = faults.map(({ line, column, message }) => `${file}:${line}:${column}: ${message}`);
+    return new ClusterError('invalid-options', lines.join('\n'), { cause });
   };
-  const results = parseAllDocuments(text, { ...yamlOptions, merge: true, lineCounter }).flatMap((document) => {
-    // An expression that begins with ! is an unknown tag for YAML, which only warns of it.
-    const fault = document.errors[0] ?? document.warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED');
-    if (fault !== undefined) {
-      const habit = findYamlHabit(text);
-      if (habit === undefined) {
-        throw refuse(fault.pos[0], `${fault.message}; ${hint}`);
-      }
-      const { line, column } = habit.place;
-      throw new ClusterError(
-        'invalid-options',
-        `${file}:${line}:${column}: expected ${habit.expected}, found ${habit.found}`,
-      );
-    }
+  const results = [...parseYaml(text, { merge: true })].flatMap((document) => {
+    const fault = document.findFault();
+    const hint = /\.json$/i.test(file) ? 'JSON allows no comments' : 'a value with ": ", braces or ! needs quotes';
+    if (fault !== undefined) throw refuse([{ ...fault, message: `${fault.message}; ${hint}` }]);
     try {
-      const { value: fields, typed: texts } = new YamlDocument(text, document, lineCounter).values((name) =>
-        contentOf(files[name]),
-      );
-      return fields === null ? [] : [read(fields, texts)];
+      const { value, typed } = document.values((name) => contentOf(findOwn(files, name)));
+      return value === null ? [] : [read(value, typed)];
     } catch (error) {
-      throw refuse(offsetOf(document, error, []), error);
+      throw refuse(locate(document, error, []), error);
     }
   });
   if (results.length === 0) throw new ClusterError('invalid-options', `${file} is empty`);
@@ -55,20 +33,20 @@ export function readPlaced<T>(source: string, base: readonly string[], read: () 
   try {
     return read();
   } catch (cause) {
-    const lineCounter = new LineCounter();
-    const { line, col } = lineCounter.linePos(
-      offsetOf(parseDocument(source, { ...yamlOptions, lineCounter }), cause, base),
-    );
-    const message = withoutCode(errorText(cause));
-    throw new ClusterError('invalid-options', message, { cause, details: [{ line, column: col, message }] });
+    const details = [...parseYaml(source)].flatMap((document) => locate(document, cause, base));
+    throw new ClusterError('invalid-options', withoutCode(errorText(cause)), { cause, details });
   }
 }
 
-function offsetOf(document: Document, error: unknown, base: readonly string[]): number {
-  const path = [...base, ...[readField(readField(error, 'details'), 'path') ?? []].flat()];
-  for (; path.length > 0; path.pop()) {
-    const node = document.getIn(path, true);
-    if (isNode(node)) return node.range?.[0] ?? 0;
-  }
-  return document.contents?.range?.[0] ?? 0;
+type Fault = Omit<ResourceFault, 'file'>;
+
+/** Each mistake is shown at its value. If that is missing, it is shown at the nearest value around it. */
+function locate(document: YamlDocument, error: unknown, base: readonly string[]): readonly Fault[] {
+  const faults = [readField(error, 'details') ?? {}].flat();
+  return faults.map((fault: unknown) => {
+    const path = [...base, ...[readField(fault, 'path') ?? []].flat()].map(String);
+    while (path.length > 0 && !document.tree.hasIn(path)) path.pop();
+    const [{ line, column }, message] = [document.placeOf(path), readField(fault, 'message')];
+    return { line, column, message: typeof message === 'string' ? message : withoutCode(errorText(error)) };
+  });
 }

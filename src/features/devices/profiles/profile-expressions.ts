@@ -1,9 +1,10 @@
 import { type Environment, Optional } from '@marcbachmann/cel-js';
+import { isRecord } from '../../../config/faults.js';
 import { isBytes, isDate, isPlainObject } from '../../../core/data.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
 import { firstLine } from '../../../expression/environment.js';
 import { explainMistake, repairSpaces } from '../../../expression/expression-mistakes.js';
-import { type DocumentField, isRecord } from '../models/document-field.js';
+import type { DocumentField } from '../models/document-field.js';
 
 /** The values of the names that an expression can use. */
 export type Scope = Record<string, unknown>;

@@ -1,3 +1,5 @@
+import { isRecord } from '../../../config/faults.js';
+import { findNumber } from '../../../config/read-leaf.js';
 import { ClusterError, withoutCode } from '../../../core/errors.js';
 import { describeGiven } from '../../../core/option-checks.js';
 import { bytesToText } from '../../../core/text.js';
@@ -14,7 +16,6 @@ import type {
   EncodedCommand,
   TransportMessage,
 } from '../api/device.js';
-import { findNumber, isRecord } from '../models/document-field.js';
 import { ClientMemory } from '../protocols/client-memory.js';
 import { findJson, isName, nameLengthMax, payloadFault, valueToPayload } from '../protocols/payloads.js';
 import type { Expression, Scope } from './profile-expressions.js';

@@ -2,28 +2,13 @@ import type { Environment } from '@marcbachmann/cel-js';
 import { DocumentField } from '../models/document-field.js';
 import { type Expression, ProfileExpressions } from './profile-expressions.js';
 import { createEnvironment } from '../../../expression/environment.js';
+import { profileCommandFields, profileFields, topicFields } from './profile-fields.js';
 import { TopicTemplate } from './topic-template.js';
 
-const expressionNames = [
-  'where',
-  'payload',
-  'each',
-  'device',
-  'via',
-  'time',
-  'online',
-  'report',
-  'event',
-  'data',
-  'reply',
-  'output',
-  'error',
-] as const;
+type ExpressionName = Exclude<keyof typeof topicFields.shape, 'topic'>;
 
 /** What the messages of one topic mean. */
-export interface TopicEntry extends Readonly<
-  Partial<Record<(typeof expressionNames)[number], Expression | undefined>>
-> {
+export interface TopicEntry extends Readonly<Partial<Record<ExpressionName, Expression | undefined>>> {
   readonly topic: TopicTemplate;
   /** It says nothing about a device, and only keeps later entries from reading the topic. */
   readonly isSkipped: boolean;
@@ -55,58 +40,48 @@ const commandNames = ['product', 'device', 'via', 'name', 'input', 'id'];
 
 /** Checks and compiles a profile. Throws `invalid-options`. */
 export function readProfile(document: unknown, typed?: unknown): Profile {
-  const root = new DocumentField(document, [], typed).only([
-    'product',
-    'onlineForMs',
-    'topics',
-    'command',
-    'commands',
-    'ignore',
-  ]);
+  const root = new DocumentField(document, [], typed);
+  const { product, onlineForMs, ignore = [] } = root.fields(profileFields, ['topics', 'commands', 'command']);
   const environment = createEnvironment({ arithmetic: 'profiles' });
-  const product = root.at('product').given?.text();
-  const fields = root.at('topics').items();
+  const fields = root.part('topics').items();
   const topics = fields.map((field) => readTopic(field, environment, product));
   if (topics.length === 0) {
-    throw root.at('topics').error("give a list, such as [{ topic: 'meters/{device}', report: value }]");
+    throw root.part('topics').error("give a list, such as [{ topic: 'meters/{device}', report: value }]");
   }
   const known = new Set([...commandNames, ...topics.flatMap(({ topic }) => topic.names)]);
   const replies = new Set(
-    fields.flatMap((field) => field.at('reply').given ?? []).map(({ value }) => (value === 'next' ? value : 'id')),
+    fields.flatMap((field) => field.part('reply').given ?? []).map(({ value }) => (value === 'next' ? value : 'id')),
   );
-  const commands = [...root.at('commands').items(), ...root.at('command').items()].map((field) =>
+  const commands = [...root.part('commands').items(), ...root.part('command').items()].map((field) =>
     readCommand(field, environment, known, [...replies]),
   );
   return {
     product,
-    onlineForMs: root.at('onlineForMs').given?.count(),
+    onlineForMs,
     topics,
     commands,
     remembered: [...new Set(commands.flatMap(({ topic }) => topic.names))].filter(
       (name) => !commandNames.includes(name),
     ),
-    ignore: root
-      .at('ignore')
-      .items()
-      .map((filter) => filter.text().replaceAll(/[^/]+/g, (level) => (level.includes('*') ? '+' : level))),
+    ignore: ignore.map((filter) => filter.replaceAll(/[^/]+/g, (level) => (level.includes('*') ? '+' : level))),
   };
 }
 
 function readTopic(field: DocumentField, environment: Environment, product: string | undefined): TopicEntry {
-  field.only(['topic', ...expressionNames]);
+  field.fields(topicFields);
   checkFilled(field);
   checkPartners(field);
-  const topic = new TopicTemplate(field.at('topic'));
-  const has = (name: string): boolean => field.at(name).given !== undefined;
+  const topic = new TopicTemplate(field.part('topic'));
+  const has = (name: string): boolean => field.part(name).given !== undefined;
   const isSkipped = !meanings.some(has);
   if (!isSkipped && !has('device') && !topic.names.includes('device')) {
     throw field
-      .at('topic')
+      .part('topic')
       .error('name the device: put {device} into the topic, or add a field such as device: value.id');
   }
   if (!isSkipped && product === undefined && !topic.names.includes('product')) {
     throw field
-      .at('topic')
+      .part('topic')
       .error('name the product: put {product} into the topic, or give the profile a field product');
   }
   const names = [
@@ -119,13 +94,14 @@ function readTopic(field: DocumentField, environment: Environment, product: stri
     ...(has('each') ? ['item'] : []),
     ...topic.names,
   ];
-  const expressions = new ProfileExpressions(environment, names, field.at('topic'));
+  const expressions = new ProfileExpressions(environment, names, field.part('topic'));
   const compile = (name: string): Expression | undefined => {
-    const inner = field.at(name);
+    const inner = field.part(name);
     // The device `007` is not the device `7`.
     if (typeof inner.value === 'number' && ['device', 'via', 'event'].includes(name)) return () => inner.text();
     return name === 'reply' && inner.value === 'next' ? () => undefined : expressions.find(inner);
   };
+  const expressionNames = Object.keys(topicFields.shape).filter((name) => name !== 'topic');
   return { ...Object.fromEntries(expressionNames.map((name) => [name, compile(name)])), topic, isSkipped };
 }
 
@@ -150,8 +126,8 @@ const partners = {
 /** Without its partner a field does nothing, and the messages would vanish. */
 function checkPartners(field: DocumentField): void {
   for (const [name, others] of Object.entries(partners)) {
-    if (field.at(name).given !== undefined && others.every((other) => field.at(other).given === undefined)) {
-      throw field.at(name).error(`it has no effect without ${others.join(' or ')}`);
+    if (field.part(name).given !== undefined && others.every((other) => field.part(other).given === undefined)) {
+      throw field.part(name).error(`it has no effect without ${others.join(' or ')}`);
     }
   }
 }
@@ -162,22 +138,20 @@ function readCommand(
   known: ReadonlySet<string>,
   replies: readonly ('id' | 'next')[],
 ): CommandEntry {
-  field.only(['topic', 'where', 'payload', 'reply', 'qos', 'timeoutMs']);
+  const { qos, timeoutMs } = field.fields(profileCommandFields, ['reply']);
   checkFilled(field);
-  const topic = new TopicTemplate(field.at('topic'));
-  if (/[+#]/.test(field.at('topic').text()) || !topic.names.every((name) => known.has(name))) {
-    throw field.at('topic').expected(`a topic without wildcards, with names from ${[...known].join(', ')}`);
+  const topic = new TopicTemplate(field.part('topic'));
+  if (/[+#]/.test(field.part('topic').text()) || !topic.names.every((name) => known.has(name))) {
+    throw field.part('topic').expected(`a topic without wildcards, with names from ${[...known].join(', ')}`);
   }
-  const qos = field.at('qos').given?.number() ?? 1;
-  if (qos !== 0 && qos !== 1) throw field.at('qos').expected('0 or 1');
-  const reply = field.at('reply');
+  const reply = field.part('reply');
   const expressions = new ProfileExpressions(environment, commandNames, field);
   return {
     topic,
-    where: expressions.find(field.at('where')),
-    payload: expressions.find(field.at('payload')) ?? (({ input }) => input),
+    where: expressions.find(field.part('where')),
+    payload: expressions.find(field.part('payload')) ?? (({ input }) => input),
     reply: reply.given === undefined && replies.length < 2 ? (replies[0] ?? 'none') : reply.word([...replies, 'none']),
     qos,
-    timeoutMs: field.at('timeoutMs').given?.count(),
+    timeoutMs,
   };
 }

@@ -36,7 +36,7 @@ commands:
     reply: none
   - where: name != "write"
     topic: cmnd/{device}/{name}
-    timeoutMs: 3000
+    timeout: 3s
 `;
 
 const zigbee2mqtt = `product: zigbee2mqtt
@@ -143,7 +143,7 @@ ignore: [+/command/#]
 `;
 
 const thingsStack = `product: things-stack
-onlineForMs: 90000000 # 25 hours
+onlineFor: 25h
 topics:
   - topic: v3/{application}/devices/{device}/up
     where: has(value.uplink_message.decoded_payload)

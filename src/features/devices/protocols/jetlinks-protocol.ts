@@ -1,3 +1,5 @@
+import { isRecord } from '../../../config/faults.js';
+import { findNumber } from '../../../config/read-leaf.js';
 import { textToBytes } from '../../../core/text.js';
 import type {
   Decoded,
@@ -11,7 +13,6 @@ import type {
   EncodedCommand,
   TransportMessage,
 } from '../api/device.js';
-import { findNumber, isRecord } from '../models/document-field.js';
 import { ClientMemory } from './client-memory.js';
 import { findJsonBody, isName, payloadFault, valueToPayload } from './payloads.js';
 

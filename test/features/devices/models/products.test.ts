@@ -111,6 +111,28 @@ describe('a product', () => {
     );
   });
 
+  it('takes times with units and names in snake_case, but keeps the names of its own values', async () => {
+    const values = 'properties: { Max_Temp: { type: text, one_of: [007], length_max: 3 }, o: { Type: text } }';
+    const text = `if_invalid: refuse\nonlineFor: 25h\nsilent_after_ms: 5000\n${values}`;
+    deepEqual(await readProductFiles([{ file: 'b.yaml', text }]), [
+      {
+        name: 'b',
+        ifInvalid: 'refuse',
+        onlineForMs: 90_000_000,
+        silentAfterMs: 5000,
+        properties: {
+          Max_Temp: { type: 'text', lengthMax: 3, oneOf: ['007'] },
+          o: { type: 'object', fields: { Type: { type: 'text' } } },
+        },
+      },
+    ]);
+    await rejects(
+      readProductFiles([{ file: 'b.yaml', text: 'onlineFor: 90' }]),
+      /b.yaml:1:12: onlineFor: .*with a unit/,
+    );
+    throws(() => open({ properties: { t: { type: 'text', min: 1 } } }), /properties.t.min: the type text has no such/);
+  });
+
   it('names file and line of a mistake, and keeps its name as typed', async () => {
     await rejects(
       readProductFiles([{ file: 'b.yaml', text: 'properties:\n  t: { type: number, mx: 1 }' }]),

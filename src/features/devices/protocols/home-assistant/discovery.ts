@@ -1,5 +1,6 @@
+import { isRecord } from '../../../../config/faults.js';
 import { ClusterError, withoutCode } from '../../../../core/errors.js';
-import { findOwn, isRecord } from '../../models/document-field.js';
+import { findOwn } from '../../models/document-field.js';
 import { findJson, isName } from '../payloads.js';
 import { toText } from './template-filters.js';
 import { compileTemplate, type ValueTemplate } from './value-template.js';

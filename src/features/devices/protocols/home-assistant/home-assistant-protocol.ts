@@ -1,3 +1,4 @@
+import { isRecord } from '../../../../config/faults.js';
 import { describeGiven } from '../../../../core/option-checks.js';
 import { bytesToText, textToBytes } from '../../../../core/text.js';
 import type {
@@ -11,7 +12,6 @@ import type {
   EncodedCommand,
   TransportMessage,
 } from '../../api/device.js';
-import { isRecord } from '../../models/document-field.js';
 import { findJson, findJsonBody, payloadFault, valueToPayload } from '../payloads.js';
 import { type Binding, type Discovery, readDiscovery } from './discovery.js';
 

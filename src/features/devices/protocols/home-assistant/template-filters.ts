@@ -1,4 +1,4 @@
-import { findNumber } from '../../models/document-field.js';
+import { findNumber } from '../../../../config/read-leaf.js';
 
 /** A value as Jinja prints it. */
 export function toText(value: unknown): string {

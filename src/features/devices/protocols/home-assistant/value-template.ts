@@ -1,6 +1,8 @@
+import { isRecord } from '../../../../config/faults.js';
+import { findNumber } from '../../../../config/read-leaf.js';
 import { ClusterError } from '../../../../core/errors.js';
 import { describeGiven } from '../../../../core/option-checks.js';
-import { findNumber, findOwn, isRecord } from '../../models/document-field.js';
+import { findOwn } from '../../models/document-field.js';
 import { comparisonLevel, filters, isTrue, operators, toText } from './template-filters.js';
 
 /** Computes a value from a payload (`value`) and its JSON (`value_json`). It never throws. */

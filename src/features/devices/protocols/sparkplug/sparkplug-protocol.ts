@@ -1,3 +1,4 @@
+import { isRecord } from '../../../../config/faults.js';
 import { ClusterError } from '../../../../core/errors.js';
 import { describeGiven } from '../../../../core/option-checks.js';
 import type {
@@ -13,7 +14,6 @@ import type {
   HostState,
   TransportMessage,
 } from '../../api/device.js';
-import { isRecord } from '../../models/document-field.js';
 import { isName, payloadFault } from '../payloads.js';
 import { Birth, writeMetric } from './birth.js';
 import { createHostState } from './host-state.js';

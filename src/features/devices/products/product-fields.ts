@@ -1,0 +1,101 @@
+import type { Field } from '../../../config/field.js';
+import {
+  boolean,
+  choice,
+  count,
+  data,
+  duration,
+  either,
+  fields,
+  having,
+  lazy,
+  list,
+  map,
+  number,
+  text,
+} from '../../../config/kinds.js';
+
+/** The types of values. */
+export const valueTypes = ['number', 'integer', 'boolean', 'text', 'time', 'object', 'list', 'any'] as const;
+
+/** A type alone, a map with `type`, or the fields of an object. */
+const value: Field<unknown, unknown, 'optional'> = having(
+  lazy(() => valueForms),
+  { expected: 'a type, a map with type, or the fields of an object' },
+);
+
+/** A value that is written as a map with `type`. */
+export const valueFields = fields({
+  /** What the value is. `time` is milliseconds since 1970, or ISO 8601 text. */
+  type: choice(valueTypes, { required: true }),
+  /** A name for people. */
+  title: text(),
+  /** The unit, such as `Cel`. It is never converted. */
+  unit: text(),
+  /** The lowest number. */
+  min: number(),
+  /** The highest number. */
+  max: number(),
+  /** Most characters of a text, or items of a list. */
+  lengthMax: count(),
+  /** The numbers or texts that are allowed. */
+  oneOf: list(text(), { single: true }),
+  /** The known fields of an object. */
+  fields: map(value),
+  /** Each item of a list, or each value of an object whose names are free. */
+  items: value,
+  /** For a property: the command `write` may set it. For a field of an object, `false` keeps commands from setting it. */
+  write: boolean(),
+  /** For a field of an object: it must be there. */
+  required: boolean(),
+});
+
+const valueForms = either([choice(valueTypes), valueFields, map(value)]);
+
+/** An event that devices of a product send. */
+export const eventFields = fields({
+  /** A name for people. */
+  title: text(),
+  /** What the event carries. */
+  data: value,
+});
+
+/** A command that devices of a product understand. */
+export const commandFields = fields({
+  /** A name for people. */
+  title: text(),
+  /** What the command takes. */
+  input: value,
+  /** What the device answers. It is a description, and is not checked. */
+  output: value,
+});
+
+/** A product in a file or a resource. */
+export const productFields = fields({
+  /** The product in topics. @defaultValue the name of the file */
+  name: text(),
+  /** An older name of `name`, which may stand beside it. */
+  product: text({ isOld: true }),
+  /** A name for people. */
+  title: text(),
+  /** The thing model of JetLinks or Aliyun, or DTDL 2, as in `!file model.json`. */
+  model: data(),
+  /** The values that devices report, by name. Without it they are not checked. */
+  properties: map(value),
+  /** The events that devices send, by name. Without it they are not checked. */
+  events: map(eventFields),
+  /** The commands that devices understand, by name. Without it they are not checked. */
+  commands: map(commandFields),
+  /** A message with a wrong value passes and is counted, or the whole message is dropped. @defaultValue `count` */
+  ifInvalid: choice(['count', 'refuse']),
+  /** What happens to a device that is not in the directory. @defaultValue `accept` */
+  ifUnknown: choice(['accept', 'register', 'refuse']),
+  /** What happens to a device whose entry is in a part of the cluster that cannot be reached. @defaultValue `refuse` */
+  ifUnreachable: choice(['accept', 'refuse']),
+  /** A device is online for this time after each message, also without a connection. */
+  onlineForMs: duration(),
+  /** A connected device is silent after this time without a message. */
+  silentAfterMs: duration(),
+  /** Its devices may log in with the MD5 signature of JetLinks. */
+  login: choice(['jetlinks']),
+});

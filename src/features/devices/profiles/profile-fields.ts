@@ -1,0 +1,67 @@
+import { choice, data, duration, fields, list, text } from '../../../config/kinds.js';
+
+const expression = data({ expected: 'an expression' });
+
+/** What the messages of one topic mean. */
+export const topicFields = fields({
+  /** `{name}` is one level, `{name...}` one or more; `+` and `#` are as in MQTT. `{device}`, `{product}` and `{via}` name the device and its parent. An entry with only a topic skips its messages. */
+  topic: text({ required: true, expected: "a topic in quotes, such as 'tele/{device}/STATE'" }),
+  /** A condition for this entry. */
+  where: expression,
+  /** Replaces the bytes for the fields below, as in `fromBase64(value.data)`. */
+  payload: expression,
+  /** A list of up to 1,000 items. The fields below run for each `item`. */
+  each: expression,
+  /** The id of the device, if the topic lacks it; up to 128 characters. */
+  device: expression,
+  /** The id of its parent, if the topic lacks it. */
+  via: expression,
+  /** When it was measured: milliseconds, or `timestamp(text)`. */
+  time: expression,
+  /** Whether the device is online: `true` or `false`. */
+  online: expression,
+  /** An object of properties. `null` reports nothing. */
+  report: expression,
+  /** The name of an event. */
+  event: expression,
+  /** The data of the event. @defaultValue `value` */
+  data: expression,
+  /** The id of the command that this message answers. With `next`, commands go out one at a time and the next such message is the answer, even if a button caused it. */
+  reply: expression,
+  /** The result of the command. @defaultValue `value` */
+  output: expression,
+  /** Why the command failed. `null`, `false`, 0 and an empty text mean success. */
+  error: expression,
+});
+
+/** How some commands are sent. */
+export const profileCommandFields = fields({
+  /** It can use `{product}`, `{device}`, `{via}`, `{name}`, `{id}`, and the names from the topics of the device's last messages. */
+  topic: text({ required: true, expected: "a topic in quotes, such as 'cmnd/{device}/{name}'" }),
+  /** A condition, such as `name == "read"`. */
+  where: expression,
+  /** Text and bytes are sent as they are, other values as JSON. @defaultValue `input` */
+  payload: expression,
+  /** How the answer is found. @defaultValue what the topics have */
+  reply: choice(['id', 'next', 'none']),
+  /** The quality of service of MQTT. */
+  qos: choice([0, 1], { usual: 1 }),
+  /** The longest wait for the reply. */
+  timeoutMs: duration(),
+});
+
+/** The topics and payloads of a family of devices. */
+export const profileFields = fields({
+  /** The product of the devices, if their topics do not have it. */
+  product: text(),
+  /** A device is online for this time after each message. */
+  onlineForMs: duration(),
+  /** What messages mean. The first entry that fits is used. */
+  topics: list(topicFields, { single: true }),
+  /** How commands are sent. The first entry that fits is used. */
+  commands: list(profileCommandFields, { single: true }),
+  /** An older name of `commands`, which may stand beside it. */
+  command: list(profileCommandFields, { single: true, isOld: true }),
+  /** Further filters that a gateway without a broker grants. */
+  ignore: list(text(), { single: true }),
+});
