@@ -1,7 +1,8 @@
 import type { CancelToken } from '../core/cancel.js';
-import { after, type CancelTimer, type Clock } from '../core/clock.js';
+import type { Clock } from '../core/clock.js';
 import { errorText } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
+import { every } from '../core/time/every.js';
 import type { BusApi, BusEvent } from '../cluster/bus/api.js';
 import type { Caller } from './access/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
@@ -110,16 +111,7 @@ export class LiveFeed {
   }
 
   #repeat(periodMs: number, run: () => void): void {
-    const { clock } = this.#parts;
-    let cancel: CancelTimer;
-    const plan = (): void => {
-      cancel = clock.setTimer(after(clock.now(), periodMs), () => {
-        plan();
-        run();
-      });
-    };
-    plan();
-    this.#stops.push(() => cancel());
+    this.#stops.push(every(this.#parts.clock, periodMs, run));
   }
 }
 

@@ -33,7 +33,7 @@ export interface SwimMembershipOptions {
    * @defaultValue 3000
    */
   readonly joinTimeoutMs?: number;
-  /** First wait between two attempts to join. It doubles up to one second. @defaultValue 200 */
+  /** First wait between two attempts to join. It doubles, with jitter, up to one second. @defaultValue 200 */
   readonly joinRetryMs?: number;
   /**
    * If no seed answers in time, rejects `start` with `join-failed` instead of starting alone and asking on.

@@ -3,6 +3,7 @@ import { ClusterError, errorText } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { toJson } from '../../core/plain-json.js';
 import { textToBytes } from '../../core/text.js';
+import { every } from '../../core/time/every.js';
 import type { Caller } from '../access/caller.js';
 import type { RequestGuard } from '../access/request-guard.js';
 import { errorToBody } from '../error-answer.js';
@@ -52,7 +53,7 @@ export class SocketConnection {
     this.#socket = socket;
     this.#request = request;
     this.#onAdmitted = onAdmitted;
-    this.#cancelTick = this.#planTick();
+    this.#cancelTick = this.#startTicks();
   }
 
   onMessage(text: string): void {
@@ -137,10 +138,8 @@ export class SocketConnection {
     this.#session?.onRoom();
   };
 
-  #planTick(): CancelTimer {
-    const { clock } = this.#parts;
-    return clock.setTimer(after(clock.now(), tickMs), () => {
-      this.#cancelTick = this.#planTick();
+  #startTicks(): CancelTimer {
+    return every(this.#parts.clock, tickMs, () => {
       this.#silentTicks += 1;
       if (this.#phase === 'new' || this.#silentTicks > silentTicksMax) {
         this.end(new ClusterError('deadline-exceeded', 'the client was silent for too long'));

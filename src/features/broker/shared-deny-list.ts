@@ -6,9 +6,10 @@ import {
   type DenyTarget,
   readDenyRecord,
 } from './access/deny-list.js';
-import { after, type CancelTimer } from '../../core/clock.js';
+import type { CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
+import { every } from '../../core/time/every.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { HostNode } from '../../host/host-node.js';
 import { denyContract as contract, type DenyReport } from './deny-contract.js';
@@ -50,7 +51,7 @@ export class SharedDenyList {
       }
     });
     await Promise.all(this.#peers().map((peer) => this.#pull(peer)));
-    this.#plan();
+    this.#cancel = every(this.#node.parts.clock, comparePeriodMs, () => this.#compare());
     return () => {
       this.#cancel?.();
       unlisten();
@@ -104,16 +105,12 @@ export class SharedDenyList {
     }
   }
 
-  #plan(): void {
-    const { clock } = this.#node.parts;
-    this.#cancel = clock.setTimer(after(clock.now(), comparePeriodMs), () => {
-      this.#plan();
-      this.#list.sweep();
-      const peers = this.#peers();
-      this.#round += 1;
-      const peer = peers[this.#round % peers.length];
-      if (peer !== undefined) void this.#pull(peer);
-    });
+  #compare(): void {
+    this.#list.sweep();
+    const peers = this.#peers();
+    this.#round += 1;
+    const peer = peers[this.#round % peers.length];
+    if (peer !== undefined) void this.#pull(peer);
   }
 
   #peers(): readonly string[] {

@@ -1,5 +1,7 @@
+import { onAbort } from '../../core/abort-listener.js';
 import { ClusterError } from '../../core/errors.js';
 import { checkInteger } from '../../core/option-checks.js';
+import { Pending } from '../../core/pending.js';
 import type { HostNode } from '../../host/host-node.js';
 import { measureLoad } from './measure-load.js';
 import { type LoadRequest, type LoadResult, operate, operationsContract } from './operations-contract.js';
@@ -54,19 +56,16 @@ async function sendEvents(
 /** The other side of `sendLoad`. */
 export async function* countEvents({ bus }: HostNode, topic: string, signal: AbortSignal): AsyncGenerator<number> {
   let count = 0;
-  let end: (() => void) | undefined;
-  const ended = new Promise<void>((resolve) => {
-    end = resolve;
-    signal.addEventListener('abort', () => resolve(), { once: true });
-  });
+  const ended = new Pending();
+  onAbort(signal, () => ended.resolve());
   const subscription = bus.subscribe(topic, ({ value }) => {
-    if (value === true) end?.();
+    if (value === true) ended.resolve();
     else count += 1;
   });
   try {
     await subscription.ready({ scope: 'cluster' });
     yield 0;
-    await ended;
+    await ended.promise;
     yield count;
   } finally {
     subscription.stop();

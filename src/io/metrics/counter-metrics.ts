@@ -1,4 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import type { CancelTimer, Clock } from '../../core/clock.js';
+import { every } from '../../core/time/every.js';
 import type { MetricLabels, Metrics } from './api.js';
 
 /** Numbers of one metric: `events` only grow, and each has its name as the label `event`; a `value` goes up and down. */
@@ -16,7 +17,7 @@ export class CounterMetrics {
   readonly #clock: Clock;
   readonly #read: () => readonly CounterReading[];
   readonly #copied = new Map<string, number>();
-  #cancelTimer: CancelTimer | undefined;
+  readonly #cancelTimer: CancelTimer;
 
   /** Begins at once. */
   constructor(deps: { readonly metrics: Metrics; readonly clock: Clock }, read: () => readonly CounterReading[]) {
@@ -24,23 +25,16 @@ export class CounterMetrics {
     this.#clock = deps.clock;
     this.#read = read;
     this.#copy();
-    this.#arm();
+    this.#cancelTimer = every(this.#clock, counterMetricsPeriodMs, () => this.#copy());
   }
 
   /** Copies the last numbers. Gauges are 0 from then on. */
   stop(): void {
-    this.#cancelTimer?.();
+    this.#cancelTimer();
     this.#copy();
     for (const reading of this.#read()) {
       if ('value' in reading) this.#metrics.gauge(reading.name, reading.help, reading.labels).set(0);
     }
-  }
-
-  #arm(): void {
-    this.#cancelTimer = this.#clock.setTimer(after(this.#clock.now(), counterMetricsPeriodMs), () => {
-      this.#copy();
-      this.#arm();
-    });
   }
 
   #copy(): void {

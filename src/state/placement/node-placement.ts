@@ -1,10 +1,11 @@
 import type { ByteReader } from '../../core/bytes.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../core/clock.js';
+import type { CancelTimer, Clock, MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { FaultLog } from '../../core/fault-log.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { every } from '../../core/time/every.js';
 import { waitFor } from '../../core/time/waiting.js';
 import { leaseMs } from './machine/lease.js';
 import { keyToSlot } from './machine/key-slot.js';
@@ -58,7 +59,7 @@ export class NodePlacement implements Placement {
   readonly #homes = new Map<string, RoleHome>();
   readonly #counts: Record<string, number> = {};
   readonly #unlisten: readonly Unlisten[];
-  #cancelTick: CancelTimer = () => undefined;
+  readonly #cancelTick: CancelTimer;
   #tickedAt: MonotonicMs;
   readonly #faults: FaultLog;
   #stopping: Promise<void> | undefined;
@@ -118,7 +119,7 @@ export class NodePlacement implements Placement {
       table.listen((change) => this.#tableChanged(change)),
     ];
     this.#refresh();
-    this.#planTick();
+    this.#cancelTick = every(this.#deps.clock, tickMs, () => this.#tick(this.#deps.clock.now()));
   }
 
   /** Events since the start. */
@@ -226,14 +227,6 @@ export class NodePlacement implements Placement {
 
   #checkRunning(): void {
     if (this.#isStopped) throw new ClusterError('stopped', `node ${this.#self} was stopped`);
-  }
-
-  #planTick(): void {
-    const { clock } = this.#deps;
-    this.#cancelTick = clock.setTimer(after(clock.now(), tickMs), () => {
-      this.#tick(clock.now());
-      this.#planTick();
-    });
   }
 
   #tick(now: MonotonicMs): void {

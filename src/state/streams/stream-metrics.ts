@@ -1,4 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import type { CancelTimer, Clock } from '../../core/clock.js';
+import { every } from '../../core/time/every.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import { LimitedSeries, type Reading } from './limited-series.js';
 
@@ -39,10 +40,7 @@ export class StreamMetrics {
   }
 
   start(): void {
-    this.#cancelTimer = this.#clock.setTimer(after(this.#clock.now(), streamMetricsPeriodMs), () => {
-      this.update();
-      this.start();
-    });
+    this.#cancelTimer = every(this.#clock, streamMetricsPeriodMs, () => this.update());
   }
 
   /** Copies the numbers now. Called before a stream is closed, so that none is lost. */

@@ -1,4 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import type { CancelTimer, Clock } from '../../../core/clock.js';
+import { every } from '../../../core/time/every.js';
 import type { Gauge, Metrics } from '../../../io/metrics/api.js';
 import type { BusLinkInfo } from '../link-info.js';
 
@@ -20,11 +21,7 @@ export class LinkGauges {
   }
 
   start(): void {
-    this.#cancelTimer ??= this.#clock.setTimer(after(this.#clock.now(), linkGaugesPeriodMs), () => {
-      this.#cancelTimer = undefined;
-      this.#show(this.#read());
-      this.start();
-    });
+    this.#cancelTimer ??= every(this.#clock, linkGaugesPeriodMs, () => this.#show(this.#read()));
   }
 
   /** Removes all series. A second call does nothing. */

@@ -1,6 +1,8 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import type { CancelTimer, Clock } from '../../../core/clock.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
+import { Pending } from '../../../core/pending.js';
 import type { Random } from '../../../core/random.js';
+import { every } from '../../../core/time/every.js';
 import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
 import type {
@@ -52,13 +54,14 @@ export interface ClusterHandlers {
 
 /** One broker's part in the cluster: the slots that it owns, the way to all slots, and what it knows of their routes. */
 export class BrokerCluster {
+  readonly #ready = new Pending();
   readonly routes: SlotRoutes = new SlotRoutes();
   readonly peers: BrokerPeers;
   readonly outbox: SlotOutbox;
   readonly notices: NodeNotices;
   readonly allSlots: readonly number[];
   /** Resolves when each slot has answered once. Before that, members of shared subscriptions may be unknown. */
-  readonly ready: Promise<void>;
+  readonly ready: Promise<void> = this.#ready.promise;
   readonly #deps: BrokerClusterDeps;
   readonly #handlers: ClusterHandlers;
   readonly #source: string;
@@ -66,7 +69,6 @@ export class BrokerCluster {
   /** Slots with a check on its way; true if another check must follow. */
   readonly #checks = new Map<number, boolean>();
   readonly #spread = new Map<number, { readonly stamp: number; readonly known: Promise<void> }>();
-  #onReady: (() => void) | undefined;
   #cancelTick: CancelTimer | undefined;
   #tickedAt: number;
   #count = 0;
@@ -79,9 +81,6 @@ export class BrokerCluster {
     const source = `${random.below(0x1_0000_0000).toString(36)}${random.below(0x1_0000_0000).toString(36)}`;
     this.#source = source;
     this.allSlots = Array.from({ length: limits.slots }, (_, slot) => slot);
-    this.ready = new Promise((resolve) => {
-      this.#onReady = resolve;
-    });
     const peers = new BrokerPeers(links, clock, (request, node) => this.#serve(request, node));
     this.peers = peers;
     const onDropped = (): void => countDropped(counters, 'queue-full');
@@ -102,6 +101,7 @@ export class BrokerCluster {
 
   start(): void {
     this.#checkAll();
+    this.#cancelTick = every(this.#deps.clock, tickMs, () => this.#tick());
     this.#tick();
   }
 
@@ -189,9 +189,7 @@ export class BrokerCluster {
   }
 
   #tick(): void {
-    const { clock } = this.#deps;
-    const now = clock.now();
-    this.#cancelTick = clock.setTimer(after(now, tickMs), () => this.#tick());
+    const now = this.#deps.clock.now();
     if (now - this.#tickedAt > pauseMs) this.#onPause(now);
     this.#tickedAt = now;
     this.#slots.tick();
@@ -238,7 +236,7 @@ export class BrokerCluster {
       for (const connection of answer.unknown) this.#handlers.onUnknown(connection);
       if (isOutdated) this.#check(slot);
       else if (answer.isInformed) this.routes.trust(slot);
-      if (this.isReady) this.#onReady?.();
+      if (this.isReady) this.#ready.resolve();
     });
   }
 }

@@ -1,4 +1,4 @@
-import { after, type CancelTimer } from '../../../core/clock.js';
+import { Alarm } from '../../../core/time/alarm.js';
 import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 
@@ -11,14 +11,14 @@ export class Rounds {
   readonly #check: () => Promise<void>;
   /** Checks since the last change or failure. */
   #quietRounds = Infinity;
-  #dueAt = Infinity;
-  #cancel: CancelTimer | undefined;
-  #state: 'waiting' | 'running' | 'stopped' = 'waiting';
+  readonly #alarm: Alarm;
+  #isRunning = false;
 
   constructor(context: DirectoryContext, firstMs: number, check: () => Promise<void>) {
     this.#context = context;
     this.#backoff = { backoffMs: firstMs, backoffMaxMs: pauseMsMax };
     this.#check = check;
+    this.#alarm = new Alarm(context.clock, () => void this.#run());
     this.#schedule(pauseMsMax);
   }
 
@@ -29,24 +29,15 @@ export class Rounds {
   }
 
   stop(): void {
-    this.#state = 'stopped';
-    this.#cancel?.();
+    this.#alarm.stop();
   }
 
   #schedule(delayMs: number): void {
-    const { clock } = this.#context;
-    const dueAt = after(clock.now(), delayMs);
-    if (this.#state !== 'waiting' || dueAt >= this.#dueAt) return;
-    this.#cancel?.();
-    this.#dueAt = dueAt;
-    this.#cancel = clock.setTimer(dueAt, () => {
-      this.#state = 'running';
-      void this.#run();
-    });
+    if (!this.#isRunning) this.#alarm.set(this.#context.clock.now() + delayMs);
   }
 
   async #run(): Promise<void> {
-    this.#dueAt = Infinity;
+    this.#isRunning = true;
     this.#quietRounds += 1;
     try {
       await this.#check();
@@ -54,7 +45,7 @@ export class Rounds {
       reportRetry(this.#context, error);
       this.#quietRounds = 0;
     }
-    if (this.#state === 'running') this.#state = 'waiting';
+    this.#isRunning = false;
     this.#schedule(retryDelayMs(this.#backoff, this.#quietRounds));
   }
 }
