@@ -11,7 +11,16 @@ export interface BusRequest {
   /** Whether responders outside groups should answer as well. */
   readonly plain: boolean;
   readonly key: string;
+  /** It runs no handler, and only asks whether a responder has the topic: an end without an error says yes. See `hasTopic`. */
+  readonly isQuestion?: boolean;
 }
+
+/**
+ * An option of `respond` for scalebus itself: a function that says whether the responder has a topic of its pattern now.
+ * Other nodes ask that before they send a request. So a request that no node has taken has certainly not run, even if a
+ * node stands still, and the topics need no rows in the interest table.
+ */
+export const hasTopic: unique symbol = Symbol.for('scalebus.hasTopic');
 
 /** Receives the answers of one source. */
 export interface AnswerSink {

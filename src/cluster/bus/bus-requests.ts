@@ -110,6 +110,11 @@ export class BusRequests {
    */
   answerFor(request: BusRequest, source: string, sink: AnswerSink): AnswerSource {
     const responders = this.#choose(request.topic, { ...request, foreign: true });
+    if (request.isQuestion === true) {
+      const isHere = responders.some((responder) => has(responder, request.topic));
+      sink.onEnd(isHere ? undefined : new ClusterError('no-responders', `${request.topic} has no responder here`));
+      return noAnswers;
+    }
     const event = new SharedEvent(request.topic, request.value, {
       headers: request.headers,
       source,
@@ -159,16 +164,21 @@ export class BusRequests {
     const winners = this.#elect(topic, key, remote, options.exceptGroups ?? []);
     const here = this.#choose(topic, { foreign: false, plain: true, groups: winners.get(self.name) ?? [], key });
     const event = new SharedEvent(topic, evaluated, { headers, source: self.name, expiresAt: undefined });
-    const targets: RequestTarget[] = here.map((responder) => ({
-      node: self.name,
-      ask: (sink) => responder.answer(event, sink),
-    }));
+    const targets: RequestTarget[] = here
+      .filter((responder) => has(responder, topic))
+      .map((responder) => ({
+        node: self.name,
+        ask: (sink) => responder.answer(event, sink),
+      }));
     for (const responder of remote) {
       const groups = winners.get(responder.node) ?? [];
       if (outlet === undefined || (responder.plain === 0 && groups.length === 0)) continue;
       const timeoutMs = options.timeoutMs ?? 10_000;
       const request = { topic, value: evaluated, headers, timeoutMs, groups, plain: responder.plain > 0, key };
-      targets.push({ node: responder.node, ask: (sink) => outlet.ask(responder, request, sink) });
+      const target: RequestTarget = { node: responder.node, ask: (sink) => outlet.ask(responder, request, sink) };
+      const question: RequestTarget['ask'] = (sink) =>
+        outlet.ask(responder, { ...request, value: null, headers: noHeaders, isQuestion: true }, sink);
+      targets.push(responder.isUnsure && groups.length === 0 ? { ...target, question } : target);
     }
     return targets;
   }
@@ -234,6 +244,10 @@ interface LocalAsk {
   readonly plain: boolean;
   readonly groups: readonly string[];
   readonly key: string;
+}
+
+function has({ options }: Responder, topic: string): boolean {
+  return options.has?.(topic) ?? true;
 }
 
 function responderToCandidate(responder: Responder): Candidate {

@@ -1,6 +1,7 @@
-import type { CurrentGroupStrategy, Receipt } from './api.js';
+import type { Receipt } from './api.js';
 import { hasOwnLane, usesSharedLane } from './subscribe-options.js';
 import type { Subscriber } from './subscriber.js';
+import type { ResolvedGroup } from './subscribe-options.js';
 
 /** The subscriptions of this node that a topic reaches. It is computed once and cached with the topic. */
 export interface DeliveryPlan {
@@ -29,9 +30,7 @@ export interface Recipients {
 }
 
 /** The members of one group on this node. */
-export interface RecipientGroup {
-  readonly name: string;
-  readonly strategy: CurrentGroupStrategy;
+export interface RecipientGroup extends ResolvedGroup {
   readonly members: readonly Subscriber[];
 }
 
@@ -133,7 +132,7 @@ function buildRecipients(subscribers: readonly Subscriber[]): Recipients {
 }
 
 function collectGroups(subscribers: readonly Subscriber[]): readonly RecipientGroup[] {
-  const groups = new Map<string, { name: string; strategy: CurrentGroupStrategy; members: Subscriber[] }>();
+  const groups = new Map<string, ResolvedGroup & { members: Subscriber[] }>();
   for (const subscriber of subscribers) {
     const group = subscriber.options.group;
     if (group === undefined) continue;

@@ -1,4 +1,4 @@
-import type { CurrentGroupStrategy } from './api.js';
+import type { GroupStrategy } from './api.js';
 import type { DeliveryPlan } from './delivery-plan.js';
 import type { Subscriber } from './subscriber.js';
 
@@ -43,7 +43,8 @@ export interface ExplainedNode {
 /** A group; one member gets the event. */
 export interface ExplainedGroup {
   readonly name: string;
-  readonly strategy: CurrentGroupStrategy;
+  /** In the word that a member gave, which may be an old name. */
+  readonly strategy: GroupStrategy;
   readonly members: readonly { readonly node: string; readonly members: number; readonly usable: boolean }[];
   /** The node that would be chosen now with the topic as key; `undefined` where the choice is random. */
   readonly winner: string | undefined;

@@ -8,7 +8,9 @@ import type { AnswerSink, AnswerSource } from './answers.js';
 /** A responder of this node, or another node. */
 export interface RequestTarget {
   readonly node: string;
-  ask(sink: AnswerSink): AnswerSource;
+  readonly ask: (sink: AnswerSink) => AnswerSource;
+  /** Asks whether the node has a responder for the topic. If it is there, `ask` follows only a yes. */
+  readonly question?: (sink: AnswerSink) => AnswerSource;
 }
 
 /** How a request runs. */
@@ -33,6 +35,12 @@ export class OpenRequest {
   readonly #cleanups: (() => void)[] = [];
   readonly #ended = new Set<number>();
   #open = 0;
+  /** Open targets that have not answered their question. */
+  #unsure = 0;
+  /** Nodes that have said neither yes nor no. */
+  readonly #silent = new Set<string>();
+  /** Whether any target got the request itself. */
+  #isSent = false;
   #taken = 0;
   #over = false;
   #error: ClusterError | undefined;
@@ -54,7 +62,9 @@ export class OpenRequest {
     const deadline = after(clock.now(), timeoutMs);
     this.#cleanups.push(
       clock.setTimer(deadline, () => {
-        this.#end(new ClusterError('deadline-exceeded', `no answer on ${topic} within ${timeoutMs} ms`));
+        // A node that never got the request cannot run it, so it does not make the outcome unknown.
+        if (this.#open === this.#unsure) this.#finish();
+        else this.#end(new ClusterError('deadline-exceeded', `no answer on ${topic} within ${timeoutMs} ms`));
       }),
     );
     if (cancel !== undefined) {
@@ -66,7 +76,8 @@ export class OpenRequest {
     this.#restartStall();
     targets.forEach((target, index) => {
       if (this.#over) return;
-      this.#keep(index, target.ask(this.#sinkFor(target.node, index)));
+      if (target.question === undefined) this.#send(target, index);
+      else this.#sendIfWanted(target, target.question, index);
     });
   }
 
@@ -99,6 +110,32 @@ export class OpenRequest {
     this.#answers.length = 0;
   }
 
+  #send({ node, ask }: RequestTarget, index: number): void {
+    this.#isSent = true;
+    this.#keep(index, ask(this.#sinkFor(node, index)));
+  }
+
+  #sendIfWanted(target: RequestTarget, question: RequestTarget['ask'], index: number): void {
+    const onEnd = (error: ClusterError | undefined): void => {
+      if (this.#over) return;
+      this.#unsure -= 1;
+      if (error === undefined || error.code === 'no-responders') this.#silent.delete(target.node);
+      // The request itself is refused in the same way, and that tells the requester why.
+      if (error === undefined || error.code === 'unauthorized') this.#send(target, index);
+      else this.#sinkFor(target.node, index).onEnd(undefined);
+    };
+    this.#unsure += 1;
+    this.#silent.add(target.node);
+    this.#keep(index, question({ onAnswer: () => undefined, onEnd }));
+  }
+
+  /** No target will answer any more. */
+  #finish(): void {
+    if (this.#isSent) return this.#end(undefined);
+    const doubt = this.#silent.size === 0 ? '' : `; ${[...this.#silent].join(', ')} could not be asked`;
+    this.#end(new ClusterError('no-responders', `no node responds on ${this.#options.topic}${doubt}`));
+  }
+
   /** The request may end while a target is being asked. */
   #keep(index: number, source: AnswerSource): void {
     if (this.#over) source.cancel();
@@ -119,7 +156,7 @@ export class OpenRequest {
         this.#ended.add(index);
         if (error !== undefined && (isOfHandler(error) || !isOfHandler(this.#lastFault))) this.#lastFault = error;
         this.#open -= 1;
-        if (this.#open === 0) this.#end(undefined);
+        if (this.#open === 0) this.#finish();
       },
     };
   }

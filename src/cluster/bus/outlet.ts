@@ -63,6 +63,7 @@ export interface Route {
 export interface RouteGroup {
   readonly name: string;
   readonly strategy: CurrentGroupStrategy;
+  readonly hasOldName?: boolean;
   readonly nodes: readonly RouteMember[];
 }
 
@@ -158,4 +159,6 @@ export interface RemoteResponder {
   readonly groups: readonly RouteGroup[];
   /** Number of responders outside groups. */
   readonly plain: number;
+  /** Each of these has only some topics of its pattern. See `hasTopic`. */
+  readonly isUnsure: boolean;
 }

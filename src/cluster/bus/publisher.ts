@@ -4,7 +4,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Random } from '../../core/random.js';
 import { normalizeTopic, parsePattern } from '../../core/topic.js';
-import { chooseCandidate, isFreeStrategy, type Candidate } from './machine/group.js';
+import { chooseCandidate, isFreeStrategy, oldNameOf, type Candidate } from './machine/group.js';
 import type { CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';
 import { addWinner, laneToCandidate, memberToCandidate } from './candidate.js';
 import { noHeaders, SharedEvent, type EventMetadata } from './event.js';
@@ -143,7 +143,8 @@ export class Publisher {
       const winner = isFreeStrategy(strategy)
         ? undefined
         : this.#chooseNode(here, there, { key: topic, except: undefined });
-      return { name, strategy, members: [...mine, ...others], winner };
+      const word = (here ?? there)?.hasOldName === true ? oldNameOf(strategy) : strategy;
+      return { name, strategy: word, members: [...mine, ...others], winner };
     });
   }
 

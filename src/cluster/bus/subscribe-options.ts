@@ -14,11 +14,11 @@ import {
   deprecatedGroupStrategies,
   type Gap,
   groupStrategies,
-  type GroupStrategy,
   type OverflowPolicy,
   type SubscribeOptions,
 } from './api.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
+import { hasTopic } from './answers.js';
 
 /** `SubscribeOptions` with all defaults applied. */
 export interface ResolvedSubscribeOptions {
@@ -26,7 +26,7 @@ export interface ResolvedSubscribeOptions {
   readonly id: string | undefined;
   readonly local: boolean;
   readonly broker: boolean;
-  readonly group: { readonly name: string; readonly strategy: CurrentGroupStrategy } | undefined;
+  readonly group: ResolvedGroup | undefined;
   readonly priority: number;
   readonly concurrencyMax: number;
   readonly queueMax: number;
@@ -36,6 +36,16 @@ export interface ResolvedSubscribeOptions {
   readonly measureEvery: number;
   readonly onGap: ((gap: Gap) => void) | undefined;
   readonly onDropped: ((count: number) => void) | undefined;
+  /** See `hasTopic`. */
+  readonly has?: (topic: string) => boolean;
+}
+
+/** The group of a subscription or responder. */
+export interface ResolvedGroup {
+  readonly name: string;
+  readonly strategy: CurrentGroupStrategy;
+  /** The program gave the old name of the strategy, and `explain` gives that back. */
+  readonly hasOldName?: boolean;
 }
 
 /** Applies defaults and checks; throws `invalid-options` with the name of the option. */
@@ -91,7 +101,9 @@ export const lanesOfNodeMax = 1024;
 /** The default options. All subscriptions without options share one resolved object. */
 export const noSubscribeOptions: SubscribeOptions = Object.freeze({});
 
-function resolve(options: SubscribeOptions): ResolvedSubscribeOptions {
+function resolve(
+  options: SubscribeOptions & { readonly [hasTopic]?: (topic: string) => boolean },
+): ResolvedSubscribeOptions {
   checkOptionNames(options, optionNames, 'a subscription');
   const overflow = resolveOverflow(options.overflow);
   const concurrencyMax = options.concurrencyMax ?? 256;
@@ -123,6 +135,7 @@ function resolve(options: SubscribeOptions): ResolvedSubscribeOptions {
     measureEvery,
     onGap: options.onGap,
     onDropped: options.onDropped,
+    ...(options[hasTopic] && { has: options[hasTopic] }),
   };
 }
 
@@ -171,13 +184,13 @@ const defaults: ResolvedSubscribeOptions = resolve({});
 function resolveGroup(group: SubscribeOptions['group']): ResolvedSubscribeOptions['group'] {
   if (group === undefined) return undefined;
   checkOptionNames(group, groupNames, 'group');
-  return { name: resolveName('group.name', group.name), strategy: resolveStrategy(group.strategy) };
-}
-
-function resolveStrategy(strategy: GroupStrategy): CurrentGroupStrategy {
-  if (strategy === 'hashed' || strategy === 'least-in-flight') return deprecatedGroupStrategies[strategy];
+  const name = resolveName('group.name', group.name);
+  const { strategy } = group;
+  if (strategy === 'hashed' || strategy === 'least-in-flight') {
+    return { name, strategy: deprecatedGroupStrategies[strategy], hasOldName: true };
+  }
   checkWord('group.strategy', strategy, strategies);
-  return strategy;
+  return { name, strategy };
 }
 
 function resolveName(option: string, name: string): string {

@@ -54,8 +54,8 @@ describe('bus/subscribe-options', () => {
     }
     const groups = bus.explain('/a').groups.map(({ name, strategy, members }) => [name, strategy, members[0]?.members]);
     assert.deepEqual(groups, [
-      ['by-key', 'by-key', 2],
-      ['least-pending', 'least-pending', 2],
+      ['by-key', 'hashed', 2],
+      ['least-pending', 'least-in-flight', 2],
     ]);
     const group = { name: 'g', strategy: 'toString' as GroupStrategy };
     assert.throws(

@@ -10,10 +10,10 @@ import {
   type GroupInterest,
   type InterestKey,
 } from '../machine/interest-row.js';
-import type { CurrentGroupStrategy, WantedPatterns } from '../api.js';
+import type { WantedPatterns } from '../api.js';
 import { PatternSummary } from '../machine/pattern-summary.js';
 import type { SharedTable } from '../../table/api.js';
-import { hasOwnLane, laneBatchMax, type ResolvedSubscribeOptions } from '../subscribe-options.js';
+import { hasOwnLane, laneBatchMax, type ResolvedGroup, type ResolvedSubscribeOptions } from '../subscribe-options.js';
 import { captureIndexOf, type SubscriptionFilter } from '../subscription-filter.js';
 
 /** The part of a subscription or responder that peers must know. */
@@ -41,6 +41,8 @@ export class InterestWriter {
   readonly #held = new Map<InterestOwner, readonly Claim[]>();
   /** For each row of a pattern: number of subscriptions outside groups. */
   readonly #plain = new Map<string, number>();
+  /** How many of them have only some topics of the pattern. */
+  readonly #unsure = new Map<string, number>();
   /** For each row of a pattern: its groups. */
   readonly #groups = new Map<string, Map<string, GroupClaims>>();
   /**
@@ -199,9 +201,8 @@ export class InterestWriter {
   #changePattern(key: string, part: InterestOwner, by: 1 | -1): void {
     const { group } = part.options;
     if (group === undefined) {
-      const count = (this.#plain.get(key) ?? 0) + by;
-      if (count > 0) this.#plain.set(key, count);
-      else this.#plain.delete(key);
+      changeCount(this.#plain, key, by);
+      if (part.options.has !== undefined) changeCount(this.#unsure, key, by);
     } else {
       const groups = this.#groups.get(key) ?? new Map<string, GroupClaims>();
       changeGroup(groups, group, part.order, by);
@@ -238,8 +239,10 @@ export class InterestWriter {
     const groups = this.#findGroups(key, row);
     const isExact = row?.kind === 'events' && !this.#isHashed && this.#exact.has(row.pattern);
     const isPlain = isExact || this.#plain.has(key);
-    if (groups !== undefined) {
-      return writePatternInterest({ plain: isPlain ? 1 : 0, groups: Array.from(groups, toGroupInterest) });
+    const isUnsure = isPlain && this.#unsure.get(key) === (this.#plain.get(key) ?? 0);
+    if (groups !== undefined || isUnsure) {
+      const own = Array.from(groups ?? [], toGroupInterest);
+      return writePatternInterest({ plain: isPlain ? 1 : 0, isUnsure, groups: own });
     }
     return isPlain ? this.#onePlain : undefined;
   }
@@ -295,26 +298,26 @@ type Claim =
     }
   | { readonly kind: 'pattern'; readonly row: InterestKey };
 
-interface GroupClaims {
-  readonly strategy: CurrentGroupStrategy;
+interface GroupClaims extends ResolvedGroup {
   readonly orders: Set<number>;
 }
 
-function changeGroup(
-  groups: Map<string, GroupClaims>,
-  group: { readonly name: string; readonly strategy: CurrentGroupStrategy },
-  order: number,
-  by: 1 | -1,
-): void {
-  const claims = groups.get(group.name) ?? { strategy: group.strategy, orders: new Set() };
+function changeCount(counts: Map<string, number>, key: string, by: 1 | -1): void {
+  const count = (counts.get(key) ?? 0) + by;
+  if (count > 0) counts.set(key, count);
+  else counts.delete(key);
+}
+
+function changeGroup(groups: Map<string, GroupClaims>, group: ResolvedGroup, order: number, by: 1 | -1): void {
+  const claims = groups.get(group.name) ?? { ...group, orders: new Set() };
   if (by > 0) claims.orders.add(order);
   else claims.orders.delete(order);
   if (claims.orders.size > 0) groups.set(group.name, claims);
   else groups.delete(group.name);
 }
 
-function toGroupInterest([name, claims]: readonly [string, GroupClaims]): GroupInterest {
+function toGroupInterest([, { orders, ...group }]: readonly [string, GroupClaims]): GroupInterest {
   let order = Number.MAX_SAFE_INTEGER;
-  for (const other of claims.orders) order = Math.min(order, other);
-  return { name, strategy: claims.strategy, order, members: claims.orders.size };
+  for (const other of orders) order = Math.min(order, other);
+  return { ...group, order, members: orders.size };
 }

@@ -203,11 +203,13 @@ function assertFits(link: Link, what: string, bytes: number): void {
 }
 
 const flagPlain = 1;
+/** Only sent to nodes whose interest row is marked as unsure, so earlier releases never get it. */
+const flagQuestion = 2;
 
 function writeRequest(request: BusRequest, wireVersion: number): Uint8Array {
   const writer = new ByteWriter(128);
   writer.u8(wireVersion);
-  writer.u8(request.plain ? flagPlain : 0);
+  writer.u8((request.plain ? flagPlain : 0) | (request.isQuestion === true ? flagQuestion : 0));
   writer.text(request.topic);
   writer.varint(Math.max(0, Math.ceil(request.timeoutMs)));
   writer.varint(request.groups.length);
@@ -241,7 +243,8 @@ function readRequest(metadata: Uint8Array, readValue: () => unknown): BusRequest
   }
   if (!reader.ok || version < wireVersionMin || findTopicFault(topic) !== undefined) return undefined;
   const plain = (flags & flagPlain) !== 0;
-  return { topic, value: readValue(), headers: Object.fromEntries(headers), timeoutMs, groups, plain, key };
+  const request = { topic, value: readValue(), headers: Object.fromEntries(headers), timeoutMs, groups, plain, key };
+  return (flags & flagQuestion) === 0 ? request : { ...request, isQuestion: true };
 }
 
 /** Longest time that a responder works for one request. */

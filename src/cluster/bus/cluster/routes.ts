@@ -61,15 +61,16 @@ export class Routes {
 
   findResponders(topic: string): readonly RemoteResponder[] {
     if (this.#requests.size === 0) return [];
-    const responders = new Map<Peer, { plain: number; groups: RouteGroup[] }>();
+    const responders = new Map<Peer, { plain: number; isUnsure: boolean; groups: RouteGroup[] }>();
     for (const want of this.#requests.find(topic).match) {
       if (want.kind !== 'pattern' || !want.peer.isUsable) continue;
-      const held = responders.get(want.peer) ?? { plain: 0, groups: [] };
+      const held = responders.get(want.peer) ?? { plain: 0, isUnsure: true, groups: [] };
       responders.set(want.peer, held);
       held.plain += want.interest.plain;
+      if (want.interest.plain > 0 && want.interest.isUnsure !== true) held.isUnsure = false;
       for (const group of want.interest.groups) addResponderGroup(held.groups, want.peer, group);
     }
-    return Array.from(responders, ([peer, { plain, groups }]) => ({ node: peer.id.name, plain, groups }));
+    return Array.from(responders, ([peer, held]) => ({ node: peer.id.name, ...held }));
   }
 
   /** Adds or replaces a row of a peer. */
@@ -276,6 +277,7 @@ function buildRoute(wants: readonly PeerInterest[], topic: string | undefined): 
     groups: Array.from(groups, ([name, { strategy, members }]) => ({
       name,
       strategy,
+      hasOldName: [...members.values()].some(({ hasOldName }) => hasOldName === true),
       nodes: Array.from(members, ([peer, interest]) => {
         const own = memberLanes.filter((other) => other.peer === peer && other.group === name);
         return new PeerMember(

@@ -1,6 +1,6 @@
 import { findRendezvous } from '../../../core/rendezvous.js';
 import type { Random } from '../../../core/random.js';
-import type { CurrentGroupStrategy } from '../api.js';
+import type { CurrentGroupStrategy, GroupStrategy } from '../api.js';
 
 /** A possible receiver of a group's event: a node with members of the group, or one member on a node. */
 export interface Candidate {
@@ -100,4 +100,10 @@ function isOlder(left: Candidate, right: Candidate): boolean {
 function isIdler(left: Candidate, right: Candidate): boolean {
   if (left.isFull !== right.isFull) return right.isFull;
   return left.inFlight / left.members < right.inFlight / right.members;
+}
+
+/** The name that a strategy had in the first release. */
+export function oldNameOf(strategy: CurrentGroupStrategy): GroupStrategy {
+  if (strategy === 'by-key') return 'hashed';
+  return strategy === 'least-pending' ? 'least-in-flight' : strategy;
 }

@@ -50,6 +50,8 @@ export function interestKeyToText(key: InterestKey): string {
 export interface PatternInterest {
   /** Number of subscriptions or responders outside groups. */
   readonly plain: number;
+  /** Each of these responders has only some topics of the pattern, so a requester asks first. */
+  readonly isUnsure?: boolean;
   readonly groups: readonly GroupInterest[];
 }
 
@@ -57,6 +59,8 @@ export interface PatternInterest {
 export interface GroupInterest {
   readonly name: string;
   readonly strategy: CurrentGroupStrategy;
+  /** Its first member gave the old name of the strategy. */
+  readonly hasOldName?: boolean;
   /** Age of the oldest member: smaller is older. */
   readonly order: number;
   readonly members: number;
@@ -83,6 +87,9 @@ export function writePatternInterest(interest: PatternInterest): Uint8Array {
     writer.varint(order);
     writer.varint(members);
   }
+  // Earlier releases stop reading before these bytes: one for the row, and one for each group.
+  const marks = [interest.isUnsure, ...interest.groups.map(({ hasOldName }) => hasOldName)];
+  if (marks.includes(true)) for (const mark of marks) writer.u8(mark === true ? 1 : 0);
   return writer.take();
 }
 
@@ -95,16 +102,20 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
   if (reader.u8() < rowVersion) return undefined;
   const plain = reader.varint();
   const count = reader.varint();
-  const groups: GroupInterest[] = [];
+  const read: (GroupInterest | undefined)[] = [];
   for (let index = 0; index < count && reader.ok; index += 1) {
     const name = reader.text(nameBytesMax);
     const strategy = groupStrategies[reader.u8()];
     const order = reader.varint();
     const members = reader.varint();
     // Past the end the reader returns 0; the check after the loop then refuses the row.
-    if (strategy !== undefined) groups.push({ name, strategy, order, members: Math.max(1, members) });
+    read.push(strategy && { name, strategy, order, members: Math.max(1, members) });
   }
-  return reader.ok ? { plain, groups } : undefined;
+  if (!reader.ok) return undefined;
+  const isMarked = (): boolean => reader.remaining > 0 && (reader.u8() & 1) === 1;
+  const isUnsure = isMarked();
+  const marked = read.map((group) => (isMarked() && group !== undefined ? { ...group, hasOldName: true } : group));
+  return { plain, groups: marked.filter((group) => group !== undefined), ...(isUnsure && { isUnsure }) };
 }
 
 /** Writes the value of a `lane` or `member` row. */

@@ -4,7 +4,7 @@ import { commandPattern, onlinePattern } from '../api/device-topic.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import { PushQueue } from '../../../core/collections/push-queue.js';
-import { segmentToText } from '../../../core/topic.js';
+import { segmentToText, topicToSegments } from '../../../core/topic.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceRef } from '../api/device.js';
 import type {
@@ -25,6 +25,7 @@ import type { Order } from './device-record.js';
 import type { Owners } from './directory-calls.js';
 import type { DirectoryContext } from './directory-context.js';
 import { type HeldDevice, HeldDevices } from './held-devices.js';
+import { hasTopic } from '../../../cluster/bus/answers.js';
 
 /** What the gateways of a node use. It has one responder for all their devices. */
 export class GatewayHost implements DeviceHost {
@@ -45,12 +46,14 @@ export class GatewayHost implements DeviceHost {
   open(): Unlisten {
     const { bus } = this.#context;
     if (this.#gateways.size === 0) {
-      this.#subscriptions = [
+      const options = {
+        id: 'device commands',
         // Each gateway limits its own commands.
-        bus.respond(commandPattern, (event, { cancel }) => this.#onRequest(event, cancel), {
-          id: 'device commands',
-          concurrencyMax: 65_536,
-        }),
+        concurrencyMax: 65_536,
+        [hasTopic]: (topic: string) => this.#findCommanded(topic) !== undefined,
+      };
+      this.#subscriptions = [
+        bus.respond(commandPattern, (event, { cancel }) => this.#onRequest(event, cancel), options),
         bus.subscribe(onlinePattern, (event) => this.#onOnline(event), { id: 'device takeover', local: false }),
       ];
     }
@@ -134,10 +137,17 @@ export class GatewayHost implements DeviceHost {
     }
   }
 
-  /** Every node with a gateway gets the request. All but the device's node end it without an answer. */
+  /** The device of a command topic, if it is connected to this node. */
+  #findCommanded(topic: string): HeldDevice | undefined {
+    const [, product = '', device = ''] = topicToSegments(topic);
+    const held = this.held.find(capturedName({ captures: { product, device } }));
+    return held?.edge === undefined ? held : undefined;
+  }
+
+  /** Nodes of earlier releases send a request to every gateway. All but the device's node end it without an answer. */
   #onRequest(event: BusEvent, cancel: CancelToken): unknown {
-    const held = this.held.find(capturedName(event));
-    if (held === undefined || held.edge !== undefined) return noAnswers();
+    const held = this.#findCommanded(event.topic);
+    if (held === undefined) return noAnswers();
     const name = segmentToText(event.captures['name'] ?? '');
     return this.#run(held, {
       name,
@@ -159,7 +169,7 @@ export class GatewayHost implements DeviceHost {
 }
 
 /** The name of the device in the topic of an event. */
-export function capturedName({ captures: { product = '', device = '' } }: BusEvent): string {
+export function capturedName({ captures: { product = '', device = '' } }: Pick<BusEvent, 'captures'>): string {
   return refToName({ product: segmentToText(product), id: segmentToText(device) });
 }
 

@@ -239,6 +239,15 @@ describe('protocol/bus interest rows', () => {
     }
   });
 
+  it('carry their marks in bytes after those that earlier releases read', () => {
+    const [plain, old] = ['g', 'h'].map((name) => ({ name, strategy: 'by-key' as const, order: 0, members: 1 }));
+    assert.ok(plain !== undefined && old !== undefined);
+    const marked = { plain: 1, groups: [plain, { ...old, hasOldName: true }], isUnsure: true };
+    const before = writePatternInterest({ plain: 1, groups: [plain, old] });
+    assert.deepEqual([...writePatternInterest(marked)], [...before, 1, 0, 1]);
+    assert.deepEqual(readPatternInterest(writePatternInterest(marked)), marked);
+  });
+
   it('can say of each set of patterns whether one row takes it', () => {
     const many = (count: number, length: number): readonly string[] =>
       Array.from({ length: count }, (_, index) => `/${String(index).padEnd(length, 'x')}`);

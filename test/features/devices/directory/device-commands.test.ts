@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.js';
+import { ClusterError, mayHaveRun } from '../../../../src/core/errors.js';
 
 describe('commands from any node', () => {
   it('give the answer or the true reason', async () => {
@@ -26,6 +27,40 @@ describe('commands from any node', () => {
     await assert.rejects(cluster.settle(node.bus.request('/device/p/b/command/fan', 1), 50), { code: 'no-responders' });
     cluster.kill('n3', 'silent');
     await assert.rejects(cluster.settle(node.bus.request('/device/p/a/command/refuse', 'no')), { code: 'remote' });
+  });
+
+  it('fail with no-responders for a device that is connected nowhere, also while a gateway stands still', async () => {
+    const { fleet, cluster, node } = await startFleet();
+    fleet.connect('n2', 'p/a').subscribe();
+    cluster.kill('n3', 'silent');
+    const request = (topic: string): Promise<unknown> => cluster.settle(node.bus.request(topic, 1, { timeoutMs: 100 }));
+    await assert.rejects(request('/device/p/b/command/fan'), (error) => {
+      assert.ok(error instanceof ClusterError);
+      assert.deepEqual([error.code, mayHaveRun(error)], ['no-responders', false]);
+      assert.match(error.message, /n3 could not be asked/);
+      return true;
+    });
+    await assert.rejects(request('/device/p/a/command/ignore'), { code: 'deadline-exceeded' });
+  });
+
+  it('are never sent after their request has failed with no-responders', async () => {
+    const { fleet, cluster, node } = await startFleet();
+    const device = fleet.connect('n2', 'p/a').subscribe();
+    let sent = 0;
+    device.send = async () => void (sent += 1);
+    await cluster.pass(100);
+    cluster.network.machine('n2').loop.pause(500);
+    const request = node.bus.request('/device/p/a/command/fan', 1, { timeoutMs: 100 });
+    await assert.rejects(cluster.settle(request), { code: 'no-responders' });
+    await cluster.pass(2000);
+    assert.equal(sent, 0);
+  });
+
+  it("reach a program's own responder on a node with a gateway", async () => {
+    const { cluster, node } = await startFleet();
+    cluster.node('n2').bus.respond('/device/{product}/{device}/command/{name}', () => 'mine');
+    await cluster.pass(100);
+    assert.equal((await cluster.settle(node.bus.request('/device/p/b/command/fan', 1))).value, 'mine');
   });
 
   it('are kept until the device returns; the newest of a name wins, and they outlive their sender', async () => {

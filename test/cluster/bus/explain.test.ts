@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+describe('explain', () => {
+  it('gives back the word for a strategy that the program gave, on every node', async () => {
+    const cluster = new SimCluster(1, ['a', 'b']);
+    const nodes = await cluster.startAll();
+    const words = ['by-key', 'hashed', 'least-in-flight', 'least-pending', 'oldest'] as const;
+    for (const strategy of words) {
+      cluster.node('a').bus.subscribe('/t', () => undefined, { group: { name: strategy, strategy } });
+    }
+    await cluster.pass(100);
+    for (const { bus } of nodes) {
+      const explained = bus.explain('/t').groups.map(({ name, strategy }) => `${name} ${strategy}`);
+      assert.deepEqual(
+        explained.toSorted(),
+        words.map((word) => `${word} ${word}`),
+      );
+    }
+  });
+});
