@@ -1,12 +1,17 @@
 import { randomUUID } from 'node:crypto';
-import { EventEmitter, once } from 'node:events';
-import { connect, isIP, type Socket } from 'node:net';
-import { connect as connectTls } from 'node:tls';
-import { generate, type Packet, parser } from 'mqtt-packet';
+import { unlessAborted } from '../../core/abort-listener.js';
 import { findAddress } from '../../core/address.js';
 import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { checkInteger } from '../../core/option-checks.js';
+import { Pending } from '../../core/pending.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import { endsInTime } from '../../core/time/waiting.js';
+import { ClientConnection } from '../../io/mqtt/client-connection.js';
+import type { ClientLogin } from '../../io/mqtt/machine/client/client-packets.js';
+import type { Connection } from '../../io/transport/connections.js';
+import { TcpConnections } from '../../io/transport/tcp-connections.js';
+import { createTlsDialer } from '../../io/transport/tls-connections.js';
 import { measureLoad } from './measure-load.js';
 import type { LoadRequest, LoadResult } from './operations-contract.js';
 
@@ -16,86 +21,96 @@ export interface MqttLoad extends Omit<LoadRequest, 'kind'> {
   readonly login: { readonly username?: string; readonly password?: string };
 }
 
+const limits = { answerMs: 10_000, inFlightMax: 65_000, packetBytesMax: 2_000_000 };
+
 /** Measures until the subscriber has each message, and checks their order. */
 export async function sendMqttLoad(clock: Clock, load: MqttLoad, signal: AbortSignal): Promise<LoadResult> {
-  const { from, to, durationMs, bytes, inFlight, login } = load;
+  const { from, to, durationMs, bytes, inFlight } = load;
   checkInteger('the number of bytes', bytes, 1, 1_000_000);
   checkInteger('the number in flight', inFlight, 1, 1000);
   const topic = `scalebus-bench/${randomUUID()}`;
-  const events = new EventEmitter();
+  const clients: ClientConnection<undefined>[] = [];
   const failed = new AbortController();
-  const wait = { signal: AbortSignal.any([signal, failed.signal]) };
-  const sockets: Socket[] = [];
-  let [sent, received] = [0, 0];
-  const onPacket = (packet: Packet, socket: Socket): void => {
-    if (packet.cmd === 'publish') {
-      received += 1;
-      if (Number(packet.payload.toString()) !== received) failed.abort('a message was lost or overtaken');
-      send(socket, { cmd: 'puback', messageId: packet.messageId ?? 0 });
-      if (received === sent) events.emit('complete');
-    } else if (packet.cmd === 'connack' && packet.returnCode !== 0) {
-      failed.abort('the login was refused; give SCALEBUS_MQTT_LOGIN as USER=PASSWORD');
-    } else if (packet.cmd === 'suback' && packet.granted[0] !== 1) {
-      failed.abort('the user needs all rights on scalebus-bench/#');
-    } else events.emit(packet.cmd);
+  const fail = (reason: string): void => failed.abort(new ClusterError('unavailable', reason));
+  const ended = AbortSignal.any([signal, failed.signal]);
+  let [sent, received, answer] = [0, 0, new Pending()];
+  const ask = async (send: () => void): Promise<void> => {
+    const [waiting, before] = [(answer = new Pending()), received];
+    send();
+    // A broker may confirm a message and then drop it, so silence of the subscriber has its own deadline.
+    for (
+      let seen = before;
+      !(await endsInTime(clock, limits.answerMs, unlessAborted(waiting.promise, ended)));
+      seen = received
+    ) {
+      if (received === seen) fail('no answer for 10 s');
+    }
   };
-  const open = async (url: string): Promise<Socket> => {
-    const socket = dial(url, onPacket, (reason) => failed.abort(`${url}: ${reason}`));
-    sockets.push(socket);
-    const hello: Packet = { cmd: 'connect', clientId: `bench-${randomUUID()}`, keepalive: 60 };
-    send(socket, Object.assign(hello, login));
-    await once(events, 'connack', wait);
-    return socket;
+  const open = async (url: string): Promise<ClientConnection<undefined>> => {
+    const client = new ClientConnection<undefined>(
+      clock,
+      await dial(clock, url),
+      { ...limits, login: toLogin(load) },
+      {
+        connected: () => answer.resolve(),
+        subscribed: (_id, [code]) =>
+          code === 1 ? answer.resolve() : fail('the user needs all rights on scalebus-bench/#'),
+        message: (packet) => {
+          received += 1;
+          if (Number(bytesToText(packet.payload)) !== received) fail('a message was lost or overtaken');
+          client.machine.acknowledge(packet);
+          if (received === sent) answer.resolve();
+        },
+        skipped: () => fail('a message has grown'),
+        published: () => undefined,
+        failed: (kind, reason) =>
+          fail(
+            kind === 'refused'
+              ? 'the login was refused; give SCALEBUS_MQTT_LOGIN as USER=PASSWORD'
+              : `${url}: ${reason}`,
+          ),
+        proceed: () => client.flush(),
+        onClosed: () => fail(`${url}: the broker has closed the connection`),
+      },
+    );
+    clients.push(client);
+    await ask(() => client.start());
+    return client;
   };
   try {
-    send(await open(to), { cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos: 1 }] });
-    await once(events, 'suback', wait);
+    const subscriber = await open(to);
+    await ask(() => {
+      subscriber.machine.subscribe(clock.now(), [
+        { filter: topic, qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 },
+      ]);
+      subscriber.flush();
+    });
     const publisher = await open(from);
-    const step = async (): Promise<void> => {
+    const publish = (): void => {
       for (let count = 0; count < inFlight; count += 1) {
-        sent += 1;
-        send(publisher, {
-          ...plainMessage,
-          topic,
-          payload: String(sent).padEnd(bytes),
-          messageId: (sent % 0xffff) + 1,
-        });
+        const payload = textToBytes(String((sent += 1)).padEnd(bytes));
+        publisher.machine.publish(clock.now(), { topic, payload, qos: 1, retain: false }, undefined);
       }
-      await once(events, 'complete', wait);
+      publisher.flush();
     };
-    return await measureLoad(clock, { durationMs, concurrency: 1, stepSize: inFlight, step });
-  } catch (cause) {
-    throw failed.signal.aborted ? new ClusterError('unavailable', String(failed.signal.reason), { cause }) : cause;
+    return await measureLoad(clock, { durationMs, concurrency: 1, stepSize: inFlight, step: () => ask(publish) });
   } finally {
-    for (const socket of sockets) socket.destroy();
+    for (const client of clients) client.destroy();
   }
 }
 
-const plainMessage = { cmd: 'publish', qos: 1, dup: false, retain: false } as const;
+function toLogin({ login: { username: user, password } }: MqttLoad): ClientLogin {
+  const secret = password === undefined ? undefined : textToBytes(password);
+  const session = { level: 4, clientId: `bench-${randomUUID()}`, cleanStart: true, keepAlive: 60 } as const;
+  return { ...session, user, password: secret, will: undefined, properties: {} };
+}
 
-function dial(url: string, onPacket: (packet: Packet, socket: Socket) => void, fail: (reason: string) => void): Socket {
+async function dial(clock: Clock, url: string): Promise<Connection> {
   const isSecure = url.startsWith('mqtts://');
   const address = findAddress(url.replace(/^mqtts?:\/\//, ''), isSecure ? 8883 : 1883);
   if (address === undefined) throw new ClusterError('invalid-options', `${url} is not HOST:PORT or mqtts://HOST:PORT`);
-  const socket: Socket = isSecure
-    ? connectTls({ ...address, servername: isIP(address.host) === 0 ? address.host : '' })
-    : connect(address);
-  const reader = parser()
-    .on('packet', (packet) => onPacket(packet, socket))
-    .on('error', () => fail('its answer is not MQTT'));
-  return socket
-    .setNoDelay(true)
-    .setTimeout(10_000, () => fail('no answer for 10 s'))
-    .on('data', (bytes) => reader.parse(bytes))
-    .on('error', ({ message }) => fail(message))
-    .on('close', () => fail('the broker has closed the connection'));
-}
-
-/** Packets of one turn leave in one write. */
-function send(socket: Socket, packet: Packet): void {
-  if (socket.writableCorked === 0) {
-    socket.cork();
-    process.nextTick(() => socket.uncork());
-  }
-  socket.write(generate(packet));
+  const connections = isSecure ? createTlsDialer(clock, {}) : new TcpConnections({ clock });
+  return connections.dial(address, { timeoutMs: limits.answerMs }).catch((cause: unknown) => {
+    throw new ClusterError('unavailable', `${url}: ${withoutCode(errorText(cause))}`, { cause });
+  });
 }

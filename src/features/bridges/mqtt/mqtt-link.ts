@@ -1,14 +1,13 @@
 import { ClusterError } from '../../../core/errors.js';
 import { LimitedLog } from '../../../core/limited-log.js';
 import { Pending } from '../../../core/pending.js';
-import { Alarm } from '../../../core/time/alarm.js';
-import { type ClientEffects, ClientMachine } from '../../../io/mqtt/machine/client/client-machine.js';
 import { type ClientLogin, serverCodeToText } from '../../../io/mqtt/machine/client/client-packets.js';
 import type { BridgeContext, BridgeFailure, BridgeLink, BridgeMessage, ReceivedMessage } from '../api/bridge.js';
 import type { Connection } from '../../../io/transport/connections.js';
 import { MqttInbox } from './mqtt-inbox.js';
 import { type LinkHistory, MqttOutbox, type Ticket } from './mqtt-outbox.js';
 import type { MqttSettings } from './mqtt-settings.js';
+import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.js';
 
 interface LinkParts {
   readonly settings: MqttSettings;
@@ -36,51 +35,26 @@ export class MqttLink implements BridgeLink {
   readonly hasDeadlines = true;
   readonly #connection: Connection;
   readonly #parts: LinkParts;
-  readonly #machine: ClientMachine<Ticket>;
+  readonly #client: ClientConnection<Ticket>;
   readonly #outbox: MqttOutbox;
   readonly #inbox: MqttInbox;
-  readonly #alarm: Alarm;
   readonly #opened = new Pending();
   readonly #closed = new Pending();
   #deliver: Deliver | undefined;
   #error: ClusterError | undefined;
   #isOpen = false;
   #isDelivering = false;
-  #isPaused = false;
 
   constructor(connection: Connection, parts: LinkParts) {
     const { settings, context, login, history } = parts;
-    const { clock } = context;
     this.#connection = connection;
     this.#parts = parts;
     this.#outbox = new MqttOutbox(settings, history);
     this.#inbox = new MqttInbox(settings);
     if (settings.subscriptions.length === 0) this.#deliver = () => Promise.resolve();
-    this.#machine = new ClientMachine(
-      clock.now(),
-      login,
-      { ...settings, answerMs: context.connectTimeoutMs },
-      this.#effects(),
-    );
-    // After the turn: if this process was busy, the answer may be waiting to be read.
-    this.#alarm = new Alarm(clock, () => clock.afterTurn(() => this.#tick()));
-    connection.listen({
-      onBytes: (bytes) => {
-        this.#machine.receive(clock.now(), bytes);
-        if (!this.#isDelivering && this.#inbox.hasMessages) void this.#deliverAll();
-        this.#run();
-        // Servers confirm one by one. While they have enough to do, waking up for each answer only slows both sides.
-        if (this.#machine.inFlight > busyInFlight && bytes.length < 2 * busyInFlight) connection.readLater?.();
-      },
-      onDrain: () => this.#run(),
-      onClosed: (end) => {
-        this.#fail(
-          new ClusterError(end === 'destroyed' ? 'cancelled' : 'link-lost', 'the server has closed the connection'),
-        );
-        this.#closed.resolve();
-      },
-    });
-    this.#run();
+    const limits = { ...settings, login, answerMs: context.connectTimeoutMs };
+    this.#client = new ClientConnection(context.clock, connection, limits, this.#owner());
+    this.#client.start();
   }
 
   /** Resolves when the server has accepted the login and has shown that it goes on working. */
@@ -98,7 +72,7 @@ export class MqttLink implements BridgeLink {
   receive(deliver: Deliver): Promise<void> {
     const { context, group } = this.#parts;
     this.#deliver = deliver;
-    this.#machine.subscribe(context.clock.now(), this.#inbox.filters(context.parts > 1 ? group : undefined));
+    this.#client.machine.subscribe(context.clock.now(), this.#inbox.filters(context.parts > 1 ? group : undefined));
     void this.#deliverAll();
     this.#run();
     return Promise.resolve();
@@ -106,19 +80,31 @@ export class MqttLink implements BridgeLink {
 
   close(): Promise<void> {
     if (this.#error === undefined) {
-      this.#machine.disconnect();
-      this.#run();
+      this.#client.machine.disconnect();
       this.#end(new ClusterError('stopped', 'the link was closed'));
-      this.#connection.end();
+      this.#client.end();
     }
     return this.#closed.promise;
   }
 
-  #effects(): ClientEffects<Ticket> {
+  #owner(): ClientOwner<Ticket> {
     const { context, settings, login } = this.#parts;
     const log = new LimitedLog(context.logger, context.clock);
     return {
-      connected: () => this.#machine.ping(context.clock.now()),
+      proceed: (readBytes) => {
+        if (!this.#isDelivering && this.#inbox.hasMessages) void this.#deliverAll();
+        this.#run();
+        // Servers confirm one by one. While they have enough to do, waking up for each answer only slows both sides.
+        const isFewAnswers = readBytes > 0 && readBytes < 2 * busyInFlight;
+        if (isFewAnswers && this.#client.machine.inFlight > busyInFlight) this.#connection.readLater?.();
+      },
+      onClosed: (end) => {
+        this.#fail(
+          new ClusterError(end === 'destroyed' ? 'cancelled' : 'link-lost', 'the server has closed the connection'),
+        );
+        this.#closed.resolve();
+      },
+      connected: () => this.#client.machine.ping(context.clock.now()),
       message: (packet) => this.#inbox.add(packet),
       skipped: (packet) => {
         log.warn('a bridge skips a message: raise conn_properties.maximum_packet_size', {
@@ -144,27 +130,16 @@ export class MqttLink implements BridgeLink {
     };
   }
 
-  #tick(): void {
-    this.#machine.tick(this.#parts.context.clock.now(), this.#isPaused);
-    this.#run();
-  }
-
   #run(): void {
     if (this.#error !== undefined) return;
     const { clock } = this.#parts.context;
-    const machine = this.#machine;
+    const { machine } = this.#client;
     if (!this.#isOpen && (!machine.isWaiting || this.#inbox.hasMessages)) {
       this.#isOpen = true;
       this.#opened.resolve();
     }
     if (this.#connection.bufferedBytes < bufferedBytesMax) this.#outbox.fill(clock.now(), clock.wallMs(), machine);
-    const bytes = machine.takeOutput();
-    if (bytes !== undefined) this.#connection.write(bytes);
-    this.#alarm.set(machine.nextMs);
-    if (this.#isPaused === this.#inbox.isFull) return;
-    this.#isPaused = !this.#isPaused;
-    if (this.#isPaused) this.#connection.pause();
-    else this.#connection.resume();
+    this.#client.flush(this.#inbox.isFull);
   }
 
   async #deliverAll(): Promise<void> {
@@ -176,7 +151,7 @@ export class MqttLink implements BridgeLink {
         const batch = this.#inbox.take();
         this.#run();
         await deliver(batch);
-        for (const message of batch) this.#machine.acknowledge(message);
+        for (const message of batch) this.#client.machine.acknowledge(message);
         this.#run();
       }
     } catch (error) {
@@ -188,15 +163,14 @@ export class MqttLink implements BridgeLink {
   #fail(error: ClusterError): void {
     if (this.#error !== undefined) return;
     this.#end(error);
-    this.#connection.destroy();
+    this.#client.destroy();
     // After the turn, so that batches which have just finished count as delivered.
     if (this.#isOpen) this.#parts.context.clock.afterTurn(() => this.#parts.context.onLost(error));
   }
 
   #end(error: ClusterError): void {
     this.#error = error;
-    this.#alarm.stop();
     this.#opened.reject(error);
-    this.#outbox.end(error, error.code === 'link-lost' ? this.#machine.oldest?.message : undefined);
+    this.#outbox.end(error, error.code === 'link-lost' ? this.#client.machine.oldest?.message : undefined);
   }
 }

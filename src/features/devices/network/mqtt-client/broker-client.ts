@@ -1,5 +1,4 @@
 import { ClusterError, errorText } from '../../../../core/errors.js';
-import { ClientMachine } from '../../../../io/mqtt/machine/client/client-machine.js';
 import { type ClientLogin, serverCodeToText } from '../../../../io/mqtt/machine/client/client-packets.js';
 import type { PublishPacket, WillFields } from '../../../../io/mqtt/machine/packets.js';
 import type { Connection } from '../../../../io/transport/connections.js';
@@ -13,8 +12,8 @@ import type {
 } from '../../api/device.js';
 import type { WaitingCommand } from '../clients/command-box.js';
 import type { Accept, ComponentContext } from '../clients/component-context.js';
-import { IdleTimer } from '../clients/idle-timer.js';
 import { noHeaders } from '../framing/topic-line.js';
+import { ClientConnection } from '../../../../io/mqtt/client-connection.js';
 
 /** How a client of another broker works. */
 export interface BrokerClientOptions {
@@ -43,8 +42,7 @@ export class BrokerClient implements DeviceClient {
   readonly #context: ComponentContext;
   readonly #connection: Connection;
   readonly #options: BrokerClientOptions;
-  readonly #machine: ClientMachine<WaitingCommand>;
-  readonly #timer: IdleTimer;
+  readonly #client: ClientConnection<WaitingCommand>;
   readonly #unsent = new Map<TransportMessage, WaitingCommand>();
   readonly #unconfirmed = new Set<WaitingCommand>();
   /** Messages at the gateway. MQTT wants them acknowledged in order. */
@@ -66,31 +64,29 @@ export class BrokerClient implements DeviceClient {
     this.#sinceMs = clock.wallMs();
     const login = { ...options.login, will: this.#findState(false) };
     const limits = { answerMs: settings.connectTimeoutMs, inFlightMax: 1024, packetBytesMax: settings.messageBytesMax };
-    this.#machine = new ClientMachine(clock.now(), login, limits, {
-      connected: () => this.#onConnected(),
-      message: (packet) => this.#onArrival(packet),
-      skipped: ({ topic, qos, packetId }) => {
-        context.report('malformed', this.remote, `a message of ${topic.slice(0, 200)} is larger than messageBytesMax`);
-        this.#onArrival({ topic, qos, packetId });
+    this.#client = new ClientConnection(
+      clock,
+      connection,
+      { ...limits, login },
+      {
+        connected: () => this.#onConnected(),
+        message: (packet) => this.#onArrival(packet),
+        skipped: ({ topic, qos, packetId }) => {
+          context.report(
+            'malformed',
+            this.remote,
+            `a message of ${topic.slice(0, 200)} is larger than messageBytesMax`,
+          );
+          this.#onArrival({ topic, qos, packetId });
+        },
+        published: (command, code) => this.#onPublished(command, code),
+        subscribed: (_packetId, codes) => this.#onSubscribed(codes),
+        failed: (_kind, reason) => this.#end('lost', reason),
+        proceed: () => this.#flush(),
+        onClosed: () => this.#end('lost', 'the broker has closed the connection'),
       },
-      published: (command, code) => this.#onPublished(command, code),
-      subscribed: (_packetId, codes) => this.#onSubscribed(codes),
-      failed: (_kind, reason) => this.#end('lost', reason),
-    });
-    this.#timer = new IdleTimer(clock, () => {
-      this.#machine.tick(clock.now(), this.#backlog.length > 0);
-      this.#flush();
-    });
-    connection.listen({
-      onBytes: (bytes) => {
-        if (this.#isEnded) return;
-        this.#machine.receive(clock.now(), bytes);
-        this.#flush();
-      },
-      onDrain: () => this.#planFlush(),
-      onClosed: () => this.#end('lost', 'the broker has closed the connection'),
-    });
-    this.#flush();
+    );
+    this.#client.start();
   }
 
   get onlineForMs(): number | undefined {
@@ -129,7 +125,7 @@ export class BrokerClient implements DeviceClient {
   #onConnected(): void {
     const { filters, accept } = this.#options;
     accept(this);
-    this.#machine.subscribe(
+    this.#client.machine.subscribe(
       this.#context.clock.now(),
       filters.map((filter) => ({ filter, qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 })),
     );
@@ -206,7 +202,7 @@ export class BrokerClient implements DeviceClient {
     entry.isDone = true;
     for (let first = this.#handling[0]; first?.isDone === true; first = this.#handling[0]) {
       this.#handling.shift();
-      this.#machine.acknowledge(first.arrival);
+      this.#client.machine.acknowledge(first.arrival);
     }
   }
 
@@ -229,34 +225,23 @@ export class BrokerClient implements DeviceClient {
     if (this.#isEnded) return;
     const isFull = this.#connection.bufferedBytes > settings.bufferedBytesMax;
     for (const command of this.#unsent.values()) {
-      if (isFull || this.#machine.room <= 0) break;
+      if (isFull || this.#client.machine.room <= 0) break;
       const { topic, payload, qos, retain = false } = command.message;
       this.#unsent.delete(command.message);
       this.#unconfirmed.add(command);
       counters.sent += 1;
-      this.#machine.publish(clock.now(), { topic, payload, qos: qos === 0 ? 0 : 1, retain }, command);
+      this.#client.machine.publish(clock.now(), { topic, payload, qos: qos === 0 ? 0 : 1, retain }, command);
     }
-    this.#write();
-    if (isFull || this.#backlog.length > 0) this.#connection.pause();
-    else this.#connection.resume();
-    this.#timer.allow(this.#machine.nextMs - clock.now());
-  }
-
-  #write(): void {
-    const output = this.#machine.takeOutput();
-    if (output !== undefined) this.#connection.write(output);
+    this.#client.flush(this.#backlog.length > 0, isFull);
   }
 
   #end(end: ClientEnd, why: string): void {
     if (this.#isEnded) return;
     const { counters } = this.#context;
     this.#isEnded = true;
-    this.#timer.stop();
     // Without DISCONNECT the broker publishes the will.
-    if (this.#options.hostState === undefined) this.#machine.disconnect();
-    this.#write();
-    this.#connection.resume();
-    this.#connection.end();
+    if (this.#options.hostState === undefined) this.#client.machine.disconnect();
+    this.#client.end();
     counters.clients = 0;
     counters.dropped += this.#backlog.splice(0).filter(({ qos }) => qos === 0).length;
     this.#handlers?.onClosed(end);
