@@ -46,7 +46,7 @@ const featuresWithNode = [
   /^features\/broker\/(logins\/|(kinds|listener-options|open-listener)\.ts$)/,
   /^features\/rules\/(cluster\/(action-services|local-host|send-mail|value-text)|node-rules|trial\/trial-clock)\.ts$/,
   /^features\/bridges\/(ends\/|file-tools\.ts$)/,
-  /^features\/operations\/(backup-folder|machine-checks|mqtt-load)\.ts$/,
+  /^features\/operations\/(backup-folder|machine-checks)\.ts$/,
 ];
 
 /** What the source may use from outside. */
@@ -75,7 +75,7 @@ export const permits: readonly Permit[] = [
   { name: /^csv-parse(\/sync)?$/, files: /^(cli|features\/rules)\// },
   { name: /^coap-packet$/, files: /^features\/devices\/network\/coap\// },
   // Simulated MQTT clients do not share their packet code with the broker.
-  { name: /^mqtt-packet$/, files: /^features\/(broker\/gateway\/|operations\/mqtt-load\.ts$)|\/sim\// },
+  { name: /^mqtt-packet$/, files: /\/sim\// },
   { name: /^(jose|bcryptjs)$/, files: /^features\/broker\/logins\// },
   { name: /^(mysql2\/promise|pg)$/, files: /^(io|features\/bridges\/ends)\/sql\//, dynamic: true },
   { name: /^pg-connection-string$/, files: /^io\/sql\/(database-url|sql-drivers)\.ts$/ },
@@ -102,7 +102,7 @@ export const loadsModules: RegExp =
 export const realTime: readonly RegExp[] = [
   /^src\/(io\/nodejs|clients\/browser)\//,
   /^src\/(core\/date-text|io\/metrics\/process-usage|cluster\/rpc\/interceptors\/(cache|limit)-calls)\.ts$/,
-  /^src\/features\/(devices\/products\/load-protocol|rules\/trial\/trial-clock|operations\/(machine-checks|mqtt-load))\.ts$/,
+  /^src\/features\/(devices\/products\/load-protocol|rules\/trial\/trial-clock|operations\/machine-checks)\.ts$/,
   /^src\/testing\/(sim-cli|real-[\w-]+)\.ts$/,
 ];
 

@@ -8,7 +8,7 @@ import { connect, createServer, type TLSSocket } from 'node:tls';
 import { SignJWT } from 'jose';
 import { until } from '../../../bench/harness/clock.js';
 import { silentLogger } from '../../../src/core/logger.js';
-import { connectGuest, createConsole, createNode, startListener } from '../../../src/index.js';
+import { connectGuest, createConsole, startListener } from '../../../src/index.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { WatchedTls } from '../../../src/io/tls/certificates.js';
 import type { ClientTls } from '../../../src/io/tls/tls-options.js';

@@ -1,7 +1,6 @@
-import type { Packet } from 'mqtt-packet';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
 import type { Connection, ConnectionHandlers } from '../../../io/transport/connections.js';
-import { type MqttVersion, packetToBytes, PacketReader } from './mqtt-packets.js';
+import type { MqttVersion } from './mqtt-packets.js';
 import { type FrameAnswer, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
 import { whenOverdue } from '../../../core/time/when-overdue.js';
 import { writeJoined } from './write-joined.js';
@@ -10,12 +9,8 @@ import { writeJoined } from './write-joined.js';
 export interface ChannelOwner {
   /** Checks the first byte of the connection, before anything is stored. False counts as malformed. */
   isGreeting?(byte: number): boolean;
-  /** Gets the bytes of each packet before they are parsed. Returns `stop` if it has closed the channel. */
-  onRaw?(bytes: Uint8Array): 'more' | 'stop';
-  /** Gets the bytes of each packet and reads them itself: `onRaw` and `onPacket` are not called. They are valid only during the call. */
-  onFrame?(bytes: Uint8Array): FrameAnswer;
-  /** Gets each packet. Its payload is valid only during the call. */
-  onPacket?(packet: Packet): FrameAnswer;
+  /** Gets the bytes of each packet. They are valid only during the call. */
+  onFrame(bytes: Uint8Array): FrameAnswer;
   /**
    * Gets the beginning of a packet above the size limit, after all of it has passed. Without this method, and for MQTT 5 clients, who know the limit, such a
    * packet is a fault.
@@ -42,14 +37,12 @@ export interface ChannelDeps {
 }
 
 /**
- * One connection as MQTT packets in both directions. It cuts, parses and writes packets and watches for silence, but does not know what packets mean.
+ * One connection as MQTT packets in both directions. It cuts and joins packets and watches for silence, but does not know what packets mean.
  * All packets of one turn of the event loop leave in one write.
  */
 export class MqttChannel implements ConnectionHandlers {
   readonly #deps: ChannelDeps;
   readonly #framer: PacketFramer;
-  /** Created by the first packet that is parsed here. */
-  #reader: PacketReader | undefined;
   readonly #take = (packet: Uint8Array): FrameAnswer => this.#onFrame(packet);
   readonly #flush = (): void => this.#write();
   #owner: ChannelOwner | undefined;
@@ -66,7 +59,7 @@ export class MqttChannel implements ConnectionHandlers {
   #silenceMs = 0;
   #heardAt: MonotonicMs;
   #cancelWatch: CancelTimer | undefined;
-  /** The version that packets are written in. The owner sets it. */
+  /** The version of the client. The owner sets it. */
   version: MqttVersion = 4;
 
   constructor(deps: ChannelDeps, packetBytesMax: number) {
@@ -108,20 +101,15 @@ export class MqttChannel implements ConnectionHandlers {
     if (silenceMs > 0 && this.#state !== 'closed') this.#arm();
   }
 
-  /** Continues after `onPacket` has returned `wait`. */
+  /** Continues after `onFrame` has returned `wait`. */
   proceed(): void {
     if (this.closed || !this.#isOwnerWaiting) return;
     this.#isOwnerWaiting = false;
     this.#settle(this.#framer.proceed(this.#take));
   }
 
-  /** Sends a packet. Does nothing if the channel is closed. */
-  send(packet: Packet): void {
-    if (!this.closed) this.sendBytes(packetToBytes(packet, this.version));
-  }
-
   /** Sends the bytes of a packet. The caller MUST NOT change them later. */
-  sendBytes(bytes: Uint8Array): void {
+  send(bytes: Uint8Array): void {
     if (this.closed) return;
     this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
@@ -164,18 +152,7 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   #onFrame(bytes: Uint8Array): FrameAnswer {
-    const owner = this.#owner;
-    if (owner?.onFrame !== undefined) {
-      const answer = owner.onFrame(bytes);
-      return this.closed ? 'stop' : answer;
-    }
-    if (owner?.onRaw?.(bytes) === 'stop') return 'stop';
-    const packet = (this.#reader ??= new PacketReader()).read(bytes);
-    if (packet === undefined) {
-      owner?.onGarbage('malformed');
-      return 'stop';
-    }
-    const answer = owner?.onPacket?.(packet) ?? 'stop';
+    const answer = this.#owner?.onFrame(bytes) ?? 'stop';
     return this.closed ? 'stop' : answer;
   }
 

@@ -1,4 +1,3 @@
-import type { IPublishPacket, ISubscribePacket, IUnsubscribePacket, Packet } from 'mqtt-packet';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
@@ -21,9 +20,15 @@ import type { MqttCounters } from './mqtt-counters.js';
 import { MqttIncoming } from './mqtt-incoming.js';
 import type { ResolvedMqttOptions } from './mqtt-options.js';
 import { MqttOutgoing } from './mqtt-outgoing.js';
-import { bytesToPayload, isPacketId, isTopicFilter, packetToBytes } from './mqtt-packets.js';
-import { type MqttReason, noSubscriptionCode, reasonCodes, subscribeFailureCode } from './mqtt-reasons.js';
+import { isTopicFilter } from './mqtt-packets.js';
+import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
+import { Message } from '../../../io/mqtt/machine/message.js';
+import type { SubscribePacket, UnsubscribePacket } from '../../../io/mqtt/machine/packets.js';
+import { readPacket } from '../../../io/mqtt/machine/read-packet.js';
+import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import { pingresp, writeReason, writeSuback, writeUnsuback } from '../../../io/mqtt/machine/write-packet.js';
+import { writePublish } from '../../../io/mqtt/machine/write-publish.js';
 
 /** What an admitted client needs. */
 export interface MqttClientDeps {
@@ -98,7 +103,7 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     if (fault !== undefined) return Promise.reject(fault);
     this.#deps.counters.messagesOut += 1;
     if (message.qos > 0 && qos === 1) return this.#outgoing.send(message);
-    this.#publish(message, undefined);
+    this.#publish(message, 0);
     return Promise.resolve();
   }
 
@@ -110,15 +115,17 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     this.#disconnect(reason === 'overloaded' ? 'quota' : reason, reason);
   }
 
-  onPacket(packet: Packet): FrameAnswer {
-    if (packet.cmd === 'publish') return this.#incoming.onPublish(packet);
-    if (packet.cmd === 'puback') this.#onPuback(packet.messageId, packet.reasonCode);
-    else if (packet.cmd === 'pubrel') this.#incoming.onPubrel(packet.messageId);
-    else if (packet.cmd === 'subscribe') this.#onSubscribe(packet);
-    else if (packet.cmd === 'unsubscribe') this.#onUnsubscribe(packet);
-    else if (packet.cmd === 'pingreq') this.#deps.channel.send({ cmd: 'pingresp' });
-    else if (packet.cmd === 'disconnect') this.#onDisconnect(packet.reasonCode);
-    // A second CONNECT, an AUTH, and packets that only servers send.
+  onFrame(bytes: Uint8Array): FrameAnswer {
+    const packet = readPacket(bytes, this.#deps.request.version, true);
+    if (typeof packet === 'string') this.#violate(packet);
+    else if (packet.kind === 'publish') return this.#incoming.onPublish(packet);
+    else if (packet.kind === 'puback') this.#onPuback(packet.packetId, packet.code);
+    else if (packet.kind === 'pubrel') this.#incoming.onPubrel(packet.packetId);
+    else if (packet.kind === 'subscribe') this.#onSubscribe(packet);
+    else if (packet.kind === 'unsubscribe') this.#onUnsubscribe(packet);
+    else if (packet.kind === 'pingreq') this.#deps.channel.send(pingresp);
+    else if (packet.kind === 'disconnect') this.#onDisconnect(packet.code);
+    // An AUTH, and answers to messages with QoS 2, which the gateway never sends.
     else this.#violate('protocol-error');
     return 'more';
   }
@@ -144,24 +151,20 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     return this.#handlers?.onMessage(message) ?? 'retry';
   }
 
-  #onPuback(packetId: number | undefined, reasonCode: number | undefined): void {
-    const refusal = reasonCode !== undefined && reasonCode >= 0x80 ? reasonCode : undefined;
-    if (!this.#outgoing.acknowledge(packetId ?? 0, refusal)) this.#deps.counters.acksUnknown += 1;
+  #onPuback(packetId: number, code: number): void {
+    if (!this.#outgoing.acknowledge(packetId, code >= 0x80 ? code : undefined)) this.#deps.counters.acksUnknown += 1;
   }
 
-  #onSubscribe(packet: ISubscribePacket): void {
+  #onSubscribe({ packetId, filters, properties }: SubscribePacket): void {
     const { request, channel, options } = this.#deps;
-    const { messageId, subscriptions, properties } = packet;
-    if (!isPacketId(messageId) || subscriptions.length === 0) return this.#violate('protocol-error');
-    if (properties?.subscriptionIdentifier !== undefined) return this.#violate('identifier-unsupported');
-    if (subscriptions.length > options.filtersMax) return this.#violate('quota');
-    const granted = subscriptions.map(({ topic, qos: asked }) => {
+    if (properties.subscriptionIds !== undefined) return this.#violate('identifier-unsupported');
+    if (filters.length > options.filtersMax) return this.#violate('quota');
+    const granted = filters.map(({ filter, qos: asked }) => {
       const qos = asked === 0 ? 0 : 1;
-      const refusal = this.#grant(topic, qos);
-      if (refusal === undefined) return qos;
-      return request.version === 5 ? reasonCodes[refusal] : subscribeFailureCode;
+      const refusal = this.#grant(filter, qos);
+      return refusal === undefined ? qos : reasonCodes[refusal];
     });
-    channel.send({ cmd: 'suback', messageId, granted });
+    channel.send(writeSuback(request.version, packetId, granted));
   }
 
   /** Returns why the filter is refused, or `undefined`. */
@@ -176,20 +179,18 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     return undefined;
   }
 
-  #onUnsubscribe(packet: IUnsubscribePacket): void {
-    const { messageId, unsubscriptions } = packet;
-    if (!isPacketId(messageId) || unsubscriptions.length === 0) return this.#violate('protocol-error');
-    const granted = unsubscriptions.map((filter) => {
-      if (!this.#filters.delete(filter)) return noSubscriptionCode;
+  #onUnsubscribe({ packetId, filters }: UnsubscribePacket): void {
+    const granted = filters.map((filter) => {
+      if (!this.#filters.delete(filter)) return codes.noSubscription;
       this.#handlers?.onUnsubscribe(filter);
-      return 0;
+      return codes.success;
     });
-    this.#deps.channel.send({ cmd: 'unsuback', messageId, granted });
+    this.#deps.channel.send(writeUnsuback(this.#deps.request.version, packetId, granted));
   }
 
-  #onDisconnect(reasonCode: number | undefined): void {
+  #onDisconnect(code: number): void {
     // With the code 0x04 the client asks for its will (MQTT 5, 3.14.2.1).
-    this.#end(reasonCode === undefined || reasonCode === 0 ? 'left' : 'lost');
+    this.#end(code === 0 ? 'left' : 'lost');
     this.#deps.channel.end();
   }
 
@@ -212,23 +213,20 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     return new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
   }
 
-  #publish(message: TransportMessage, packetId: number | undefined): void {
+  /** The packet identifier 0 means QoS 0. */
+  #publish({ topic, payload, headers, retain = false }: TransportMessage, packetId: number): void {
     const { channel, request } = this.#deps;
-    const shared = {
-      cmd: 'publish',
-      topic: message.topic,
-      payload: bytesToPayload(message.payload),
-      dup: false,
-      retain: message.retain === true,
-    } as const;
-    // For empty user properties the generator returns no bytes at all.
-    const hasHeaders = request.version === 5 && Object.keys(message.headers).length > 0;
-    const properties = hasHeaders ? { userProperties: { ...message.headers } } : {};
-    const packet: IPublishPacket =
-      packetId === undefined
-        ? { ...shared, qos: 0, properties }
-        : { ...shared, qos: 1, messageId: packetId, properties };
-    channel.sendBytes(packetToBytes(packet, request.version));
+    const qos = packetId === 0 ? 0 : 1;
+    const message = new Message({
+      topic,
+      payload,
+      qos,
+      retain,
+      properties: { userProperties: Object.entries(headers) },
+    });
+    channel.send(
+      writePublish(request.version, message, { qos, packetId, retain, dup: false, own: undefined, omitTopic: false }),
+    );
   }
 
   #violate(reason: MqttReason): void {
@@ -253,7 +251,7 @@ export class MqttClient implements DeviceClient, ChannelOwner {
   #disconnect(reason: MqttReason, end: ClientEnd): void {
     if (this.#hasEnded) return;
     const { channel, request } = this.#deps;
-    if (request.version === 5) channel.send({ cmd: 'disconnect', reasonCode: reasonCodes[reason] });
+    if (request.version === 5) channel.send(writeReason('disconnect', reasonCodes[reason]));
     this.#end(end);
     // A client that does not read would delay an orderly end.
     if (end === 'silent') channel.destroy();

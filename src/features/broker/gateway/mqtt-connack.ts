@@ -1,31 +1,25 @@
-import type { IConnackPacket } from 'mqtt-packet';
 import type { SessionGrant } from '../../devices/api/session-owner.js';
 import type { ConnectRequest } from './mqtt-connect.js';
 import type { ResolvedMqttOptions } from './mqtt-options.js';
+import type { Connack } from '../../../io/mqtt/machine/write-packet.js';
 
 /** The CONNACK of an admitted client. MQTT 5 clients learn here what they may use (3.2.2.3). */
-export function createConnack(
-  request: ConnectRequest,
-  grant: SessionGrant,
-  options: ResolvedMqttOptions,
-): IConnackPacket {
+export function createConnack(request: ConnectRequest, grant: SessionGrant, options: ResolvedMqttOptions): Connack {
   const { sessionPresent = false, sessionExpiryMs = 0, features, clientId } = grant;
-  if (request.version === 4) return { cmd: 'connack', sessionPresent, returnCode: 0 };
   const keepAliveMs = keepAliveOf(request, options);
   return {
-    cmd: 'connack',
     sessionPresent,
-    reasonCode: 0,
+    code: 0,
     properties: {
-      sessionExpiryInterval: Math.min(0xffff_ffff, Math.ceil(sessionExpiryMs / 1000)),
-      receiveMaximum: options.inFlightMax,
-      retainAvailable: features.retain,
-      maximumPacketSize: options.packetBytesMax + packetHeaderBytesMax,
-      topicAliasMaximum: 0,
-      wildcardSubscriptionAvailable: true,
-      subscriptionIdentifiersAvailable: false,
-      sharedSubscriptionAvailable: features.sharedSubscriptions,
-      ...(request.clientId === '' ? { assignedClientIdentifier: clientId } : {}),
+      sessionExpiry: Math.min(0xffff_ffff, Math.ceil(sessionExpiryMs / 1000)),
+      receiveMax: options.inFlightMax,
+      retainAvailable: Number(features.retain),
+      packetBytesMax: options.packetBytesMax + packetHeaderBytesMax,
+      topicAliasMax: 0,
+      wildcardsAvailable: 1,
+      subscriptionIdsAvailable: 0,
+      sharedAvailable: Number(features.sharedSubscriptions),
+      ...(request.clientId === '' ? { assignedClientId: clientId } : {}),
       ...(keepAliveMs === request.keepAliveMs ? {} : { serverKeepAlive: keepAliveMs / 1000 }),
     },
   };

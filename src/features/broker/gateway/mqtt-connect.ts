@@ -1,15 +1,9 @@
-import type { IConnectPacket } from 'mqtt-packet';
 import type { TransportMessage } from '../../devices/api/device.js';
 import type { SessionWill } from '../../devices/api/session-owner.js';
-import {
-  isCleanText,
-  isPublishTopic,
-  type MqttVersion,
-  payloadToBytes,
-  propertiesToHeaders,
-  toQos,
-} from './mqtt-packets.js';
+import { isCleanText, isPublishTopic, type MqttVersion, propertiesToHeaders } from './mqtt-packets.js';
 import type { MqttReason } from './mqtt-reasons.js';
+import type { ConnectPacket } from '../../../io/mqtt/machine/packets.js';
+import { readConnect } from '../../../io/mqtt/machine/read-connect.js';
 
 /** The contents of a CONNECT, checked and copied. */
 export interface ConnectRequest {
@@ -35,40 +29,24 @@ export type ConnectVerdict =
   | { readonly kind: 'refused'; readonly version: MqttVersion; readonly reason: MqttReason }
   | { readonly kind: 'malformed' };
 
-/**
- * Finds an unsupported protocol version in the bytes of a first packet. The parser would call such a packet malformed, but the client must get an
- * answer (MQTT 3.1.1, 3.1.2.2; MQTT 5, 3.1.2.2). Returns `undefined` for a supported version.
- */
-export function findVersionRefusal(packet: Uint8Array): ConnectVerdict | undefined {
-  let at = 1;
-  while (at < 4 && (packet[at] ?? 0) >= 0x80) at += 1;
-  at += 1;
-  const length = (packet[at] ?? 0) * 0x100 + (packet[at + 1] ?? 0);
-  const name = String.fromCharCode(...packet.subarray(at + 2, at + 2 + Math.min(length, 8)));
-  const level = packet[at + 2 + length];
-  if (level === undefined || (name !== 'MQTT' && name !== 'MQIsdp')) return undefined;
-  if (name === 'MQTT' && (level === 4 || level === 5)) return undefined;
-  return {
-    kind: 'refused',
-    version: name === 'MQTT' && level > 5 && level < 0x80 ? 5 : 4,
-    reason: 'version-unsupported',
-  };
-}
-
-/** Checks a parsed CONNECT by itself, without the state of the server (MQTT 3.1.1 and 5, section 3.1). */
-export function judgeConnect(packet: IConnectPacket): ConnectVerdict {
-  const version: MqttVersion = packet.protocolVersion === 5 ? 5 : 4;
+/** Reads and checks a first packet by itself, without the state of the server (MQTT 3.1.1 and 5, section 3.1). */
+export function judgeConnect(bytes: Uint8Array): ConnectVerdict {
+  const packet = readConnect(bytes, true);
+  const version: MqttVersion = packet.level === 5 ? 5 : 4;
   const refuse = (reason: MqttReason): ConnectVerdict => ({ kind: 'refused', version, reason });
-  if (!isWellFormed(packet, version)) return { kind: 'malformed' };
-  const reason = findConnectFault(packet, version);
+  // Only the broker serves MQTT 3.1 and other brokers.
+  if (packet.level === 3 || (packet.kind === 'connect' && packet.isBridge === true))
+    return refuse('version-unsupported');
+  if (packet.kind === 'refused') {
+    if (packet.fault === 'malformed') return { kind: 'malformed' };
+    return refuse(packet.fault === 'version' ? 'version-unsupported' : packet.fault);
+  }
+  const { clientId, user, password, keepAlive, cleanStart, properties } = packet;
+  if (user !== undefined && !isCleanText(user)) return { kind: 'malformed' };
+  const reason = findConnectFault(packet);
   if (reason !== undefined) return refuse(reason);
-  const { receiveMaximum, maximumPacketSize } = packet.properties ?? {};
-  const receiveMax = readMaximum(receiveMaximum, 65_535);
-  const packetBytesMax = readMaximum(maximumPacketSize, 0xffff_ffff);
-  if (receiveMax === undefined || packetBytesMax === undefined) return refuse('protocol-error');
   const will = readWill(packet);
   if (will === 'invalid') return version === 5 ? refuse('topic-invalid') : { kind: 'malformed' };
-  const { clientId, username: user, keepalive = 0, clean: cleanStart = false } = packet;
   return {
     kind: 'request',
     request: {
@@ -76,30 +54,22 @@ export function judgeConnect(packet: IConnectPacket): ConnectVerdict {
       clientId,
       user,
       // A copy, because authentication can take longer than the bytes are valid.
-      password: packet.password === undefined ? undefined : Uint8Array.from(packet.password),
-      keepAliveMs: keepalive * 1000,
+      password: password === undefined ? undefined : Uint8Array.from(password),
+      keepAliveMs: keepAlive * 1000,
       cleanStart,
-      sessionExpiryMs: readExpiryMs(packet, version),
+      sessionExpiryMs: readExpiryMs(packet),
       will,
-      receiveMax,
-      packetBytesMax,
+      receiveMax: properties.receiveMax ?? 65_535,
+      packetBytesMax: properties.packetBytesMax ?? 0xffff_ffff,
     },
   };
 }
 
-function isWellFormed(packet: IConnectPacket, version: MqttVersion): boolean {
-  const { username, password } = packet;
-  // MQTT 3.1.1, 3.1.2.9: no password without a user name.
-  if (version === 4 && password !== undefined && username === undefined) return false;
-  return username === undefined || isCleanText(username);
-}
-
-function findConnectFault(packet: IConnectPacket, version: MqttVersion): MqttReason | undefined {
-  const { clientId, clean, properties } = packet;
-  if (properties?.authenticationMethod !== undefined) return 'auth-method';
-  if (!isClientId(clientId)) return 'client-id-invalid';
+function findConnectFault({ level, clientId, cleanStart, properties }: ConnectPacket): MqttReason | undefined {
+  if (properties.authMethod !== undefined) return 'auth-method';
   // MQTT 3.1.1, 3.1.3.1: a client without an id cannot have a stored session.
-  return version === 4 && clientId === '' && clean !== true ? 'client-id-invalid' : undefined;
+  if (!isClientId(clientId) || (level === 4 && clientId === '' && !cleanStart)) return 'client-id-invalid';
+  return properties.receiveMax === 0 || properties.packetBytesMax === 0 ? 'protocol-error' : undefined;
 }
 
 /** MQTT asks servers to accept 23 characters. Real client ids are longer. */
@@ -110,29 +80,17 @@ function isClientId(clientId: string): boolean {
 }
 
 /** An MQTT 3.1.1 session without the clean flag is kept for ever; in MQTT 5 the client says for how long. */
-function readExpiryMs({ clean, properties }: IConnectPacket, version: MqttVersion): number {
-  if (version === 4) return clean === true ? 0 : Number.POSITIVE_INFINITY;
-  const seconds: unknown = properties?.sessionExpiryInterval ?? 0;
-  if (typeof seconds !== 'number' || seconds < 0) return 0;
-  return seconds === 0xffff_ffff ? Number.POSITIVE_INFINITY : seconds * 1000;
+function readExpiryMs({ level, cleanStart, properties }: ConnectPacket): number {
+  if (level === 4) return cleanStart ? 0 : Number.POSITIVE_INFINITY;
+  const { sessionExpiry = 0 } = properties;
+  return sessionExpiry === 0xffff_ffff ? Number.POSITIVE_INFINITY : sessionExpiry * 1000;
 }
 
-function readWill({ will }: IConnectPacket): SessionWill | undefined | 'invalid' {
+function readWill({ will }: ConnectPacket): SessionWill | undefined | 'invalid' {
   if (will === undefined) return undefined;
-  const qos = toQos(will.qos ?? 0);
-  if (qos === undefined || !isPublishTopic(will.topic)) return 'invalid';
-  const message: TransportMessage = {
-    topic: will.topic,
-    payload: Uint8Array.from(payloadToBytes(will.payload)),
-    qos,
-    retain: will.retain === true,
-    headers: propertiesToHeaders(will.properties?.userProperties).headers,
-  };
-  return { message, delayMs: (will.properties?.willDelayInterval ?? 0) * 1000 };
-}
-
-/** The parser returns -1 for an incomplete number and a list for a repeated one. Returns `undefined` for both. */
-function readMaximum(value: unknown, max: number): number | undefined {
-  if (value === undefined) return max;
-  return typeof value === 'number' && value >= 1 && value <= max ? value : undefined;
+  const { topic, qos, retain, properties } = will;
+  if (!isPublishTopic(topic)) return 'invalid';
+  const { headers } = propertiesToHeaders(properties.userProperties);
+  const message: TransportMessage = { topic, payload: Uint8Array.from(will.payload), qos, retain, headers };
+  return { message, delayMs: (properties.willDelay ?? 0) * 1000 };
 }

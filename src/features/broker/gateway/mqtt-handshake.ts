@@ -1,4 +1,3 @@
-import type { Packet } from 'mqtt-packet';
 import { CancelSource } from '../../../core/cancel.js';
 import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
@@ -6,12 +5,14 @@ import type { PeerCertificate } from '../../../io/transport/connections.js';
 import type { DeviceClient } from '../../devices/api/device.js';
 import type { SessionGrant, SessionOwner, SessionRefusal, SessionRequest } from '../../devices/api/session-owner.js';
 import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
-import { type ConnectRequest, type ConnectVerdict, findVersionRefusal, judgeConnect } from './mqtt-connect.js';
+import { type ConnectRequest, judgeConnect } from './mqtt-connect.js';
 import type { MqttCounters } from './mqtt-counters.js';
 import type { MqttVersion } from './mqtt-packets.js';
-import { findReturnCode, type MqttReason, reasonCodes } from './mqtt-reasons.js';
+import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
 import { whenOverdue } from '../../../core/time/when-overdue.js';
+import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
 
 /** What the first phase of a connection needs. */
 export interface HandshakeDeps {
@@ -49,16 +50,11 @@ export class MqttHandshake implements ChannelOwner {
     return byte === connectHead;
   }
 
-  onRaw(bytes: Uint8Array): 'more' | 'stop' {
-    const refusal = findVersionRefusal(bytes);
-    if (refusal === undefined) return 'more';
-    this.#obey(refusal);
-    return 'stop';
-  }
-
-  onPacket(packet: Packet): FrameAnswer {
-    if (packet.cmd === 'connect') return this.#obey(judgeConnect(packet));
-    this.onGarbage('malformed');
+  onFrame(bytes: Uint8Array): FrameAnswer {
+    const verdict = judgeConnect(bytes);
+    if (verdict.kind === 'request') return this.#ask(verdict.request);
+    if (verdict.kind === 'malformed') this.onGarbage('malformed');
+    else this.#refuse(verdict.version, verdict.reason, '');
     return 'stop';
   }
 
@@ -80,13 +76,6 @@ export class MqttHandshake implements ChannelOwner {
 
   onClosed(): void {
     this.#finish();
-  }
-
-  #obey(verdict: ConnectVerdict): FrameAnswer {
-    if (verdict.kind === 'request') return this.#ask(verdict.request);
-    if (verdict.kind === 'malformed') this.onGarbage('malformed');
-    else this.#refuse(verdict.version, verdict.reason, '');
-    return 'stop';
   }
 
   #ask(request: ConnectRequest): FrameAnswer {
@@ -143,13 +132,9 @@ export class MqttHandshake implements ChannelOwner {
     counters.refused += 1;
     log.warn('an MQTT client was refused', { clientId, remote, reason });
     this.#finish();
-    channel.version = version;
-    const returnCode = findReturnCode(reason);
-    if (version === 5) {
-      const { serverReference } = refusal ?? {};
-      const properties = serverReference === undefined ? {} : { properties: { serverReference } };
-      channel.send({ cmd: 'connack', sessionPresent: false, reasonCode: reasonCodes[reason], ...properties });
-    } else if (returnCode !== undefined) channel.send({ cmd: 'connack', sessionPresent: false, returnCode });
+    const properties = withoutUndefined({ serverReference: refusal?.serverReference });
+    const connack = writeConnack(version, { sessionPresent: false, code: reasonCodes[reason], properties });
+    if (connack !== undefined) channel.send(connack);
     channel.end();
   }
 

@@ -1,19 +1,14 @@
-import type { IPublishPacket } from 'mqtt-packet';
 import type { MessageOutcome, TransportMessage } from '../../devices/api/device.js';
 import type { MqttChannel } from './mqtt-channel.js';
 import type { MqttCounters } from './mqtt-counters.js';
-import {
-  acknowledgementToBytes,
-  isPacketId,
-  judgeTopic,
-  type MqttVersion,
-  payloadToBytes,
-  propertiesToHeaders,
-  readPublishStart,
-} from './mqtt-packets.js';
-import { type MqttReason, noPacketCode, noSubscribersCode, reasonCodes } from './mqtt-reasons.js';
+import { bytesToPayload, judgeTopic, type MqttVersion, propertiesToHeaders } from './mqtt-packets.js';
+import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
 import { PacketIdSet } from './packet-id-set.js';
+import type { PublishPacket } from '../../../io/mqtt/machine/packets.js';
+import { readPublishStart } from '../../../io/mqtt/machine/read-packet.js';
+import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import { writeAcknowledgement } from '../../../io/mqtt/machine/write-packet.js';
 
 /** What receiving messages needs. */
 export interface IncomingDeps {
@@ -51,8 +46,8 @@ export class MqttIncoming {
     this.#deps = deps;
   }
 
-  onPublish(packet: IPublishPacket): FrameAnswer {
-    const { topic, qos, messageId = 0 } = packet;
+  onPublish(packet: PublishPacket): FrameAnswer {
+    const { topic, qos, packetId } = packet;
     const verdict = judgeTopic(topic);
     const violation = verdict === 'violation' ? 'topic-invalid' : this.#findViolation(packet);
     if (violation !== undefined) {
@@ -60,27 +55,26 @@ export class MqttIncoming {
       return 'stop';
     }
     if (qos === 2) {
-      if (this.#unreleased.has(messageId)) return this.#acknowledge(messageId, qos, 'taken');
-      this.#unreleased.add(messageId);
+      if (this.#unreleased.has(packetId)) return this.#acknowledge(packetId, qos, 'taken');
+      this.#unreleased.add(packetId);
     }
     this.#deps.counters.messagesIn += 1;
-    if (verdict === 'valid') return this.#deliver(packet, messageId);
+    if (verdict === 'valid') return this.#deliver(packet);
     this.#deps.onRefused(topic, 'topic-invalid');
-    return this.#acknowledge(messageId, qos, 'topic-invalid');
+    return this.#acknowledge(packetId, qos, 'topic-invalid');
   }
 
   /** The client has seen PUBREC and forgets the message. */
-  onPubrel(packetId: number | undefined): void {
+  onPubrel(packetId: number): void {
     const { channel, version, violate } = this.#deps;
-    if (!isPacketId(packetId)) return violate('protocol-error');
+    if (packetId === 0) return violate('protocol-error');
     const isKnown = this.#unreleased.delete(packetId);
-    if (isKnown || version === 4) channel.sendBytes(acknowledgementToBytes('pubcomp', packetId));
-    else channel.send({ cmd: 'pubcomp', messageId: packetId, reasonCode: noPacketCode });
+    channel.send(writeAcknowledgement('pubcomp', packetId, isKnown || version === 4 ? 0 : codes.packetIdUnknown));
   }
 
   /** A packet above the size limit has passed. `start` is its beginning. */
   onLarge(start: Uint8Array): FrameAnswer {
-    const publish = readPublishStart(start);
+    const publish = readPublishStart(start, true);
     if (publish === undefined) {
       this.#deps.violate('too-large');
       return 'stop';
@@ -92,13 +86,13 @@ export class MqttIncoming {
     return this.#acknowledge(packetId, qos, 'payload-invalid');
   }
 
-  #deliver(packet: IPublishPacket, packetId: number): FrameAnswer {
+  #deliver(packet: PublishPacket): FrameAnswer {
     const { counters, version, retain, inFlightMax, deliver } = this.#deps;
-    const { topic, qos } = packet;
+    const { topic, qos, packetId } = packet;
     if (packet.retain && !retain) counters.retainIgnored += 1;
-    const { headers, dropped } = propertiesToHeaders(packet.properties?.userProperties);
+    const { headers, dropped } = propertiesToHeaders(packet.properties.userProperties);
     counters.headersDropped += dropped;
-    const message: TransportMessage = { topic, payload: payloadToBytes(packet.payload), qos, headers };
+    const message: TransportMessage = { topic, payload: bytesToPayload(packet.payload), qos, headers };
     const outcome = deliver(packet.retain && retain ? { ...message, retain } : message);
     if (typeof outcome === 'string') return this.#acknowledge(packetId, qos, outcome);
     this.#undecided += 1;
@@ -108,12 +102,10 @@ export class MqttIncoming {
   }
 
   /** Finds what a PUBLISH breaks: the protocol, or something that CONNACK announced. */
-  #findViolation({ qos, messageId, properties }: IPublishPacket): MqttReason | undefined {
+  #findViolation({ qos, properties }: PublishPacket): MqttReason | undefined {
     const { version, inFlightMax } = this.#deps;
-    if (properties?.topicAlias !== undefined) return 'topic-alias';
-    if (properties?.subscriptionIdentifier !== undefined) return 'protocol-error';
+    if (properties.topicAlias !== undefined) return 'topic-alias';
     if (qos === 0) return undefined;
-    if (!isPacketId(messageId)) return 'protocol-error';
     // Only MQTT 5 clients know the maximum. QoS 2 messages count until PUBCOMP.
     const isBeyondMaximum = version === 5 && this.#undecided + this.#unreleased.size >= inFlightMax;
     return isBeyondMaximum ? 'receive-maximum' : undefined;
@@ -139,12 +131,10 @@ export class MqttIncoming {
       this.#deps.postpone();
       return 'stop';
     }
-    const cmd = qos === 1 ? 'puback' : 'pubrec';
     const code = version === 4 ? 0 : outcomeCodes[outcome];
     // After a refusal the client sends no PUBREL (MQTT 5, 4.3.3).
     if (qos === 2 && code >= 0x80) this.#unreleased.delete(packetId);
-    if (code === 0) channel.sendBytes(acknowledgementToBytes(cmd, packetId));
-    else channel.send({ cmd, messageId: packetId, reasonCode: code });
+    channel.send(writeAcknowledgement(qos === 1 ? 'puback' : 'pubrec', packetId, code));
     return 'more';
   }
 }
@@ -152,7 +142,7 @@ export class MqttIncoming {
 /** The reason codes of PUBACK and PUBREC (MQTT 5, 3.4.2.1). */
 const outcomeCodes: Readonly<Record<MessageOutcome, number>> = {
   taken: 0,
-  'no-subscribers': noSubscribersCode,
+  'no-subscribers': codes.noSubscribers,
   overloaded: reasonCodes.quota,
   retry: reasonCodes.quota,
   'not-authorized': reasonCodes['not-authorized'],

@@ -1,5 +1,5 @@
 import { type Address, addressToText } from '../../../core/address.js';
-import { assert } from '../../../core/assert.js';
+import { assert, must } from '../../../core/assert.js';
 import type { Clock } from '../../../core/clock.js';
 import { LimitedLog } from '../../../core/limited-log.js';
 import type { Logger } from '../../../core/logger.js';
@@ -19,6 +19,7 @@ import { createMqttCounters, type MqttCounters } from './mqtt-counters.js';
 import { MqttHandshake } from './mqtt-handshake.js';
 import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.js';
 import { PacketPort } from './packet-port.js';
+import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
 
 /** What an MQTT listener needs. */
 export interface MqttDeps {
@@ -220,7 +221,7 @@ export class MqttServer implements NetworkComponent {
     channel.version = request.version;
     channel.handOver(client, options.packetBytesMax);
     channel.watch(silenceMaxOf(request, options));
-    channel.send(createConnack(request, grant, options));
+    channel.send(must(writeConnack(request.version, createConnack(request, grant, options)), 'a CONNACK'));
     return client;
   }
 

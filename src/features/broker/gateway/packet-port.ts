@@ -82,7 +82,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   }
 
   send(packet: Uint8Array): void {
-    this.#deps.channel.sendBytes(packet);
+    this.#deps.channel.send(packet);
   }
 
   end(): void {

@@ -1,7 +1,7 @@
-import { ByteReader } from '../../../core/bytes.js';
+import type { ByteReader } from '../../../core/bytes.js';
 import { type ConnectPacket, type MqttLevel, noProperties, type WillFields } from './packets.js';
-import { isIntact, readBinary, readText } from './read-fields.js';
-import { bodyStart, type PacketFault } from './read-packet.js';
+import { isComplete, isIntact, openBody, readBinary, readText } from './read-fields.js';
+import type { PacketFault } from './read-packet.js';
 import { readProperties } from './read-properties.js';
 
 /** What a first packet is: a CONNECT, a fault that an MQTT 5 client gets in a CONNACK, or an unknown version. */
@@ -9,11 +9,10 @@ export type ConnectResult =
   | ConnectPacket
   | { readonly kind: 'refused'; readonly level: MqttLevel; readonly fault: PacketFault | 'version' };
 
-/** Reads the first packet of a connection (MQTT 3.1, 3.1.1 and 5, section 3.1). */
-export function readConnect(bytes: Uint8Array): ConnectResult {
-  const start = bodyStart(bytes);
-  if (bytes[0] !== 0x10 || start === 0) return refuse(4, 'malformed');
-  const reader = new ByteReader(bytes, start);
+/** Reads the first packet of a connection (MQTT 3.1, 3.1.1 and 5, section 3.1). See `openBody` for `lenient`. */
+export function readConnect(bytes: Uint8Array, lenient = false): ConnectResult {
+  if (bytes[0] !== 0x10) return refuse(4, 'malformed');
+  const reader = openBody(bytes, lenient);
   const name = readText(reader);
   const given = reader.u8();
   if (!isIntact(reader) || (name !== 'MQTT' && name !== 'MQIsdp')) return refuse(4, 'malformed');
@@ -49,7 +48,7 @@ function readBody(reader: ByteReader, level: MqttLevel): ConnectPacket | PacketF
   if (typeof will === 'string') return will;
   const user = (flags & 0x80) === 0 ? undefined : readText(reader);
   const password = (flags & 0x40) === 0 ? undefined : readBinary(reader);
-  if (!isIntact(reader) || reader.remaining > 0) return 'malformed';
+  if (!isComplete(reader)) return 'malformed';
   return {
     kind: 'connect',
     level,

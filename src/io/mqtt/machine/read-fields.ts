@@ -1,8 +1,36 @@
-import { type ByteReader, emptyBytes } from '../../../core/bytes.js';
+import { ByteReader, emptyBytes } from '../../../core/bytes.js';
 import { hashBytes } from '../../../core/hash.js';
-import { createTextDecoder } from '../../../core/text.js';
+import { bytesToText, createTextDecoder } from '../../../core/text.js';
 
 const decoder = createTextDecoder('utf-8');
+
+/** Reading is synchronous, so only the newest reader is in use. */
+let lenientReader: ByteReader | undefined;
+
+/**
+ * Returns a reader behind the header of a packet, which has failed if the length has more bytes than it needs (1.5.5).
+ *
+ * @param lenient - Takes what devices get wrong without harm: long forms of lengths, bytes after the end, properties of other packets, and ill-formed
+ * texts. Those have U+FFFD or NUL then, so the caller MUST check each text that it uses.
+ */
+export function openBody(bytes: Uint8Array, lenient = false): ByteReader {
+  let at = 1;
+  while ((bytes[at] ?? 0) >= 0x80) at += 1;
+  const reader = new ByteReader(bytes, at + 1);
+  lenientReader = lenient ? reader : undefined;
+  if (!lenient && at > 1 && bytes[at] === 0) reader.fail();
+  return reader;
+}
+
+/** Whether the reader was opened as lenient. */
+export function isLenient(reader: ByteReader): boolean {
+  return reader === lenientReader;
+}
+
+/** Whether a packet was read without a fault, and to its end. */
+export function isComplete(reader: ByteReader): boolean {
+  return reader.ok && (reader.remaining === 0 || isLenient(reader));
+}
 
 /**
  * Reads a text with its length in two bytes (MQTT 5, 1.5.4). Ill-formed UTF-8 and the character NUL are malformed, so `reader.ok` becomes
@@ -26,7 +54,7 @@ export function readTopic(reader: ByteReader): string {
     if (index === bytes.length) return recent;
   }
   const topic = bytesToStrictText(bytes, reader);
-  if (topic.length === bytes.length && topic.length <= 128) recentTopics[place] = topic;
+  if (topic.length === bytes.length && topic.length <= 128 && !/[\0\ufffd]/.test(topic)) recentTopics[place] = topic;
   return topic;
 }
 
@@ -41,6 +69,7 @@ function bytesToStrictText(bytes: Uint8Array, reader: ByteReader): string {
     }
     if (index === bytes.length) return text;
   }
+  if (isLenient(reader)) return bytesToText(bytes);
   if (bytes.includes(0)) {
     reader.fail();
     return '';
@@ -85,7 +114,7 @@ export function readVariable(reader: ByteReader): number {
     const byte = reader.u8();
     value += (byte & 0x7f) * scale;
     if (byte < 0x80) {
-      if (count > 0 && byte === 0) reader.fail();
+      if (count > 0 && byte === 0 && !isLenient(reader)) reader.fail();
       return value;
     }
     scale *= 0x80;

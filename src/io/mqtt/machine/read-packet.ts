@@ -1,4 +1,4 @@
-import { ByteReader, emptyBytes } from '../../../core/bytes.js';
+import { type ByteReader, emptyBytes } from '../../../core/bytes.js';
 import {
   type AcknowledgePacket,
   type ClientPacket,
@@ -10,7 +10,7 @@ import {
   type ReasonPacket,
   type SubscribeFilter,
 } from './packets.js';
-import { isIntact, isText, readText, readTopic } from './read-fields.js';
+import { isComplete, isIntact, isLenient, isText, openBody, readText, readTopic } from './read-fields.js';
 import { type PropertyPlace, readProperties } from './read-properties.js';
 
 /** Why a packet is refused: `malformed` (0x81), or it is well formed and breaks a rule (0x82). */
@@ -18,17 +18,16 @@ export type PacketFault = 'malformed' | 'protocol-error';
 
 /**
  * Reads one whole packet of an admitted client, with its header. Everything is checked that the standard asks a server to check in the packet
- * itself. Texts are copied; payloads share memory with `bytes`.
+ * itself. Texts are copied; payloads share memory with `bytes`. See `openBody` for `lenient`.
  */
-export function readPacket(bytes: Uint8Array, level: MqttLevel): ClientPacket | PacketFault {
+export function readPacket(bytes: Uint8Array, level: MqttLevel, lenient = false): ClientPacket | PacketFault {
   const head = bytes[0] ?? 0;
-  const start = bodyStart(bytes);
-  if (start === 0) return 'malformed';
+  const reader = openBody(bytes, lenient);
+  if (!isIntact(reader)) return 'malformed';
   const type = head >> 4;
-  if (type === 3) return readPublish(bytes, start, level);
+  if (type === 3) return readPublish(head, reader, level);
   // All other packets have fixed flags (2.1.3). MQTT 3.1 sets DUP when it repeats one.
   if ((head & (level === 3 ? 0x07 : 0x0f)) !== (fixedFlags[type] ?? 0)) return 'malformed';
-  const reader = new ByteReader(bytes, start);
   const acknowledge = acknowledgeKinds[type - 4];
   return acknowledge === undefined ? readRequest(reader, type, level) : readAcknowledgement(reader, acknowledge, level);
 }
@@ -39,28 +38,19 @@ const fixedFlags: Readonly<Record<number, number>> = { 6: 2, 8: 2, 10: 2 };
 function readRequest(reader: ByteReader, type: number, level: MqttLevel): ClientPacket | PacketFault {
   if (type === 8) return readSubscribe(reader, level);
   if (type === 10) return readUnsubscribe(reader, level);
-  if (type === 12) return reader.remaining === 0 ? { kind: 'pingreq' } : 'malformed';
+  if (type === 12) return isComplete(reader) ? { kind: 'pingreq' } : 'malformed';
   if (type === 14) return readReason(reader, 'disconnect', level);
   if (type === 15 && level === 5) return readReason(reader, 'auth', level);
   // A second CONNECT, and packets that only servers send.
   return type === 0 || type === 15 ? 'malformed' : 'protocol-error';
 }
 
-/** The offset behind the header; 0 if the length has more bytes than it needs (1.5.5). */
-export function bodyStart(bytes: Uint8Array): number {
-  let at = 1;
-  while ((bytes[at] ?? 0) >= 0x80) at += 1;
-  return at > 1 && bytes[at] === 0 ? 0 : at + 1;
-}
-
 const acknowledgeKinds = ['puback', 'pubrec', 'pubrel', 'pubcomp'] as const;
 
-function readPublish(bytes: Uint8Array, start: number, level: MqttLevel): PublishPacket | PacketFault {
-  const head = bytes[0] ?? 0;
+function readPublish(head: number, reader: ByteReader, level: MqttLevel): PublishPacket | PacketFault {
   const qos = (head >> 1) & 3;
   const dup = (head & 8) !== 0;
-  if (qos === 3 || (qos === 0 && dup)) return 'malformed';
-  const reader = new ByteReader(bytes, start);
+  if (qos === 3 || (qos === 0 && dup && !isLenient(reader))) return 'malformed';
   const topic = readTopic(reader);
   const packetId = qos === 0 ? 0 : reader.u16();
   if (!isIntact(reader)) return 'malformed';
@@ -94,8 +84,8 @@ function readAcknowledgement(
     const properties = readOptional(reader, 'acknowledge');
     if (typeof properties === 'string') return properties;
   }
-  if (!isIntact(reader) || reader.remaining > 0) return 'malformed';
-  return packetId === 0 ? 'protocol-error' : { kind, packetId, code };
+  if (!isComplete(reader)) return 'malformed';
+  return packetId === 0 && !isLenient(reader) ? 'protocol-error' : { kind, packetId, code };
 }
 
 /** Properties that a packet may leave out together with their length. */
@@ -144,12 +134,12 @@ function readUnsubscribe(reader: ByteReader, level: MqttLevel): ClientPacket | P
 }
 
 function readReason(reader: ByteReader, kind: ReasonPacket['kind'], level: MqttLevel): ReasonPacket | PacketFault {
-  if (reader.remaining === 0) return { kind, code: 0, properties: noProperties };
+  if (level === 5 ? reader.remaining === 0 : isComplete(reader)) return { kind, code: 0, properties: noProperties };
   if (level < 5) return 'malformed';
   const code = reader.u8();
   const properties = readOptional(reader, kind);
   if (typeof properties === 'string') return properties;
-  return isIntact(reader) && reader.remaining === 0 ? { kind, code, properties } : 'malformed';
+  return isComplete(reader) ? { kind, code, properties } : 'malformed';
 }
 
 function toQos(bits: number): Qos {
@@ -159,12 +149,12 @@ function toQos(bits: number): Qos {
 /** Reads the beginning of a PUBLISH that is too large to be read completely. `undefined` for another packet, or a malformed one. */
 export function readPublishStart(
   bytes: Uint8Array,
+  lenient = false,
 ): { readonly topic: string; readonly qos: Qos; readonly packetId: number } | undefined {
   const head = bytes[0] ?? 0;
-  const start = bodyStart(bytes);
-  if (head >> 4 !== 3 || (head & 6) === 6 || start === 0) return undefined;
+  if (head >> 4 !== 3 || (head & 6) === 6) return undefined;
   const qos = toQos((head >> 1) & 3);
-  const reader = new ByteReader(bytes, start);
+  const reader = openBody(bytes, lenient);
   const topic = readText(reader);
   const packetId = qos === 0 ? 0 : reader.u16();
   return isIntact(reader) && (qos === 0 || packetId > 0) ? { topic, qos, packetId } : undefined;

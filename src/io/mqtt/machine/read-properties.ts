@@ -1,6 +1,6 @@
 import type { ByteReader } from '../../../core/bytes.js';
 import { noProperties, type Properties, type UserProperty } from './packets.js';
-import { isIntact, readBinary, readText, readVariable } from './read-fields.js';
+import { isIntact, isLenient, readBinary, readText, readVariable } from './read-fields.js';
 
 /** Where properties can be. `will` is the part of CONNECT about the will. */
 export type PropertyPlace =
@@ -26,7 +26,7 @@ export function readProperties(reader: ByteReader, place: PropertyPlace): Proper
   if (!isIntact(reader) || length > reader.remaining) return 'malformed';
   if (length === 0) return noProperties;
   const end = reader.offset + length;
-  const allowed = allowedIds[place];
+  const allowed = isLenient(reader) ? allIds : allowedIds[place];
   const found: Draft = {};
   let seen = 0;
   while (isIntact(reader) && reader.offset < end) {
@@ -38,7 +38,8 @@ export function readProperties(reader: ByteReader, place: PropertyPlace): Proper
       if (Math.floor(seen / bit) % 2 === 1) return 'protocol-error';
       seen += bit;
     }
-    if (!readProperty(reader, id, found)) return isIntact(reader) ? 'protocol-error' : 'malformed';
+    if (readProperty(reader, id, found) || isLenient(reader)) continue;
+    return isIntact(reader) ? 'protocol-error' : 'malformed';
   }
   return isIntact(reader) && reader.offset === end ? found : 'malformed';
 }
@@ -60,6 +61,8 @@ const allowedIds: Readonly<Record<PropertyPlace, ReadonlySet<number>>> = {
   disconnect: new Set([0x11, 0x1c, 0x1f, 0x26]),
   auth: new Set([0x15, 0x16, 0x1f, 0x26]),
 };
+
+const allIds: ReadonlySet<number> = new Set(Object.values(allowedIds).flatMap((ids) => [...ids]));
 
 /** Reads one value; false if it is not allowed. */
 function readProperty(reader: ByteReader, id: number, found: Draft): boolean {

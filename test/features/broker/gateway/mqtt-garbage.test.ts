@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet } from 'mqtt-packet';
 import { SeededRandom } from '../../../../src/core/random.js';
-import { isPublishTopic, PacketReader } from '../../../../src/features/broker/gateway/mqtt-packets.js';
+import { isPublishTopic } from '../../../../src/features/broker/gateway/mqtt-packets.js';
 import { connectPacket, MqttFixture } from './mqtt-fixture.js';
+import { readConnect } from '../../../../src/io/mqtt/machine/read-connect.js';
+import { readPacket } from '../../../../src/io/mqtt/machine/read-packet.js';
 
 /** Packets of every kind, whole and well formed; what is wrong with them is done to them below. */
 const samples: readonly Packet[] = [
@@ -32,17 +34,15 @@ describe('garbage at an MQTT listener', () => {
     const encoded = samples.map((packet) => generate(packet, { protocolVersion: 5 }));
     let read = 0;
     let refused = 0;
-    let reader = new PacketReader();
     for (let round = 0; round < 100_000; round += 1) {
       const sample = encoded[round % encoded.length] ?? Buffer.alloc(0);
-      if (reader.read(mutate(sample, random)) !== undefined) {
-        read += 1;
-        continue;
-      }
-      refused += 1;
-      // One fault ends a connection and its reader; what the next one agreed on decides how the rest is read.
-      reader = new PacketReader();
-      reader.read(generate(connectPacket({ protocolVersion: round % 3 === 0 ? 4 : 5 })));
+      const bytes = mutate(sample, random);
+      const isRead =
+        bytes[0] === 0x10
+          ? readConnect(bytes, true).kind === 'connect'
+          : typeof readPacket(bytes, round % 3 === 0 ? 4 : 5, true) !== 'string';
+      if (isRead) read += 1;
+      else refused += 1;
     }
     // Both ends of the scale were reached, or the mutation is no test.
     assert.ok(read > 10_000 && refused > 10_000, `read ${read}, refused ${refused}`);

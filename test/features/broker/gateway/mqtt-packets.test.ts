@@ -1,29 +1,34 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
+import { generate } from 'mqtt-packet';
 import { checkPublishOptions } from '../../../../src/cluster/bus/publish-options.js';
 import { headersBytesMax, headersMax } from '../../../../src/core/limits.js';
-import {
-  packetToBytes,
-  propertiesToHeaders,
-  acknowledgementToBytes,
-  readPublishStart,
-} from '../../../../src/features/broker/gateway/mqtt-packets.js';
+import { propertiesToHeaders } from '../../../../src/features/broker/gateway/mqtt-packets.js';
 import { countHop } from '../../../../src/features/rules/rule-hops.js';
 import { ruleMessage } from '../../../../src/testing/conformance/rule-node.js';
+import { readPublishStart } from '../../../../src/io/mqtt/machine/read-packet.js';
+import { writeAcknowledgement } from '../../../../src/io/mqtt/machine/write-packet.js';
 
 describe('user properties of an MQTT message', () => {
   const ofCount = (count: number): Record<string, string> =>
     Object.fromEntries(Array.from({ length: count }, (_, index) => [`name-${index}`, 'x']));
 
   it('become headers, the last value of a name', () => {
-    assert.deepEqual(propertiesToHeaders({ site: 'north', line: ['1', '2'] }), {
-      headers: { site: 'north', line: '2' },
-      dropped: 0,
-    });
+    assert.deepEqual(
+      propertiesToHeaders([
+        ['site', 'north'],
+        ['line', '1'],
+        ['line', '2'],
+      ]),
+      {
+        headers: { site: 'north', line: '2' },
+        dropped: 0,
+      },
+    );
   });
 
   it('that are more than headers may be are left out, and counted', () => {
-    const { headers, dropped } = propertiesToHeaders(ofCount(headersMax + 5));
+    const { headers, dropped } = propertiesToHeaders(Object.entries(ofCount(headersMax + 5)));
     assert.equal(Object.keys(headers).length + dropped, headersMax + 5);
     assert.ok(dropped > 0);
   });
@@ -35,7 +40,7 @@ describe('user properties of an MQTT message', () => {
       Object.fromEntries(long),
       { one: 'z'.repeat(headersBytesMax / 3 - 24) },
     ]) {
-      const { headers } = propertiesToHeaders(properties);
+      const { headers } = propertiesToHeaders(Object.entries<string>(properties));
       assert.ok(Object.keys(headers).length > 0);
       checkPublishOptions({ headers: countHop(ruleMessage(1, { headers }), '/out') });
     }
@@ -45,8 +50,8 @@ describe('user properties of an MQTT message', () => {
 describe('a PUBACK without a reason', () => {
   it('has the bytes that the generator makes of it', () => {
     for (const messageId of [1, 255, 256, 65_535]) {
-      const made = Array.from(packetToBytes({ cmd: 'puback', messageId }, 4));
-      assert.deepEqual(Array.from(acknowledgementToBytes('puback', messageId)), made);
+      const made = Array.from(generate({ cmd: 'puback', messageId }));
+      assert.deepEqual(Array.from(writeAcknowledgement('puback', messageId)), made);
     }
   });
 });
@@ -60,8 +65,8 @@ describe('the beginning of a PUBLISH', () => {
       fc.property(topics, fc.constantFrom(0, 1, 2), fc.integer({ min: 1, max: 65_535 }), (topic, qos, messageId) => {
         const payload = 'x'.repeat(5000);
         const shared = { cmd: 'publish', topic, payload, dup: false, retain: false } as const;
-        const bytes = packetToBytes(qos === 0 ? { ...shared, qos } : { ...shared, qos, messageId }, 4);
-        const start = readPublishStart(bytes.subarray(0, 4096));
+        const bytes = generate(qos === 0 ? { ...shared, qos } : { ...shared, qos, messageId });
+        const start = readPublishStart(bytes.subarray(0, 4096), true);
         assert.deepEqual(start, { topic, qos, packetId: qos === 0 ? 0 : messageId });
       }),
       { seed: 1 },
@@ -71,7 +76,7 @@ describe('the beginning of a PUBLISH', () => {
   it('is read from any bytes without an exception', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
-        const start = readPublishStart(bytes);
+        const start = readPublishStart(bytes, true);
         assert.ok(start === undefined || (start.qos === 0) === (start.packetId === 0));
       }),
       { seed: 1, numRuns: 2000 },

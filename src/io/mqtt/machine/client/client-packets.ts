@@ -9,8 +9,8 @@ import {
   type SubscribeFilter,
   type UserProperty,
 } from '../packets.js';
-import { isIntact } from '../read-fields.js';
-import { bodyStart, type PacketFault, readPacket } from '../read-packet.js';
+import { isIntact, openBody } from '../read-fields.js';
+import { type PacketFault, readPacket } from '../read-packet.js';
 import { readProperties } from '../read-properties.js';
 import { type Connack, frame, variableLength, writeProperties, writeText } from '../write-packet.js';
 
@@ -40,14 +40,13 @@ export function readServerPacket(bytes: Uint8Array, level: MqttLevel): ServerPac
   const head = bytes[0];
   if (head === 0xd0) return { kind: 'pingresp' };
   if (head !== 0x20 && head !== 0x90) return readPacket(bytes, level);
-  const start = bodyStart(bytes);
-  const reader = new ByteReader(bytes, start);
+  const reader = openBody(bytes);
   const first = reader.u16();
   const place = head === 0x20 ? 'connack' : 'acknowledge';
   // An old server refuses MQTT 5 in its own format, without properties.
   const properties = level === 5 && reader.remaining > 0 ? readProperties(reader, place) : noProperties;
   if (typeof properties === 'string') return properties;
-  if (start === 0 || !isIntact(reader)) return 'malformed';
+  if (!isIntact(reader)) return 'malformed';
   if (head === 0x90) return { kind: 'suback', packetId: first, codes: [...reader.rest()] };
   return { kind: 'connack', sessionPresent: (first & 0x100) !== 0, code: first & 0xff, properties };
 }
