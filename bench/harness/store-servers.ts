@@ -79,13 +79,17 @@ export class StoreServer {
     return [pid, ...(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []).map(Number)];
   }
 
-  /** It does not wait until the server answers. */
-  start(): void {
+  /** It does not wait until the server answers. `more` are further arguments of its program. */
+  start(more: readonly string[] = []): void {
     const {
       command: [program = '', ...args],
       ...user
     } = this.#launch;
-    this.#child = spawn(program, args, { ...user, cwd: this.#folder, stdio: ['ignore', 'ignore', 'pipe'] });
+    this.#child = spawn(program, [...args, ...more], {
+      ...user,
+      cwd: this.#folder,
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
     this.#child.stderr?.resume();
   }
 

@@ -5,19 +5,11 @@ import type { ClientTls } from '../tls/tls-options.js';
 import { findDatabaseKind, withoutJdbc } from './database-kind.js';
 import { type DatabaseParameters, isDatabaseParameter, readDatabaseParameters } from './database-parameters.js';
 
-/** Where a MySQL, MariaDB or PostgreSQL database is. */
-export interface DatabaseOptions {
-  /** Such as `jdbc:mysql://db:3306/shop` or `postgresql://db/shop`. It must name the primary server, not a replica. */
+/** An address, and the options that win over it. */
+export interface GivenDatabase {
   readonly url: string;
-  /** @defaultValue the user of the URL */
   readonly username?: string;
-  /** A number counts as its digits. @defaultValue the password of the URL */
   readonly password?: string | number;
-  /** The prefix of the table names: lower-case letters, digits and `_`. @defaultValue 'scalebus' */
-  readonly namespace?: string;
-  /** Time between two reads of the changes of other nodes, in milliseconds. 1 to 10000. @defaultValue 100 */
-  readonly pollMs?: number;
-  /** @defaultValue as the URL says */
   readonly tls?: ClientTls;
 }
 
@@ -33,9 +25,7 @@ export interface DatabaseAddress extends DatabaseParameters {
 }
 
 /** Reads an address with one host and a database. Parameters that tune a driver are ignored, because we tune these connections. */
-export function readDatabaseUrl(
-  options: Pick<DatabaseOptions, 'url' | 'username' | 'password' | 'tls'>,
-): DatabaseAddress {
+export function readDatabaseUrl(options: GivenDatabase): DatabaseAddress {
   const url = findDatabaseKind(options.url) === undefined ? undefined : new URL(withoutJdbc(options.url));
   if (url === undefined || !/^[^,]+$/.test(url.hostname) || url.pathname.length < 2) {
     const text = 'the url of a database needs one host and a database, such as jdbc:mysql://db:3306/shop';

@@ -2,6 +2,7 @@ import type { Resolved } from '../../config/field.js';
 import { ClusterError } from '../../core/errors.js';
 import type { RegistryProvider } from './api/registry-backend.js';
 import { type storeFields, storeTypes } from './store-options.js';
+import type { Certificates } from '../../io/tls/tls-options.js';
 
 /** Returns the provider of the selected store, which loads its code on first use. Throws `invalid-options`. */
 export function findStore(options: Resolved<typeof storeFields>): RegistryProvider | undefined {
@@ -13,17 +14,27 @@ export function findStore(options: Resolved<typeof storeFields>): RegistryProvid
     const database = options[type];
     if (database === undefined) throw missing(`${type}.url`, 'a URL such as jdbc:mysql://db:3306/shop');
     return {
-      connect: async (context) => (await import('./external/sql/sql-backend.js')).connectSql(context, type, database),
+      connect: async (context) => {
+        await checkFiles(database.tls);
+        return (await import('./external/sql/sql-backend.js')).connectSql(context, type, database);
+      },
     };
   }
   const servers = options[type];
   if (servers === undefined) throw missing(`${type}.servers`, 'host:port of each server');
   return {
-    connect: async (context) =>
-      type === 'etcd'
+    connect: async (context) => {
+      await checkFiles(servers.tls);
+      return type === 'etcd'
         ? new (await import('./external/etcd/etcd-backend.js')).EtcdBackend(context, servers)
-        : new (await import('./external/zookeeper/zookeeper-backend.js')).ZookeeperBackend(context, servers),
+        : new (await import('./external/zookeeper/zookeeper-backend.js')).ZookeeperBackend(context, servers);
+    },
   };
+}
+
+/** Otherwise a wrong path would look like a store that cannot be reached. */
+async function checkFiles(tls: Certificates | undefined): Promise<void> {
+  if (tls !== undefined) await (await import('../../io/tls/certificates.js')).readCertificates(tls);
 }
 
 function missing(option: string, expected: string): ClusterError {

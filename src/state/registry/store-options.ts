@@ -59,6 +59,9 @@ export type ServerListOptions = Resolved<typeof etcdFields>;
 /** Where the servers of a ZooKeeper store are. */
 export type ZookeeperOptions = Resolved<typeof zookeeperFields>;
 
+/** Where a MySQL, MariaDB or PostgreSQL store is. */
+export type DatabaseOptions = Resolved<typeof databaseFields>;
+
 /** Leaves out the blocks that `type` does not name. They may be incomplete, or name variables that are not set here. */
 export function withoutOtherStores(options: unknown): unknown {
   if (!isRecord(options) || typeof options['type'] !== 'string') return options;

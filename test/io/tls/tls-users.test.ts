@@ -12,7 +12,7 @@ import { connectGuest, createConsole, startListener } from '../../../src/index.j
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { WatchedTls } from '../../../src/io/tls/certificates.js';
 import type { ClientTls } from '../../../src/io/tls/tls-options.js';
-import { findStore } from '../../../src/state/registry/store-options.js';
+import { findStore } from '../../../src/state/registry/find-store.js';
 import { runRuleText } from '../../features/rules/cluster-rules.js';
 import { codeOf, RealBrokers } from '../../integration/real-brokers.js';
 import { tlsFile } from '../../integration/transport-fixture.js';
@@ -90,6 +90,11 @@ describe('the option tls', function tlsUsers() {
     });
   }
 
+  it('stops the start of a node if a file for its registry is missing', async () => {
+    const registry = { etcd: { servers: '127.0.0.1:2379', tls: { ca: real.file('missing.pem') } } };
+    await assert.rejects(real.start({}, { registry }), { code: 'invalid-options', message: /missing\.pem/ });
+  });
+
   it('is used by a listener that connects to a device', async () => {
     const { node } = await real.start();
     const tls = inFiles(ofClient);
@@ -99,7 +104,8 @@ describe('the option tls', function tlsUsers() {
   const steps = {
     http: (address: string) => `http: { url: 'https://${address}'`,
     webhook: (address: string) => `notify: { text: hot, webhook: 'https://${address}'`,
-    mail: (address: string) => `notify: { text: hot, mail: { server: 'smtps://${address}', from: a@x.test, to: b@x.test }`,
+    mail: (address: string) =>
+      `notify: { text: hot, mail: { server: 'smtps://${address}', from: a@x.test, to: b@x.test }`,
   };
   for (const [kind, stepOf] of Object.entries(steps)) {
     it(`is used by a rule for ${kind}`, async () => {
@@ -147,7 +153,9 @@ describe('the option tls', function tlsUsers() {
     const answers = async (mutual: { mutual?: true }, own: object): Promise<boolean> => {
       const web = createConsole(node, { listen: '127.0.0.1:0', tls: { ...identityOf('node-a'), ca, ...mutual } });
       await web.start();
-      return (await codeOf(once(get(web.url, { ca, agent: false, ...own }), 'response').finally(() => web.stop()))) === 0;
+      return (
+        (await codeOf(once(get(web.url, { ca, agent: false, ...own }), 'response').finally(() => web.stop()))) === 0
+      );
     };
     assert.equal(await answers({}, {}), true);
     assert.equal(await answers({ mutual: true }, {}), false);

@@ -13,12 +13,13 @@ import type {
 import { Batches } from '../batches.js';
 import { Followers } from '../followers.js';
 import { commitSize, repeatEvery, unavailable } from '../store-calls.js';
-import { type DatabaseOptions, readDatabaseUrl } from '../../../../io/sql/database-url.js';
+import { readDatabaseUrl } from '../../../../io/sql/database-url.js';
 import { loadMysql, loadPostgresql, type SqlDialect, type SqlQuery } from './dialects.js';
 import { SqlConnection } from './sql-connection.js';
 import { columnToText, SqlTables } from './sql-tables.js';
 import { unusedWarning } from '../../../../io/sql/database-parameters.js';
 import { WatchedTls } from '../../../../io/tls/certificates.js';
+import type { DatabaseOptions } from '../../store-options.js';
 
 const sweepPauseMs = 500;
 
