@@ -39,3 +39,8 @@ export interface PlacedText {
 
 /** Takes a fault. Reading goes on after it, so that a person sees all faults at once. */
 export type ReportFault = (place: TextPlace, expected: string, found: string) => void;
+
+/** Gives expressions their `nowMs`. */
+export interface WallClock {
+  wallMs(): number;
+}

@@ -1,7 +1,6 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
-import type { Clock } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
-import type { PlacedText, ReportFault, RuleFunctions, RuleMessage, RuleValue } from './api.js';
+import type { PlacedText, ReportFault, RuleFunctions, RuleMessage, RuleValue, WallClock } from './api.js';
 import { createEnvironment, firstLine } from './environment.js';
 import { collectNames, compileFast, type FastValue, isScalar } from './fast-expression.js';
 import { explainMistake, findDate, repairSpaces, runtimeHint } from './expression-mistakes.js';
@@ -14,7 +13,7 @@ export interface ExpressionScope {
   /** Names whose values are in `variables` of the message. */
   readonly variables?: readonly string[];
   readonly functions: RuleFunctions;
-  readonly clock: Clock;
+  readonly clock: WallClock;
 }
 
 /**
@@ -27,7 +26,7 @@ export class ExpressionCompiler {
   readonly #environment: Environment;
   readonly #scope: ExpressionScope;
   readonly #report: ReportFault;
-  readonly #clock: Clock;
+  readonly #clock: WallClock;
   readonly #names: readonly string[];
 
   constructor(scope: ExpressionScope, report: ReportFault, used: Set<string> = new Set()) {
@@ -150,7 +149,7 @@ export class ExpressionCompiler {
 /** Names that a pattern may not capture, because expressions use them already. */
 export const builtInNames: readonly string[] = ['value', 'topic', 'headers', 'source', 'nowMs'];
 
-function toContext(message: RuleMessage, clock: Clock): Record<string, unknown> {
+function toContext(message: RuleMessage, clock: WallClock): Record<string, unknown> {
   const { value, topic, headers, source, captures } = message;
   return { ...captures, ...message.variables, value, topic, headers, source, nowMs: clock.wallMs() };
 }

@@ -14,6 +14,7 @@ export const devices = defineFeature({
   uses: [registry, streams, resources],
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),
+  documents: () => import('./kinds.js'),
   api: (host) => createApi(() => loadDevices(host)),
 });
 

@@ -1,11 +1,20 @@
+import { fields as group } from '../../config/kinds.js';
 import { readProduct } from './models/read-product.js';
 import type { ProductModel } from './api/product.js';
-import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import type { HostNode } from '../../host/host-node.js';
+import { productFields } from './products/product-fields.js';
 import { addProducts } from './products/product-files.js';
 import { readPlaced } from './products/yaml-documents.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { ListenerResources } from './api/document-protocol.js';
+
+const { name: _name, ...ownFields } = productFields.shape;
+
+/** What is known about the resources of devices without a node. */
+export const documentKinds: Readonly<Record<string, DocumentKind>> = {
+  product: { fields: group(ownFields), check: (document) => void read(document) },
+};
 
 /** The kinds of resources of devices. The fields of a `listener` are the options of `startListener`. */
 export function createKinds(

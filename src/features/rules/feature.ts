@@ -10,4 +10,5 @@ export const rules = defineFeature({
   name: 'rules',
   uses: [placement, streams, shared, devices, bridges],
   kinds: () => import('./kinds.js'),
+  documents: () => import('./kinds.js'),
 });

@@ -1,16 +1,30 @@
 import { must } from '../../core/assert.js';
 import { base64ToBytes } from '../../core/base64.js';
+import type { WallClock } from '../../expression/api.js';
 import { ClusterError } from '../../core/errors.js';
+import { fields } from '../../config/kinds.js';
 import { decodeTextFile } from '../../config/text-file.js';
-import { compileRules, resourceFields, type RuleExtensions } from './rule-compiler.js';
+import { ruleFields } from './options.js';
+import { compileRules, resourceFields, type RuleExtensions, type RuleLanguage } from './rule-compiler.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleTable } from './state/rule-host.js';
-import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import type { HostNode } from '../../host/host-node.js';
 import { startRunner } from './cluster/node-runners.js';
 import { serveRules } from './cluster/rule-service.js';
 import { readTable } from './cluster/rule-tables.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
+
+const { name: _name, ...ownFields } = ruleFields.shape;
+
+/** What is known about rules without a node. No expression runs, so none needs the time. */
+export const documentKinds: Readonly<Record<string, DocumentKind>> = {
+  rule: {
+    fields: fields(ownFields),
+    check: (document: ResourceDocument, extensions: RuleExtensions = {}) =>
+      void checkTables(document, compileDocument(document, { wallMs: () => 0 }, extensions)),
+  },
+};
 
 /** The kinds of resources of rules. */
 export function createKinds(
@@ -31,26 +45,11 @@ export function createRuleKind(
   served.extend(extensions);
   const { steps = {}, functions = {} } = extensions;
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
-  const compile = (document: ResourceDocument): CompiledRule => {
-    const { name, source: text, keepsPlaceholders, warn } = document;
-    const readFile = (file: string): string => textOf(document, file);
-    const source = { file: `rule/${name}`, text, otherFields: resourceFields, readFile, keepsPlaceholders, warn };
-    const result = compileRules([source], clock, { ...served.language, steps, functions });
-    if (result.kind === 'rules') return must(result.rules[0], 'the rule of a document');
-    const details = result.faults.map(({ line, column, expected, found, example = '' }) => ({
-      line,
-      column,
-      message: `expected ${expected}, found ${found} (example: ${example})`,
-    }));
-    throw new ClusterError('invalid-options', details.map(({ message }) => message).join('; '), { details });
-  };
+  const compile = (document: ResourceDocument): CompiledRule =>
+    compileDocument(document, clock, { ...served.language, steps, functions });
   const ruleOf = (document: ResourceDocument): CompiledRule => compiled.get(document) ?? compile(document);
   return {
-    check: (document) => {
-      const rule = compile(document);
-      for (const { kind, source, keyText } of rule.joins) if (kind === 'table') tableOf(document, source, keyText);
-      compiled.set(document, rule);
-    },
+    check: (document) => void compiled.set(document, checkTables(document, compile(document))),
     start: async (first) => {
       let newest = first;
       const started = await startRunner(
@@ -70,6 +69,25 @@ export function createRuleKind(
       };
     },
   };
+}
+
+function compileDocument(document: ResourceDocument, clock: WallClock, language: RuleLanguage): CompiledRule {
+  const { name, source: text, keepsPlaceholders, warn } = document;
+  const readFile = (file: string): string => textOf(document, file);
+  const source = { file: `rule/${name}`, text, otherFields: resourceFields, readFile, keepsPlaceholders, warn };
+  const result = compileRules([source], clock, language);
+  if (result.kind === 'rules') return must(result.rules[0], 'the rule of a document');
+  const details = result.faults.map(({ line, column, expected, found, example = '' }) => ({
+    line,
+    column,
+    message: `expected ${expected}, found ${found} (example: ${example})`,
+  }));
+  throw new ClusterError('invalid-options', details.map(({ message }) => message).join('; '), { details });
+}
+
+function checkTables(document: ResourceDocument, rule: CompiledRule): CompiledRule {
+  for (const { kind, source, keyText } of rule.joins) if (kind === 'table') tableOf(document, source, keyText);
+  return rule;
 }
 
 function tableOf(document: ResourceDocument, name: string, keyName?: string): RuleTable {

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { WallClock } from '../../expression/api.js';
 import { ClusterError } from '../../core/errors.js';
 import type { RuleFunctions, RuleSteps } from './api.js';
 import type { FindModel } from './check/model-check.js';
@@ -34,7 +34,11 @@ export type CompileResult =
  * Reads and checks rule files: YAML, one rule in each document. Files are compiled together, because the names of rules must differ. `clock`
  * gives expressions their `nowMs`. Throws `invalid-options` for an extension with an impossible name.
  */
-export function compileRules(sources: readonly RuleSource[], clock: Clock, language: RuleLanguage = {}): CompileResult {
+export function compileRules(
+  sources: readonly RuleSource[],
+  clock: WallClock,
+  language: RuleLanguage = {},
+): CompileResult {
   const { functions = {}, findModel } = language;
   const scope = {
     clock,

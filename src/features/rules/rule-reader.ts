@@ -1,5 +1,4 @@
 import { expectedOf } from '../../config/faults.js';
-import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { parsePattern, type TopicPattern } from '../../core/topic.js';
 import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, RuleValue } from './api.js';
@@ -9,7 +8,7 @@ import { type CreateNode, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
 import { builtInNames, ExpressionCompiler } from '../../expression/expression-compiler.js';
-import type { PlacedText, ReportFault } from '../../expression/api.js';
+import type { PlacedText, ReportFault, WallClock } from '../../expression/api.js';
 import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields/plan-reader.js';
 import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
@@ -41,7 +40,7 @@ export type RulePlacement = 'one' | 'spread';
 export interface RuleReaderDeps {
   readonly file: string;
   readonly report: ReportFault;
-  readonly clock: Clock;
+  readonly clock: WallClock;
   readonly steps: RuleSteps;
   readonly functions: RuleFunctions;
   /** The names of all rules so far, with their files. */

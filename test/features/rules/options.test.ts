@@ -3,6 +3,7 @@ import { fieldToSchema } from '../../../src/config/json-schema.js';
 import type { RuleSteps } from '../../../src/features/rules/api.js';
 import { describeFlow } from '../../../src/features/rules/check/describe-flow.js';
 import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
+import { documentKinds } from '../../../src/features/rules/kinds.js';
 import { ruleFields, stepFields } from '../../../src/features/rules/options.js';
 import { compileRules, type RuleSource } from '../../../src/features/rules/rule-compiler.js';
 import { faultToText } from '../../../src/features/rules/rule-fault.js';
@@ -58,6 +59,20 @@ describe('the fields of a rule', () => {
       texts.map((text) => compile(text).plan.shape),
       [1_756_039_770, 1_729_425_716, 1_704_687_994],
     );
+  });
+
+  it('are checked in a resource without a node', async () => {
+    const check = async (rest: string): Promise<void> =>
+      documentKinds['rule']?.check({
+        name: 'r',
+        fields: {},
+        texts: {},
+        files: new Map(),
+        source: `kind: rule\n${head}${rest}`,
+      });
+    await check('every: 5s\nto: /b');
+    await assert.rejects(check('every: 5\nto: /b'), /with ms, s, m, h or d/);
+    await assert.rejects(check('with: { a: { table: a.csv, key: device } }\nto: /b'), /table: !file a.csv/);
   });
 
   it('are declared for every built-in step, and give a schema', () => {
