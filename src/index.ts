@@ -90,7 +90,7 @@ export { connectRsocket, type RsocketServer, type RsocketServerOptions } from '.
 export { createLocalBus, type LocalBusOptions } from './cluster/bus/create-local-bus.js';
 export { type ProcessesOptions, runProcesses } from './node/processes/run-processes.js';
 export { createNode } from './node/create-node.js';
-export type { GuestNode, MemberView } from './node/guests/guest-node.js';
+export type { GuestNode, MemberView } from './host/commands/guest-node.js';
 export type { KeyRing } from './node/key-ring.js';
 export type { MembersEvent } from './cluster/membership/members-stream.js';
 export { type DefinedEvent, defineEvent, type EventDefinition } from './cluster/bus/define-event.js';
@@ -129,7 +129,7 @@ export type {
   BrokerRights,
 } from './features/broker/access.js';
 export type { DenyRule, DenyTarget } from './features/broker/access/deny-list.js';
-export type { DenyReport } from './features/broker/deny-contract.js';
+export type { DenyReport } from './features/broker/admin-rows.js';
 export type { MqttListener, MqttTls } from './features/broker/listener-options.js';
 export type { MqttLogin } from './features/broker/logins/login-options.js';
 export type { BrokerCounters } from './features/broker/broker-counters.js';
@@ -316,7 +316,7 @@ export { TokenFence } from './state/registry/client/token-fence.js';
 export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from './cluster/rpc/api.js';
 export type { Unlisten } from './core/listeners.js';
 export type { CancelToken } from './core/cancel.js';
-export type { GuestCallOptions, GuestSendOptions, GuestSubscribeOptions } from './node/guests/guest-node.js';
+export type { GuestCallOptions, GuestSendOptions, GuestSubscribeOptions } from './host/commands/guest-node.js';
 export type { ExplainedGroup, ExplainedNode, ExplainedSubscription } from './cluster/bus/explain.js';
 export type { BreakerOptions } from './cluster/rpc/machine/breaker.js';
 export type { RetryOptions } from './cluster/rpc/machine/retry-policy.js';

@@ -1,5 +1,5 @@
 import { render, type VNode } from 'preact';
-import type { SessionInfo } from '../src/console/access/session-answers.js';
+import { address } from './data/addresses.js';
 import { post, refresh, useApi } from './data/api.js';
 import { Brand, Shell } from './shell.js';
 import { Notice } from './ui/basics.js';
@@ -7,7 +7,7 @@ import { onSubmit, useWork } from './ui/forms.js';
 import { restoreTheme } from './ui/theme.js';
 
 function App(): VNode {
-  const { data: session, error } = useApi<SessionInfo | null>('session', 4000);
+  const { data: session, error } = useApi(address('session'), 4000);
   if (session === undefined) {
     return (
       <main class="login">
@@ -24,7 +24,9 @@ function Login(): VNode {
     <main class="login">
       <form
         class="card stack"
-        onSubmit={onSubmit((values) => start(() => post('login', values).then(() => refresh())))}
+        onSubmit={onSubmit(({ name = '', password = '' }) =>
+          start(() => post('login', { name, password }).then(() => refresh())),
+        )}
       >
         <Brand />
         <h1>Log in</h1>

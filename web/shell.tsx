@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useErrorBoundary, useRef, useState } from 'preact/hooks';
 import type { SessionInfo } from '../src/console/access/session-answers.js';
-import type { AlarmPage } from '../src/features/rules/api/rule-state.js';
+import { address } from './data/addresses.js';
 import { logOut, messageOf, useApi } from './data/api.js';
 import { useCluster, type ViewProps } from './data/cluster.js';
 import { linkTo, viewName } from './data/place.js';
@@ -77,7 +77,7 @@ function Health({ cluster: { data, error } }: ViewProps): VNode | null {
 }
 
 function AlarmCount(): VNode | null {
-  const total = useApi<AlarmPage>('alarms?limit=1', 5000).data?.total ?? 0;
+  const total = useApi(address('alarms', { limit: 1 }), 5000).data?.total ?? 0;
   if (total === 0) return null;
   return (
     <a class="badge large warn" href={linkTo('alarms')}>

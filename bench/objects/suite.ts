@@ -1,5 +1,5 @@
 /** Keyed objects on real processes: calls, confirmed changes, a move to a new node, and memory. */
-import type { TypeInfo } from '../../src/features/objects/objects-contract.js';
+import type { TypeInfo } from '../../src/features/objects/object-info.js';
 import type { RoleInfo } from '../../src/state/placement/api.js';
 import { type Agent, Crew } from '../harness/agents.js';
 import { pause } from '../harness/clock.js';

@@ -57,14 +57,14 @@ export const permits: readonly Permit[] = [
   // NestJS has loaded all of RxJS already, and only the tests of users load the conformance suites.
   { name: /^rxjs$/, files: /^(clients\/nestjs|testing\/conformance)\// },
   { name: /^node:/, files: /^(io|node|console|cli|testing)\/|\/sim\// },
-  { name: /^node:/, files: /^host\/run-in-one-process\.ts$/ },
+  { name: /^node:/, files: /^host\/run-in-one-process\.ts$|\/commands\// },
   { name: /^node:(async_hooks|module|crypto|util)$/, files: /^(cluster\/rpc|clients\/nestjs)\// },
   ...featuresWithNode.map((files) => ({ name: /^node:/, files })),
   { name: /^msgpackr$/, files: /^io\/codec\// },
   { name: /^ws$/, files: /^(io\/transport|console|features\/devices\/network\/http)\// },
   {
     name: /^yaml$/,
-    files: /^(config|cli|state\/(registry\/external|resources)|features\/(rules|devices\/products))\//,
+    files: /^(config|cli|state\/(registry\/external|resources)|features\/(rules|devices\/(products|commands)))\//,
   },
   { name: /^(valibot|@valibot\/to-json-schema)$/, files: /^config\// },
   { name: /^rsocket-(core|tcp-client|tcp-server|flowable)(\/|$)/, files: /^cluster\/link\/rsocket-js/, dynamic: true },
@@ -72,7 +72,7 @@ export const permits: readonly Permit[] = [
   { name: /^@standard-schema\/spec$/, files: /^cluster\/rpc\// },
   { name: /^@marcbachmann\/cel-js(\/|$)/, files: /^(expression|features\/(rules|devices\/profiles))\// },
   { name: /^croner$/, files: /^features\/(jobs|rules)\// },
-  { name: /^csv-parse(\/sync)?$/, files: /^(cli|features\/rules)\// },
+  { name: /^csv-parse(\/sync)?$/, files: /^features\/(devices\/commands|rules)\// },
   { name: /^coap-packet$/, files: /^features\/devices\/network\/coap\// },
   // Simulated MQTT clients do not share their packet code with the broker.
   { name: /^mqtt-packet$/, files: /\/sim\// },
@@ -86,7 +86,8 @@ export const permits: readonly Permit[] = [
   },
   { name: /^(@platformatic\/kafka|@nats-io\/.+|@redis\/client)$/, files: bridgeEnds, dynamic: true },
   { name: /^(rocketmq-client-nodejs|google-protobuf)\//, files: bridgeEnds, dynamic: true },
-  { name: /^(commander|log-update|picocolors)$/, files: /^cli\// },
+  { name: /^(commander|log-update)$/, files: /^cli\// },
+  { name: /^picocolors$/, files: /^cli\/|\/commands\// },
   { name: /^@nestjs\/(common|core|microservices)$/, files: /^clients\/nestjs\// },
 ];
 
@@ -96,7 +97,7 @@ export const mayNameBuffer: RegExp =
 
 /** Files that load modules of users, whose names are known at run time only. */
 export const loadsModules: RegExp =
-  /^src\/(cli\/load-extensions|console\/packed-page|state\/resources\/api\/resource-code)\.ts$/;
+  /^src\/(host\/commands\/import-module|console\/packed-page|state\/resources\/api\/resource-code)\.ts$/;
 
 /** Files that may read the real clock and real randomness. */
 export const realTime: readonly RegExp[] = [

@@ -1,7 +1,6 @@
-import { resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { ClusterError } from '../core/errors.js';
 import { checkFunction, checkOptionNames } from '../core/option-checks.js';
+import { importModule, moduleError } from '../host/commands/import-module.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import type { NodeExtension } from '../node/node-extension.js';
 import type { DeviceProtocol } from '../features/devices/api/device.js';
@@ -23,7 +22,7 @@ export async function loadExtensions(files: readonly string[]): Promise<NodeExte
     const extension = await loadExtension(file);
     for (const part of partsOf(extension)) {
       const owner = owners.get(part);
-      if (owner !== undefined) throw refused(file, `${part} is also in ${owner}; load only one of them`);
+      if (owner !== undefined) throw moduleError(file, `${part} is also in ${owner}; load only one of them`);
       owners.set(part, file);
     }
     extensions.push(extension);
@@ -47,25 +46,11 @@ async function loadExtension(file: string): Promise<NodeExtension> {
   try {
     checkOptionNames(extension, fieldNames, 'a module for --load');
   } catch (cause) {
-    throw refused(file, ClusterError.from(cause, 'invalid-options').message, cause);
+    throw moduleError(file, ClusterError.from(cause, 'invalid-options').message, cause);
   }
-  if (!isExtension(extension)) throw refused(file, `it exports none of ${[...fieldNames].join(', ')}`);
+  if (!isExtension(extension)) throw moduleError(file, `it exports none of ${[...fieldNames].join(', ')}`);
   if (extension.start !== undefined) checkFunction(`start of ${file}`, extension.start);
   return extension;
-}
-
-/** Imports a module of the user. Rejects with `invalid-options`. */
-export async function importModule(file: string): Promise<object> {
-  try {
-    const exported: object = await import(pathToFileURL(resolve(file)).href);
-    return exported;
-  } catch (cause) {
-    const isTypeScript = cause instanceof Error && 'code' in cause && cause.code === 'ERR_UNKNOWN_FILE_EXTENSION';
-    const todo = isTypeScript
-      ? '; compile it to JavaScript, or start scalebus with a Node.js that reads TypeScript'
-      : '';
-    throw refused(file, `${cause instanceof Error ? cause.message : String(cause)}${todo}`, cause);
-  }
 }
 
 function isExtension(value: unknown): value is NodeExtension {
@@ -79,8 +64,4 @@ function partsOf({ steps = {}, functions = {}, protocol }: NodeExtension): reado
     ...Object.keys(functions).map((name) => `function ${name}`),
     ...(protocol === undefined ? [] : ['a protocol']),
   ];
-}
-
-function refused(file: string, why: string, cause?: unknown): ClusterError {
-  return new ClusterError('invalid-options', `module ${file} cannot be loaded: ${why}`, { cause });
 }

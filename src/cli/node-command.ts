@@ -7,16 +7,16 @@ import { createConsole } from '../console/create-console.js';
 import { createMqttBroker } from '../features/broker/mqtt-broker.js';
 import { checkRules, startRules } from '../features/rules/node-rules.js';
 import { loadProducts } from '../features/devices/products/load-products.js';
-import { loadProtocols } from './protocols/load-protocols.js';
+import { loadProtocols } from '../features/devices/commands/load-protocols.js';
 import { wasDrained } from '../features/operations/drain.js';
 import type { NodeProgress } from '../node/processes/supervised-process.js';
 import { isSupervised } from '../io/transport/socket-listening.js';
-import { tagTexts } from './members-table.js';
+import { tagTexts } from '../node/commands/members-table.js';
 import { loadExtensions, type NodeExtensions } from './load-extensions.js';
 import type { NodeConfig } from './node-config.js';
 import { terminalLogger } from './terminal-logger.js';
 import { toJson } from '../core/plain-json.js';
-import { type Terminal } from './terminal.js';
+import { type Terminal } from '../host/commands/terminal.js';
 import { auditOf } from '../host/node-audit.js';
 
 /** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */

@@ -1,8 +1,8 @@
 import { createLogUpdate } from 'log-update';
 import { NodeClock } from '../io/nodejs/node-clock.js';
 import { isSupervised } from '../io/transport/socket-listening.js';
-import { exitCodes } from './exit-code.js';
-import type { Terminal } from './terminal.js';
+import { exitCodes } from '../host/commands/exit-code.js';
+import type { Terminal } from '../host/commands/terminal.js';
 
 /** The terminal of this process. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
 export function createProcessTerminal(): Terminal {

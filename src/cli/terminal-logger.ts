@@ -4,7 +4,7 @@ import type { Logger } from '../core/logger.js';
 import { toLoggable } from '../io/nodejs/json-logger.js';
 import { RepeatLimitLogger, noticeToLine } from '../io/nodejs/repeat-limit-logger.js';
 import { toJson } from '../core/plain-json.js';
-import { type Terminal } from './terminal.js';
+import { type Terminal } from '../host/commands/terminal.js';
 
 /** Prints on standard error what a person must know about a node that the command runs. The command itself prints other changes. */
 export function terminalLogger(terminal: Terminal, json: boolean): Logger {

@@ -2,7 +2,9 @@ import type { Clock, MonotonicMs } from '../core/clock.js';
 import { errorText, withoutCode } from '../core/errors.js';
 import { endsInTime } from '../core/time/waiting.js';
 import type { NodeSummary, SummaryQuery } from '../node/summary/api.js';
-import { askService, type ConsoleNode } from './console-node.js';
+import { ask } from '../host/operations/ask-nodes.js';
+import { nodeWires, type SummaryStats } from '../node/operations.js';
+import type { ConsoleNode } from './console-node.js';
 
 /** One node in a sample. It has neither `stats` nor `error` until its first answer. */
 export interface SampledNode {
@@ -11,7 +13,7 @@ export interface SampledNode {
   /** How the node of this console sees it. */
   readonly status: string;
   /** In a cluster of more than 30 nodes, its `members` are empty. */
-  readonly stats?: NodeSummary;
+  readonly stats?: SummaryStats;
   /** Members that it sees differently than the node of this console, at most 30. The status `missing` says that it does not know one. */
   readonly differences?: NodeSummary['members'];
   readonly error?: string;
@@ -115,10 +117,7 @@ export class ClusterSample {
     const isSmall = seen.size <= smallClusterMax;
     const query: SummaryQuery = { rowsMax: isSmall ? smallClusterMax : 3, metrics };
     try {
-      const stats = await askService<NodeSummary>(this.#node, 'scalebus.node/stats', query, {
-        node,
-        timeoutMs: answerMs,
-      });
+      const stats = await ask(this.#node.rpc, nodeWires.stats, query, { node, timeoutMs: answerMs });
       question.result = {
         stats: {
           ...stats,

@@ -1,8 +1,15 @@
 import { CancelSource } from '../core/cancel.js';
 import { after, type CancelTimer } from '../core/clock.js';
 import { ClusterError, errorText } from '../core/errors.js';
+import { waitMaxMs } from '../core/limits.js';
 import type { Logger } from '../core/logger.js';
 import type { Metrics } from '../io/metrics/api.js';
+import type { InvokeOptions } from '../cluster/rpc/api.js';
+import { duration } from '../config/kinds.js';
+import { ask } from '../host/operations/ask-nodes.js';
+import { findSubject } from '../host/operations/audit-rule.js';
+import { Live, toMessage } from '../host/operations/live.js';
+import type { OperationRequest } from '../host/operations/operation-request.js';
 import { Caller } from './access/caller.js';
 import { type GuardParts, RequestGuard } from './access/request-guard.js';
 import { sessionAnswers } from './access/session-answers.js';
@@ -10,11 +17,11 @@ import { describeServices } from './clients/service-paths.js';
 import type { ConsoleNode } from './console-node.js';
 import { errorToAnswer, jsonAnswer, refusal, textAnswer } from './error-answer.js';
 import { type Answer, type ConsoleRequest, type LiveAnswer, type PlainAnswer, readHeader } from './http-message.js';
-import { toMessage } from './live-feed.js';
-import { describeRoutes } from './open-api.js';
 import { pageAnswer, type PageFile } from './page-answer.js';
 import { findRoute, type FoundRoute, type Route } from './route.js';
-import { RouteInput } from './route-input.js';
+import { readBody, readJson, readQuery } from './read-input.js';
+import type { ConsoleRequestParts } from './operations.js';
+import type { ClusterSample } from './cluster-sample.js';
 import type { SchemaRounds } from './clients/schema-rounds.js';
 
 /** What the console is made from. */
@@ -25,11 +32,15 @@ export interface ConsoleParts extends GuardParts {
   /** The answer to `/metrics`. */
   readonly readMetrics: () => Promise<Uint8Array>;
   readonly schemas: SchemaRounds;
+  readonly sample: ClusterSample;
+  readonly api: OperationRequest['api'];
   readonly routes: readonly Route[];
   /** The files of the page by name. */
   readonly page: () => Promise<ReadonlyMap<string, PageFile>>;
 }
 
+/** What every address takes that asks another node. */
+const everyQuery = { timeoutMs: duration({ most: waitMaxMs }) };
 /** Between two checks that the viewer of live data is still logged in. */
 const recheckMs = 10_000;
 /** One account must not take all places for live data. */
@@ -84,6 +95,7 @@ export class ConsoleApp {
     const { node, routes, schemas } = this.#parts;
     const { method, path } = request;
     if (path === '/api/openapi.json') {
+      const { describeRoutes } = await import('./open-api.js');
       return jsonAnswer(describeRoutes(routes, describeServices(node, await schemas.read(), caller)));
     }
     const found = findRoute(routes, method, path);
@@ -97,21 +109,41 @@ export class ConsoleApp {
   }
 
   async #run({ route, path }: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<Answer> {
-    const input = new RouteInput(route, request, path);
+    const { operation, query, body } = route;
+    const { right, audit } = operation;
+    const input = { ...readQuery(query, request), ...(body && readBody(body, request)), ...path };
     let result = 'done';
+    let answer: unknown;
     try {
-      if (route.area !== 'own') caller.require(route.method === 'GET' ? 'view' : 'manage', route.area);
-      return await route.run({ request, caller, input });
+      if (right !== undefined) caller.require(...right);
+      answer = await operation.answer(input, this.#createRequest(request, caller));
+      return answer instanceof Live ? answer : jsonAnswer(answer);
     } catch (error) {
       result = ClusterError.from(error, 'internal').code;
       throw error;
     } finally {
-      if (route.method === 'POST' && route.isTrial !== true) {
-        const action = request.path.slice('/api/'.length);
-        const entry = { user: caller.name, from: request.from, action, subject: input.subjects.join(' '), result };
-        this.#parts.audit.record(entry, route.area === 'own' || result === 'unauthorized' ? 'other' : 'administration');
+      if (audit !== undefined) {
+        const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, answer) };
+        const kind = right === undefined || result === 'unauthorized' ? 'other' : 'administration';
+        this.#parts.audit.record({ user: caller.name, from: request.from, ...change, result }, kind);
       }
     }
+  }
+
+  #createRequest(request: ConsoleRequest, caller: Caller): OperationRequest & ConsoleRequestParts {
+    const { node, clock, api, sample, schemas } = this.#parts;
+    const options = (): InvokeOptions => ({ cancel: request.gone, ...readQuery(everyQuery, request) });
+    return {
+      node,
+      clock,
+      api,
+      sample,
+      schemas,
+      caller,
+      options,
+      ask: (wire, input, usual) => ask(node.rpc, wire, input, { ...usual, ...options() }),
+      body: () => readJson(request),
+    };
   }
 
   /** Ends live data after a logout or a new password. The status is sent already, so an error becomes the event `failed`. */

@@ -1,8 +1,6 @@
-import { call, defineService } from '../cluster/rpc/contract.js';
-import type { SessionUser } from './access/logins.js';
 import { SessionTable } from './access/session-table.js';
 import { ClusterSample } from './cluster-sample.js';
-import { consoleService } from './console-node.js';
+import { sessionsContract } from './access/session-cookies.js';
 import { SchemaRounds } from './clients/schema-rounds.js';
 import { hostOf } from '../host/host-of.js';
 import type { ClusterNode } from '../node/cluster-node.js';
@@ -13,14 +11,6 @@ export interface ConsoleState {
   readonly sample: ClusterSample;
   readonly schemas: SchemaRounds;
 }
-
-const contract = defineService(consoleService, {
-  version: '1.0.0',
-  methods: {
-    findSession: call<string, readonly SessionUser[]>({ idempotent: true }),
-    endSession: call<string>({ idempotent: true }),
-  },
-});
 
 /** Offers the sessions of a node to the consoles of other nodes, until the node stops. */
 export function serveConsole(node: ClusterNode): ConsoleState {
@@ -34,7 +24,7 @@ function createState(node: ClusterNode): ConsoleState {
     sample: new ClusterSample(node, clock),
     schemas: new SchemaRounds(node, clock),
   };
-  node.rpc.register(contract, {
+  node.rpc.register(sessionsContract, {
     findSession: (token) => [state.sessions.find(token) ?? []].flat(),
     endSession: (token) => state.sessions.end(token),
   });

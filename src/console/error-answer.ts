@@ -1,6 +1,6 @@
-import { findDataFault } from '../core/data.js';
-import { ClusterError, type ErrorCode, withoutCode } from '../core/errors.js';
+import type { ErrorCode } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
+import { errorToBody } from '../host/operations/live.js';
 import type { PlainAnswer } from './http-message.js';
 
 /** The HTTP status of an error. Codes that are not named here are faults of the server. */
@@ -30,18 +30,6 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
 export function errorToAnswer(error: unknown): PlainAnswer {
   const body = errorToBody(error);
   return jsonAnswer({ error: body }, statuses[body.code] ?? 500);
-}
-
-/** What a client learns of an error. */
-export function errorToBody(error: unknown): Pick<ClusterError, 'code' | 'message' | 'details' | 'ran'> {
-  const { code, message, details, ran } = ClusterError.from(error, 'internal');
-  // A handler of this process can give anything, such as an object that contains itself.
-  return {
-    code,
-    message: withoutCode(message),
-    details: findDataFault(details) === undefined ? details : undefined,
-    ran,
-  };
 }
 
 /** An answer with a value as JSON. */

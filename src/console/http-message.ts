@@ -1,4 +1,5 @@
 import type { CancelToken } from '../core/cancel.js';
+import type { Live } from '../host/operations/live.js';
 
 /** An HTTP request whose body was read. */
 export interface ConsoleRequest {
@@ -25,10 +26,7 @@ export interface PlainAnswer {
 }
 
 /** An answer that goes on until the client leaves: server-sent events. */
-export interface LiveAnswer {
-  /** Sends until `end` is cancelled. `send` returns false when the client is slower than the events. */
-  readonly run: (send: (text: string) => boolean, end: CancelToken) => Promise<void>;
-}
+export type LiveAnswer = Pick<Live<unknown>, 'run'>;
 
 /** What a route returns. */
 export type Answer = PlainAnswer | LiveAnswer;

@@ -1,8 +1,8 @@
 import type { CancelToken } from '../core/cancel.js';
 import type { Clock } from '../core/clock.js';
 import { errorText } from '../core/errors.js';
-import { toJson } from '../core/plain-json.js';
 import { every } from '../core/time/every.js';
+import { toMessage } from '../host/operations/live.js';
 import type { BusApi, BusEvent } from '../cluster/bus/api.js';
 import type { Caller } from './access/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
@@ -113,9 +113,4 @@ export class LiveFeed {
   #repeat(periodMs: number, run: () => void): void {
     this.#stops.push(every(this.#parts.clock, periodMs, run));
   }
-}
-
-/** One server-sent event. */
-export function toMessage(name: string, data: unknown): string {
-  return `event: ${name}\ndata: ${toJson(data)}\n\n`;
 }

@@ -1,7 +1,8 @@
+import { fieldToSchema } from '../config/json-schema.js';
+import { fields } from '../config/kinds.js';
 import { packageVersion } from '../core/version.js';
 import type { ServicePaths } from './clients/service-paths.js';
 import type { Route } from './route.js';
-import type { Field } from './route-input.js';
 import { answerSchemas, namedSchemas } from './answer-schemas.js';
 
 /** Describes the routes as an OpenAPI 3.1 document. */
@@ -24,53 +25,28 @@ export function describeRoutes(routes: readonly Route[], services: ServicePaths)
   };
 }
 
-function describeRoute({ method, path, summary, area, events, query = {}, body }: Route): unknown {
+function describeRoute({ method, path, query, body, operation }: Route): unknown {
+  const { summary, right, events, differs } = operation;
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name);
   const inPath = names.map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } }));
-  const inQuery = Object.entries(query).map(([name, { kind, description, isRequired }]) => ({
-    name,
-    in: 'query',
-    description,
-    required: isRequired,
-    schema: schemas[kind],
-  }));
+  const inQuery = Object.entries(query).map(([name, field]) => {
+    const { description, ...schema } = fieldToSchema(field, { isFile: false });
+    return { name, in: 'query', description, required: field.traits.required === true, schema };
+  });
   const error = { description: 'What went wrong', content: jsonOf({ $ref: '#/components/schemas/Error' }) };
   const content = {
     [events === undefined ? 'application/json' : 'text/event-stream']: { schema: answerSchemas[path] },
   };
+  const bodySchema = body === undefined ? {} : fieldToSchema(fields(body), { isFile: false });
   return {
     operationId:
       method.toLowerCase() +
       path.slice('/api'.length).replaceAll(/\W+(\w?)/g, (_all, letter: string) => letter.toUpperCase()),
-    summary,
-    ...(area === 'own'
-      ? {}
-      : { tags: [area], description: `Needs the right \`${method === 'GET' ? 'view' : 'manage'}: [${area}]\`.` }),
+    summary: summary.charAt(0).toUpperCase() + summary.slice(1) + (differs === undefined ? '' : ` (${differs})`),
+    ...(right && { tags: [right[1]], description: `Needs the right \`${right[0]}: [${right[1]}]\`.` }),
     parameters: [...inPath, ...inQuery],
-    ...(method === 'POST' ? { requestBody: { content: jsonOf(bodySchema(body)) } } : {}),
+    ...(method === 'POST' ? { requestBody: { content: jsonOf(bodySchema) } } : {}),
     responses: { 200: { description: events ?? 'Done', content }, default: error },
-  };
-}
-
-const schemas: Readonly<Record<Field['kind'], object>> = {
-  name: { type: 'string' },
-  text: { type: 'string' },
-  names: { type: 'array', items: { type: 'string' } },
-  count: { type: 'integer', minimum: 0 },
-  flag: { type: 'boolean' },
-  value: {},
-};
-
-function bodySchema(body: Route['body']): unknown {
-  if (body === undefined) return {};
-  const fields = Object.entries(body);
-  return {
-    type: 'object',
-    properties: Object.fromEntries(
-      fields.map(([name, { kind, description }]) => [name, { ...schemas[kind], description }]),
-    ),
-    required: fields.filter(([, { isRequired }]) => isRequired).map(([name]) => name),
-    additionalProperties: false,
   };
 }
 

@@ -8,7 +8,9 @@ import { SocketListener, WebSocketOnlyMessage } from './clients/socket-listener.
 import { ConsoleApp } from './console-app.js';
 import { HttpListener } from './http-listener.js';
 import type { PageFile } from './page-answer.js';
-import { allRoutes } from './routes/all-routes.js';
+import { operations } from './operations.js';
+import { toRoutes } from './route.js';
+import { loadOperations } from '../node/all-operations.js';
 import { base64ToBytes } from '../core/base64.js';
 import { ClusterError } from '../core/errors.js';
 import { WatchedFiles } from '../io/nodejs/watched-files.js';
@@ -18,8 +20,8 @@ import { type ConsoleOptions, hasLogin } from './console-options.js';
 import { readGroupMetrics } from '../node/processes/group-metrics.js';
 import { serveConsole } from './console-service.js';
 import { readPackedPage } from './packed-page.js';
+import { hostOf } from '../host/host-of.js';
 import { auditOf } from '../host/node-audit.js';
-import { productRoutes } from './product-routes.js';
 import { watchCertificates } from '../io/tls/certificates.js';
 
 /** A console that can answer requests. */
@@ -39,7 +41,8 @@ const connectionsMax = 1000;
 let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
 
 /** Creates the parts of a console and connects them. */
-export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenConsole {
+export async function openConsole(node: ClusterNode, options: ConsoleOptions): Promise<OpenConsole> {
+  const routes = toRoutes([...operations, ...(await loadOperations())]);
   const { clock, logger, metrics, access } = node.parts;
   const { users = {}, login, authenticate } = options;
   const { sessions, sample, schemas } = serveConsole(node);
@@ -66,7 +69,9 @@ export function openConsole(node: ClusterNode, options: ConsoleOptions): OpenCon
     authenticate,
     needsLogin: () => needsLogin,
     cookies: new SessionCookies({ node, secrets, logins, sessions }),
-    routes: [...allRoutes({ node, clock, sample, schemas }), ...productRoutes],
+    routes,
+    sample,
+    api: (feature) => hostOf(node).api({ name: feature.name }),
     schemas,
     readMetrics: () => readGroupMetrics(node),
     page: () => (page ??= loadPage()),

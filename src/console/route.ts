@@ -1,33 +1,27 @@
-import type { AdminArea } from '../cluster/access/api.js';
-import type { Caller } from './access/caller.js';
-import type { Answer, ConsoleRequest } from './http-message.js';
-import type { Fields, RouteInput } from './route-input.js';
+import type { Shape } from '../config/field.js';
+import type { Entry, Operation } from '../host/operations/operation.js';
 
-/** One address of the HTTP interface. The OpenAPI document, the check of rights and the audit log are made from it. */
+/** The HTTP side of an operation. */
 export interface Route {
-  readonly method: 'GET' | 'POST';
-  /** `/api/services/{service}`: a part in braces is a parameter. */
+  readonly method: string;
+  /** `/api/services/{service}`: a part in braces is an input. */
   readonly path: string;
-  readonly summary: string;
-  /** GET needs the right `view` for this area, POST needs `manage`. With `own`, the route itself asks the caller. */
-  readonly area: AdminArea | 'own';
-  /** A POST that only tries something. It is not in the audit log. */
-  readonly isTrial?: boolean;
-  /** It answers with server-sent events. The text names them. */
-  readonly events?: string;
-  /** What may follow the question mark. */
-  readonly query?: Fields;
+  /** The inputs that may follow the question mark. */
+  readonly query: Shape;
   /** The fields of the JSON body. Without it the body is any value, or none. */
-  readonly body?: Fields;
-  run(call: RouteCall): Answer | Promise<Answer>;
+  readonly body: Shape | undefined;
+  readonly operation: Operation;
 }
 
-/** A request that a route takes. */
-export interface RouteCall {
-  readonly request: ConsoleRequest;
-  readonly caller: Caller;
-  /** The checked parameters of path, query and body. */
-  readonly input: RouteInput;
+/** The routes of the operations that have an address. */
+export function toRoutes(entries: readonly Entry[]): readonly Route[] {
+  return entries.flatMap((operation) => {
+    if (operation.kind !== 'operation' || operation.http === undefined) return [];
+    const [method = '', path = ''] = operation.http.split(' ');
+    const rest = Object.fromEntries(Object.entries(operation.input).filter(([name]) => !path.includes(`{${name}}`)));
+    const hasBody = method === 'POST' && operation.takesAnyBody !== true;
+    return [{ method, path, query: hasBody ? {} : rest, body: hasBody ? rest : undefined, operation }];
+  });
 }
 
 /** A route that matches a request. */

@@ -1,7 +1,6 @@
 import type { Clock } from '../core/clock.js';
 import type { Logger } from '../core/logger.js';
 import type { HostNode } from './host-node.js';
-import { readField } from '../core/errors.js';
 import { LimitedLog } from '../core/limited-log.js';
 import { Listeners, type Unlisten } from '../core/listeners.js';
 
@@ -80,17 +79,7 @@ export class AuditLog {
   }
 }
 
-/** Says which resources a commit has changed. */
-export function commitToSubject(commit: unknown): string {
-  const changes = [readField(commit, 'changes')].flat().map((one) => `${read(one, 'action')} ${read(one, 'id')}`);
-  return `revision ${read(commit, 'revision')}: ${changes.join(', ') || 'no change'}`;
-}
-
 /** The copy does not keep a long text in memory, as a slice would. */
 function cut(text: string): string {
   return text.length > charactersMax ? [...text.slice(0, charactersMax).split(''), '…'].join('') : text;
-}
-
-function read(from: unknown, field: string): string {
-  return String(readField(from, field));
 }

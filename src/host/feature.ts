@@ -3,6 +3,7 @@ import type { ClusterParts } from './cluster-parts.js';
 import type { NodeEnvironment, OpenStorage } from './environment.js';
 import type { HostNode } from './host-node.js';
 import type { DocumentKind, ResourceKind } from './resource-kind.js';
+import type { Entry } from './operations/operation.js';
 
 /** What a feature gets from its node. `Options` is the part of the node's checked options that it reads. */
 export interface FeatureHost<Options = unknown> extends HostNode {
@@ -96,6 +97,8 @@ export interface Feature<Running = RunningFeature, Api = unknown, Options = neve
   }>;
   /** Loads the fields of its kinds, for `scalebus schema` and `scalebus check`. They need no node. */
   readonly documents?: () => Promise<{ readonly documentKinds: Readonly<Record<string, DocumentKind>> }>;
+  /** Loads `operations.ts`, for a console and for the command line. */
+  readonly operations?: () => Promise<{ readonly operations: readonly Entry[] }>;
   readonly extensions?: readonly Extension<Options>[];
   /** Runs in `node.start()` before the node waits for the tables of the others, so they know its services when it ends. */
   readonly onLinked?: (host: FeatureHost<Options>) => void;

@@ -1,9 +1,9 @@
 import { stripVTControlCharacters } from 'node:util';
 import { ClusterError } from '../../src/core/errors.js';
-import { createProgram } from '../../src/cli/commands.js';
-import type { Terminal } from '../../src/cli/terminal.js';
+import { buildCommands, createProgram } from '../../src/cli/commands.js';
+import type { Terminal } from '../../src/host/commands/terminal.js';
 import type { GuestOptions } from '../../src/node/guests/connect-guest.js';
-import type { GuestNode, MemberView } from '../../src/node/guests/guest-node.js';
+import type { GuestNode, MemberView } from '../../src/host/commands/guest-node.js';
 import type { BusEvent } from '../../src/cluster/bus/api.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
@@ -153,6 +153,9 @@ export class FakeGuest implements GuestNode {
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
   }
 }
+
+// Loading the commands takes real time, and tests run a command on a simulated clock.
+await buildCommands({ terminal: new KeptTerminal(), connect: () => Promise.resolve(new FakeGuest()) });
 
 /** A command line with a terminal and a guest that tests look at. */
 export interface CommandLine {

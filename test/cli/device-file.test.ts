@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { type DeviceRow, readDeviceFile } from '../../src/cli/devices/read-device-file.js';
+import { type DeviceRow, readDeviceFile } from '../../src/features/devices/commands/read-device-file.js';
 
 async function read(text: string | Buffer, given?: Parameters<typeof readDeviceFile>[1]): Promise<DeviceRow[]> {
   const rows = [];

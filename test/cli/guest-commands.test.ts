@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { textToValue } from '../../src/cli/guest-commands.js';
-import { readPairs } from '../../src/cli/read-pairs.js';
+import { textToValue } from '../../src/host/commands/text-to-value.js';
+import { readPairs } from '../../src/host/commands/read-pairs.js';
 import { makeCommandLine, makeEvent } from './cli-fixture.js';
 
 describe('guest commands', () => {

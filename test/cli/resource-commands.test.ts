@@ -13,7 +13,7 @@ import { MemoryRegistry } from '../../src/state/registry/sim/memory-registry.js'
 import { findAllBlocks } from '../docs/snippets.js';
 import { makeFolder } from '../io/storage/real-folder.js';
 import { KeptTerminal } from './cli-fixture.js';
-import { resourceContract } from '../../src/state/resources/resource-contract.js';
+import { resourceContract } from '../../src/state/resources/operations.js';
 
 const codeKey = 'the key for code of documents';
 const blocks = findAllBlocks('docs/guide/resources.md');

@@ -64,16 +64,13 @@ describe('the overview of the console', function overview() {
   });
 
   it('names the members about which two nodes disagree', async () => {
-    const { name, bus, rpc, registry, state, startup } = cluster.node('a');
+    const { name, bus, rpc, state, startup } = cluster.node('a');
     const members = Object.entries({ a: 'alive', b: 'suspect', d: 'alive' }).map(([one, status]) => ({
       name: one,
       status,
       address: '',
     }));
-    const sample = new ClusterSample(
-      { name, bus, rpc, registry, state, startup, members: () => members },
-      cluster.simulator,
-    );
+    const sample = new ClusterSample({ name, bus, rpc, state, startup, members: () => members }, cluster.simulator);
     const { nodes } = await cluster.settle(sample.read());
     assert.deepEqual(nodes[1]?.differences?.map((one) => `${one.name} ${one.status}`).toSorted(), [
       'b alive',

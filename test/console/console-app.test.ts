@@ -12,7 +12,7 @@ describe('the console on a simulated clock', function simulated() {
 
   async function start(options: ConsoleOptions) {
     const cluster = new SimCluster(1, ['a']);
-    const { app } = openConsole(
+    const { app } = await openConsole(
       await cluster.start('a', { accounts: { staff: { key: 'the key of the staff', subscribe: ['/a'] } } }),
       options,
     );

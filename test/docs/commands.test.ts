@@ -7,7 +7,7 @@ import { stripVTControlCharacters } from 'node:util';
 import { benches } from '../../bench/catalogue.js';
 import { parseOptions } from '../../bench/options.js';
 import { others } from '../../bench/others.js';
-import { explanationToLines } from '../../src/cli/explain-lines.js';
+import { explanationToLines } from '../../src/node/commands/explain-lines.js';
 import { configFields, configFileFields, flagFields } from '../../src/cli/config-fields.js';
 import { findSettings } from '../../src/config/settings.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';

@@ -1,6 +1,6 @@
 import { silentLogger } from '../../src/core/logger.js';
 import { connectGuestIn, type GuestOptions } from '../../src/node/guests/connect-guest.js';
-import type { GuestNode } from '../../src/node/guests/guest-node.js';
+import type { GuestNode } from '../../src/host/commands/guest-node.js';
 import { NodeCipher } from '../../src/io/nodejs/node-cipher.js';
 import { NodeSecrets } from '../../src/io/nodejs/node-secrets.js';
 import { noMetrics } from '../../src/io/metrics/no-metrics.js';

@@ -1,14 +1,5 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-
-/** Parameters of an address. Empty ones are left out. */
-export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
-
-/** A path with its parameters. */
-export function withQuery(path: string, query: Query = {}): string {
-  const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== '');
-  const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
-  return text === '' ? path : `${path}?${text.replaceAll('%2F', '/')}`;
-}
+import { type Address, address, type Changes, fillPath } from './addresses.js';
 
 /** What an error says. */
 export function messageOf(error: unknown): string {
@@ -21,7 +12,7 @@ let reading = new AbortController();
 /** Ends the session. Loading the page again drops all that the user has seen. */
 export async function logOut(): Promise<void> {
   reading.abort();
-  await post('logout').catch((error: unknown) => {
+  await post('logout', {}).catch((error: unknown) => {
     reading = new AbortController();
     refresh();
     throw error;
@@ -35,25 +26,30 @@ async function send(path: string, init: RequestInit): Promise<Response> {
     throw new Error('The node of this console does not answer.', { cause });
   });
   if (response.ok) return response;
-  if (response.status === 401) refresh('session');
+  if (response.status === 401) refresh(address('session'));
   const isJson = response.headers.get('content-type')?.includes('json') === true;
   const body: { readonly error?: { readonly message: string } } = isJson ? await response.json() : {};
   throw new Error(body.error?.message ?? `The server answers with status ${response.status}.`);
 }
 
 /** Reads an address below `api/`. */
-export async function get<T>(path: string): Promise<T> {
+export async function get<T>(path: Address<T>): Promise<T> {
   return (await send(path, { signal: AbortSignal.any([reading.signal, AbortSignal.timeout(15_000)]) })).json();
 }
 
 /** Sends JSON to an address below `api/`. */
-export async function post<T = unknown>(path: string, body: object = {}): Promise<T> {
+export function post<Path extends keyof Changes>(
+  to: Path,
+  input: Changes[Path]['input'],
+): Promise<Changes[Path]['answer']>;
+export async function post(to: string, input: Readonly<Record<string, unknown>>): Promise<unknown> {
+  const [path, body] = fillPath(to, input);
   return (await send(path, { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(40_000) })).json();
 }
 
 /** Reads server-sent events until the signal aborts. Unlike `EventSource`, it says why a request was refused. The first event is `open`. */
 export async function follow(
-  path: string,
+  path: Address<unknown>,
   signal: AbortSignal,
   take: (name: string, json: string) => void,
 ): Promise<void> {
@@ -74,7 +70,7 @@ export async function follow(
 const readers = new Map<() => void, string>();
 
 /** Reads one address again now, or all that are shown. */
-export function refresh(only?: string): void {
+export function refresh(only?: Address<unknown>): void {
   for (const [read, path] of readers) if (only === undefined || only === path) read();
 }
 
@@ -96,7 +92,7 @@ export interface Loaded<T> {
 }
 
 /** Reads an address again and again. A slow answer makes the pause longer. With 0 it reads only after changes and errors. */
-export function useApi<T>(path: string | undefined, everyMs = 3000): Loaded<T> {
+export function useApi<T>(path: Address<T> | undefined, everyMs = 3000): Loaded<T> {
   const [state, setState] = useState<Loaded<T> & { readonly path?: string }>({});
   const newest = useRef(0);
   const isVisible = useVisible();
@@ -106,7 +102,7 @@ export function useApi<T>(path: string | undefined, everyMs = 3000): Loaded<T> {
     const load = async (): Promise<void> => {
       clearTimeout(timer);
       const [own, startMs] = [(newest.current += 1), performance.now()];
-      const result = await get<T>(path).then(
+      const result = await get(path).then(
         (data) => ({ data }),
         (error: unknown) => ({ error: messageOf(error) }),
       );

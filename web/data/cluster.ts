@@ -2,6 +2,7 @@ import { useMemo, useRef } from 'preact/hooks';
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
 import type { ClusterSampleData, SampledNode } from '../../src/console/cluster-sample.js';
 import type { NodeSummary } from '../../src/node/summary/api.js';
+import { address } from './addresses.js';
 import { type Loaded, useApi } from './api.js';
 import { bytesToText, sumOf } from './format.js';
 import { useModuleProblems } from './module-problems.js';
@@ -49,7 +50,7 @@ const historyMs = 300_000;
 
 /** Follows the overview. The page keeps the history, so the nodes keep none. */
 export function useCluster(session: SessionInfo): Loaded<Cluster> {
-  const loaded = useApi<ClusterSampleData>(session.view.includes('cluster') ? 'overview' : undefined, 900);
+  const loaded = useApi(session.view.includes('cluster') ? address('overview') : undefined, 900);
   const others = useModuleProblems(session);
   const recent = useRef<readonly Cluster[]>([]);
   const data = useMemo(() => {

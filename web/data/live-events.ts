@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
-import { follow, messageOf, useVisible, withQuery } from './api.js';
+import { address } from './addresses.js';
+import { follow, messageOf, useVisible } from './api.js';
 
 /** An event as the console sends it. `id` counts the events of this page. */
 export interface LiveEvent {
@@ -27,7 +28,7 @@ export function useLiveEvents(patterns: readonly string[], isWanted: boolean, se
   const [feed, setFeed] = useState<Feed>({ events: [], leftOut: 0, state: 'connecting' });
   const [attempt, setAttempt] = useState(0);
   const isOn = useVisible() && isWanted;
-  const path = `${withQuery('live', { limit: eventsMax, search })}&${new URLSearchParams(patterns.map((one) => ['topic', one])).toString()}`;
+  const path = address('live', { limit: eventsMax, search, topic: patterns });
   useEffect(() => {
     if (!isOn) return undefined;
     const abort = new AbortController();

@@ -1,6 +1,5 @@
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
-import type { BridgeInfo } from '../../src/features/bridges/api.js';
-import type { NodeReport } from '../../src/state/resources/api.js';
+import { address } from './addresses.js';
 import { useApi } from './api.js';
 import type { Problem } from './cluster.js';
 
@@ -10,8 +9,8 @@ const everyMs = 10_000;
 export function useModuleProblems({ view, modules }: SessionInfo): readonly Problem[] {
   const has = (area: 'resources' | 'bridges'): boolean =>
     view.includes('cluster') && view.includes(area) && modules.includes(area);
-  const reports = useApi<readonly NodeReport[]>(has('resources') ? 'resources/status?revision=0' : undefined, everyMs);
-  const bridges = useApi<readonly BridgeInfo[]>(has('bridges') ? 'bridges' : undefined, everyMs);
+  const reports = useApi(has('resources') ? address('resources/status', { revision: 0 }) : undefined, everyMs);
+  const bridges = useApi(has('bridges') ? address('bridges') : undefined, everyMs);
   return [
     ...(reports.data ?? []).flatMap(({ node, resources }) =>
       resources

@@ -1,4 +1,4 @@
-import { type Query, withQuery } from './api.js';
+import { type Query, withQuery } from './addresses.js';
 
 /** The name of the view in the address. The address holds the whole state of a view, so it can be shared. */
 export function viewName(): string {

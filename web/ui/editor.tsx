@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ResourceCommit, ResourceDifference } from '../../src/state/resources/api.js';
+import type { ResourceDifference } from '../../src/state/resources/api.js';
 import { post } from '../data/api.js';
 import { diffLines } from '../data/diff-lines.js';
 import { toVisible } from '../data/format.js';
@@ -92,12 +92,12 @@ export function Apply({
   const { isBusy, error, start } = useWork();
   const review = async (): Promise<void> => {
     setResult('');
-    const found = await post<readonly ResourceDifference[]>(`${area}/diff`, { text });
+    const found = await post(`${area}/diff`, { text });
     setChanges(found);
     if (found.length === 0) setResult('The cluster has this text already.');
   };
   const apply = async (): Promise<void> => {
-    setResult(`Applied as revision ${(await post<ResourceCommit>(`${area}/apply`, { text })).revision}.`);
+    setResult(`Applied as revision ${(await post(`${area}/apply`, { text })).revision}.`);
     onDone(changes[0]?.id);
   };
   return (

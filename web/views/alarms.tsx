@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
-import type { AlarmPage } from '../../src/features/rules/api/rule-state.js';
-import { post, useApi, withQuery } from '../data/api.js';
+import { address } from '../data/addresses.js';
+import { post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { numberToText, timeToText } from '../data/format.js';
 import { linkTo, parameter } from '../data/place.js';
@@ -13,7 +13,7 @@ const fields = [{ name: 'note', label: 'Note' }];
 
 /** Active alarms. On each page, the most urgent come first. */
 export function Alarms({ session }: ViewProps): VNode {
-  const loaded = useApi<AlarmPage>(withQuery('alarms', { rule: parameter('rule'), after: parameter('after') }), 2000);
+  const loaded = useApi(address('alarms', { rule: parameter('rule'), after: parameter('after') }), 2000);
   return (
     <Card title="Active alarms" note={loaded.data && `${numberToText(loaded.data.total)} in all`}>
       <Filter fields={[{ name: 'rule', label: 'Rule' }]} />

@@ -1,8 +1,6 @@
 import type { VNode } from 'preact';
-import type { AuditEntry } from '../../src/host/audit-log.js';
-import type { MissingNode } from '../../src/console/console-node.js';
-import type { Rows } from '../../src/console/routes/route-parts.js';
-import { useApi, withQuery } from '../data/api.js';
+import { address } from '../data/addresses.js';
+import { useApi } from '../data/api.js';
 import { timeToText } from '../data/format.js';
 import { parameter } from '../data/place.js';
 import { Badge, Card, Code, Missing, Show } from '../ui/basics.js';
@@ -11,10 +9,7 @@ import { Table } from '../ui/table.js';
 
 /** The newest changes and logins at all nodes. */
 export function Audit(): VNode {
-  const loaded = useApi<Rows<AuditEntry> & { missing: readonly MissingNode[] }>(
-    withQuery('audit', { search: parameter('search') }),
-    5000,
-  );
+  const loaded = useApi(address('audit', { search: parameter('search') }), 5000);
   return (
     <Card title="Newest entries" note="Nodes keep them until they stop. A stream on /audit/** keeps them for longer.">
       <Filter fields={[{ name: 'search', label: 'Entry contains' }]} />

@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
 import type { BridgeInfo } from '../../src/features/bridges/api.js';
-import { post, useApi, withQuery } from '../data/api.js';
+import { address } from '../data/addresses.js';
+import { post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { numberToText, sumOf } from '../data/format.js';
 import { linkTo, parameter } from '../data/place.js';
@@ -10,7 +11,7 @@ import { Pages, Table } from '../ui/table.js';
 
 /** Bridges with their queues and servers. */
 export function Bridges({ session }: ViewProps): VNode {
-  const loaded = useApi<readonly BridgeInfo[]>(withQuery('bridges', { after: parameter('after'), limit: 20 }));
+  const loaded = useApi(address('bridges', { after: parameter('after'), limit: 20 }));
   return (
     <Show of={loaded}>
       {(bridges) => (
@@ -28,7 +29,7 @@ export function Bridges({ session }: ViewProps): VNode {
 
 function Bridge({ bridge, mayChange }: { bridge: BridgeInfo; mayChange: boolean }): VNode {
   const { name, type, state, counters, intake, received, parts } = bridge;
-  const send = (action: string) => () => post(`bridges/${action}`, { name });
+  const send = (action: 'pause' | 'resume' | 'replay') => () => post(`bridges/${action}`, { name });
   const reasons = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
   const actions = (
     <>

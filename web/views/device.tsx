@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DeviceInfo, DeviceLogEntry, DevicePoint, DeviceValues } from '../../src/features/devices/api.js';
-import { post, useApi, withQuery } from '../data/api.js';
+import type { DevicePoint } from '../../src/features/devices/api.js';
+import { address } from '../data/addresses.js';
+import { post, useApi } from '../data/api.js';
 import type { Point } from '../data/cluster.js';
 import { readValue, timeToText } from '../data/format.js';
 import { linkWith, parameter } from '../data/place.js';
@@ -12,7 +13,7 @@ import { Table } from '../ui/table.js';
 
 /** One device with its latest values, history and log. */
 export function Device({ device, mayChange }: { device: string; mayChange: boolean }): VNode {
-  const info = useApi<DeviceInfo>(withQuery('devices/get', { device }));
+  const info = useApi(address('devices/get', { device }));
   const [answer, setAnswer] = useState('');
   const actions = (
     <>
@@ -23,7 +24,7 @@ export function Device({ device, mayChange }: { device: string; mayChange: boole
           { name: 'name', label: 'Command', isRequired: true },
           { name: 'input', label: 'Input as JSON', hint: '{"on": true}' },
         ]}
-        run={async ({ name, input = '' }) =>
+        run={async ({ name = '', input = '' }) =>
           setAnswer(
             `${name}: ${JSON.stringify(await post('devices/command', { device, name, input: readValue(input) }))}`,
           )
@@ -68,7 +69,7 @@ export function Device({ device, mayChange }: { device: string; mayChange: boole
 }
 
 function Values({ device }: { device: string }): VNode {
-  const values = useApi<DeviceValues>(withQuery('devices/read', { device }), 2000);
+  const values = useApi(address('devices/read', { device }), 2000);
   return (
     <Card title="Latest values">
       <Show of={values}>
@@ -90,7 +91,7 @@ function Values({ device }: { device: string }): VNode {
 }
 
 function Log({ device }: { device: string }): VNode {
-  const log = useApi<readonly DeviceLogEntry[]>(withQuery('devices/log', { device }));
+  const log = useApi(address('devices/log', { device }));
   return (
     <Card title="Log">
       <Show of={log}>
@@ -122,8 +123,8 @@ const chartsMax = 12;
 
 function History({ device }: { device: string }): VNode {
   const from = parameter('range') || '5m';
-  const loaded = useApi<{ points: readonly DevicePoint[]; hint?: string }>(
-    withQuery('devices/history', { device, from, every: ranges.get(from) }),
+  const loaded = useApi(
+    address('devices/history', { device, from, every: ranges.get(from) }),
     from === '5m' ? 5000 : 0,
   );
   return (

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
-import type { DevicePage, DeviceState } from '../../src/features/devices/api.js';
-import { useApi, withQuery } from '../data/api.js';
+import { address } from '../data/addresses.js';
+import { useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { compareNames, timeToText } from '../data/format.js';
 import { linkWith, parameter } from '../data/place.js';
@@ -21,11 +21,8 @@ export function Devices({ session }: ViewProps): VNode {
 
 function List(): VNode {
   const [search, product, state, label, after] = ['search', 'product', 'state', 'label', 'after'].map(parameter);
-  const page = useApi<DevicePage>(withQuery('devices', { search, product, state, label, after }), 5000);
-  const { data: counts, error } = useApi<Record<DeviceState, number>>(
-    withQuery('devices/count', { product, label }),
-    10_000,
-  );
+  const page = useApi(address('devices', { search, product, state, label, after }), 5000);
+  const { data: counts, error } = useApi(address('devices/count', { product, label }), 10_000);
   return (
     <>
       <Notice text={error === page.error ? '' : error} />

@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
-import type { Receivers } from '../../src/console/explain-receivers.js';
-import { useApi, withQuery } from '../data/api.js';
+import type { Receivers } from '../../src/node/summary/explain-receivers.js';
+import { address } from '../data/addresses.js';
+import { useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { parameter } from '../data/place.js';
 import { Badge, Card, Code, Notice, Show } from '../ui/basics.js';
@@ -10,10 +11,7 @@ import { Table } from '../ui/table.js';
 /** Who would get an event, and why the others would not. */
 export function Explain({ cluster }: ViewProps): VNode {
   const topic = parameter('topic');
-  const loaded = useApi<Receivers>(
-    topic === '' ? undefined : withQuery('receivers', { topic, node: parameter('node') }),
-    0,
-  );
+  const loaded = useApi(topic === '' ? undefined : address('receivers', { topic, node: parameter('node') }), 0);
   return (
     <>
       <Filter

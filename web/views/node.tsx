@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
-import type { Finding } from '../../src/features/operations/finding.js';
-import { post, refresh, useApi, withQuery } from '../data/api.js';
+import { address } from '../data/addresses.js';
+import { post, refresh, useApi } from '../data/api.js';
 import { linkTo } from '../data/place.js';
 import { Badge, Card, Show } from '../ui/basics.js';
 import { Action } from '../ui/forms.js';
@@ -9,8 +9,8 @@ import type { SessionInfo } from '../../src/console/access/session-answers.js';
 
 /** The checks of one node, and the way to drain it. */
 export function NodeChecks({ node, session }: { node: string; session: SessionInfo }): VNode {
-  const path = withQuery('doctor', { node });
-  const loaded = useApi<readonly Finding[]>(path, 0);
+  const path = address('doctor', { node });
+  const loaded = useApi(path, 0);
   const own = node === session.node ? ' This console runs on it, and stops too.' : '';
   const drain = async (): Promise<void> => {
     await post('drain', { node });

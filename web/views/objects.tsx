@@ -1,6 +1,5 @@
 import type { VNode } from 'preact';
-import type { NodeAnswers } from '../../src/console/console-node.js';
-import type { TypeInfo } from '../../src/features/objects/objects-contract.js';
+import { address } from '../data/addresses.js';
 import { useApi } from '../data/api.js';
 import { numberToText } from '../data/format.js';
 import { Bar, Card, Losses, Missing, Show } from '../ui/basics.js';
@@ -8,7 +7,7 @@ import { Table } from '../ui/table.js';
 
 /** The types of keyed objects on each node. */
 export function Objects(): VNode {
-  const loaded = useApi<NodeAnswers<readonly TypeInfo[]>>('objects');
+  const loaded = useApi(address('objects'));
   return (
     <Card title="Types" note="A slot without a complete copy would lose its last changes with its node.">
       <Show of={loaded}>

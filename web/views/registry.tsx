@@ -1,7 +1,6 @@
 import type { VNode } from 'preact';
-import type { Rows } from '../../src/console/routes/route-parts.js';
-import type { RegistryEntry } from '../../src/state/registry/api/registry-backend.js';
-import { post, useApi, withQuery } from '../data/api.js';
+import { address } from '../data/addresses.js';
+import { post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { linkTo, parameter } from '../data/place.js';
 import { Card, Code, Show, Value } from '../ui/basics.js';
@@ -22,10 +21,7 @@ export function Registry({ session, cluster }: ViewProps): VNode {
 }
 
 function Keys({ mayChange }: { mayChange: boolean }): VNode {
-  const loaded = useApi<Rows<RegistryEntry>>(
-    withQuery('registry', { path: parameter('path'), after: parameter('after'), stale: true }),
-    0,
-  );
+  const loaded = useApi(address('registry', { path: parameter('path'), after: parameter('after'), stale: true }), 0);
   const tools = (
     <>
       {Object.entries(places).map(([name, path]) => (
@@ -41,7 +37,7 @@ function Keys({ mayChange }: { mayChange: boolean }): VNode {
             { name: 'path', label: 'Key', isRequired: true },
             { name: 'value', label: 'Value' },
           ]}
-          run={(values) => post('registry/put', values)}
+          run={({ path = '', value = '' }) => post('registry/put', { path, value })}
         />
       )}
     </>

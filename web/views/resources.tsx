@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
-import type { Rows } from '../../src/console/routes/route-parts.js';
-import type { NodeReport, ResourceInfo, ResourceRevision } from '../../src/state/resources/api.js';
-import { post, useApi, withQuery, type Loaded } from '../data/api.js';
+import type { Rows } from '../../src/host/operations/paging.js';
+import type { ResourceInfo } from '../../src/state/resources/api.js';
+import { address } from '../data/addresses.js';
+import { post, useApi, type Loaded } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { timeToText } from '../data/format.js';
 import { linkTo, parameter } from '../data/place.js';
@@ -19,10 +20,7 @@ topics: [/audit/**]
 export function Resources({ session }: ViewProps): VNode {
   const id = parameter('id');
   const mayChange = session.manage.includes('resources');
-  const loaded = useApi<Rows<ResourceInfo>>(
-    withQuery('resources', { filter: id || parameter('kind'), after: parameter('after') }),
-    5000,
-  );
+  const loaded = useApi(address('resources', { filter: id || parameter('kind'), after: parameter('after') }), 5000);
   const isList = id === '' && parameter('new') === '';
   return (
     <>
@@ -116,7 +114,7 @@ function Document({ id, stored, mayChange }: { id: string; stored: string; mayCh
 }
 
 function Nodes(): VNode {
-  const loaded = useApi<readonly NodeReport[]>('resources/status?revision=0');
+  const loaded = useApi(address('resources/status', { revision: 0 }));
   return (
     <Card title="State on each node">
       <Show of={loaded}>
@@ -149,7 +147,7 @@ function Nodes(): VNode {
 }
 
 function History({ id, mayChange }: { id: string; mayChange: boolean }): VNode {
-  const loaded = useApi<Rows<ResourceRevision>>(withQuery('resources/history', { filter: id, limit: 20 }), 0);
+  const loaded = useApi(address('resources/history', { filter: id, limit: 20 }), 0);
   return (
     <Card title="History">
       <Show of={loaded}>

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
-import type { RuleCheck } from '../../src/features/rules/cluster/rule-contract.js';
+import type { RuleCheck } from '../../src/features/rules/cluster/rule-answers.js';
 import { messageOf, post } from '../data/api.js';
 import { linkTo } from '../data/place.js';
 import { Card, Code, Notice } from '../ui/basics.js';
@@ -33,7 +33,7 @@ export function RuleEditor({ name, stored, file, from = [], session }: RuleEdito
       setCheck((old) => (check.faults.length > 0 ? { ...old, faults: check.faults } : check));
     };
     const timer = setTimeout(
-      () => void post<RuleCheck>('rules/check', { text }).then(take, (cause: unknown) => setError(messageOf(cause))),
+      () => void post('rules/check', { text }).then(take, (cause: unknown) => setError(messageOf(cause))),
       text === stored ? 0 : 400,
     );
     return () => {

@@ -2,12 +2,11 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
 import type { RuleActivity } from '../../src/features/rules/rule-view.js';
-import type { TrialResult } from '../../src/features/rules/cluster/rule-contract.js';
-import type { StreamInfo } from '../../src/state/streams/api.js';
+import type { TrialResult } from '../../src/features/rules/cluster/rule-answers.js';
+import { address } from '../data/addresses.js';
 import { get, post, useApi } from '../data/api.js';
 import { readValue, sumOf, timeToText } from '../data/format.js';
 import { eventsToLines, useLiveEvents } from '../data/live-events.js';
-import { streamPath, type StreamRows } from '../data/stream-events.js';
 import { Badge, Card, Code, Notice, Value } from '../ui/basics.js';
 import { Action, onSubmit, useWork, type FormValues } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
@@ -36,7 +35,7 @@ export function RuleTrial({
   const run = async (): Promise<void> => {
     setRecording(false);
     const events = linesToEvents(lines);
-    const tried = await post<TrialResult>('rules/try', {
+    const tried = await post('rules/try', {
       text,
       events,
       waitMs: Math.round(Number(waitSeconds) * 1000),
@@ -85,12 +84,10 @@ export function RuleTrial({
 }
 
 function FromStream({ setLines }: { setLines: (lines: string) => void }): VNode | false {
-  const streams = useApi<readonly StreamInfo[]>('streams', 0).data ?? [];
+  const streams = useApi(address('streams'), 0).data ?? [];
   const load = async ({ stream = '' }: FormValues): Promise<void> => {
-    const { rows } = await get<StreamRows>(streamPath(stream, 'events', { last: true, limit: 200 }));
-    setLines(
-      eventsToLines(rows.flatMap(({ event }) => (event === undefined ? [] : [{ ...event, atMs: event.timeMs }]))),
-    );
+    const { rows } = await get(address('streams/{stream}/events', { stream, last: true, limit: 200 }));
+    setLines(eventsToLines(rows.flatMap((row) => ('event' in row ? [{ ...row.event, atMs: row.event.timeMs }] : []))));
   };
   return (
     streams.length > 0 && (

@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
-import type { RuleInfo, RulePage, RuleRow } from '../../src/features/rules/cluster/rule-contract.js';
-import { post, useApi, withQuery } from '../data/api.js';
+import type { RuleRow } from '../../src/features/rules/cluster/rule-answers.js';
+import { address } from '../data/addresses.js';
+import { post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { timeToText } from '../data/format.js';
 import { linkTo, parameter } from '../data/place.js';
@@ -46,7 +47,7 @@ const columns: readonly Column<RuleRow>[] = [
 ];
 
 function List({ mayAdd }: { mayAdd: boolean }): VNode {
-  const loaded = useApi<RulePage>(withQuery('rules', { after: parameter('after') }), 2000);
+  const loaded = useApi(address('rules', { after: parameter('after') }), 2000);
   return (
     <Card
       title="Rules"
@@ -77,7 +78,7 @@ function List({ mayAdd }: { mayAdd: boolean }): VNode {
 }
 
 function Rule({ name, session }: { name: string; session: SessionInfo }): VNode {
-  const loaded = useApi<RuleInfo>(withQuery('rules/info', { name }), 2000);
+  const loaded = useApi(address('rules/info', { name }), 2000);
   const mayChange = session.manage.includes('rules');
   return (
     <Show of={loaded}>

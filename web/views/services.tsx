@@ -1,12 +1,13 @@
 import type { VNode } from 'preact';
 import type { ServiceInstance } from '../../src/cluster/rpc/api.js';
+import { address } from '../data/addresses.js';
 import { useApi } from '../data/api.js';
 import { Card, Code, Show } from '../ui/basics.js';
 import { Table } from '../ui/table.js';
 
 /** The services of programs, and the built-in ones. */
 export function Services(): VNode {
-  const loaded = useApi<readonly ServiceInstance[]>('services', 10_000);
+  const loaded = useApi(address('services'), 10_000);
   return (
     <Show of={loaded}>
       {(all) => (

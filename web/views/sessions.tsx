@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
-import type { Rows } from '../../src/console/routes/route-parts.js';
-import type { ShownClient } from '../../src/features/broker/broker-service.js';
-import { post, useApi, withQuery } from '../data/api.js';
+import type { Rows } from '../../src/host/operations/paging.js';
+import { address } from '../data/addresses.js';
+import { post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { compareNames, timeToText } from '../data/format.js';
 import { parameter } from '../data/place.js';
@@ -22,8 +22,8 @@ export function Sessions({ session }: ViewProps): VNode {
 }
 
 function Clients({ mayChange }: { mayChange: boolean }): VNode {
-  const loaded = useApi<Rows<ShownClient>>(
-    withQuery('clients', { clientId: parameter('clientId'), after: parameter('after'), limit: 50 }),
+  const loaded = useApi(
+    address('clients', { clientId: parameter('clientId'), after: parameter('after'), limit: 50 }),
     10_000,
   );
   return (
@@ -75,8 +75,8 @@ function Clients({ mayChange }: { mayChange: boolean }): VNode {
 }
 
 function Retained({ mayChange }: { mayChange: boolean }): VNode {
-  const loaded = useApi<Rows<{ topic: string; qos: number; payload?: { base64: string } }>>(
-    withQuery('retained', { filter: parameter('filter'), after: parameter('afterTopic'), limit: 50 }),
+  const loaded = useApi(
+    address('retained', { filter: parameter('filter'), after: parameter('afterTopic'), limit: 50 }),
     0,
   );
   return (
@@ -126,10 +126,7 @@ function Retained({ mayChange }: { mayChange: boolean }): VNode {
 }
 
 function Denied({ mayChange }: { mayChange: boolean }): VNode {
-  const loaded = useApi<readonly { by: string; value: string; untilMs?: number; reason?: string }[]>(
-    'clients/denied',
-    0,
-  );
+  const loaded = useApi(address('clients/denied'), 0);
   const fields = [
     { name: 'by', label: 'Kind', choices: ['client', 'user', 'address', 'client-pattern', 'user-pattern'] },
     { name: 'value', label: 'Value', isRequired: true },
@@ -145,7 +142,7 @@ function Denied({ mayChange }: { mayChange: boolean }): VNode {
             isDangerous
             question="All nodes disconnect and refuse the clients that match."
             fields={fields}
-            run={(values) => post('clients/deny', values)}
+            run={({ by, value = '', reason }) => post('clients/deny', { by, value, reason })}
           />
         )
       }

@@ -1,10 +1,11 @@
 import type { VNode } from 'preact';
-import type { StreamInfo } from '../../src/state/streams/api.js';
-import { post, useApi } from '../data/api.js';
+import type { Rows } from '../../src/host/operations/paging.js';
+import type { StreamInfo, StreamEvent, StreamGap } from '../../src/state/streams/api.js';
+import { address } from '../data/addresses.js';
+import { type Loaded, post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { bytesToText, durationToText, numberToText, sumOf, timeToText } from '../data/format.js';
 import { linkTo, linkWith, parameter } from '../data/place.js';
-import { streamPath, type StreamRows } from '../data/stream-events.js';
 import { Badge, Bar, Card, Code, Link, Losses, Show, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
@@ -12,7 +13,7 @@ import { Table } from '../ui/table.js';
 /** Streams, the lag of their consumers, and their records. */
 export function Streams({ session }: ViewProps): VNode {
   const name = parameter('name');
-  const loaded = useApi<readonly StreamInfo[]>('streams', 2000);
+  const loaded = useApi(address('streams'), 2000);
   return (
     <Show of={loaded}>
       {(all) => {
@@ -86,7 +87,8 @@ function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; may
                 question={`${name} goes on from another position. It then repeats or skips events.`}
                 fields={[{ name: 'from', label: 'Position', hint: 'start, new, or a sequence', isRequired: true }]}
                 run={({ from = '' }) =>
-                  post(streamPath(stream, 'reset'), {
+                  post('streams/{stream}/reset', {
+                    stream,
                     consumer: name,
                     from: /^\d+$/.test(from) ? { sequence: Number(from) } : from,
                   })
@@ -103,7 +105,10 @@ function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; may
 
 function Records({ info: { name: stream, first = 1, next = 1 } }: { info: StreamInfo }): VNode {
   const from = parameter('from');
-  const loaded = useApi<StreamRows>(streamPath(stream, 'events', { from, last: from === '', limit: 50 }), 0);
+  const loaded: Loaded<Rows<{ readonly event?: StreamEvent; readonly gap?: StreamGap }>> = useApi(
+    address('streams/{stream}/events', { stream, from, last: from === '', limit: 50 }),
+    0,
+  );
   const shown = loaded.data?.rows.flatMap(({ event }) => event?.sequence ?? []) ?? [];
   const [low = first, high = next] = [shown[0], shown.at(-1)];
   const tools = (

@@ -52,7 +52,7 @@ function Events({ pattern, session }: { pattern: string; session: SessionInfo })
             { name: 'topic', label: 'Topic', isRequired: true, initial: /[*{]/.test(pattern) ? '' : pattern },
             { name: 'value', label: 'Value as JSON' },
           ]}
-          run={({ topic, value = '' }) => post('publish', { topic, value: readValue(value) })}
+          run={({ topic = '', value = '' }) => post('publish', { topic, value: readValue(value) })}
         />
       )}
     </>

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { VoterRow } from '../../src/features/operations/node-voters.js';
+import { address as addressOf } from '../data/addresses.js';
 import { post, useApi } from '../data/api.js';
 import { metricOf, type ViewProps } from '../data/cluster.js';
 import { bytesToText, numberToText } from '../data/format.js';
@@ -9,7 +9,7 @@ import { Table } from '../ui/table.js';
 
 /** The voters of the embedded registry, also those that are down. Another registry has none. */
 export function Voters({ session, cluster }: ViewProps): VNode | null {
-  const loaded = useApi<readonly VoterRow[]>('registry/voters');
+  const loaded = useApi(addressOf('registry/voters'));
   if (loaded.data?.length === 0) return null;
   const mayChange = session.manage.includes('registry');
   const stats = cluster.data?.nodes.find((one) => metricOf(one.stats, 'registry_leader') === 1)?.stats;
@@ -19,7 +19,7 @@ export function Voters({ session, cluster }: ViewProps): VNode | null {
       label="Add a voter"
       question="The node needs a data folder. Use 1, 3 or 5 voters: an even number survives no more failures."
       fields={[{ name: 'node', label: 'Name of the node', isRequired: true }]}
-      run={(values) => post('registry/voters/add', values)}
+      run={({ node = '' }) => post('registry/voters/add', { node })}
     />
   );
   return (

@@ -3,7 +3,8 @@ import type { AdminArea } from '../../cluster/access/api.js';
 import type { ConsoleNode } from '../console-node.js';
 import { jsonAnswer, refusal } from '../error-answer.js';
 import type { ConsoleRequest, PlainAnswer } from '../http-message.js';
-import { required, RouteInput } from '../route-input.js';
+import { required } from '../../host/operations/inputs.js';
+import { readBody } from '../read-input.js';
 import type { GuardParts, RequestGuard } from './request-guard.js';
 
 /** What the page needs to know first. A client that has not logged in gets `null`. */
@@ -52,11 +53,8 @@ async function describe({ node, guard, needsLogin }: SessionParts, request: Cons
 }
 
 async function logIn({ guard, cookies, audit }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
-  const input = new RouteInput(
-    { body: { name: required('name', 'the user'), password: required('text', 'the password') } },
-    request,
-  );
-  const known = await guard.checkPassword(input.text('name'), input.text('password'), request.from);
+  const { name, password } = readBody({ name: required('the user'), password: required('the password') }, request);
+  const known = await guard.checkPassword(name, password, request.from);
   if (known === undefined) return refusal(403, 'wrong user or password');
   audit.record({ user: known.user.name, from: request.from, action: 'login', subject: '', result: 'done' });
   return { ...jsonAnswer(undefined), headers: { 'set-cookie': cookies.open(request, known) } };

@@ -1,9 +1,22 @@
 import type { Secrets } from '../../core/secrets.js';
-import { askService, type ConsoleNode, consoleService, nodesOf } from '../console-node.js';
+import { call, defineService } from '../../cluster/rpc/contract.js';
+import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { wiresOf } from '../../host/operations/wire.js';
+import type { ConsoleNode } from '../console-node.js';
 import { type ConsoleRequest, readHeader } from '../http-message.js';
 import type { ConsoleUser } from './caller.js';
 import type { KnownUser, Logins, SessionUser } from './logins.js';
 import { sessionMs, type SessionTable } from './session-table.js';
+
+/** The service by which consoles share sessions. */
+export const sessionsContract = defineService('scalebus.console', {
+  version: '1.0.0',
+  methods: {
+    findSession: call<string, readonly SessionUser[]>({ idempotent: true }),
+    endSession: call<string>({ idempotent: true }),
+  },
+});
+const { findSession, endSession } = wiresOf(sessionsContract);
 
 /** What cookies are made from. */
 export interface CookieParts {
@@ -37,10 +50,7 @@ export class SessionCookies {
     const [found] =
       home === node.name
         ? [sessions.find(token)]
-        : await askService<readonly SessionUser[]>(node, `${consoleService}/findSession`, token, {
-            node: home,
-            timeoutMs: 3000,
-          });
+        : await ask(node.rpc, findSession, token, { node: home, timeoutMs: 3000 });
     return found === undefined ? undefined : logins.resume(found, token);
   }
 
@@ -48,7 +58,7 @@ export class SessionCookies {
   async end(request: ConsoleRequest): Promise<string> {
     const cookie = this.#read(request);
     if (cookie !== undefined) {
-      await askService(this.#parts.node, `${consoleService}/endSession`, cookie.token, { node: cookie.home });
+      await ask(this.#parts.node.rpc, endSession, cookie.token, { node: cookie.home });
     }
     return toCookie(request, '', 0);
   }
@@ -59,7 +69,7 @@ export class SessionCookies {
       ?.split(/; */)
       .find((one) => one.startsWith(start));
     const [, token, home = ''] = /^([\da-f]{64})\.(.+)$/.exec(cookie?.slice(start.length) ?? '') ?? [];
-    return token !== undefined && nodesOf(this.#parts.node, consoleService).includes(home)
+    return token !== undefined && nodesOf(this.#parts.node.rpc, sessionsContract).includes(home)
       ? { token, home }
       : undefined;
   }

@@ -1,10 +1,13 @@
 import { packageVersion } from '../../core/version.js';
 import type { Caller } from '../access/caller.js';
-import type { NodeAnswers } from '../console-node.js';
+import type { NodeAnswers } from '../../host/operations/ask-nodes.js';
 import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
 
 /** Describes the defined events of all nodes as an AsyncAPI 3.0 document. The cluster sends what the caller may subscribe to. */
-export function describeEvents({ answers, missing }: NodeAnswers<NodeSchemas>, caller: Caller): unknown {
+export function describeEvents(
+  { answers, missing }: NodeAnswers<NodeSchemas>,
+  caller: Caller,
+): Record<string, unknown> {
   const events = new Map(answers.flatMap(({ answer }) => answer.events).map((event) => [event.topic, event]));
   const channels: Record<string, unknown> = {};
   const operations: Record<string, unknown> = {};

@@ -1,5 +1,7 @@
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { askEach, type ConsoleNode, type NodeAnswers } from '../console-node.js';
+import { askEach, type NodeAnswers } from '../../host/operations/ask-nodes.js';
+import { nodeWires } from '../../node/operations.js';
+import type { ConsoleNode } from '../console-node.js';
 import type { NodeSchemas } from '../../node/guests/node-schemas.js';
 
 const periodMs = 1000;
@@ -26,6 +28,6 @@ export class SchemaRounds {
     await new Promise<void>((resolve) => void this.#clock.setTimer(this.#nextAt, resolve));
     this.#next = undefined;
     this.#nextAt = after(this.#clock.now(), periodMs);
-    return askEach(this.#node, 'scalebus.node/schemas', undefined, {});
+    return askEach(this.#node.rpc, nodeWires.schemas, undefined, {});
   }
 }

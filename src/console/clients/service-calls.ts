@@ -1,13 +1,9 @@
 import { base64ToBytes } from '../../core/base64.js';
 import type { CancelToken } from '../../core/cancel.js';
-import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { InvokeOptions } from '../../cluster/rpc/api.js';
 import type { Caller } from '../access/caller.js';
 import type { ConsoleNode } from '../console-node.js';
-import { jsonAnswer } from '../error-answer.js';
-import type { Answer } from '../http-message.js';
-import { itemsAnswer } from '../items-answer.js';
 
 /** A call of a client without Node. */
 export interface ServiceCall {
@@ -64,9 +60,4 @@ function toBytes(input: unknown): Uint8Array {
     return base64ToBytes(text);
   }
   throw new ClusterError('invalid-value', 'the method takes bytes: give { "base64": "…" }', { ran: false });
-}
-
-/** A call as an HTTP answer. A stream becomes the server-sent events `item`, and then `end` or `failed`. */
-export async function callToAnswer(call: AllowedCall, clock: Clock): Promise<Answer> {
-  return call.isStream ? itemsAnswer(clock, (cancel) => call.items(cancel)) : jsonAnswer(await call.once());
 }

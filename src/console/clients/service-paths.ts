@@ -1,6 +1,7 @@
 import type { MethodDescription, ServiceDescription } from '../../cluster/rpc/api.js';
 import type { Caller } from '../access/caller.js';
-import type { ConsoleNode, NodeAnswers } from '../console-node.js';
+import type { NodeAnswers } from '../../host/operations/ask-nodes.js';
+import type { ConsoleNode } from '../console-node.js';
 import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
 import { mayCall } from './service-calls.js';
 

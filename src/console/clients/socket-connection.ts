@@ -6,7 +6,7 @@ import { textToBytes } from '../../core/text.js';
 import { every } from '../../core/time/every.js';
 import type { Caller } from '../access/caller.js';
 import type { RequestGuard } from '../access/request-guard.js';
-import { errorToBody } from '../error-answer.js';
+import { errorToBody } from '../../host/operations/live.js';
 import type { ConsoleRequest } from '../http-message.js';
 import { SocketFrame } from './socket-frame.js';
 import { type SessionParts, SocketSession } from './socket-session.js';

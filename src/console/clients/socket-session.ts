@@ -8,7 +8,7 @@ import type { Counter } from '../../io/metrics/api.js';
 import type { AuditLog } from '../../host/audit-log.js';
 import type { Caller } from '../access/caller.js';
 import type { ConsoleNode } from '../console-node.js';
-import { errorToBody } from '../error-answer.js';
+import { errorToBody } from '../../host/operations/live.js';
 import { allowCall, type AllowedCall } from './service-calls.js';
 import type { SocketFrame } from './socket-frame.js';
 

@@ -16,7 +16,7 @@ import { checkRunning } from '../../host/running-node.js';
 import { bridgeEnds } from './bridge-ends.js';
 import { showBridge } from './bridge-metrics.js';
 import { BridgePeers, sendHere, type SentMessage } from './bridge-peers.js';
-import { bridgesContract } from './bridges-contract.js';
+import { bridgesContract } from './operations.js';
 import { createFileTools } from './file-tools.js';
 import { createQueues } from './stream-queues.js';
 

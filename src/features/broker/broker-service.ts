@@ -1,57 +1,8 @@
 import type { Broker } from './broker.js';
-import {
-  call,
-  defineService,
-  type MethodDefinition,
-  type ServiceContract,
-  stream,
-} from '../../cluster/rpc/contract.js';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
 import type { HostNode } from '../../host/host-node.js';
-
-/** A session, as `scalebus client` shows it. The facts of the connection are those of the last one if the client is away. */
-export interface ShownClient {
-  readonly clientId: string;
-  readonly connected: boolean;
-  readonly persistent: boolean;
-  readonly node: string;
-  readonly user?: string;
-  readonly remote: string;
-  readonly version: string;
-  readonly connectedAt: number;
-  readonly subscriptions: readonly string[];
-  readonly queued: number;
-  readonly inFlight: number;
-}
-
-/** A retained message, as `scalebus retained` shows it. */
-export interface ShownRetained {
-  readonly topic: string;
-  readonly qos: number;
-  readonly payload: Uint8Array;
-}
-
-/** What a broker offers to operators. */
-export type BrokerMethods = {
-  readonly clients: MethodDefinition<'stream', unknown, ShownClient>;
-  readonly kick: MethodDefinition<'call', unknown, boolean>;
-  readonly endSession: MethodDefinition<'call', unknown, boolean>;
-  readonly retained: MethodDefinition<'stream', unknown, ShownRetained>;
-  readonly removeRetained: MethodDefinition<'stream', unknown, number>;
-};
-
-/** Each method takes a client id or a topic filter. An empty client id lists all clients. A list also takes `[text, after]`, for its next page. */
-export const brokerContract: ServiceContract<BrokerMethods> = defineService('scalebus.mqtt', {
-  version: '1.0.0',
-  methods: {
-    clients: stream<unknown, ShownClient>(),
-    kick: call<unknown, boolean>(),
-    endSession: call<unknown, boolean>(),
-    retained: stream<unknown, ShownRetained>(),
-    removeRetained: stream<unknown, number>(),
-  },
-});
+import { brokerContract } from './operations.js';
 
 /** The service of a running broker. */
 export interface BrokerService {
@@ -81,7 +32,7 @@ export function serveBroker(node: HostNode, broker: Broker): BrokerService {
   };
 }
 
-function createHandlers({ admin }: Broker): ServiceHandlers<BrokerMethods> {
+function createHandlers({ admin }: Broker): ServiceHandlers<typeof brokerContract.methods> {
   return {
     async *clients(input) {
       const [clientId, after] = readListQuery(input);

@@ -8,4 +8,5 @@ export const broker = defineFeature({
   name: 'broker',
   uses: [placement, resources, devices],
   kinds: () => import('./kinds.js'),
+  operations: () => import('./operations.js'),
 });

@@ -5,7 +5,7 @@ import { ClusterError } from '../../core/errors.js';
 import { type BrokerSettings, resolveBrokerSettings } from './broker-settings.js';
 import type { MqttBrokerOptions } from './mqtt-broker-options.js';
 import type { OpenBroker } from './open-broker.js';
-import type { DenyReport } from './deny-contract.js';
+import type { DenyReport } from './admin-rows.js';
 import type { HostNode } from '../../host/host-node.js';
 import { loadDevices } from '../devices/api/directory.js';
 import { checkRunning } from '../../host/running-node.js';

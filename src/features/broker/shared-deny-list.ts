@@ -12,7 +12,8 @@ import { bytesToText, textToBytes } from '../../core/text.js';
 import { every } from '../../core/time/every.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { HostNode } from '../../host/host-node.js';
-import { denyContract as contract, type DenyReport } from './deny-contract.js';
+import type { DenyReport } from './admin-rows.js';
+import { denyContract as contract } from './operations.js';
 
 /** Keeps the deny lists of all brokers equal, and stores this one. Changes are sent at once; a comparison from time to time repairs what was lost. */
 export class SharedDenyList {

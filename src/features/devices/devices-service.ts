@@ -3,10 +3,10 @@ import { ClusterError } from '../../core/errors.js';
 import { matches } from './directory/device-info.js';
 import { checkFilter } from './directory/device-lists.js';
 import type { NodeDevices } from './directory/node-devices.js';
-import type { AboutDevice, DevicesMethods } from './devices-contract.js';
+import type { AboutDevice, devicesContract } from './operations.js';
 
 /** Serves `node.devices`. A call with a scope reaches only the devices in it. */
-export function devicesHandlers(devices: NodeDevices): ServiceHandlers<DevicesMethods> {
+export function devicesHandlers(devices: NodeDevices): ServiceHandlers<typeof devicesContract.methods> {
   const allowed = async ({ device, scope }: AboutDevice): Promise<string> => {
     checkFilter({ scope });
     if (scope === undefined || matches({ scope }, await devices.get(device))) return device;

@@ -15,6 +15,7 @@ export const devices = defineFeature({
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),
   documents: () => import('./kinds.js'),
+  operations: () => import('./operations.js'),
   api: (host) => createApi(() => loadDevices(host)),
 });
 

@@ -5,7 +5,7 @@ import { NodeDevices } from './directory/node-devices.js';
 import { Pacer } from './directory/pacer.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { checkRunning } from '../../host/running-node.js';
-import { devicesContract } from './devices-contract.js';
+import { devicesContract } from './operations.js';
 import { devicesHandlers } from './devices-service.js';
 import { createHolders, serveHolder } from './holder-service.js';
 import type { FeatureHost } from '../../host/feature.js';

@@ -1,11 +1,4 @@
-import {
-  call,
-  channel,
-  defineService,
-  type MethodDefinition,
-  type ServiceContract,
-  stream,
-} from '../../cluster/rpc/contract.js';
+import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { OfferedStream, SentPart, WantedStream } from './hub-connection.js';
 import type { CallMessage } from './call-message.js';
 import type { LiveMessage, LivePatterns } from './live-link.js';
@@ -49,21 +42,10 @@ export interface FollowedPosition extends NamedStream {
 }
 
 /** The methods by which an edge uses its hub. */
-export type EdgeMethods = {
-  readonly plan: MethodDefinition<'stream', { readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>;
-  readonly live: MethodDefinition<'channel', LiveMessage, LiveMessage | LiveStart>;
-  readonly calls: MethodDefinition<'channel', CallMessage, CallMessage>;
-  readonly devices: MethodDefinition<'channel', unknown, true>;
-  readonly position: MethodDefinition<'call', { readonly stream: string; readonly log: string }, number>;
-  readonly send: MethodDefinition<'channel', LineMessage, number>;
-  readonly find: MethodDefinition<'call', NamedStream, FoundLog>;
-  readonly follow: MethodDefinition<'stream', FollowRequest, Uint8Array>;
-  readonly followed: MethodDefinition<'call', FollowedPosition, void>;
-  readonly feeding: MethodDefinition<'call', NamedStream, readonly FeedingStream[]>;
-};
+export type EdgeMethods = typeof edgeContract.methods;
 
 /** The service of a hub for its edges. It is the only one that an account may call. */
-export const edgeContract: ServiceContract<EdgeMethods> = defineService('scalebus.edge', {
+export const edgeContract = defineService('scalebus.edge', {
   version: '1.3.0',
   methods: {
     plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>(),
@@ -79,13 +61,8 @@ export const edgeContract: ServiceContract<EdgeMethods> = defineService('scalebu
   },
 });
 
-/** The methods by which the nodes of a hub know each other's edges. */
-export type EdgeOffersMethods = {
-  readonly list: MethodDefinition<'call', void, readonly EdgeOffer[]>;
-};
-
 /** The internal service of a hub's nodes: what the edges have that are connected to this node. */
-export const edgeOffersContract: ServiceContract<EdgeOffersMethods> = defineService('scalebus.edge-offers', {
+export const edgeOffersContract = defineService('scalebus.edge-offers', {
   version: '1.0.0',
   methods: { list: call<void, readonly EdgeOffer[]>({ idempotent: true }) },
 });

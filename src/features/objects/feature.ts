@@ -10,5 +10,6 @@ export const objects: Feature<RunningObjects, KeyedObjects, unknown> = defineFea
   needs: [placement],
   startsWhileDraining: true,
   load: () => import('./start.js'),
+  operations: () => import('./operations.js'),
   api: (host) => new EarlyObjects(async () => (await host.use(objects)).objects),
 });

@@ -3,7 +3,8 @@ import { NodeObjects, type ObjectAddress } from './node-objects.js';
 import { ObjectWire } from './object-wire.js';
 import type { Placement } from '../../state/placement/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
-import { type ObjectInfo, objectsContract, type TypeInfo } from './objects-contract.js';
+import type { ObjectInfo, TypeInfo } from './object-info.js';
+import { objectsContract } from './operations.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
 

@@ -8,5 +8,6 @@ import { serveOperations } from './serve-operations.js';
 export const operations = defineFeature({
   name: 'operations',
   uses: [registry, placement, streams],
+  operations: () => import('./operations.js'),
   onLinked: serveOperations,
 });

@@ -1,10 +1,5 @@
-import {
-  call,
-  defineService,
-  type MethodDefinition,
-  type ServiceContract,
-  stream,
-} from '../../cluster/rpc/contract.js';
+import { call, defineService, stream } from '../../cluster/rpc/contract.js';
+import type { MethodInput, MethodOutput } from '../../cluster/rpc/rpc-manager.js';
 import type { FamilyLines, ProcessShare } from '../../io/metrics/metrics-page.js';
 import type { Finding } from './finding.js';
 import type { VoterRow } from './node-voters.js';
@@ -60,47 +55,31 @@ export interface LoadResult {
 }
 
 /** The methods behind `scalebus drain`, `backup`, `doctor` and `bench`. */
-export type OperationsMethods = {
-  readonly condition: MethodDefinition<'call', void, NodeCondition>;
-  readonly metricLines: MethodDefinition<'call', ProcessShare, readonly FamilyLines[]>;
-  readonly examine: MethodDefinition<'call', void, readonly Finding[]>;
-  readonly voters: MethodDefinition<'call', void, readonly VoterRow[]>;
-  /** Takes the name of a member. */
-  readonly addVoter: MethodDefinition<'call', string, readonly VoterRow[]>;
-  /** Takes the address of a voter. */
-  readonly removeVoter: MethodDefinition<'call', string, readonly VoterRow[]>;
-  /** Answers when the node begins to stop. */
-  readonly drain: MethodDefinition<'call', DrainRequest, void>;
-  readonly beginBackup: MethodDefinition<'call', string, readonly BackupFile[]>;
-  readonly resumeWrites: MethodDefinition<'call', string, void>;
-  readonly readBackup: MethodDefinition<'call', BackupRead, Uint8Array>;
-  readonly endBackup: MethodDefinition<'call', string, void>;
-  /** The gossip port will send these bytes back when they arrive. */
-  readonly expectDatagram: MethodDefinition<'call', Uint8Array, void>;
-  readonly sendLoad: MethodDefinition<'call', LoadRequest, LoadResult>;
-  readonly echo: MethodDefinition<'call', Uint8Array, Uint8Array>;
-  /** Yields 0 when it listens on the topic, and the number of events after an event with the value `true`. */
-  readonly countEvents: MethodDefinition<'stream', string, number>;
-};
+export type OperationsMethods = typeof operationsContract.methods;
 
 /** Every node has this service. */
-export const operationsContract: ServiceContract<OperationsMethods> = defineService('scalebus.operations', {
+export const operationsContract = defineService('scalebus.operations', {
   version: '1.0.0',
   methods: {
     condition: call<void, NodeCondition>({ idempotent: true }),
     metricLines: call<ProcessShare, readonly FamilyLines[]>({ idempotent: true }),
     examine: call<void, readonly Finding[]>({ idempotent: true }),
     voters: call<void, readonly VoterRow[]>({ idempotent: true }),
+    /** Takes the name of a member. */
     addVoter: call<string, readonly VoterRow[]>(),
+    /** Takes the address of a voter. */
     removeVoter: call<string, readonly VoterRow[]>(),
+    /** Answers when the node begins to stop. */
     drain: call<DrainRequest>(),
     beginBackup: call<string, readonly BackupFile[]>(),
     resumeWrites: call<string>(),
     readBackup: call<BackupRead, Uint8Array>({ idempotent: true }),
     endBackup: call<string>({ idempotent: true }),
+    /** The gossip port will send these bytes back when they arrive. */
     expectDatagram: call<Uint8Array>(),
     sendLoad: call<LoadRequest, LoadResult>(),
     echo: call<Uint8Array, Uint8Array>(),
+    /** Yields 0 when it listens on the topic, and the number of events after an event with the value `true`. */
     countEvents: stream<string, number>(),
   },
 });
@@ -116,15 +95,18 @@ export interface OperationsTarget {
   readonly timeoutMs: number;
 }
 
-type TypesOf<Name extends keyof OperationsMethods> =
-  OperationsMethods[Name] extends MethodDefinition<'call', infer Input, infer Output> ? [Input, Output] : never;
-
 /** Calls a method of one node. */
 export function operate<Name extends keyof OperationsMethods>(
   caller: OperationsCaller,
   target: OperationsTarget,
   method: Name,
-  input: TypesOf<Name>[0],
-): Promise<TypesOf<Name>[1]> {
+  input: MethodInput<OperationsMethods[Name]>,
+): Promise<MethodOutput<OperationsMethods[Name]>>;
+export function operate(
+  caller: OperationsCaller,
+  target: OperationsTarget,
+  method: string,
+  input: unknown,
+): Promise<unknown> {
   return caller.invoke(operationsContract.name, method, input, target);
 }

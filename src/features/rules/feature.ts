@@ -11,4 +11,5 @@ export const rules = defineFeature({
   uses: [placement, streams, shared, devices, bridges],
   kinds: () => import('./kinds.js'),
   documents: () => import('./kinds.js'),
+  operations: () => import('./operations.js'),
 });

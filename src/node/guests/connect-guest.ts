@@ -13,7 +13,12 @@ import type { NodeEnvironment } from '../../host/environment.js';
 import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
 import { guestContract, type GuestMethods } from './guest-contract.js';
 import { GuestContext } from '../../cluster/rpc/guest-context.js';
-import type { GuestCallOptions, GuestNode, GuestSendOptions, GuestSubscribeOptions } from './guest-node.js';
+import type {
+  GuestCallOptions,
+  GuestNode,
+  GuestSendOptions,
+  GuestSubscribeOptions,
+} from '../../host/commands/guest-node.js';
 import { createGuestEnvironment } from '../guest-environment.js';
 import { createOptionSources } from '../node-environment.js';
 import type { Given } from '../../config/field.js';

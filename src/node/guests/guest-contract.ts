@@ -1,21 +1,16 @@
-import {
-  call,
-  defineService,
-  type MethodDefinition,
-  type ServiceContract,
-  stream,
-} from '../../cluster/rpc/contract.js';
+import { call, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { Explanation } from '../../cluster/bus/explain.js';
 import type { BusEvent, Receipt } from '../../cluster/bus/api.js';
 import type { SummaryQuery } from '../summary/api.js';
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
-import type { NodeStats } from './node-stats.js';
-import type { MemberView } from './guest-node.js';
+import type { AuditEntry } from '../../host/audit-log.js';
+import type { NodeSchemas } from './node-schemas.js';
+import type { MemberView, NodeStats } from '../../host/commands/guest-node.js';
 
 /** An event or request of a guest. */
 export interface GuestMessage {
   readonly topic: string;
-  readonly value: unknown;
+  readonly value?: unknown;
   readonly key?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly ttlMs?: number;
@@ -53,23 +48,10 @@ export interface ExplainQuery {
 }
 
 /** The methods that every node has for its guests. */
-export type GuestMethods = {
-  readonly host: MethodDefinition<'call', void, MemberView>;
-  readonly members: MethodDefinition<'call', void, readonly MemberView[]>;
-  readonly publish: MethodDefinition<'call', GuestMessage, Receipt>;
-  readonly subscribe: MethodDefinition<'stream', GuestInterest, BusEvent>;
-  readonly request: MethodDefinition<'call', GuestMessage, BusEvent>;
-  readonly requestMany: MethodDefinition<'stream', GuestMessage, BusEvent>;
-  readonly invoke: MethodDefinition<'call', GuestCall, unknown>;
-  readonly invokeStream: MethodDefinition<'stream', GuestCall, unknown>;
-  readonly instances: MethodDefinition<'call', { readonly service?: string }, readonly ServiceInstance[]>;
-  readonly explain: MethodDefinition<'call', ExplainQuery, Explanation>;
-  readonly tap: MethodDefinition<'stream', GuestTap, BusEvent>;
-  readonly stats: MethodDefinition<'call', Partial<SummaryQuery> | void, NodeStats>;
-};
+export type GuestMethods = typeof guestContract.methods;
 
 /** The built-in service of every node; see docs/decisions/0005-guests.md. */
-export const guestContract: ServiceContract<GuestMethods> = defineService('scalebus.node', {
+export const guestContract = defineService('scalebus.node', {
   version: '1.0.0',
   methods: {
     host: call<void, MemberView>({ idempotent: true }),
@@ -83,6 +65,19 @@ export const guestContract: ServiceContract<GuestMethods> = defineService('scale
     instances: call<{ readonly service?: string }, readonly ServiceInstance[]>({ idempotent: true }),
     explain: call<ExplainQuery, Explanation>({ idempotent: true }),
     tap: stream<GuestTap, BusEvent>(),
-    stats: call<void, NodeStats>({ idempotent: true }),
+    stats: call<Partial<SummaryQuery> | void, NodeStats>({ idempotent: true }),
+  },
+});
+
+/** Asks for the newest entries of the audit log that contain a text. */
+export type AuditQuery = { readonly search: string; readonly limit: number };
+
+/** Only consoles ask for schemas and the audit log. The contract of guests lacks these methods, so that it also fits older nodes. */
+export const servedContract = defineService(guestContract.name, {
+  version: guestContract.version,
+  methods: {
+    ...guestContract.methods,
+    schemas: call<void, NodeSchemas>({ idempotent: true }),
+    audit: call<AuditQuery, readonly AuditEntry[]>({ idempotent: true }),
   },
 });

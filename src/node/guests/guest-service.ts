@@ -1,6 +1,5 @@
 import { map } from 'rxjs/internal/operators/map';
 import { Observable } from 'rxjs/internal/Observable';
-import { call, defineService } from '../../cluster/rpc/contract.js';
 import { type LossySource, withOverflow } from '../../cluster/rpc/sources.js';
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import type { BusEvent, PublishOptions, RequestOptions } from '../../cluster/bus/api.js';
@@ -15,17 +14,18 @@ import { readSchemas } from './read-schemas.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
 import {
-  guestContract,
+  type AuditQuery,
+  servedContract,
   type GuestCall,
   type GuestInterest,
   type GuestMessage,
   type GuestMethods,
 } from './guest-contract.js';
-import type { MemberView } from './guest-node.js';
+import type { MemberView } from '../../host/commands/guest-node.js';
 import { TaggedMembers } from '../member-tags.js';
 import { readStats } from './node-stats.js';
 import { TopicMeter } from './topic-meter.js';
-import type { AuditEntry, AuditLog } from '../../host/audit-log.js';
+import type { AuditLog } from '../../host/audit-log.js';
 import { GuestAudit } from './guest-audit.js';
 
 /**
@@ -48,18 +48,6 @@ export function serveGuests(
   parts.rpc.register(streamAccessContract, streamAccessHandlers(streams), { id: 'node' });
   return meter;
 }
-
-type AuditQuery = { readonly search: string; readonly limit: number };
-
-/** Only consoles ask for schemas and the audit log. The contract of guests lacks these methods, so that it also fits older nodes. */
-const servedContract = defineService(guestContract.name, {
-  version: guestContract.version,
-  methods: {
-    ...guestContract.methods,
-    schemas: call<void, unknown>({ idempotent: true }),
-    audit: call<AuditQuery, readonly AuditEntry[]>({ idempotent: true }),
-  },
-});
 
 function guestHandlers(
   parts: RunningParts,

@@ -1,17 +1,6 @@
-import type { SubscriptionInfo } from '../../cluster/bus/event-bus.js';
-import type { BusLinkInfo } from '../../cluster/bus/link-info.js';
+import type { NodeStats } from '../../host/commands/guest-node.js';
 import type { RunningParts } from '../assemble.js';
-import type { TopicMeter, TopicRate } from './topic-meter.js';
-
-/** The counters of a node, as `scalebus top` shows them. */
-export interface NodeStats {
-  readonly name: string;
-  readonly members: readonly { readonly name: string; readonly status: string; readonly address: string }[];
-  readonly links: readonly { readonly peer: string; readonly role: string; readonly bufferedBytes: number }[];
-  readonly lanes: readonly BusLinkInfo[];
-  readonly subscriptions: readonly SubscriptionInfo[];
-  readonly topics: readonly TopicRate[];
-}
+import type { TopicMeter } from './topic-meter.js';
 
 /** Reads a node's counters. */
 export function readStats(parts: RunningParts, meter: TopicMeter): NodeStats {

@@ -1,3 +1,4 @@
+import type { TopicRate } from '../../host/commands/guest-node.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { normalizeTopic } from '../../core/topic.js';
 import { TopRows } from '../summary/top-rows.js';
@@ -11,12 +12,6 @@ export const meteredTopicsMax = 10_000;
 const shownTopicsMax = 50;
 /** A rate is the average of about this time. */
 const rateWindowMs = 3000;
-
-/** Events of one topic that this node has published since counting began. */
-export interface TopicRate {
-  readonly topic: string;
-  readonly count: number;
-}
 
 interface Counted {
   readonly topic: string;

@@ -7,6 +7,7 @@ export const registry: Feature<RunningRegistry, NodeRegistry, RegistryHostOption
   name: 'registry',
   stops: 'last',
   load: () => import('./start.js'),
+  operations: () => import('./operations.js'),
   api: (host) => new NodeRegistry(() => host.use(registry)),
   onJoined: async (host) => {
     const { options, environment } = host;

@@ -4,7 +4,7 @@ import type { ResourceMirror } from './resource-mirror.js';
 import type { ResourceRunner } from './resource-runner.js';
 import type { NodeReport } from './api.js';
 import type { HostNode } from '../../host/host-node.js';
-import { type ReportQuery, resourceContract } from './resource-contract.js';
+import { type ReportQuery, resourceContract } from './operations.js';
 
 /** Where the report of a node comes from. */
 export interface ReportSources {

@@ -100,12 +100,10 @@ export class NodeResources implements Resources, ClusterConfig {
 
   async #commands(): Promise<Resources> {
     if (this.#loading !== undefined) return (await this.#loading).commands;
-    throw noRegistryError();
+    throw new ClusterError('not-found', noRegistryText);
   }
 }
 
 /** Says what resources need. */
-export function noRegistryError(): ClusterError {
-  const todo = "start one node with --registry --data DIR, or with { registry: true, data: 'DIR' }";
-  return new ClusterError('not-found', `resources need a registry, and this node knows none: ${todo}`);
-}
+export const noRegistryText =
+  "resources need a registry, and this node knows none: start one node with --registry --data DIR, or with { registry: true, data: 'DIR' }";

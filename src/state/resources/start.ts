@@ -14,7 +14,7 @@ import { checkTexts } from '../../config/option-kinds.js';
 import { checkRunning } from '../../host/running-node.js';
 import type { RunningResources } from './node-resources.js';
 import { collectReports, reportHere, type ReportSources } from './node-reports.js';
-import { resourceContract } from './resource-contract.js';
+import { resourceContract } from './operations.js';
 import { readResourceFiles } from './api/resource-files.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { registry as registryFeature } from '../registry/feature.js';

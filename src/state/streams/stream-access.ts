@@ -1,10 +1,4 @@
-import {
-  call,
-  defineService,
-  type MethodDefinition,
-  type ServiceContract,
-  stream,
-} from '../../cluster/rpc/contract.js';
+import { call, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import type {
   AppendOptions,
@@ -41,23 +35,8 @@ export interface ConsumerReset {
   readonly from: NonNullable<StreamQuery['from']>;
 }
 
-/** The methods by which guests use streams. */
-export type StreamAccessMethods = {
-  readonly list: MethodDefinition<'call', void, readonly StreamInfo[]>;
-  readonly info: MethodDefinition<'call', { readonly stream: string }, StreamInfo>;
-  readonly define: MethodDefinition<
-    'call',
-    { readonly stream: string; readonly definition: StreamDefinition },
-    StreamInfo
-  >;
-  readonly remove: MethodDefinition<'call', { readonly stream: string }, void>;
-  readonly append: MethodDefinition<'call', AppendRequest, AppendReceipt>;
-  readonly read: MethodDefinition<'stream', StreamQuery, StreamItem>;
-  readonly reset: MethodDefinition<'call', ConsumerReset, void>;
-};
-
 /** The built-in service for guests that use streams. Every node serves it, wherever the streams live. */
-export const streamAccessContract: ServiceContract<StreamAccessMethods> = defineService('scalebus.stream-access', {
+export const streamAccessContract = defineService('scalebus.stream-access', {
   version: '1.0.0',
   methods: {
     list: call<void, readonly StreamInfo[]>({ idempotent: true }),
@@ -71,7 +50,7 @@ export const streamAccessContract: ServiceContract<StreamAccessMethods> = define
 });
 
 /** Serves guests with the streams of a node. */
-export function streamAccessHandlers(streams: Streams): ServiceHandlers<StreamAccessMethods> {
+export function streamAccessHandlers(streams: Streams): ServiceHandlers<typeof streamAccessContract.methods> {
   return {
     list: () => streams.list(),
     info: async ({ stream: name }) => (await streams.open(name)).info(),

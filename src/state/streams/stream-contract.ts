@@ -1,11 +1,4 @@
-import {
-  call,
-  channel,
-  defineService,
-  type MethodDefinition,
-  type ServiceContract,
-  stream,
-} from '../../cluster/rpc/contract.js';
+import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { StartPoint } from './reading/start-point.js';
 import type { AppendResult, ConsumerRequest, NewRecord, ReadRequest, Settlement } from './stream-host.js';
@@ -37,31 +30,10 @@ export interface SentTransfer {
 }
 
 /** The methods by which nodes use streams that live on another node. */
-export type StreamMethods = {
-  readonly append: MethodDefinition<
-    'call',
-    { readonly stream: string; readonly records: readonly NewRecord[] },
-    readonly SentResult[]
-  >;
-  readonly read: MethodDefinition<'stream', ReadRequest, Uint8Array>;
-  readonly consume: MethodDefinition<'channel', MemberMessage, HomeMessage>;
-  readonly transferPosition: MethodDefinition<'call', { readonly stream: string; readonly log: string }, number>;
-  readonly transfer: MethodDefinition<'call', SentTransfer, number>;
-  readonly info: MethodDefinition<'call', { readonly stream: string }, StreamInfo>;
-  readonly acknowledge: MethodDefinition<'call', { readonly request: ConsumerRequest; readonly upTo: number }, void>;
-  readonly consumerInfo: MethodDefinition<'call', ConsumerRequest, ConsumerInfo>;
-  readonly resetConsumer: MethodDefinition<
-    'call',
-    { readonly request: ConsumerRequest; readonly from: StartPoint },
-    void
-  >;
-  readonly removeConsumer: MethodDefinition<'call', ConsumerRequest, void>;
-  readonly update: MethodDefinition<'call', { readonly stream: string; readonly definition: StreamDefinition }, void>;
-  readonly remove: MethodDefinition<'call', { readonly stream: string }, void>;
-};
+export type StreamMethods = typeof streamContract.methods;
 
 /** The internal service of nodes that keep streams. */
-export const streamContract: ServiceContract<StreamMethods> = defineService('scalebus.streams', {
+export const streamContract = defineService('scalebus.streams', {
   version: '1.0.0',
   methods: {
     append: call<{ readonly stream: string; readonly records: readonly NewRecord[] }, readonly SentResult[]>(),

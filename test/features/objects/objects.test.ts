@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { ClusterError, defineObject, type KeyedObject } from '../../../src/index.js';
-import type { TypeInfo } from '../../../src/features/objects/objects-contract.js';
+import type { TypeInfo } from '../../../src/features/objects/object-info.js';
 import { counter, createGate, ObjectNodes, upTo } from './object-nodes.js';
 
 type Step = (object: KeyedObject<unknown[]>, input: unknown) => unknown;

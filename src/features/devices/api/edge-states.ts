@@ -4,7 +4,7 @@ import { onlineTopic } from './device-topic.js';
 import type { DeviceEdge, EdgeDevices } from '../directory/edge-devices.js';
 import type { Access } from '../../../cluster/access/api.js';
 import type { Devices, DeviceStatus } from '../api.js';
-import { devicesContract } from '../devices-contract.js';
+import { devicesContract } from '../operations.js';
 
 /** The edge's side: sends the states of its devices. An edge without devices never loads the directory. */
 export async function tellHub(

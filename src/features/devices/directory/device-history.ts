@@ -1,3 +1,4 @@
+import { findDurationMs } from '../../../config/units.js';
 import { reportTopic } from '../api/device-topic.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { checkOptionNames, optionError } from '../../../core/option-checks.js';
@@ -19,7 +20,6 @@ export interface HistorySources {
 
 const pointsMax = 10_000;
 const names: ReadonlySet<string> = new Set(['from', 'to', 'every', 'stream', 'bridge']);
-const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /** Reads earlier reports of a device. Rejects with `too-large` instead of leaving points out. */
 export async function readHistory(
@@ -100,17 +100,15 @@ async function findStream(streams: Streams, topic: string): Promise<string> {
 }
 
 /** Milliseconds, or a text such as `5m`. Throws `invalid-options`. */
-export function toDurationMs(option: string, given: number | string): number {
-  const [, amount, unit = 'ms'] = /^(\d+(?:\.\d+)?) ?(ms|s|m|h|d)?$/.exec(String(given)) ?? [];
-  const durationMs = Math.round(Number(amount) * (unitsMs[unit] ?? 0));
+function toDurationMs(option: string, given: number | string): number {
+  const durationMs = findDurationMs(String(given), 'ms') ?? 0;
   if (durationMs >= 1) return durationMs;
   throw optionError(option, 'give a duration, such as 30s, 5m, 2h or 7d', given);
 }
 
 function toTime(sources: HistorySources, option: string, given: Date | number | string, nowMs: number): number {
-  if (typeof given === 'string' && /\d ?(ms|s|m|h|d)$/.test(given)) {
-    return nowMs - toDurationMs(option, given.replace(/^-/, ''));
-  }
+  const agoMs = typeof given === 'string' ? findDurationMs(given.replace(/^-/, '')) : undefined;
+  if (agoMs !== undefined) return nowMs - agoMs;
   const timeMs = typeof given === 'string' && /^\d{4}-/.test(given) ? sources.parseDate(given) : Number(given);
   if (Number.isFinite(timeMs)) return timeMs;
   throw optionError(option, 'give a time such as 2026-01-31T08:00Z, or a duration before now such as 2h', given);

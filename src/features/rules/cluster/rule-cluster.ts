@@ -3,7 +3,7 @@ import type { RuleRunner } from '../rule-runner.js';
 import type { KeyedRule, OwnAlarms } from '../state/keyed-rule.js';
 import type { RuleCluster } from '../state/rule-host.js';
 import type { HostNode } from '../../../host/host-node.js';
-import { alarmsContract } from './alarms-contract.js';
+import { alarmsContract } from '../operations.js';
 import { clusterAlarms, readQuery, readWish } from './cluster-alarms.js';
 import { nameToClockId, PeerClocks } from './peer-clocks.js';
 import { peersContract } from './peers-contract.js';

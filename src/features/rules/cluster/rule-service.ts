@@ -12,13 +12,13 @@ import type { HostNode } from '../../../host/host-node.js';
 import { createLocalHost } from './local-host.js';
 import {
   type RuleCheck,
-  ruleContract,
   type RuleInfo,
   type RulePage,
   type RuleRow,
   type TrialRequest,
   type TrialResult,
-} from './rule-contract.js';
+} from './rule-answers.js';
+import { ruleContract } from '../operations.js';
 import { ServedRules, shortenActivity, unknownRule } from './served-rules.js';
 import { runTrial } from '../trial/rule-trial.js';
 import { readTrialEvent } from '../trial/trial-event.js';

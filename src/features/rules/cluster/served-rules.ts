@@ -16,7 +16,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import { toLoggable } from '../../../io/nodejs/json-logger.js';
 import { productsOf } from '../../devices/api/node-products.js';
 import { actionServicesOf } from './action-services.js';
-import type { RuleInfo, RuleRow } from './rule-contract.js';
+import type { RuleInfo, RuleRow } from './rule-answers.js';
 import { valueToText } from './value-text.js';
 import { watchRule } from './watch-rule.js';
 

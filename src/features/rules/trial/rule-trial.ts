@@ -7,7 +7,7 @@ import { RuleRunner } from '../rule-runner.js';
 import type { RuleActivity, TrialEvent } from '../rule-view.js';
 import type { RuleHost } from '../state/rule-host.js';
 import { createLocalBus } from '../../../cluster/bus/create-local-bus.js';
-import type { TrialRequest, TrialResult } from '../cluster/rule-contract.js';
+import type { TrialRequest, TrialResult } from '../cluster/rule-answers.js';
 import { watchRule } from '../cluster/watch-rule.js';
 import { TrialClock } from './trial-clock.js';
 import { createTrialServices, type RecordOutput, withoutEffects } from './trial-services.js';

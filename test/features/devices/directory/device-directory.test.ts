@@ -5,7 +5,7 @@ import { createMsgpackCodec, createViewingCodec } from '../../../../src/io/codec
 import { textToBytes } from '../../../../src/core/text.js';
 import { nameToRef, refToName } from '../../../../src/features/devices/directory/device-name.js';
 import { DirectoryWire, hashHolder, readHead } from '../../../../src/features/devices/directory/device-record.js';
-import { devicesContract } from '../../../../src/features/devices/devices-contract.js';
+import { devicesContract } from '../../../../src/features/devices/operations.js';
 import type { Devices } from '../../../../src/features/devices/api.js';
 import { collect, startFleet, watchTopics } from './fleet-fixture.js';
 

@@ -3,7 +3,7 @@ import type { ServiceClient } from '../../../../src/index.js';
 import { defineRuleStep } from '../../../../src/features/rules/define-rule-step.js';
 import type { RuleActivity } from '../../../../src/features/rules/rule-view.js';
 import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
-import { ruleContract, type RuleMethods } from '../../../../src/features/rules/cluster/rule-contract.js';
+import { ruleContract } from '../../../../src/features/rules/operations.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { runRuleText } from '../cluster-rules.js';
 
@@ -13,7 +13,7 @@ const idle = "name: idle\nfrom: /none\nhttp: { url: 'https://chat.test/secret', 
 
 describe('the service for rules', () => {
   let cluster: SimCluster;
-  let rules: ServiceClient<RuleMethods>;
+  let rules: ServiceClient<typeof ruleContract.methods>;
   const publish = async (count: number, value: unknown): Promise<void> => {
     await cluster.pass(1100);
     for (let id = 0; id < count; id += 1) cluster.node('c').bus.publish(`/in/${id}`, value);

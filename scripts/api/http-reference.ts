@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict';
+import { loadCommands } from '../../src/cli/add-commands.js';
+import { operations as ofConsole } from '../../src/console/operations.js';
+import { toRoutes } from '../../src/console/route.js';
+import { loadOperations } from '../../src/node/all-operations.js';
+
+const heading = '## Addresses\n';
+
+/** Keeps the start of the page, and writes its tables. Throws if a command has neither an address nor a reason for that. */
+export async function createHttpReference(page: string): Promise<string> {
+  const routes = toRoutes([...ofConsole, ...(await loadOperations())]).toSorted((left, right) =>
+    left.path < right.path ? -1 : 1,
+  );
+  const commands = new Map(
+    (await loadCommands()).flatMap((one) =>
+      one.kind === 'command' ? [[nameOf(one.usage), one.noAddress] as const] : [],
+    ),
+  );
+  const withAddress = new Set<string>();
+  const rows = routes.map(({ operation: { http, right, summary, differs, cli, commands: named = [] } }) => {
+    const names = [...(cli === undefined ? [] : [nameOf(cli.usage)]), ...named];
+    for (const name of names) {
+      assert.ok(commands.has(name), `${http} names the command ${name}, which does not exist`);
+      withAddress.add(name);
+    }
+    const needs = right === undefined ? 'depends on the input' : `\`${right[0]}: [${right[1]}]\``;
+    return toRow(`\`${http}\``, summary, needs, names.map((name) => `\`${name}\``).join(', '), differs ?? '');
+  });
+  const others = [...commands]
+    .filter(([name]) => !withAddress.has(name))
+    .map(([name, why]) =>
+      toRow(`\`${name}\``, why ?? assert.fail(`give the command ${name} an address, or noAddress`)),
+    );
+  return `${page.slice(0, page.indexOf(heading))}${heading}
+<!-- \`npm run operations\` writes the rest of this page from the \`operations.ts\` files. -->
+
+| address | what it does | right | command | over HTTP |
+|---|---|---|---|---|
+${rows.join('')}
+## Only on the command line
+
+These commands load code, write files or connect to any address that they are given. So they need the key of the cluster or a shell.
+Over HTTP, only resources and rules can name other servers, and [their rights](../guide/console.md#who-may-use-it) are for administrators.
+
+| command | why it has no address |
+|---|---|
+| \`node\` | It starts a process. |
+${others.join('')}`;
+}
+
+function nameOf(usage: string): string {
+  return usage.replace(/ [<[].*/, '');
+}
+
+function toRow(...cells: readonly string[]): string {
+  return `| ${cells.join(' | ')} |\n`;
+}

@@ -1,0 +1,5 @@
+/** `npm run operations`: writes the files that follow from the declared operations. */
+import { writeFileSync } from 'node:fs';
+import { generatedFiles } from './api/generated-files.js';
+
+for (const [path, create] of generatedFiles) writeFileSync(path, await create());

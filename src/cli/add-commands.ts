@@ -1,0 +1,118 @@
+import { type Command as Parser, Option } from 'commander';
+import { defaultPort } from '../cluster/membership/node-profiles.js';
+import { expectedOf } from '../config/faults.js';
+import { type Field, formOf, type ResolvedShape, type Shape } from '../config/field.js';
+import { duration, fields } from '../config/kinds.js';
+import { read } from '../config/read.js';
+import { readVariable } from '../config/settings.js';
+import { must } from '../core/assert.js';
+import { ClusterError, errorText, withoutCode } from '../core/errors.js';
+import { type Command, type CommandGroup, defineCommand, type Work } from '../host/commands/command.js';
+import { flag, json } from '../host/operations/inputs.js';
+import type { Entry, Operation } from '../host/operations/operation.js';
+import { loadOperations } from '../node/all-operations.js';
+import { type CommandContext, createWork } from './command-work.js';
+import { ownCommands } from './own-commands.js';
+
+const commonFlags = {
+  node: flag('--node <HOST:PORT>', `node to connect to (or SCALEBUS_NODE); default port ${defaultPort}`),
+  key: flag('--key <KEY>', 'secret of the cluster; SCALEBUS_KEY is safer'),
+  timeoutMs: flag('--timeout <TIME>', 'time to wait for the node and its answers', duration({ usual: '10s' })),
+  json,
+};
+
+/** All commands that are declared, with the words before them. */
+export async function loadCommands(): Promise<readonly (Command | CommandGroup)[]> {
+  const entries: readonly Entry[] = [...(await loadOperations()), ...ownCommands];
+  return entries.flatMap<Command | CommandGroup>((entry) => (entry.kind === 'operation' ? toCommands(entry) : [entry]));
+}
+
+/** Adds declared commands to a program. */
+export function addCommands(
+  program: Parser,
+  entries: readonly (Command | CommandGroup)[],
+  context: CommandContext,
+): void {
+  const groups = new Map([['', program]]);
+  for (const entry of entries) {
+    const [, before = '', own = ''] = /^(?:([a-z ]+) )?([a-z]+(?: [<[].*)?)$/.exec(entry.usage) ?? [];
+    const parser = must(groups.get(before), `a group before ${entry.usage}`).command(own).description(entry.summary);
+    if (entry.kind === 'group') groups.set(entry.usage, parser);
+    else addCommand(parser, entry, context);
+  }
+}
+
+function toCommands(operation: Operation): readonly Command[] {
+  const { cli, summary, wire } = operation;
+  if (cli === undefined) return [];
+  const flags = Object.entries(operation.input).filter(([, { traits }]) => traits.flag !== undefined);
+  const command = defineCommand({
+    usage: cli.usage,
+    summary,
+    flags: fields(Object.fromEntries(flags)),
+    run: async (work, input) => {
+      const asker = { name: work.variable('USER'), deviceScope: undefined };
+      const output = await work.ask(must(wire, `a method for ${cli.usage}`), operation.send(input, asker));
+      if (cli.show !== undefined) return cli.show(work, output, input);
+      const rows = [output].flat();
+      for (const row of rows) work.print(row, cli.lines?.(row) ?? []);
+      return rows.length === 0 && cli.empty !== undefined ? work.hint(cli.empty) : undefined;
+    },
+  });
+  return [command];
+}
+
+function addCommand(parser: Parser, command: Command, context: CommandContext): void {
+  const typed: Work['typed'][number][] = [];
+  for (const field of [...(command.usesNode ? Object.values(commonFlags) : []), ...Object.values(command.inputs)]) {
+    const option = toOption(field);
+    if (field === commonFlags.node) option.default(readVariable(context.terminal.env, 'SCALEBUS_NODE'));
+    parser.addOption(option).on(`option:${option.name()}`, (text: string) => typed.push({ flag: option.name(), text }));
+  }
+  parser.action(async () => {
+    const flags = parser.opts();
+    const words = parser.registeredArguments.map((one, at): [string, unknown] => [
+      one.name(),
+      parser.processedArgs[at],
+    ]);
+    const input = {
+      ...Object.fromEntries(words.filter(([, word]) => word !== undefined)),
+      ...readFlags(command.inputs, flags),
+    };
+    const common = readFlags(commonFlags, command.usesNode ? flags : { json: flags['json'] });
+    await command.run(createWork(context, common, typed), input);
+  });
+}
+
+function toOption(field: Field): Option {
+  const { flag: spelling = '', about, usual, required = false } = field.traits;
+  const form = formOf(field);
+  const option = new Option(spelling, about).makeOptionMandatory(required);
+  // The flag takes one word each time, so the next word is never read as another value.
+  if (form.kind === 'list')
+    return option.argParser((word, before: readonly string[] | undefined) => [...(before ?? []), word]);
+  // Only for the help: the field checks the word.
+  if (form.kind === 'choice') option.argChoices = form.words.map(String);
+  return typeof usual === 'string' || typeof usual === 'number' ? option.default(String(usual)) : option;
+}
+
+function readFlags<S extends Shape>(shape: S, flags: Readonly<Record<string, unknown>>): ResolvedShape<S>;
+function readFlags(shape: Shape, flags: Readonly<Record<string, unknown>>): object {
+  const values = Object.entries(shape).flatMap(([name, field]) => {
+    const option = toOption(field);
+    const given = flags[option.attributeName()] ?? field.traits.usual;
+    return given === undefined ? [] : [[name, readFlag(field, option, given)]];
+  });
+  return Object.fromEntries(values);
+}
+
+function readFlag(field: Field, { long }: Option, given: unknown): unknown {
+  try {
+    return read(field, given, { from: 'text' });
+  } catch (cause) {
+    const why = Array.isArray(given)
+      ? withoutCode(errorText(cause))
+      : `${long} is ${JSON.stringify(given)}; expected ${expectedOf(field)}`;
+    throw new ClusterError('invalid-options', why, { cause });
+  }
+}

@@ -1,0 +1,116 @@
+import { defaultPort } from '../cluster/membership/node-profiles.js';
+import { readVariable } from '../config/settings.js';
+import { addressToText, findAddress } from '../core/address.js';
+import { ClusterError } from '../core/errors.js';
+import { toJson } from '../core/plain-json.js';
+import { sleep } from '../core/time/waiting.js';
+import type { AskOptions, GuestWork, NodeWork, Work } from '../host/commands/command.js';
+import type { GuestNode } from '../host/commands/guest-node.js';
+import type { Terminal } from '../host/commands/terminal.js';
+import { textToValue } from '../host/commands/text-to-value.js';
+import type { BuiltInService, Wire } from '../host/operations/wire.js';
+import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
+import type { GuestOptions } from '../node/guests/connect-guest.js';
+import { findGuestSecurity } from './node-config.js';
+
+/** What the command line is made from. Tests pass their own. */
+export interface CommandContext {
+  readonly terminal: Terminal;
+  readonly connect: (options: GuestOptions) => Promise<GuestNode>;
+}
+
+/** The flags that say how a command connects and prints. */
+export interface CommonFlags {
+  readonly node?: string;
+  readonly key?: string;
+  readonly timeoutMs: number;
+  readonly json: boolean;
+}
+
+/** What one run of a command works with. */
+export function createWork({ terminal, connect }: CommandContext, flags: CommonFlags, typed: Work['typed']): NodeWork {
+  const { json, timeoutMs } = flags;
+  const key = flags.key ?? readVariable(terminal.env, 'SCALEBUS_KEY');
+  const work: NodeWork = {
+    terminal,
+    json,
+    typed,
+    timeoutMs,
+    key,
+    print: (value, lines) => {
+      for (const line of json ? [toJson(value)] : [lines].flat()) terminal.line(line);
+    },
+    hint: (text) => (json ? undefined : terminal.note(text)),
+    toValue: (text) => textToValue(text, (warning) => terminal.note(warning)),
+    variable: (name) => readVariable(terminal.env, name),
+    connect: async (run) => {
+      const secret = keyOf(key, flags.key === undefined ? 'SCALEBUS_KEY' : '--key');
+      const guest = await connect({ ...addressesOf(flags.node), ...findGuestSecurity(terminal.env), ...secret });
+      // An interrupt closes the link, which ends a call that still waits.
+      const leave = (): void => void guest.stop();
+      terminal.signal.addEventListener('abort', leave, { once: true });
+      try {
+        if (terminal.signal.aborted) leave();
+        await run(withGuest(work, guest));
+      } finally {
+        terminal.signal.removeEventListener('abort', leave);
+        await guest.stop();
+      }
+    },
+  };
+  return work;
+}
+
+/** A guest calls by name. This is the one place where the command line trusts a node to answer by the types of a method. */
+function withGuest(work: NodeWork, guest: GuestNode): GuestWork;
+function withGuest(work: NodeWork, guest: GuestNode): object {
+  const nodesOf = async ({ name }: BuiltInService): Promise<readonly string[]> =>
+    (await guest.instances(name)).map(({ node }) => node).toSorted();
+  const findService = async (service: BuiltInService): Promise<AskOptions> => {
+    const [{ absent }, node] = [service, guest.host.name];
+    if (absent === undefined) return { node };
+    for (let waitedMs = 0; ; waitedMs += 100) {
+      const nodes = await nodesOf(service);
+      if (nodes.length > 0) return nodes.includes(node) ? { node } : {};
+      if (waitedMs >= (absent.waitMs ?? 0)) throw new ClusterError(absent.code, absent.text);
+      await pause(100);
+    }
+  };
+  // An import asks for each row.
+  const found = new Map<BuiltInService, Promise<AskOptions>>();
+  const locate = (service: BuiltInService): Promise<AskOptions> => {
+    const place = found.get(service) ?? findService(service);
+    found.set(service, place);
+    return place;
+  };
+  return {
+    ...work,
+    guest,
+    pause,
+    nodesOf,
+    require: locate,
+    ask: async ({ service, name }: Wire, input: unknown, options?: AskOptions) =>
+      guest.invoke(service.name, name, input, { timeoutMs: work.timeoutMs, ...(await locate(service)), ...options }),
+    async *follow({ service, name }: Wire, input: unknown) {
+      yield* guest.invokeStream(service.name, name, input, await locate(service));
+    },
+  };
+}
+
+function pause(durationMs: number): Promise<void> {
+  return sleep(holdProcess(new NodeClock()), durationMs);
+}
+
+/** Checked here, so that the error can name the flag or variable. It never shows the key. */
+function keyOf(key: string | undefined, from: string): Pick<GuestOptions, 'key'> {
+  if (key === undefined) return {};
+  if (key.length >= 16) return { key };
+  throw new ClusterError('invalid-options', `${from} has ${key.length} characters; expected at least 16`);
+}
+
+function addressesOf(node: string | undefined): { readonly addresses?: readonly string[] } {
+  if (node === undefined) return {};
+  const address = findAddress(node, defaultPort);
+  if (address !== undefined) return { addresses: [addressToText(address)] };
+  throw new ClusterError('invalid-options', `--node is ${JSON.stringify(node)}; expected HOST:PORT`);
+}

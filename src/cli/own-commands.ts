@@ -1,0 +1,41 @@
+import { fields, list } from '../config/kinds.js';
+import { createTryCommand } from '../features/rules/commands/try-command.js';
+import { defineCommand, defineLocalCommand } from '../host/commands/command.js';
+import { CommandFailure, exitCodes } from '../host/commands/exit-code.js';
+import { anyText, flag, json, toggle } from '../host/operations/inputs.js';
+import type { Entry } from '../host/operations/operation.js';
+import { createRegistryCommands } from '../state/registry/commands/registry-commands.js';
+import { loadExtensions } from './load-extensions.js';
+import { withRegistry } from './open-registry.js';
+import { showTop } from './top-command.js';
+
+/** The commands of the terminal itself, and those that need the config, the modules or the links of a node. */
+export const ownCommands: readonly Entry[] = [
+  defineCommand({
+    usage: 'top',
+    summary: 'show members, links, subscriptions and topics with their rates, live',
+    flags: fields({ once: flag('--once', 'print one sample and end', toggle) }),
+    run: (work, { once }) => showTop(work, once),
+  }),
+  defineLocalCommand({
+    usage: 'doctor',
+    summary: 'check whether this machine suits a node; takes the config file and variables of the node',
+    flags: fields({
+      config: flag('--config <FILE>', 'config file of the node'),
+      listen: flag('--listen <HOST:PORT>', 'address of the node'),
+      seed: flag('--seed <HOST:PORT>', 'address of a running node; can be repeated', list(anyText)),
+      data: flag('--data <DIR>', 'data folder of the node'),
+      json,
+    }),
+    run: async ({ terminal }, flags) => {
+      const { examine } = await import('./doctor-command.js');
+      if (!(await examine(flags, terminal, flags.json))) throw new CommandFailure(exitCodes.failed);
+    },
+  }),
+  ...createRegistryCommands(withRegistry),
+  createTryCommand(async (modules, products) => {
+    const { steps, functions } = await loadExtensions(modules);
+    const models = await (await import('../features/devices/products/product-files.js')).readProductFiles(products);
+    return { steps, functions, findModel: (name) => models.find((model) => model.name === name) };
+  }),
+];

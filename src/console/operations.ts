@@ -1,0 +1,85 @@
+import type { BusEvent } from '../cluster/bus/api.js';
+import { boolean, duration, fields } from '../config/kinds.js';
+import { ClusterError } from '../core/errors.js';
+import { parsePattern } from '../core/topic.js';
+import { names, optional, required, whole } from '../host/operations/inputs.js';
+import { Live, liveItems } from '../host/operations/live.js';
+import { defineOperation } from '../host/operations/operation.js';
+import type { OperationRequest } from '../host/operations/operation-request.js';
+import type { Caller } from './access/caller.js';
+import { describeEvents } from './clients/async-api.js';
+import type { SchemaRounds } from './clients/schema-rounds.js';
+import { allowCall } from './clients/service-calls.js';
+import type { ClusterSample } from './cluster-sample.js';
+import type { ConsoleNode } from './console-node.js';
+import { LiveFeed } from './live-feed.js';
+
+/** What the console knows beyond the request of an operation. */
+export interface ConsoleRequestParts {
+  readonly node: ConsoleNode;
+  readonly caller: Caller;
+  readonly sample: ClusterSample;
+  readonly schemas: SchemaRounds;
+}
+
+type OwnRequest = OperationRequest & ConsoleRequestParts;
+
+/** The addresses that need what only a console has. */
+export const operations = [
+  defineOperation({
+    summary: 'show all nodes with their counters, and the members as each of them sees them',
+    http: 'GET /api/overview',
+    right: ['view', 'cluster'],
+    answer: (_input, { sample }: OwnRequest) => sample.read(),
+  }),
+  defineOperation({
+    summary: 'give events as they are published, and the state of all nodes',
+    input: fields({
+      topic: optional('patterns of topics', names),
+      search: optional('only events whose JSON contains this text'),
+      sample: optional('also the state of all nodes, about once a second', boolean()),
+      limit: optional('most events a second; the others are counted', whole),
+    }),
+    http: 'GET /api/live',
+    events: 'The events `event`, `sample`, `left-out` and `failed`',
+    answer: ({ topic: topics = [], search = '', sample = false, limit = Infinity }, request: OwnRequest) => {
+      const { node, caller } = request;
+      if (topics.length === 0 && !sample) throw new ClusterError('invalid-options', 'give topic, sample, or both');
+      if (sample) caller.require('view', 'cluster');
+      for (const pattern of topics) {
+        parsePattern(pattern);
+        // With wildcards, the caller gets the events that it may see.
+        if (!/[*{,]/.test(pattern) || !caller.hasAny('subscribe')) caller.require('subscribe', pattern);
+      }
+      const wanted = { topics, search, sample, eventsPerSecond: limit, caller };
+      return new Live<Omit<BusEvent, 'captures'> & { atMs: number }>((send, end) =>
+        new LiveFeed({ ...request, bus: node.bus }, wanted, send).run(end),
+      );
+    },
+    commands: ['sub', 'tap'],
+    differs: 'no groups',
+  }),
+  defineOperation({
+    summary: 'call a method of a service; the body is its input',
+    input: fields({
+      service: required('the service'),
+      method: required('the method'),
+      node: optional('the node that is called; any unless given'),
+      timeoutMs: optional('time until it fails; 10s unless given', duration()),
+    }),
+    http: 'POST /api/services/{service}/{method}',
+    takesAnyBody: true,
+    audit: ['node'],
+    answer: ({ service, method, ...at }, { node, caller, clock, options, body }: OwnRequest): unknown => {
+      const call = allowCall(node, caller, { service, method, options: { ...options(), ...at }, input: body() });
+      return call.isStream ? liveItems(clock, (cancel) => call.items(cancel)) : call.once();
+    },
+    commands: ['call'],
+    differs: 'not the built-in services',
+  }),
+  defineOperation({
+    summary: 'describe the events that programs have defined, as an AsyncAPI document',
+    http: 'GET /api/asyncapi.json',
+    answer: async (_input, { schemas, caller }: OwnRequest) => describeEvents(await schemas.read(), caller),
+  }),
+];

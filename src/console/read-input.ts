@@ -1,0 +1,70 @@
+import { formOf, type ResolvedShape, type Shape, unitNameOf } from '../config/field.js';
+import { fields } from '../config/kinds.js';
+import { read } from '../config/read.js';
+import { findDataFault } from '../core/data.js';
+import { ClusterError, errorText, withoutCode } from '../core/errors.js';
+import { bytesToText } from '../core/text.js';
+import type { ConsoleRequest } from './http-message.js';
+
+/** Reads what follows the question mark. Empty and unknown parameters do not count. Throws `invalid-options`. */
+export function readQuery<S extends Shape>(shape: S, { query }: ConsoleRequest): ResolvedShape<S> {
+  const given = Object.entries(shape).flatMap(([name, field]) =>
+    spellingsOf(shape, name)
+      .filter((key) => (query.get(key) ?? '') !== '')
+      .map((key) => [key, formOf(field).kind === 'list' ? query.getAll(key) : query.get(key)] as const),
+  );
+  return readFields(shape, Object.fromEntries(given), 'text');
+}
+
+/** Reads a body that is an object with only these fields. Throws `invalid-options` or `invalid-value`. */
+export function readBody<S extends Shape>(shape: S, request: ConsoleRequest): ResolvedShape<S> {
+  const value = readJson(request) ?? {};
+  const names = Object.keys(shape);
+  if (typeof value !== 'object' || Array.isArray(value)) {
+    throw new ClusterError('invalid-value', `the body must be an object with ${names.join(', ')}`);
+  }
+  const unknown = Object.keys(value).find((key) => !names.some((name) => spellingsOf(shape, name).includes(key)));
+  if (unknown === undefined) return readFields(shape, value, 'code');
+  throw new ClusterError('invalid-value', `the body has the field ${unknown}; possible are ${names.join(', ')}`);
+}
+
+/** `timeoutMs` is also read as `timeout`. */
+function spellingsOf(shape: Shape, name: string): readonly string[] {
+  const withUnit = shape[name] && unitNameOf(shape, name, shape[name]);
+  return withUnit === undefined ? [name] : [name, withUnit];
+}
+
+function readFields<S extends Shape>(shape: S, given: object, from: 'code' | 'text'): ResolvedShape<S> {
+  for (const [name, { traits }] of Object.entries(shape)) {
+    if (traits.required !== true || spellingsOf(shape, name).some((key) => key in given)) continue;
+    throw new ClusterError(
+      'invalid-options',
+      `${name} is missing: add ${from === 'text' ? `?${name}=…` : 'it to the body'}`,
+    );
+  }
+  try {
+    return read(fields(shape), given, { from });
+  } catch (cause) {
+    // Its details serve only to find the lines in a file.
+    throw new ClusterError('invalid-options', withoutCode(errorText(cause)), { cause });
+  }
+}
+
+/** The body as a value; nothing at all is `undefined`. */
+export function readJson({ body }: ConsoleRequest): unknown {
+  const value = parseJson(body);
+  const fault = findDataFault(value);
+  if (fault === undefined) return value;
+  throw new ClusterError('invalid-value', 'the body is nested too deeply, or has a field that cannot be sent', {
+    details: fault,
+  });
+}
+
+function parseJson(body: Uint8Array): unknown {
+  if (body.length === 0) return undefined;
+  try {
+    return JSON.parse(bytesToText(body));
+  } catch (error) {
+    throw new ClusterError('invalid-value', 'the body is not valid JSON', { cause: error });
+  }
+}

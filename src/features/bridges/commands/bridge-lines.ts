@@ -1,0 +1,39 @@
+import pc from 'picocolors';
+import type { BridgeInfo, BridgeServerInfo } from '../api.js';
+
+/** A bridge in a list. */
+export function bridgeToLine({ name, type, state, counters, intake }: BridgeInfo): string {
+  const { taken, delivered, waiting, inFlight, repeated } = counters;
+  const dropped = Object.values(counters.dropped).reduce((sum, count) => sum + count, 0);
+  const sum = `${taken} taken = ${delivered} delivered + ${waiting} waiting + ${inFlight} in flight + ${dropped} dropped`;
+  const missed = intake.missed > 0 ? pc.yellow(`; ${intake.missed} missed`) : '';
+  return `${pc.cyan(name)} (${type}) ${state === 'connected' ? state : pc.yellow(state)}: ${sum}; ${repeated} repeated${missed}`;
+}
+
+/** A bridge with its parts and servers. */
+export function bridgeToLines(info: BridgeInfo): readonly string[] {
+  const lines = [bridgeToLine(info)];
+  for (const [title, counts] of Object.entries({
+    dropped: info.counters.dropped,
+    'not queued': info.intake,
+    received: info.received,
+  })) {
+    const texts = Object.entries<number>(counts).flatMap(([what, count]) => (count > 0 ? [`${count} ${what}`] : []));
+    if (texts.length > 0) lines.push(`${title}: ${texts.join(', ')}`);
+  }
+  for (const { part, node, state, queue, counters, servers } of info.parts) {
+    lines.push(
+      `part ${part} on ${node}: ${state}, ${counters.waiting} waiting in ${queue}`,
+      ...servers.map(serverToLine),
+    );
+  }
+  if (info.state === 'away') {
+    lines.push('a queue has no home that runs this bridge and may send; see scalebus stream ls');
+  }
+  return lines;
+}
+
+/** The error may be the text of a server. */
+function serverToLine({ url, state, error }: BridgeServerInfo): string {
+  return `  ${url} ${state}${error === undefined ? '' : `: ${error.replaceAll(/\p{Cc}/gu, ' ')}`}`;
+}

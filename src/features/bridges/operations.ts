@@ -1,0 +1,87 @@
+import { call } from '../../cluster/rpc/contract.js';
+import { fields } from '../../config/kinds.js';
+import { defineCommand, defineGroup } from '../../host/commands/command.js';
+import { required } from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { eachPage, page } from '../../host/operations/paging.js';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import type { BridgeInfo, BridgePage } from './api.js';
+import { bridgeToLine, bridgeToLines } from './commands/bridge-lines.js';
+
+const absent = { code: 'not-found', text: 'no node runs a bridge; add one with scalebus apply' } as const;
+const service = { name: 'scalebus.bridges', version: '1.0.0', absent } as const;
+const list = defineWire(service, 'list', call<BridgePage, readonly BridgeInfo[]>(idempotent));
+const one = {
+  input: fields({ name: required('the bridge') }),
+  send: ({ name }: { readonly name: string }) => name,
+};
+const change = { ...one, right: ['manage', 'bridges'], audit: ['name'] } as const;
+
+/** What people and tools can ask about bridges. */
+export const operations = [
+  defineGroup('bridge', 'inspect and control bridges to other systems'),
+  defineOperation({
+    summary: 'list the bridges with their counters and servers',
+    input: fields(page),
+    wire: list,
+    http: 'GET /api/bridges',
+    right: ['view', 'bridges'],
+    commands: ['bridge ls'],
+  }),
+  defineCommand({
+    usage: 'bridge ls',
+    summary: 'list the bridges with their counters',
+    run: async ({ ask, nodesOf, print, hint }) => {
+      if ((await nodesOf(service)).length === 0) return hint(absent.text);
+      const limit = 100;
+      const pages = eachPage(async (after) => {
+        const rows = await ask(list, { after, limit });
+        if (after === '' && rows.length === 0) hint(absent.text);
+        return { rows, next: rows[limit - 1]?.name };
+      });
+      for await (const { rows } of pages) for (const info of rows) print(info, bridgeToLine(info));
+      return undefined;
+    },
+  }),
+  defineOperation({
+    ...one,
+    summary: 'show the counters, parts and servers of a bridge',
+    wire: defineWire(service, 'info', call<string, BridgeInfo>(idempotent)),
+    http: 'GET /api/bridges/info',
+    right: ['view', 'bridges'],
+    cli: { usage: 'bridge info <name>', lines: bridgeToLines },
+  }),
+  defineOperation({
+    ...change,
+    summary: 'disconnect a bridge; its queue goes on filling',
+    wire: defineWire(service, 'pause', call<string>(idempotent)),
+    http: 'POST /api/bridges/pause',
+    cli: {
+      usage: 'bridge pause <name>',
+      show: ({ print }, _done, { name }) => print({ name, paused: true }, `bridge ${name} is paused`),
+    },
+  }),
+  defineOperation({
+    ...change,
+    summary: 'connect a paused bridge again',
+    wire: defineWire(service, 'resume', call<string>(idempotent)),
+    http: 'POST /api/bridges/resume',
+    cli: {
+      usage: 'bridge resume <name>',
+      show: ({ print }, _done, { name }) => print({ name, paused: false }, `bridge ${name} goes on`),
+    },
+  }),
+  defineOperation({
+    ...change,
+    summary: 'try the dead letters of a bridge again',
+    wire: defineWire(service, 'replay', call<string, number>()),
+    http: 'POST /api/bridges/replay',
+    cli: {
+      usage: 'bridge replay <name>',
+      show: ({ print }, replayed, { name }) => print({ name, replayed }, `dead letters replayed: ${replayed}`),
+    },
+  }),
+];
+
+/** The service of every node that uses bridges. Any instance answers for the whole cluster. */
+export const bridgesContract = contractOf(service, operations);

@@ -1,0 +1,48 @@
+import { timeToText } from '../../../core/date-text.js';
+import { toJson } from '../../../core/plain-json.js';
+import { bytesToText } from '../../../core/text.js';
+import type { DenyRule } from '../access/deny-list.js';
+import type { ShownClient, ShownRetained } from '../admin-rows.js';
+
+const shownBytesMax = 80;
+
+/** A session in a list. */
+export function clientToLine({
+  clientId,
+  connected,
+  node,
+  persistent,
+  subscriptions,
+  queued,
+  inFlight,
+}: ShownClient): string {
+  const counts = `subscriptions ${subscriptions.length}  queued ${queued}  in flight ${inFlight}`;
+  return `${printable(clientId)}  ${connected ? `on ${node}` : 'away'}  ${persistent ? 'persistent' : 'clean'}  ${counts}`;
+}
+
+/** A session with its connection and subscriptions. */
+export function clientToLines(client: ShownClient): readonly string[] {
+  const { remote, version, connectedAt, user, subscriptions } = client;
+  return [
+    clientToLine(client),
+    `  connected at ${timeToText(connectedAt)} from ${remote} with MQTT ${version}${user === undefined ? '' : ` as ${printable(user)}`}`,
+    ...subscriptions.map((filter) => `  subscribed to ${printable(filter)}`),
+  ];
+}
+
+/** A retained message with the start of its payload. */
+export function retainedToLine({ topic, qos, payload }: ShownRetained): string {
+  const start = `${printable(bytesToText(payload.subarray(0, shownBytesMax)))}${payload.length > shownBytesMax ? '…' : ''}`;
+  return `${printable(topic)}  QoS ${qos}  ${payload.length} B  ${start}`;
+}
+
+/** An entry of the deny list. */
+export function denyRuleToLine({ by, value, untilMs, reason }: DenyRule): string {
+  const end = untilMs === undefined ? '' : ` until ${timeToText(untilMs)}`;
+  return `${by} ${toJson(value)}${end}${reason === undefined ? '' : `: ${reason}`}`;
+}
+
+/** Texts of clients must not control the terminal. */
+function printable(text: string): string {
+  return text.replaceAll(/\p{Cc}/gu, (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`);
+}

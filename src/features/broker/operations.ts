@@ -1,0 +1,259 @@
+import { call, stream } from '../../cluster/rpc/contract.js';
+import { textToTime, timeFromNow } from '../../core/date-text.js';
+import { ClusterError } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { topicSegment } from '../../core/topic.js';
+import { follow } from '../../host/operations/ask-nodes.js';
+import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';
+import { duration, fields, having } from '../../config/kinds.js';
+import { defineCommand, defineGroup, type Work } from '../../host/commands/command.js';
+import { anyText, flag, optional, required, toggle, unchecked, whole } from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { page, takeRows } from '../../host/operations/paging.js';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import type { DenyRecord, DenyRule, DenyTarget } from './access/deny-list.js';
+import type { DenyReport, ShownClient, ShownRetained } from './admin-rows.js';
+import { clientToLine, clientToLines, denyRuleToLine, retainedToLine } from './commands/client-lines.js';
+
+/** A client id or a topic filter. An empty client id lists all clients. A further page takes `[text, after]`. */
+type ListQuery = string | readonly [text: string, after: string];
+type RetainedRow = Omit<ShownRetained, 'payload'> & Partial<ShownRetained>;
+
+const mqtt = {
+  name: 'scalebus.mqtt',
+  version: '1.0.0',
+  absent: { code: 'no-responders', text: 'no node runs an MQTT broker; see scalebus node --help' },
+} as const;
+const clients = defineWire(mqtt, 'clients', stream<ListQuery, ShownClient>());
+const kick = defineWire(mqtt, 'kick', call<string, boolean>());
+const endSession = defineWire(mqtt, 'endSession', call<string, boolean>());
+const retained = defineWire(mqtt, 'retained', stream<ListQuery, ShownRetained>());
+const removeRetained = defineWire(mqtt, 'removeRetained', stream<string, number>());
+
+const denyList = {
+  name: 'scalebus.mqtt-deny',
+  version: '1.0.0',
+  absent: { code: 'unavailable', text: 'no node of the cluster runs an MQTT broker; start one with --mqtt HOST:PORT' },
+} as const;
+const deny = defineWire(denyList, 'deny', call<DenyRule, DenyReport>());
+
+const view = { right: ['view', 'clients'] } as const;
+const manage = { right: ['manage', 'clients'] } as const;
+const changeClient = {
+  ...manage,
+  input: fields({ clientId: required('the id of the client') }),
+  send: ({ clientId }: { readonly clientId: string }) => clientId,
+  audit: ['clientId'],
+  commands: ['client kick'],
+} as const;
+const kinds = 'what the value is: client, user, address, client-pattern or user-pattern';
+const by = flag('--by <KIND>', kinds, having(unchecked<DenyTarget['by']>(anyText), { usual: 'client' }));
+const target = { by: required(kinds, unchecked<DenyTarget['by']>(anyText)), value: required('what is refused') };
+const allow = defineWire(denyList, 'allow', call<DenyTarget, DenyReport>());
+const reason = flag('--reason <TEXT>', 'a note for the list');
+
+/** What people and tools can ask about MQTT sessions, retained messages and the deny list. */
+export const operations = [
+  defineGroup('client', 'manage the MQTT clients of the cluster'),
+  defineOperation({
+    ...view,
+    summary: 'list the MQTT sessions',
+    input: fields({ clientId: optional('only this client'), ...page }),
+    wire: clients,
+    http: 'GET /api/clients',
+    answer: ({ clientId = '', after, limit }, request) =>
+      takeRows(follow(request.node.rpc, clients, toQuery(clientId, after), listOptions(request)), limit),
+    commands: ['client ls', 'client info'],
+  }),
+  defineCommand({
+    usage: 'client ls',
+    summary: 'list all sessions, also those whose client is away',
+    run: async (work) => {
+      let isEmpty = true;
+      for await (const client of work.follow(clients, '')) {
+        work.print(client, clientToLine(client));
+        isEmpty = false;
+      }
+      if (isEmpty) work.hint('no MQTT client has a session');
+    },
+  }),
+  defineCommand({
+    usage: 'client info <id>',
+    summary: 'show a session and its subscriptions',
+    run: async (work, { id }) => {
+      const [client] = (await takeRows(work.follow(clients, id), 1)).rows;
+      if (client?.clientId !== id) throw noSessionError(id);
+      work.print(client, clientToLines(client));
+    },
+  }),
+  defineOperation({ ...changeClient, summary: 'disconnect a client', wire: kick, http: 'POST /api/clients/kick' }),
+  defineOperation({
+    ...changeClient,
+    summary: 'disconnect a client and delete its session',
+    wire: endSession,
+    http: 'POST /api/clients/end-session',
+  }),
+  defineCommand({
+    usage: 'client kick <id>',
+    summary: 'disconnect a client; its will is published',
+    flags: fields({ endsSession: flag('--end-session', 'also delete its subscriptions and its queue', toggle) }),
+    run: async ({ ask, terminal }, { id, endsSession }) => {
+      if (!(await ask(endsSession ? endSession : kick, id))) throw noSessionError(id);
+      terminal.note(`client ${id} is disconnected${endsSession ? ', and its session is deleted' : ''}`);
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'disconnect clients and refuse them on all nodes',
+    input: fields({ ...target, untilMs: optional('the end, in milliseconds since 1970', whole), reason }),
+    wire: deny,
+    http: 'POST /api/clients/deny',
+    audit: ['by', 'value'],
+    commands: ['client deny'],
+  }),
+  defineCommand({
+    usage: 'client deny <value>',
+    summary: 'disconnect clients and refuse them on all nodes',
+    flags: fields({
+      by,
+      forMs: flag(
+        '--for <TIME>',
+        'how long, such as 90s, 15m, 2h or 7d; default until it is allowed again',
+        duration({ bare: 's', least: 0 }),
+      ),
+      until: flag('--until <DATE>', 'when it ends, such as 2030-01-31T12:00:00Z'),
+      reason,
+    }),
+    run: async (work, input) => {
+      const rule = withoutUndefined({
+        by: input.by,
+        value: input.value,
+        untilMs: findEnd(input),
+        reason: input.reason,
+      });
+      printChange(work, 'denied', rule, await work.ask(deny, rule));
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'remove an entry of the deny list',
+    input: fields(target),
+    wire: allow,
+    http: 'POST /api/clients/allow',
+    audit: ['by', 'value'],
+    commands: ['client allow'],
+  }),
+  defineCommand({
+    usage: 'client allow <value>',
+    summary: 'remove an entry of the deny list',
+    flags: fields({ by }),
+    run: async (work, input) => printChange(work, 'allowed', input, await work.ask(allow, input)),
+  }),
+  defineOperation({
+    ...view,
+    summary: 'show the deny list',
+    wire: defineWire(denyList, 'list', call<void, readonly DenyRule[]>(idempotent)),
+    http: 'GET /api/clients/denied',
+    cli: { usage: 'client denied', lines: denyRuleToLine, empty: 'the deny list is empty' },
+  }),
+  defineOperation({
+    summary: 'take a change of the deny list from another broker',
+    wire: defineWire(denyList, 'merge', call<DenyRecord>(idempotent)),
+  }),
+  defineOperation({
+    summary: 'give another broker the deny list, unless it has the same',
+    wire: defineWire(
+      denyList,
+      'read',
+      call<Readonly<Record<'digest' | 'from', number>>, readonly DenyRecord[]>(idempotent),
+    ),
+  }),
+  defineGroup('retained', 'manage the retained MQTT messages of the cluster'),
+  defineOperation({
+    ...view,
+    summary: 'list the retained messages',
+    input: fields({ filter: optional('an MQTT filter; # unless given'), ...page }),
+    wire: retained,
+    http: 'GET /api/retained',
+    answer: ({ filter = '#', after, limit }, request) => {
+      const messages = follow(request.node.rpc, retained, toQuery(filter, after), listOptions(request));
+      return takeRows(hidePayloads(messages, request.caller), limit);
+    },
+    commands: ['retained ls'],
+  }),
+  defineCommand({
+    usage: 'retained ls [filter]',
+    summary: 'list the messages of an MQTT topic filter, by default #',
+    run: async (work, { filter = '#' }) => {
+      for await (const message of work.follow(retained, filter)) work.print(message, retainedToLine(message));
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'delete retained messages',
+    input: fields({ filter: required('an MQTT filter') }),
+    wire: removeRetained,
+    http: 'POST /api/retained/remove',
+    audit: ['filter'],
+    answer: ({ filter }, request) => sumRemoved(follow(request.node.rpc, removeRetained, filter, listOptions(request))),
+    commands: ['retained rm'],
+  }),
+  defineCommand({
+    usage: 'retained rm <filter>',
+    summary: 'delete the messages of an MQTT topic filter',
+    run: async (work, { filter }) => {
+      const result = await sumRemoved(work.follow(removeRetained, filter));
+      work.print(result, `retained messages deleted: ${result.removed}`);
+    },
+  }),
+];
+
+/** What a broker offers to operators. */
+export const brokerContract = contractOf(mqtt, operations);
+
+/** The service for the deny list, on each node with a broker. */
+export const denyContract = contractOf(denyList, operations);
+
+function toQuery(text: string, after: string | undefined): ListQuery {
+  return after === undefined ? text : [text, after];
+}
+
+function listOptions({ options }: OperationRequest): ReturnType<typeof options> {
+  return { timeoutMs: 30_000, ...options() };
+}
+
+/** A payload needs the right to subscribe to its topic. */
+async function* hidePayloads(messages: AsyncIterable<ShownRetained>, caller: RightHolder): AsyncIterable<RetainedRow> {
+  for await (const message of messages) {
+    const { topic, qos } = message;
+    yield caller.allows('subscribe', `/mqtt/${topic.split('/').map(topicSegment).join('/')}`)
+      ? message
+      : { topic, qos };
+  }
+}
+
+async function sumRemoved(counts: AsyncIterable<number>): Promise<{ removed: number }> {
+  let removed = 0;
+  for await (const count of counts) removed += count;
+  return { removed };
+}
+
+function findEnd({ forMs, until }: { readonly forMs?: number; readonly until?: string }): number | undefined {
+  if (until === undefined) return forMs === undefined ? undefined : timeFromNow(forMs);
+  const end = textToTime(until);
+  if (end !== undefined && forMs === undefined) return end;
+  throw new ClusterError(
+    'invalid-options',
+    'give either --for with a time such as 15m, or --until with a date such as 2030-01-31T12:00:00Z',
+  );
+}
+
+function printChange({ print, terminal }: Work, what: string, rule: DenyRule, { missing }: DenyReport): void {
+  print({ ...rule, missing }, `${what} ${denyRuleToLine(rule)}`);
+  if (missing.length === 0) return;
+  terminal.note(`not confirmed by ${missing.join(', ')}; they get the change when they can be reached`);
+}
+
+function noSessionError(id: string): ClusterError {
+  return new ClusterError('not-found', `client ${id} has no session; see scalebus client ls`);
+}

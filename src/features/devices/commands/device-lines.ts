@@ -1,0 +1,57 @@
+import pc from 'picocolors';
+import { toJson } from '../../../core/plain-json.js';
+import { timeToText } from '../../../core/date-text.js';
+import type { DeviceCommandOutcome, DeviceInfo, DeviceLogEntry, DeviceStatus, DeviceValues } from '../api.js';
+
+const colours = { online: pc.green, offline: pc.red, silent: pc.yellow, unknown: pc.dim };
+
+/** One device for a person. */
+export function statusToLine(status: DeviceStatus & Partial<DeviceInfo>, width = 0): string {
+  const { device, state, sinceMs, node, reason, via, edge, labels = {}, disabled } = status;
+  const facts = Object.entries({
+    since: sinceMs === undefined ? undefined : timeToText(sinceMs),
+    on: node,
+    via,
+    behind: edge,
+    reason,
+  });
+  const words = [
+    ...facts.filter(([, value]) => value !== undefined).map((fact) => fact.join(' ')),
+    ...Object.entries(labels).map((label) => label.join('=')),
+    ...(disabled === true ? ['disabled'] : []),
+  ];
+  return `${pc.cyan(toPrintable(device).padEnd(width))}  ${colours[state](state.padEnd(7))}  ${toPrintable(words.join('  '))}`.trimEnd();
+}
+
+/** Everything about one device. */
+export function infoToLines(
+  info: DeviceInfo,
+  { properties, timesMs }: DeviceValues,
+  log: readonly DeviceLogEntry[],
+): readonly string[] {
+  const { registered, parent, settings = {}, secretNames = [], kept = [] } = info;
+  const lines = [
+    `entry     ${registered ? 'in the directory' : 'none'}`,
+    ...(parent === undefined ? [] : [`parent    ${parent}`]),
+    ...Object.entries(settings).map(([name, value]) => `setting   ${name} = ${toJson(value)}`),
+    ...secretNames.map((name) => `secret    ${name}`),
+    ...Object.entries(properties).map(
+      ([name, value]) => `value     ${name} = ${toJson(value)} at ${timeToText(timesMs[name] ?? 0)}`,
+    ),
+    ...kept.map(({ id, name, untilMs }) => `kept      ${name} as ${id} until ${timeToText(untilMs)}`),
+    ...log.map(({ timeMs, node, kind, text }) => `log       ${timeToText(timeMs)} ${node} ${kind}: ${text}`),
+  ];
+  return [statusToLine(info), ...lines.map(toPrintable)];
+}
+
+/** How a command ended. */
+export function outcomeToText(outcome: DeviceCommandOutcome): string {
+  if (outcome.status === 'failed') return `${outcome.reason}: ${outcome.message}`;
+  if (outcome.status === 'kept') return `kept as ${outcome.id}`;
+  return outcome.status === 'sent' ? 'sent' : toJson(outcome.output ?? null);
+}
+
+/** Devices choose their own texts, which must not control the terminal. */
+export function toPrintable(text: string): string {
+  return text.replaceAll(/\p{Cc}/gu, '?');
+}

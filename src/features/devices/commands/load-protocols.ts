@@ -1,0 +1,19 @@
+import { ClusterError } from '../../../core/errors.js';
+import { findExportedProtocol, isModuleName } from '../api/document-protocol.js';
+import { loadDeviceProtocol, type ProtocolSource } from '../products/load-protocol.js';
+import type { DeviceProtocol } from '../api/device.js';
+import { importModule } from '../../../host/commands/import-module.js';
+
+/** One protocol from what a command line names: included protocols, profiles and modules. */
+export async function loadProtocols(given: readonly ProtocolSource[]): Promise<DeviceProtocol> {
+  const sources = given.map(async (source) => {
+    if (typeof source !== 'string' || !isModuleName(source)) return source;
+    const protocol = findExportedProtocol(await importModule(source));
+    if (protocol !== undefined) return protocol;
+    throw new ClusterError(
+      'invalid-options',
+      `${source} has no protocol; write export const protocol = defineDeviceProtocol(…)`,
+    );
+  });
+  return loadDeviceProtocol(await Promise.all(sources));
+}

@@ -1,0 +1,75 @@
+import { optionError } from '../../../core/option-checks.js';
+import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
+import { fields } from '../../../config/kinds.js';
+import { defineGroup, defineLocalCommand } from '../../../host/commands/command.js';
+import { flag, json, optional, repeated, required } from '../../../host/operations/inputs.js';
+import { defineOperation } from '../../../host/operations/operation.js';
+
+const loadProfiles = async (): Promise<ReadonlyMap<string, string>> =>
+  (await import('../profiles/ready-profiles.js')).readyProfiles;
+
+/** What people and tools can ask about protocols and products. It needs no directory. */
+export const protocolOperations = [
+  defineGroup('protocol', 'try device protocols and profiles, without a node'),
+  defineLocalCommand({
+    usage: 'protocol try <protocol>',
+    summary: 'show what a module, a profile or an included protocol makes of messages',
+    flags: fields({
+      topic: flag('--topic <TOPIC>', 'topic of the messages that follow; can be repeated', repeated),
+      hex: flag('--hex <BYTES>', 'a message, such as "aa 01 ff"; can be repeated', repeated),
+      text: flag('--text <TEXT>', 'a message as text; can be repeated', repeated),
+      base64: flag('--base64 <BYTES>', 'a message in Base64; can be repeated', repeated),
+      command: flag('--command <NAME>', 'then show the message of this command'),
+      input: flag('--input <VALUE>', 'input of the command, JSON or a text'),
+      device: flag('--device <PRODUCT/ID>', 'device of the command; default that of the last message'),
+      product: flag('--product <FILE>', 'also check the values against this model'),
+      json,
+    }),
+    noAddress: 'It loads a JavaScript module. It needs no node.',
+    run: async (work, input) => {
+      const { tryProtocol } = await import('./try-protocol.js');
+      if (!(await tryProtocol(work, input.protocol, input))) throw new CommandFailure(exitCodes.failed);
+    },
+  }),
+  defineOperation({
+    summary: 'give the included profiles as YAML, by name',
+    http: 'GET /api/profiles',
+    right: ['view', 'devices'],
+    answer: async () => Object.fromEntries(await loadProfiles()),
+    commands: ['protocol show'],
+  }),
+  defineLocalCommand({
+    usage: 'protocol show <name>',
+    summary: 'print an included profile, as a start for your own',
+    run: async ({ terminal }, { name }) => {
+      const profiles = await loadProfiles();
+      const text = profiles.get(name);
+      if (text === undefined) throw optionError('the profile', `give ${[...profiles.keys()].join(', ')}`, name);
+      terminal.line(text.trimEnd());
+    },
+  }),
+  defineGroup('product', 'read the models of products, without a node'),
+  defineOperation({
+    summary: 'check models of scalebus, JetLinks, Aliyun or DTDL, and give them in the form of scalebus',
+    input: fields({ text: required('YAML or JSON'), name: optional('the name of a product that has none') }),
+    http: 'POST /api/products/check',
+    right: ['manage', 'resources'],
+    audit: false,
+    // A source with a text is never read from the disk.
+    answer: async ({ name = '', text }) =>
+      (await import('../products/product-files.js')).readProductFiles([{ file: name || 'product', text }]),
+    commands: ['product show'],
+  }),
+  defineLocalCommand({
+    usage: 'product show <file>',
+    summary: 'check a model of scalebus, JetLinks, Aliyun or DTDL, and print it as a resource',
+    run: async ({ terminal }, { file }) => {
+      const [{ readProductFiles }, { stringify }] = [
+        await import('../products/product-files.js'),
+        await import('yaml'),
+      ];
+      const documents = (await readProductFiles([file])).map((model) => stringify({ kind: 'product', ...model }));
+      terminal.line(documents.join('---\n').trimEnd());
+    },
+  }),
+];

@@ -1,0 +1,228 @@
+import { finished } from 'node:stream/promises';
+import { Parser } from 'csv-parse';
+import { parse } from 'csv-parse/sync';
+import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
+import { hashText } from '../../../core/hash.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import { textToBytes } from '../../../core/text.js';
+import { decodeTextFile } from '../../../config/text-file.js';
+import { checkEntry } from '../directory/device-entry.js';
+import { toName } from '../directory/device-name.js';
+import type { DeviceEntry } from '../api.js';
+import { type Column, findColumns } from './device-columns.js';
+
+/** A row of a device file, or what is wrong with it. `line` is where it begins. */
+export type DeviceRow = { readonly line: number } & (
+  | { readonly device: string; readonly entry: DeviceEntry }
+  | { readonly fault: string }
+);
+
+/** A file whose header was understood. */
+export interface DeviceFile {
+  readonly columns: readonly Column[];
+  /** They are read when they are asked for, once. */
+  readonly rows: AsyncIterable<DeviceRow>;
+}
+
+interface FileOptions {
+  readonly product?: string | undefined;
+  readonly delimiter?: string | undefined;
+}
+
+interface Header {
+  readonly index: number;
+  readonly delimiter: string;
+  readonly columns: readonly Column[];
+}
+
+/** Lines that may stand above the header, such as a title. */
+const titleLinesMax = 20;
+const chunkBytes = 16_384;
+const hashRange = 2 ** 28;
+const leniently = { relax_column_count: true, relax_quotes: true, record_delimiter: '\n' } as const;
+
+/** Reads a CSV file of devices. All cells stay text. Throws `invalid-value` if the file as a whole cannot be read. */
+export function readDeviceFile(bytes: Uint8Array, given: FileOptions = {}): DeviceFile {
+  if (bytes[0] === 0x50 && bytes[1] === 0x4b && bytes[2] === 3) {
+    throw invalid('this is a workbook or an archive: save it as CSV');
+  }
+  const file = decodeTextFile(bytes);
+  if (file.kind !== 'text') throw invalid(`line ${file.line}: found ${file.found}; expected ${file.expected}`);
+  const text = file.text.replaceAll(/\r\n?/g, '\n');
+  const lines = text.split('\n', titleLinesMax);
+  const header = checkHeader(findHeader(lines, given));
+  const start = lines.slice(0, header.index + 1).join('\n').length + 1;
+  return { columns: header.columns, rows: readRows(textToBytes(text.slice(start)), header, given.product) };
+}
+
+async function* readRows(
+  body: Uint8Array,
+  { index, delimiter, columns }: Header,
+  product: string | undefined,
+): AsyncGenerator<DeviceRow> {
+  const rows: DeviceRow[] = [];
+  const seen = new Map<string, number>();
+  let line = index + 2;
+  const onRecord = (record: readonly string[]): undefined => {
+    // Spreadsheets write ="007" to keep the zeros.
+    const cells = record.map((cell) => cell.trim().replace(/^="(.*)"$/, '$1'));
+    const isSkipped =
+      cells.every((cell) => cell === '') ||
+      cells[0]?.startsWith('# ') === true ||
+      columns.every(({ title }, at) => title === (cells[at] ?? ''));
+    try {
+      if (isSkipped) return;
+      const { device, entry } = readRow(columns, cells, product);
+      if (isFirst(seen, device, entry, line)) rows.push({ line, device, entry });
+    } catch (error) {
+      rows.push({ line, fault: withoutCode(errorText(error)) });
+    } finally {
+      line += record.join('').split('\n').length;
+    }
+  };
+  const parser = new Parser({ ...leniently, delimiter, ltrim: delimiter.trim() !== '', on_record: onRecord });
+  const ending = Promise.allSettled([finished(parser.resume())]);
+  for (let at = 0; at < body.length && parser.writable; at += chunkBytes) {
+    await new Promise((resolve) => void parser.write(body.subarray(at, at + chunkBytes), resolve));
+    yield* rows.splice(0);
+  }
+  parser.end();
+  const [{ status }] = await ending;
+  yield* rows;
+  // The parser's message may quote a secret.
+  if (status === 'rejected') yield { line, fault: 'a quote is not closed, so the rest of the file was not read' };
+}
+
+/** Throws if an earlier row has other values for the device. One number holds its line and a hash, so that millions fit. */
+function isFirst(seen: Map<string, number>, device: string, entry: DeviceEntry, line: number): boolean {
+  const hash = (hashText(JSON.stringify(entry)) >>> 0) % hashRange;
+  const first = seen.get(device);
+  if (first === undefined) seen.set(device, line * hashRange + hash);
+  else if (first % hashRange !== hash) {
+    throw invalid(`${device} is also in line ${Math.floor(first / hashRange)}, with other values`);
+  }
+  return first === undefined;
+}
+
+/** The first line that names a column for the id. A single word such as `Device` is a title, if a fuller header follows. */
+function findHeader(lines: readonly string[], given: FileOptions): Header {
+  const headers = lines.flatMap((text, index) => findHeaderIn(text, index, given) ?? []);
+  const header = headers.find(({ columns }) => columns.filter(({ title }) => title !== '').length > 1) ?? headers[0];
+  if (header !== undefined) return header;
+  throw invalid('no header with a column id was found; begin the file with a line such as product,id,password');
+}
+
+/** The delimiter is the one that gives most columns. */
+function findHeaderIn(text: string, index: number, { delimiter: given, product }: FileOptions): Header | undefined {
+  // After the first line, `sn:123` is an id and no header.
+  const signs = index === 0 ? /[^\p{L}\p{N}"_. ()*#-]/gu : /[^\p{L}\p{N}"_. ()*#:/-]/gu;
+  const delimiters =
+    given === undefined ? new Set([',', ...(text.match(signs) ?? [])]) : [given.replace(/^(?:\\t|tab)$/, '\t')];
+  return Array.from(delimiters, (delimiter) => {
+    const [titles = []] = parse(text, {
+      ...leniently,
+      delimiter,
+      ltrim: delimiter.trim() !== '',
+      skip_records_with_error: true,
+    });
+    return {
+      index,
+      delimiter,
+      columns: findColumns(
+        titles.map((title) => title.trim()),
+        product !== undefined,
+      ),
+    };
+  })
+    .filter(({ columns }) => columns.some(({ field }) => field === 'id'))
+    .toSorted((one, other) => other.columns.length - one.columns.length)[0];
+}
+
+function checkHeader(header: Header): Header {
+  const titles = new Map<string, string>();
+  for (const { field, key, title } of header.columns) {
+    const other = titles.get(`${field} ${key}`);
+    if (other !== undefined && title !== '') {
+      throw invalid(`line ${header.index + 1}: the columns ${other} and ${title} mean the same: rename one`);
+    }
+    titles.set(`${field} ${key}`, title);
+  }
+  return header;
+}
+
+function readRow(
+  columns: readonly Column[],
+  cells: readonly string[],
+  defaultProduct: string | undefined,
+): { device: string; entry: DeviceEntry } {
+  const stray = cells.findIndex((cell, index) => cell !== '' && (columns[index]?.title ?? '') === '');
+  if (stray > 0) throw invalid(`cell ${stray + 1} has no column; put text with a delimiter in quotes`);
+  const pairs = (wanted: Column['field']): (readonly [string, string])[] =>
+    columns.flatMap(({ field, key, title }, index) =>
+      field === wanted && title !== '' && (cells[index] ?? '') !== '' ? [[key, cells[index] ?? ''] as const] : [],
+    );
+  const one = (field: Column['field']): string | undefined => pairs(field)[0]?.[1];
+  const device = readName(one('product') ?? defaultProduct, one('id'));
+  const parent = one('parent');
+  if (isRounded(parent)) throw roundedError(`the parent to ${parent}`);
+  for (const [name, secret] of pairs('secret')) checkSecret(name, secret);
+  const enabled = readFlag(one('enabled'));
+  const entry = withoutUndefined({
+    parent: parent === undefined || parent.includes('/') ? parent : `${device.slice(0, device.indexOf('/'))}/${parent}`,
+    labels: Object.fromEntries([...readLabels(one('labels')), ...pairs('label')]),
+    settings: Object.fromEntries(pairs('setting')),
+    secrets: Object.fromEntries(pairs('secret')),
+    disabled: enabled === undefined ? readFlag(one('disabled')) : !enabled,
+  });
+  checkEntry(device, entry);
+  return { device, entry };
+}
+
+function isRounded(cell = ''): boolean {
+  return /^\d([.,]\d+)?E\+\d+$/i.test(cell);
+}
+
+function roundedError(what: string): ClusterError {
+  return invalid(`a spreadsheet has rounded ${what}: format the column as text`);
+}
+
+function checkSecret(name: string, secret: string): void {
+  if (isRounded(secret)) throw roundedError(`the secret ${name}`);
+  // A password that begins with a quote takes all rows up to the next quote.
+  if (name === 'password' && secret.includes('\n')) {
+    throw invalid(
+      `the password goes over ${secret.split('\n').length} lines: put it in quotes, and write its own quotes twice`,
+    );
+  }
+}
+
+function readName(product: string | undefined, id: string | undefined): string {
+  if (id === undefined) throw invalid('the id is empty');
+  if (isRounded(id)) throw roundedError(`the id to ${id}`);
+  if (product !== undefined && id.startsWith(`${product}/`)) {
+    throw invalid(`${id} has its product twice: give it only in the id, or only beside it`);
+  }
+  if (product === undefined && !id.includes('/')) {
+    throw invalid(`${id} has no product: fill the column product, or give --product`);
+  }
+  return toName(product === undefined ? id : { product, id });
+}
+
+function readLabels(text = ''): readonly (readonly [string, string])[] {
+  const words = text.split(/[,;|]/).filter((word) => word.trim() !== '');
+  return words.map((word) => {
+    const [, name = word, value = 'true'] = /^([^=:]+)[=:](.*)$/s.exec(word) ?? [];
+    return [name.trim(), value.trim()];
+  });
+}
+
+function readFlag(text: string | undefined): boolean | undefined {
+  if (text === undefined) return undefined;
+  if (/^(true|yes|y|1|x)$/i.test(text)) return true;
+  if (/^(false|no|n|0)$/i.test(text)) return false;
+  throw invalid(`${text} is neither true nor false`);
+}
+
+function invalid(message: string): ClusterError {
+  return new ClusterError('invalid-value', message);
+}

@@ -1,0 +1,209 @@
+import { base64ToBytes } from '../../../core/base64.js';
+import { ClusterError, errorText } from '../../../core/errors.js';
+import { optionError } from '../../../core/option-checks.js';
+import { toJson } from '../../../core/plain-json.js';
+import { bytesToText, textToBytes } from '../../../core/text.js';
+import { GuardedProtocol } from '../gateway/guarded-protocol.js';
+import { CheckedProduct } from '../models/checked-product.js';
+import { hexToBytes } from '../../../expression/built-in-functions.js';
+import { silentLogger } from '../../../core/logger.js';
+import { Framer } from '../network/framing/framer.js';
+import { readProductFiles } from '../products/product-files.js';
+import type {
+  DecodedItem,
+  DeviceClient,
+  DeviceOrigin,
+  DeviceProtocol,
+  DeviceRef,
+  TransportMessage,
+} from '../api/device.js';
+import { noMetrics } from '../../../io/metrics/no-metrics.js';
+import type { Checked, Product } from '../api/product.js';
+import type { Work } from '../../../host/commands/command.js';
+import { loadProtocols } from './load-protocols.js';
+
+/** A flag whose position matters. */
+type TrialStep = Work['typed'][number];
+
+/** The other flags of `scalebus protocol try`. */
+export interface TrialFlags {
+  readonly command?: string;
+  readonly input?: string;
+  readonly device?: string;
+  readonly product?: string;
+}
+
+/** `scalebus protocol try`: all messages come from one connection. Resolves with false if one of them is refused. */
+export async function tryProtocol(work: Work, source: string, flags: TrialFlags): Promise<boolean> {
+  const steps = work.typed.filter(({ flag }) => ['topic', 'hex', 'text', 'base64'].includes(flag));
+  const protocol = await loadProtocols(source.split(','));
+  if (flags.command === undefined && steps.every(({ flag }) => flag === 'topic')) {
+    throw new ClusterError('invalid-options', 'give a message with --hex, --text or --base64, or give --command');
+  }
+  const models = await readProductFiles(flags.product === undefined ? [] : [flags.product]);
+  const products = models.map((model) => new CheckedProduct(model, { metrics: noMetrics, logger: silentLogger }));
+  const trial = new Trial(protocol, products, (fields) => work.print(fields, toLine(fields)));
+  let topic = steps.find(({ flag }) => flag === 'topic')?.text;
+  for (const step of steps) {
+    if (step.flag === 'topic') topic = step.text;
+    else trial.receive(topic, toBytes(step));
+  }
+  trial.end();
+  if (flags.command !== undefined) {
+    trial.command(flags.command, work.toValue(flags.input), flags.device);
+  }
+  return !trial.hasFailed;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+class Trial {
+  hasFailed = false;
+  readonly #protocol: GuardedProtocol;
+  readonly #products: readonly Product[];
+  readonly #print: (fields: Fields) => void;
+  readonly #framer: Framer | undefined;
+  readonly #hasDelimiter: boolean;
+  readonly #heard: DeviceOrigin[] = [];
+  readonly #client: DeviceClient = {
+    clientId: 'try',
+    remote: 'try',
+    user: undefined,
+    allows: () => true,
+    listen: () => undefined,
+    send: () => Promise.resolve(),
+    close: () => undefined,
+  };
+
+  constructor(protocol: DeviceProtocol, products: readonly Product[], print: (fields: Fields) => void) {
+    this.#protocol = new GuardedProtocol(protocol, silentLogger);
+    this.#products = products;
+    this.#print = print;
+    this.#framer = protocol.frame && new Framer(protocol.frame);
+    this.#hasDelimiter = protocol.frame?.delimiter !== undefined;
+  }
+
+  /** Bytes without a topic are cut into frames, as on TCP. Nobody types the delimiter behind a message, so it is added. */
+  receive(topic: string | undefined, bytes: Uint8Array): void {
+    if (topic !== undefined || this.#framer === undefined) return this.#decode(topic ?? '', bytes);
+    const why = this.#framer.push(this.#framer.wrap(bytes) ?? bytes, (frame) => this.#decode('', frame));
+    return why === undefined ? undefined : this.#fail('refused', why);
+  }
+
+  end(): void {
+    const left = this.#framer?.waitingBytes ?? 0;
+    if (left > 0) {
+      this.#fail(
+        'incomplete',
+        `${left} bytes wait for ${this.#hasDelimiter ? 'a delimiter' : 'the rest of their frame'}`,
+      );
+    }
+  }
+
+  command(name: string, given: unknown, named: string | undefined): void {
+    const { device, via } =
+      this.#heard.findLast((one) => named === undefined || toName(one.device) === named) ?? toOrigin(named);
+    const checked = this.#findProduct(device)?.checkCommand(name, given) ?? { value: given, why: undefined };
+    if (checked.why !== undefined) return this.#fail('refused', checked.why);
+    const message = this.#protocol.encode(
+      device,
+      { id: '1', sequence: 1, name, input: checked.value, via },
+      this.#client,
+    );
+    return 'fault' in message ? this.#fail('refused', message.why) : this.#send(message);
+  }
+
+  #decode(topic: string, payload: Uint8Array): void {
+    const decoded = this.#protocol.decode({ topic, payload, qos: 0, headers: {} }, this.#client);
+    if ('fault' in decoded) {
+      this.#fail(
+        'refused',
+        decoded.fault === 'topic-invalid' && topic === '' ? `give --topic: ${decoded.why}` : decoded.why,
+      );
+      return;
+    }
+    const items = [decoded].flat();
+    if (items.length === 0) this.#print({ kind: 'accepted' });
+    for (const item of items) this.#show(item);
+  }
+
+  #show(item: DecodedItem): void {
+    if (item.kind === 'send') return this.#send(item.message);
+    if (item.kind === 'more') {
+      const rest = this.#protocol.readMore(item.read, this.#client);
+      return 'fault' in rest ? this.#fail('refused', rest.why) : [rest].flat().forEach((next) => this.#show(next));
+    }
+    this.#heard.push(item);
+    if (item.kind === 'login') return this.#print({ kind: item.kind, device: toName(item.device) });
+    const { kind, device, via, timeMs, onlineForMs, ...content } = item;
+    const product = this.#findProduct(device);
+    let checked: Checked<unknown> | undefined;
+    if (item.kind === 'report') checked = product?.checkReport(item.properties);
+    if (item.kind === 'event') checked = product?.checkEvent(item.event, item.data);
+    const converted = checked && { [kind === 'report' ? 'properties' : 'data']: checked.value };
+    this.#print({
+      kind,
+      device: toName(device),
+      ...content,
+      ...converted,
+      via: via && toName(via),
+      timeMs,
+      onlineForMs,
+    });
+    return checked?.why === undefined ? undefined : this.#fail('invalid', checked.why);
+  }
+
+  #send({ topic, payload }: TransportMessage): void {
+    const text = bytesToText(payload);
+    const isText = !/[\0-\x1f\x7f\ufffd]/.test(text);
+    const hex = Array.from(payload, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
+    this.#print({
+      kind: 'send',
+      ...(this.#framer === undefined && topic !== '' && { topic }),
+      ...(isText ? { text } : { hex }),
+    });
+  }
+
+  #findProduct({ product }: DeviceRef): Product | undefined {
+    const found = this.#products.find(({ model }) => model.name === product);
+    if (found === undefined && this.#products.length > 0) {
+      this.#fail('unchecked', `--product has no product ${product}`);
+    }
+    return found;
+  }
+
+  #fail(kind: string, why: string): void {
+    this.hasFailed = true;
+    this.#print({ kind, why });
+  }
+}
+
+function toBytes({ flag, text }: TrialStep): Uint8Array {
+  if (flag === 'text') return textToBytes(text);
+  try {
+    return flag === 'hex' ? hexToBytes(text) : base64ToBytes(text);
+  } catch (cause) {
+    throw new ClusterError('invalid-options', `--${flag}: ${errorText(cause)}`, { cause });
+  }
+}
+
+function toOrigin(name: string | undefined): DeviceOrigin {
+  const [, product, id] = /^([^/]+)\/(.+)$/.exec(name ?? '') ?? [];
+  if (product === undefined || id === undefined) throw optionError('--device', 'give PRODUCT/ID', name);
+  return { device: { product, id } };
+}
+
+function toName({ product, id }: DeviceRef): string {
+  return `${product}/${id}`;
+}
+
+const labelled: ReadonlySet<string> = new Set(['via', 'timeMs', 'onlineForMs', 'commandId', 'success']);
+
+function toLine(fields: Fields): string {
+  return Object.entries(fields)
+    .filter(([, value]) => value !== undefined)
+    .map(
+      ([name, value]) => `${labelled.has(name) ? `${name}=` : ''}${typeof value === 'string' ? value : toJson(value)}`,
+    )
+    .join(' ');
+}

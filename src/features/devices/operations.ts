@@ -1,0 +1,397 @@
+import { call, stream } from '../../cluster/rpc/contract.js';
+import { timeToText } from '../../core/date-text.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { toJson } from '../../core/plain-json.js';
+import { readSecretPairs } from '../../host/commands/read-pairs.js';
+import { ask, follow, requireService } from '../../host/operations/ask-nodes.js';
+import { errorToBody, itemEvents, type Live, liveItems } from '../../host/operations/live.js';
+import type { Asker, OperationRequest } from '../../host/operations/operation-request.js';
+import { choice, data, duration, fields } from '../../config/kinds.js';
+import { defineCommand, defineGroup } from '../../host/commands/command.js';
+import {
+  anyText,
+  flag,
+  names,
+  optional,
+  pairs,
+  repeated,
+  required,
+  toggle,
+  unchecked,
+} from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { eachPage, page } from '../../host/operations/paging.js';
+import { contractOf, defineWire, idempotent, type WireInput, type WireOutput } from '../../host/operations/wire.js';
+import type {
+  DeviceCommandOptions,
+  DeviceCommandOutcome,
+  DeviceCommandResult,
+  DeviceEntry,
+  DeviceFilter,
+  DeviceHistoryOptions,
+  DeviceInfo,
+  DeviceLogEntry,
+  DevicePage,
+  DevicePoint,
+  DeviceQuery,
+  DeviceState,
+  DeviceStatus,
+  DeviceValues,
+} from './api.js';
+import { infoToLines, outcomeToText, statusToLine, toPrintable } from './commands/device-lines.js';
+import { protocolOperations } from './commands/protocol-commands.js';
+
+/** A caller that acts for a user limits the call to the user's devices, as in the right `devices`. */
+type Scoped<Input> = Input & { readonly scope?: readonly string[] | undefined };
+
+/** A call about one device. */
+export type AboutDevice<More = unknown> = Scoped<{ readonly device: string } & More>;
+
+type Command = Omit<DeviceCommandOptions, 'signal'> & { readonly name: string; readonly input?: unknown };
+
+const service = {
+  name: 'scalebus.devices',
+  version: '1.0.0',
+  absent: { code: 'not-found', text: 'no node keeps devices: start one with --mqtt or with a listener' },
+} as const;
+const list = defineWire(service, 'list', call<Scoped<DeviceQuery> | undefined, DevicePage>(idempotent));
+const watch = defineWire(service, 'watch', stream<Scoped<DeviceFilter> | undefined, DeviceStatus>());
+const get = defineWire(service, 'get', call<AboutDevice, DeviceInfo>(idempotent));
+const read = defineWire(service, 'read', call<AboutDevice, DeviceValues>(idempotent));
+const log = defineWire(service, 'log', call<AboutDevice, readonly DeviceLogEntry[]>(idempotent));
+const history = defineWire(
+  service,
+  'history',
+  call<AboutDevice<DeviceHistoryOptions>, readonly DevicePoint[]>(idempotent),
+);
+const command = defineWire(service, 'command', call<AboutDevice<Command>, DeviceCommandResult>());
+const commandAll = defineWire(
+  service,
+  'commandAll',
+  stream<Scoped<Command & { filter: DeviceFilter }>, DeviceCommandOutcome & { readonly device: string }>(),
+);
+const put = defineWire(
+  service,
+  'put',
+  call<AboutDevice<{ entry?: DeviceEntry }>, 'added' | 'changed' | 'unchanged'>(idempotent),
+);
+
+const view = { right: ['view', 'devices'] } as const;
+const manage = { right: ['manage', 'devices'] } as const;
+const device = required('product/id');
+const viewOne = { ...view, input: fields({ device }), send: inScope<{ device: string }>, commands: ['device info'] };
+const changeOne = {
+  ...manage,
+  input: fields({ device }),
+  send: inScope<{ device: string }>,
+  audit: ['device'],
+} as const;
+const product = flag('--product <NAME>', 'only devices of this product');
+const labels = flag('--label <NAME=VALUE>', 'only devices with this label; can be repeated', pairs('label'));
+const filter = {
+  product,
+  parent: optional('only devices behind this one'),
+  label: optional('each as name=value', names),
+};
+const commandFields = {
+  name: required('the command'),
+  input: optional('its input', data()),
+  timeoutMs: optional('longest wait for the device, such as 30s', duration({ least: 0 })),
+  wait: optional('replied or sent', unchecked<'replied' | 'sent'>(anyText)),
+  ifOffline: optional('fail or keep', unchecked<'fail' | 'keep'>(anyText)),
+  keepMs: optional('how long a command is kept, such as 1h', duration({ least: 0 })),
+};
+
+/** What people and tools can ask about devices. */
+export const operations = [
+  defineGroup('device', 'list, import and command devices'),
+  defineOperation({
+    ...view,
+    summary: 'list devices with their states',
+    input: fields({
+      ...filter,
+      state: optional('online, offline, silent or unknown', unchecked<DeviceState>(anyText)),
+      search: optional('a part of the name'),
+      ...page,
+    }),
+    wire: list,
+    send: toFilter,
+    http: 'GET /api/devices',
+    commands: ['device ls'],
+  }),
+  defineOperation({
+    ...view,
+    summary: 'count the devices in each state',
+    input: fields(filter),
+    wire: defineWire(service, 'count', call<Scoped<DeviceFilter> | undefined, Record<DeviceState, number>>(idempotent)),
+    send: toFilter,
+    http: 'GET /api/devices/count',
+  }),
+  defineCommand({
+    usage: 'device ls',
+    summary: 'list devices with their states',
+    flags: fields({
+      product,
+      labels,
+      state: flag('--state <STATE>', 'only devices in this state', choice(['online', 'offline', 'silent', 'unknown'])),
+    }),
+    run: async (work, query) => {
+      let isEmpty = true;
+      for await (const { devices } of eachPage((after) => work.ask(list, { ...query, limit: 1000, after }))) {
+        const width = Math.min(40, Math.max(...devices.map((one) => one.device.length)));
+        for (const info of devices) work.print(info, statusToLine(info, width));
+        isEmpty &&= devices.length === 0;
+      }
+      if (isEmpty) work.hint('no device matches');
+    },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'give the states of devices, and then each change',
+    input: fields(filter),
+    wire: watch,
+    http: 'GET /api/devices/live',
+    events: itemEvents,
+    answer: (input, request) => followInScope(request, watch, toFilter(input, request.caller)),
+    commands: ['device watch'],
+  }),
+  defineCommand({
+    usage: 'device watch',
+    summary: 'print the states of devices, and then each change',
+    flags: fields({ product, labels }),
+    run: async (work, query) => {
+      try {
+        for await (const status of work.follow(watch, query)) work.print(status, statusToLine(status));
+        throw new ClusterError('link-lost', 'the node that served the watch has stopped');
+      } catch (error) {
+        if (!work.terminal.signal.aborted) throw error;
+      }
+    },
+  }),
+  defineOperation({ ...viewOne, summary: 'show the state of a device', wire: get, http: 'GET /api/devices/get' }),
+  defineOperation({ ...viewOne, summary: 'show its latest values', wire: read, http: 'GET /api/devices/read' }),
+  defineOperation({ ...viewOne, summary: 'show what happened to it', wire: log, http: 'GET /api/devices/log' }),
+  defineCommand({
+    usage: 'device info <device>',
+    summary: 'show state, entry, latest values and log of product/id',
+    run: async (work, one) => {
+      const [info, values, entries] = await Promise.all([work.ask(get, one), work.ask(read, one), work.ask(log, one)]);
+      if (!info.registered && info.node === undefined && info.kept === undefined) throw unknownDevice(one.device);
+      work.print({ ...info, ...values, log: entries }, infoToLines(info, values, entries).join('\n'));
+    },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'show earlier reports of a device',
+    input: fields({
+      device,
+      from: flag('--from <TIME>', 'a date, or a duration before now such as 2h'),
+      to: flag('--to <TIME>', 'the end; now by default'),
+      every: flag('--every <DURATION>', 'one point of means for each period, such as 5m'),
+      stream: flag('--stream <NAME>', 'the stream to read'),
+      bridge: flag('--bridge <NAME>', 'read the database of this bridge'),
+    }),
+    wire: history,
+    http: 'GET /api/devices/history',
+    answer: async (input, request): Promise<{ points: readonly DevicePoint[]; hint?: string }> => {
+      if (input.stream !== undefined) request.caller.require('follow', input.stream);
+      if (input.bridge !== undefined) request.caller.require('view', 'bridges');
+      try {
+        return { points: await request.ask(history, inScope(input, request.caller)) };
+      } catch (error) {
+        const { code, message } = errorToBody(error);
+        if (code !== 'not-found') throw error;
+        return { points: [], hint: message };
+      }
+    },
+    cli: {
+      usage: 'device history <device>',
+      lines: ({ timeMs, properties }) => `${timeToText(timeMs)}  ${toJson(properties)}`,
+    },
+    differs:
+      '`stream` needs the right `follow`, and `bridge` the right to view bridges; `hint` says what to do if nothing records',
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'send a command to a device',
+    input: fields({ device, ...commandFields }),
+    wire: command,
+    http: 'POST /api/devices/command',
+    audit: ['device', 'name'],
+    recorded: { isFrequent: true },
+    // The wait for the device ends first, because its error says more.
+    answer: (input, { node, caller }) =>
+      ask(node.rpc, command, inScope(input, caller), { timeoutMs: (input.timeoutMs ?? 10_000) + 5000 }),
+    commands: ['device command'],
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'send a command to all devices that match, until the client goes away',
+    input: fields({ ...filter, product: required('a product, or * for all'), ...commandFields }),
+    wire: commandAll,
+    http: 'POST /api/devices/command-all',
+    events: itemEvents,
+    audit: ['product', 'parent', 'label', 'filter', 'name'],
+    answer: (input, request) => {
+      const { product: given, parent, labels: wanted, ...rest } = toFilter(input, request.caller);
+      const chosen = withoutUndefined({ product: given === '*' ? undefined : given, parent, labels: wanted });
+      return followInScope(request, commandAll, { ...rest, filter: chosen });
+    },
+    commands: ['device command'],
+  }),
+  defineCommand({
+    usage: 'device command <device> <name> [input]',
+    summary: "send a command to product/id, or to all of 'product/*' or '*'",
+    flags: fields({
+      labels,
+      wait: flag('--wait <UNTIL>', 'when the command is done', choice(['replied', 'sent'])),
+      keepMs: flag('--keep <DURATION>', 'keep the command for a device that is away, such as 1h', duration()),
+    }),
+    run: async (work, { device: target, name, input, labels: wanted, wait, keepMs }) => {
+      const { timeoutMs } = work;
+      const ifOffline = keepMs === undefined ? undefined : ('keep' as const);
+      const sent = withoutUndefined({ name, input: work.toValue(input), timeoutMs, wait, ifOffline, keepMs });
+      if (target !== '*' && !target.endsWith('/*')) {
+        if (Object.keys(wanted).length > 0) {
+          throw new ClusterError('invalid-options', "with --label, give '*' or 'product/*' as the device");
+        }
+        // Longer than the command, so that its reason arrives.
+        const result = await work.ask(command, { device: target, ...sent }, { timeoutMs: timeoutMs + 15_000 });
+        return work.print(result, outcomeToText(result));
+      }
+      const chosen = { ...(target === '*' ? {} : { product: target.slice(0, -2) }), labels: wanted };
+      let [all, failed] = [0, 0];
+      for await (const outcome of work.follow(commandAll, { filter: chosen, ...sent })) {
+        all += 1;
+        if (outcome.status === 'failed') failed += 1;
+        work.print(outcome, toPrintable(`${outcome.device}  ${outcomeToText(outcome)}`));
+      }
+      if (all === 0) throw new ClusterError('not-found', 'no device matches; see scalebus device ls');
+      if (failed > 0) throw new ClusterError('remote', `the command failed for ${failed} of ${all} devices`);
+      return undefined;
+    },
+  }),
+  defineOperation({
+    summary: 'wait for the result of a command that is kept',
+    wire: defineWire(service, 'result', call<AboutDevice<{ id: string }>, DeviceCommandResult>(idempotent)),
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'add a device to the directory, or change its entry',
+    input: fields({ device, entry: optional('labels, settings, secrets, parent, disabled', unchecked<DeviceEntry>()) }),
+    wire: put,
+    http: 'POST /api/devices/put',
+    audit: ['device'],
+    recorded: { isFrequent: true },
+    answer: async (input, request) => {
+      // Commands travel through the parent, so it must be one of the caller's devices too.
+      const parent = readField(input.entry, 'parent');
+      if (request.caller.deviceScope !== undefined && typeof parent === 'string' && parent !== '') {
+        await request.ask(get, inScope({ device: parent }, request.caller));
+      }
+      return request.ask(put, inScope(input, request.caller));
+    },
+    commands: ['device put', 'device import'],
+    differs: 'one device in each request',
+  }),
+  defineCommand({
+    usage: 'device import <file>',
+    summary: 'add or change the devices of a CSV file',
+    flags: fields({
+      product: flag('--product <NAME>', 'the product of rows that name none'),
+      delimiter: flag('--delimiter <TEXT>', 'what separates the cells; found in the header by default'),
+    }),
+    run: async (work, { file, ...format }) => {
+      await work.require(service);
+      const { importDevices } = await import('./commands/import-devices.js');
+      await importDevices(work, file, format, (row) => work.ask(put, row));
+    },
+  }),
+  defineCommand({
+    usage: 'device put <device>',
+    summary: 'add or change one device',
+    flags: fields({
+      parent: flag('--parent <DEVICE>', 'the device that it sits behind'),
+      labels: flag('--label <NAME=VALUE>', 'set a label; can be repeated', pairs('label')),
+      settings: flag('--setting <NAME=VALUE>', 'set a setting; can be repeated', pairs('setting')),
+      secrets: flag('--secret <NAME=VALUE>', 'set a secret, such as password; can be repeated', repeated),
+      disable: flag('--disable', 'disconnect it and refuse its logins', toggle),
+      enable: flag('--enable', 'let it log in again', toggle),
+    }),
+    run: async (work, { device: name, secrets, disable, enable, ...rest }) => {
+      const disabled = enable || disable ? { disabled: !enable } : {};
+      const entry = { ...rest, secrets: readSecretPairs(secrets, 'secret'), ...disabled };
+      const result = await work.ask(put, { device: name, entry });
+      work.print({ device: name, result }, `${name} ${result}`);
+    },
+  }),
+  defineOperation({
+    ...changeOne,
+    summary: 'disconnect a device',
+    wire: defineWire(service, 'kick', call<AboutDevice, boolean>()),
+    http: 'POST /api/devices/kick',
+    cli: {
+      usage: 'device kick <device>',
+      show: ({ print }, wasOnline, one) => {
+        if (!wasOnline) throw new ClusterError('not-found', `device ${one.device} is not online`);
+        print({ ...one, kicked: true }, `disconnected ${one.device}`);
+      },
+    },
+  }),
+  defineOperation({
+    ...changeOne,
+    summary: 'forget a device and disconnect it',
+    wire: defineWire(service, 'remove', call<AboutDevice, boolean>()),
+    http: 'POST /api/devices/remove',
+    cli: {
+      usage: 'device rm <device>',
+      show: ({ print }, wasKnown, one) => {
+        if (!wasKnown) throw unknownDevice(one.device);
+        print({ ...one, removed: true }, `removed ${one.device}`);
+      },
+    },
+  }),
+  ...protocolOperations,
+];
+
+/** The service of every node that has a gateway or uses `node.devices`. */
+export const devicesContract = contractOf(service, operations);
+
+function inScope<Input>(input: Input, { deviceScope }: Asker): Scoped<Input> {
+  return { ...input, scope: deviceScope };
+}
+
+function toFilter<Input extends { readonly label?: readonly string[] }>(
+  { label, ...rest }: Input,
+  asker: Asker,
+): Scoped<Omit<Input, 'label'> & Pick<DeviceFilter, 'labels'>> {
+  const given = label?.map((pair) => pair.split(/=(.*)/s, 2));
+  if (given?.some(({ length }) => length < 2) === true) {
+    throw new ClusterError('invalid-options', 'give a label as name=value');
+  }
+  return inScope({ ...rest, ...(given === undefined ? {} : { labels: Object.fromEntries(given) }) }, asker);
+}
+
+/** Ends when the caller loses the right, or gets other devices. */
+function followInScope<W extends typeof watch | typeof commandAll>(
+  { node, clock, caller }: OperationRequest,
+  wire: W,
+  input: WireInput<W>,
+): Live<WireOutput<W>> {
+  requireService(node.rpc, service);
+  const scope = String(caller.deviceScope);
+  return liveItems(clock, async function* readItems(cancel) {
+    for await (const item of follow(node.rpc, wire, input, { cancel })) {
+      caller.require(wire === watch ? 'view' : 'manage', 'devices');
+      if (String(caller.deviceScope) !== scope) {
+        throw new ClusterError('unauthorized', 'the right devices has changed: ask again');
+      }
+      yield item;
+    }
+  });
+}
+
+function unknownDevice(name: string): ClusterError {
+  return new ClusterError('not-found', `the cluster knows no device ${name}; see scalebus device ls`);
+}

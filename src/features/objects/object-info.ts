@@ -1,0 +1,16 @@
+import type { KeyPlacement, RoleInfo } from '../../state/placement/api.js';
+
+/** A type of objects on one node. */
+export interface TypeInfo extends RoleInfo {
+  readonly type: string;
+  /** Objects whose state is decoded. */
+  readonly loaded: number;
+}
+
+/** Where an object is. Only its owner gives `stored`, and only if the object has a record. */
+export interface ObjectInfo extends KeyPlacement {
+  readonly stored?: {
+    readonly bytes: number;
+    readonly reminders: readonly { readonly name: string; readonly atMs: number; readonly failures: number }[];
+  };
+}

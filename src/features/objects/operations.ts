@@ -1,0 +1,110 @@
+import { call } from '../../cluster/rpc/contract.js';
+import { ClusterError, errorText } from '../../core/errors.js';
+import { toJson } from '../../core/plain-json.js';
+import { askEach } from '../../host/operations/ask-nodes.js';
+import { data, fields } from '../../config/kinds.js';
+import { defineCommand, defineGroup, type GuestWork } from '../../host/commands/command.js';
+import { optional, required } from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import { objectToLines, rowToLine, type TypeRow } from './commands/object-lines.js';
+import type { ObjectAddress } from './node-objects.js';
+import type { ObjectInfo, TypeInfo } from './object-info.js';
+
+type ObjectCall = ObjectAddress & { readonly method: string; readonly input?: unknown };
+
+const service = { name: 'scalebus.objects', version: '1.0.0' } as const;
+const types = defineWire(service, 'types', call<void, readonly TypeInfo[]>(idempotent));
+const info = defineWire(service, 'info', call<ObjectAddress, ObjectInfo>(idempotent));
+const callObject = defineWire(service, 'call', call<ObjectCall, unknown>());
+const address = { type: required('the type'), key: required('the key of the object') };
+
+/** What people and tools can ask about keyed objects. */
+export const operations = [
+  defineGroup('objects', 'inspect and call keyed objects'),
+  defineOperation({
+    summary: 'list the types of keyed objects on each node',
+    wire: types,
+    http: 'GET /api/objects',
+    right: ['view', 'objects'],
+    answer: (_input, { node, options }) => askEach(node.rpc, types, undefined, options()),
+    commands: ['objects ls'],
+  }),
+  defineCommand({
+    usage: 'objects ls',
+    summary: 'list the types, with their objects and slots on each node',
+    run: async (work) => {
+      const rows = await readRows(work);
+      if (rows.length === 0) work.hint('no node defines a type of objects; see node.objects.define');
+      for (const row of rows) work.print(row, rowToLine(row));
+    },
+  }),
+  defineOperation({
+    summary: 'show who owns one object, and what is stored',
+    input: fields(address),
+    wire: info,
+    http: 'GET /api/objects/{type}',
+    right: ['view', 'objects'],
+    answer: (input, { ask }) => askOwner((at) => ask(info, input, at)),
+    commands: ['objects info'],
+  }),
+  defineCommand({
+    usage: 'objects info <type> [key]',
+    summary: 'show a type, or who owns one object and why',
+    run: async (work, { type, key }) => {
+      const rows = await rowsOfType(work, type);
+      if (key === undefined) return rows.forEach((row) => work.print(row, rowToLine(row)));
+      const found = await askOwner((at) => work.ask(info, { type, key }, { node: rows[0].node, ...at }));
+      return work.print({ type, key, ...found }, objectToLines(found));
+    },
+  }),
+  defineOperation({
+    summary: 'call a method of an object',
+    input: fields({ ...address, method: required('the method'), input: optional('the input of the method', data()) }),
+    wire: callObject,
+    http: 'POST /api/objects/{type}/{method}',
+    right: ['manage', 'objects'],
+    audit: ['key'],
+    recorded: { isFrequent: true },
+    commands: ['objects call'],
+  }),
+  defineCommand({
+    usage: 'objects call <type> <key> <method> [input]',
+    summary: 'call a method of an object',
+    run: async (work, { type, key, method, input }) => {
+      const asked = { type, key, method, input: work.toValue(input) };
+      const { name } = work.guest.host;
+      const node = (await work.nodesOf(service)).includes(name) ? name : (await rowsOfType(work, type))[0].node;
+      work.terminal.line(toJson((await work.ask(callObject, asked, { node })) ?? null));
+    },
+  }),
+];
+
+/** The service of every node that uses keyed objects. */
+export const objectsContract = contractOf(service, operations);
+
+/** Only the owner knows what is stored. */
+async function askOwner(ask: (at: { readonly node?: string }) => Promise<ObjectInfo>): Promise<ObjectInfo> {
+  const seen = await ask({});
+  return seen.owner === undefined ? seen : ask({ node: seen.owner });
+}
+
+/** A node that does not answer is named, and the others are still shown. */
+async function readRows({ ask, nodesOf, terminal }: GuestWork): Promise<readonly TypeRow[]> {
+  const answers = (await nodesOf(service)).map((node) =>
+    ask(types, undefined, { node }).then(
+      (found) => found.map((one) => Object.assign({ node }, one)),
+      (error: unknown) => {
+        terminal.note(`node ${node} did not answer: ${errorText(error)}`);
+        return [];
+      },
+    ),
+  );
+  return (await Promise.all(answers)).flat().toSorted((left, right) => left.type.localeCompare(right.type));
+}
+
+async function rowsOfType(work: GuestWork, type: string): Promise<readonly [TypeRow, ...TypeRow[]]> {
+  const [first, ...others] = (await readRows(work)).filter((row) => row.type === type);
+  if (first !== undefined) return [first, ...others];
+  throw new ClusterError('not-found', `no node defines the object type ${type}; see scalebus objects ls`);
+}

@@ -1,0 +1,48 @@
+import { ClusterError } from '../../../core/errors.js';
+import { NodeClock } from '../../../io/nodejs/node-clock.js';
+import { sendMqttLoad } from '../mqtt-load.js';
+import { type LoadRequest, type LoadResult, operate, operationsContract } from '../operations-contract.js';
+import type { GuestWork } from '../../../host/commands/command.js';
+import { readSecretPairs } from '../../../host/commands/read-pairs.js';
+
+/** `scalebus bench`: measures each kind of work with one message at a time, and with many. */
+export async function measureCluster(
+  work: GuestWork,
+  targets: { readonly to?: string; readonly mqtt?: string },
+  given: Omit<LoadRequest, 'kind' | 'to'>,
+): Promise<void> {
+  const { guest, terminal } = work;
+  const { name } = guest.host;
+  const other = targets.to ?? (await guest.instances(operationsContract.name)).find(({ node }) => node !== name)?.node;
+  if (other === undefined && targets.mqtt === undefined) {
+    throw new ClusterError('not-found', 'there is nothing to measure: start a second node, or give --mqtt');
+  }
+  const loads = Array.from(new Set([1, given.inFlight]), (inFlight) => ({ ...given, inFlight }));
+  const sender = { node: name, timeoutMs: 2 * given.durationMs + work.timeoutMs };
+  if (other !== undefined) {
+    for (const kind of ['events', 'calls'] as const) {
+      for (const load of loads) {
+        const request = { kind, from: name, to: other, ...load };
+        show(work, { ...request, ...(await operate(guest, sender, 'sendLoad', request)) });
+      }
+    }
+  }
+  if (targets.mqtt === undefined) return terminal.note('give --mqtt HOST:PORT to measure the broker too');
+  const [from = '', to = from] = targets.mqtt.split(',');
+  const text = work.variable('SCALEBUS_MQTT_LOGIN');
+  const [user] = Object.entries(readSecretPairs(text === undefined ? [] : [text], 'user'));
+  const login = user === undefined ? {} : { username: user[0], password: user[1] };
+  for (const load of loads) {
+    const result = await sendMqttLoad(new NodeClock(), { ...load, from, to, login }, terminal.signal);
+    show(work, { kind: 'mqtt', from, to, ...load, ...result });
+  }
+}
+
+function show(
+  { print }: GuestWork,
+  row: LoadResult & Omit<LoadRequest, 'kind'> & { readonly kind: string; readonly from: string },
+): void {
+  const { kind, from, to, inFlight, perSecond, medianMs, p99Ms } = row;
+  const figures = `${Math.round(perSecond)}/s, median ${medianMs.toFixed(2)} ms, p99 ${p99Ms.toFixed(2)} ms`;
+  print(row, `${kind} from ${from} to ${to}, ${inFlight} in flight: ${figures}`);
+}

@@ -1,0 +1,160 @@
+import { ClusterError } from '../../core/errors.js';
+import { checkWord } from '../../core/option-checks.js';
+import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import type { OperationRequest } from '../../host/operations/operation-request.js';
+import { duration, fields, having, size } from '../../config/kinds.js';
+import { defineCommand } from '../../host/commands/command.js';
+import {
+  aboveZero,
+  anyText,
+  flag,
+  optional,
+  required,
+  toggle,
+  unchecked,
+  whole,
+} from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { wiresOf } from '../../host/operations/wire.js';
+import { type LoadRequest, operationsContract } from './operations-contract.js';
+import type { VoterRow } from './node-voters.js';
+
+const wires = wiresOf(operationsContract);
+const manage = { right: ['manage', 'cluster'] } as const;
+
+/** What people and tools can ask to run a cluster. The addresses take names of members, and never the address of a server. */
+export const operations = [
+  defineOperation({
+    summary: 'check the machine, the clock and the copies of a running node, and say what to do',
+    input: fields({ node: optional('this one unless given') }),
+    http: 'GET /api/doctor',
+    right: ['view', 'cluster'],
+    answer: ({ node }, request) => request.ask(wires.examine, undefined, at(request, node ?? request.node.name, 0)),
+    commands: ['doctor'],
+    differs: 'not ports, seeds or disk',
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'wait until the cluster can do without a node, which then hands over and stops',
+    input: fields({
+      node: required('the node'),
+      waitMs: optional(
+        'longest wait for complete copies; with 0 they are not checked',
+        duration({ least: 0, usual: '30s' }),
+      ),
+    }),
+    wire: wires.drain,
+    http: 'POST /api/drain',
+    audit: ['node', 'at'],
+    answer: ({ node, waitMs }, request) => request.ask(wires.drain, { waitMs }, at(request, node, waitMs)),
+    commands: ['drain'],
+    differs: 'answers when the node begins to stop; `/api/members` shows when it has left',
+  }),
+  defineCommand({
+    usage: 'drain <name>',
+    summary: 'move the work of a node to the others, then stop it',
+    flags: fields({
+      waitMs: flag('--wait <TIME>', 'time to wait until all data has a complete copy', duration({ usual: '5m' })),
+      force: flag('--force', 'do not wait for copies', toggle),
+    }),
+    run: async (work, { name, waitMs, force }) =>
+      (await import('./commands/drain-node.js')).drainNode(work, name, force ? 0 : waitMs),
+  }),
+  defineOperation({
+    summary: 'hold the writes of a node, and list its files',
+    wire: wires.beginBackup,
+    audit: ['at'],
+    recorded: { action: 'backup' },
+  }),
+  defineCommand({
+    usage: 'backup <folder>',
+    summary: 'copy the data folders of all running nodes, as they are at one moment',
+    noAddress: 'It writes a folder, and that folder holds the keys of all accounts and devices.',
+    run: async (work, { folder }) => (await import('./commands/back-up.js')).backUp(work, folder),
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'measure events or calls between two nodes; it takes a whole core of both',
+    input: fields({
+      kind: required('events or calls', unchecked<LoadRequest['kind']>(anyText)),
+      node: optional('the node that sends; this one unless given'),
+      to: required('the node that receives'),
+      durationMs: optional('up to 1m', duration({ least: 0, usual: '3s' })),
+      bytes: optional('size of a message', size({ least: 0, usual: 100 })),
+      inFlight: optional('messages on their way at once', having(whole, { usual: 256 })),
+    }),
+    wire: wires.sendLoad,
+    http: 'POST /api/bench',
+    audit: ['kind', 'node', 'at', 'to'],
+    answer: ({ node = '', ...load }, request) => {
+      checkWord('kind', load.kind, new Set(['events', 'calls']));
+      requireNode(request, load.to);
+      return request.ask(wires.sendLoad, load, at(request, node || request.node.name, 2 * load.durationMs));
+    },
+    commands: ['bench'],
+    differs: 'not MQTT, which needs an address',
+  }),
+  defineCommand({
+    usage: 'bench',
+    summary: 'measure events, calls and MQTT; it takes a whole core of two nodes',
+    flags: fields({
+      to: flag('--to <NAME>', 'node that gets the events and calls; default any other node'),
+      mqtt: flag('--mqtt <HOST:PORT>', 'broker to measure; a second address after a comma is that of the subscriber'),
+      durationMs: flag('--duration <TIME>', 'time for each figure', duration({ usual: '3s' })),
+      bytes: flag('--bytes <SIZE>', 'size of a message, such as 64KiB', size({ usual: 100 })),
+      inFlight: flag('--in-flight <N>', 'messages on their way at once', having(aboveZero, { usual: 256 })),
+    }),
+    run: async (work, { durationMs, bytes, inFlight, ...targets }) =>
+      (await import('./commands/measure-cluster.js')).measureCluster(work, targets, { durationMs, bytes, inFlight }),
+  }),
+  defineOperation({
+    summary: 'show what each voter does; it needs no majority',
+    http: 'GET /api/registry/voters',
+    right: ['view', 'registry'],
+    answer: (_input, { node }) => ask(node.rpc, wires.voters, undefined, { node: node.name, timeoutMs: votersMs }),
+    commands: ['registry voters status'],
+  }),
+  defineOperation({
+    summary: 'make a member with a data folder a voter',
+    input: fields({ node: required('the name of the member') }),
+    wire: wires.addVoter,
+    http: 'POST /api/registry/voters/add',
+    right: ['manage', 'registry'],
+    audit: ['node'],
+    answer: ({ node }, request) => changeVoters(request, wires.addVoter, node),
+    commands: ['registry voters add'],
+    differs: 'takes the name of a member, not an address',
+  }),
+  defineOperation({
+    summary: 'remove a voter; its node keeps running',
+    input: fields({ address: required('its address in the list of voters') }),
+    wire: wires.removeVoter,
+    http: 'POST /api/registry/voters/remove',
+    right: ['manage', 'registry'],
+    audit: ['address'],
+    answer: ({ address }, request) => changeVoters(request, wires.removeVoter, address),
+    commands: ['registry voters remove'],
+  }),
+];
+
+const votersMs = 35_000;
+
+/** A change is not cancelled with its request, so that the audit log gets the result. */
+function changeVoters(
+  { node }: OperationRequest,
+  wire: (typeof wires)['addVoter' | 'removeVoter'],
+  voter: string,
+): Promise<readonly VoterRow[]> {
+  return ask(node.rpc, wire, voter, { node: node.name, timeoutMs: votersMs });
+}
+
+function at(request: OperationRequest, name: string, workMs: number): { node: string; timeoutMs: number } {
+  requireNode(request, name);
+  return { node: name, timeoutMs: workMs + 10_000 };
+}
+
+function requireNode({ node }: OperationRequest, name: string): void {
+  if (nodesOf(node.rpc, operationsContract).includes(name)) return;
+  const text = `there is no running node ${JSON.stringify(name.slice(0, 200))}, or its release is too old; see /api/members`;
+  throw new ClusterError('not-found', text, { ran: false });
+}

@@ -1,0 +1,94 @@
+import pc from 'picocolors';
+import { toJson } from '../../../core/plain-json.js';
+import type { FlowBox, RuleActivity } from '../rule-view.js';
+import { timeToText } from '../../../core/date-text.js';
+import type { RuleInfo, RuleRow } from '../cluster/rule-answers.js';
+import { valueToText } from '../cluster/value-text.js';
+import type { RuleKeyInfo } from '../api/rule-state.js';
+
+const outcomes = ['filtered', 'throttled', 'held', 'late', 'failed', 'out'];
+
+/** The sum first, as `in 5 = held 3 + out 2`, and then the other counters that are not 0. */
+export function countersToText(counters: RuleRow['counters']): string {
+  const show = (names: readonly string[]): string[] =>
+    names.filter((name) => (counters[name] ?? 0) > 0).map((name) => [name, counters[name]].join(' '));
+  const sum = [`in ${counters['in'] ?? 0}`, show(outcomes).join(' + ')].filter(Boolean).join(' = ');
+  const others = show(Object.keys(counters).filter((name) => !['in', 'matched', ...outcomes].includes(name)));
+  return [sum, others.join(', ')].filter(Boolean).join('; ');
+}
+
+/** A rule in a list. */
+export function rowToLines({ name, nodes, pausedOn, counters, lastError, hint }: RuleRow): string[] {
+  const paused = pausedOn.length === 0 ? '' : pc.yellow(` (paused on ${pausedOn.join(', ')})`);
+  const lines = [`${pc.cyan(name)} on ${nodes.join(', ')}${paused}: ${countersToText(counters)}`];
+  if (lastError !== undefined) {
+    lines.push(
+      `  last failure at ${timeToText(lastError.timeMs)} on ${lastError.node}: ${printable(lastError.message)}`,
+    );
+  }
+  if (lastError?.event !== undefined) lines.push(`  its event: ${printable(lastError.event)}`);
+  return hint === undefined ? lines : [...lines, pc.yellow(`  hint: ${hint}`)];
+}
+
+/** A rule with its flow. */
+export function infoToLines(info: RuleInfo): string[] {
+  const { stages, actions, onFailure } = info.flow;
+  return [
+    ...rowToLines(info),
+    `file ${info.file}`,
+    ...[...stages, ...actions].flatMap((box) => boxToLines(box)),
+    ...listToLines('onFailure', onFailure),
+  ];
+}
+
+/** What a rule remembers of a key. */
+export function stateToLines({ timers, windows, alarm, previous, published, pending }: RuleKeyInfo): string[] {
+  const values = Object.entries({ alarm, previous, published }).filter(([, value]) => (value ?? null) !== null);
+  return [
+    ...timers.map(({ kind, remainingMs }) => `${kind}: ${Math.ceil(remainingMs / 1000)} s to go`),
+    ...windows.map((window) => `window: ${toJson(window)}`),
+    ...values.map(([name, value]) => `${name}: ${valueToText(value)}`),
+    `outputs that wait: ${pending}`,
+  ].map((line) => printable(line));
+}
+
+/** One entry of a trial or a tap. */
+export function activityToLine(activity: RuleActivity): string {
+  const head = [timeToText(activity.atMs).slice(11, 23), activity.node].filter(Boolean).join(' ');
+  const why = 'why' in activity ? ` (${activity.why})` : '';
+  return `${pc.dim(head)} ${printable(describe(activity) + why)}`;
+}
+
+function describe(activity: RuleActivity): string {
+  if (activity.kind === 'omitted') return `${activity.count} entries omitted`;
+  if (activity.kind === 'output') return `  ${activity.action} ${activity.target} ${valueToText(activity.value)}`;
+  if (activity.kind === 'step') {
+    return `  ${activity.step} ${activity.outcome}${'result' in activity ? ` ${valueToText(activity.result)}` : ''}`;
+  }
+  const { rule, outcome, topic, value } = activity;
+  return outcome === 'fired' ? `${rule} fired` : `${topic} ${valueToText(value)} -> ${`${rule} ${outcome}`.trim()}`;
+}
+
+function boxToLines(box: FlowBox): string[] {
+  const notes = (['name', 'forEach', 'if', 'retry'] as const).flatMap((name) =>
+    box[name] === undefined ? [] : [`[${name} ${box[name]}]`],
+  );
+  const inner = [
+    ...(box.steps ?? []).flatMap((step) => boxToLines(step)),
+    ...listToLines('else', box.else),
+    ...listToLines('onFailure', box.onFailure),
+  ];
+  return [[box.kind, box.text, ...notes].filter(Boolean).join(' '), ...inner.map((line) => `  ${line}`)];
+}
+
+function listToLines(kind: string, steps: readonly FlowBox[] = []): string[] {
+  return steps.length === 0 ? [] : boxToLines({ id: kind, kind, text: '', line: 0, steps });
+}
+
+/** The text of a device must not control the terminal. */
+function printable(text: string): string {
+  return text.replaceAll(
+    /[\p{Cc}\p{Bidi_Control}]/gu,
+    (mark) => `\\u${(mark.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`,
+  );
+}

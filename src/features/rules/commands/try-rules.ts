@@ -1,0 +1,115 @@
+import { readFile } from 'node:fs/promises';
+import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
+import { silentLogger } from '../../../core/logger.js';
+import { decodeTextFile } from '../../../config/text-file.js';
+import { textToBytes } from '../../../core/text.js';
+import { resourceFields } from '../rule-compiler.js';
+import { faultsToError } from '../rule-fault.js';
+import type { RuleActivity, TrialEvent } from '../rule-view.js';
+import { createLocalHost } from '../cluster/local-host.js';
+import { runTrial, type TrialEnd } from '../trial/rule-trial.js';
+import { readTrialEvent } from '../trial/trial-event.js';
+import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
+import type { Work } from '../../../host/commands/command.js';
+import { activityToLine, countersToText } from './rule-lines.js';
+
+/** What `scalebus rule try` is given. */
+export interface TrialInput {
+  readonly file: readonly string[];
+  readonly event: readonly string[];
+  readonly replay?: string;
+  readonly waitMs?: number;
+  readonly answers: Readonly<Record<string, string>>;
+}
+
+/** Runs rule files on given events, without a cluster. It ends with exit code 1 if an event or an action failed. */
+export async function tryRules(
+  work: Work,
+  input: TrialInput,
+  language: Parameters<typeof runTrial>[0]['language'],
+): Promise<void> {
+  const { terminal, toValue } = work;
+  const { file: files, event, replay, waitMs, answers } = input;
+  const end = await runTrial({
+    sources: await Promise.all(
+      files.map(async (file) => ({ file, text: await readText(file), otherFields: resourceFields })),
+    ),
+    language,
+    host: createLocalHost({ clock: terminal.clock, logger: silentLogger }),
+    events: [
+      ...(replay === undefined ? [] : await readReplay(replay)),
+      ...event.map((text) => readEventFlag(text, toValue)),
+    ],
+    answers: Object.fromEntries(Object.entries(answers).map(([name, text]) => [name, toValue(text)])),
+    nowMs: terminal.clock.wallMs(),
+    waitMs: waitMs ?? 0,
+    cancel: {
+      get cancelled() {
+        return terminal.signal.aborted;
+      },
+    },
+    onActivity: (activity) => printActivity(work, activity),
+  });
+  terminal.signal.throwIfAborted();
+  if (end.hasPlans && waitMs === undefined) {
+    terminal.note('timers still run; --wait 10m lets time pass after the last event');
+  }
+  printEnd(work, end);
+}
+
+function printActivity({ print }: Work, activity: RuleActivity): void {
+  // The output of a step says that it is done.
+  print(activity, activity.kind === 'step' && activity.outcome === 'done' ? [] : activityToLine(activity));
+}
+
+function printEnd({ print }: Work, { faults, rules }: TrialEnd): void {
+  if (faults.length > 0) throw faultsToError(faults);
+  for (const rule of rules) {
+    const hints = rule.hint === undefined ? [] : [`  hint: ${rule.hint}`];
+    print({ kind: 'rule', ...rule }, [`${rule.name}: ${countersToText(rule.counters)}`, ...hints]);
+  }
+  if (rules.some(({ counters }) => counters['failed'] !== 0 || counters['actionsFailed'] !== 0)) {
+    throw new CommandFailure(exitCodes.failed);
+  }
+}
+
+/** The payload of an MQTT client is bytes, so it is bytes in a trial too. */
+function readEventFlag(text: string, toValue: (text: string | undefined) => unknown): TrialEvent {
+  const [, topic, rest] = /^([^\s{["]\S*)(?:\s+(.*))?$/s.exec(text.trim()) ?? [];
+  if (topic === undefined) {
+    throw new ClusterError('invalid-options', `--event needs a topic and a value, as in '/room/1 {"t":31}'`);
+  }
+  return readTrialEvent({ topic, value: /^\/?mqtt\//.test(topic) ? textToBytes(rest ?? '') : toValue(rest) });
+}
+
+async function readReplay(file: string): Promise<TrialEvent[]> {
+  const text = await readText(file);
+  if (text.trim() === '') throw new ClusterError('invalid-options', `${file} has no events`);
+  return text.split(/\r\n?|\n/).flatMap((line, index) => {
+    try {
+      return line.trim() === '' ? [] : [readTrialEvent(JSON.parse(line.trim()))];
+    } catch (cause) {
+      const why = withoutCode(errorText(cause));
+      throw new ClusterError(
+        'invalid-options',
+        `${file}:${index + 1}: expected one JSON object in each line, with atMs, topic and value: ${why}`,
+        { cause },
+      );
+    }
+  });
+}
+
+const fileBytesMax = 256 * 2 ** 20;
+
+async function readText(file: string): Promise<string> {
+  const bytes = await readFile(file).catch((cause: unknown) => {
+    throw new ClusterError('invalid-options', `${file} cannot be read: ${errorText(cause)}`, { cause });
+  });
+  if (bytes.length > fileBytesMax) throw new ClusterError('invalid-options', `${file} has more than 256 MiB; split it`);
+  const read = decodeTextFile(bytes);
+  if (read.kind === 'text') return read.text;
+  throw new ClusterError(
+    'invalid-options',
+    `${file}:${read.line}:${read.column}: expected ${read.expected}, found ${read.found}`,
+  );
+}

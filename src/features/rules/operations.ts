@@ -1,0 +1,316 @@
+import { call, stream } from '../../cluster/rpc/contract.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { toJson } from '../../core/plain-json.js';
+import { follow, requireService } from '../../host/operations/ask-nodes.js';
+import { Live, toMessage } from '../../host/operations/live.js';
+import type { Asker, OperationRequest } from '../../host/operations/operation-request.js';
+import { boolean, duration, fields } from '../../config/kinds.js';
+import { defineCommand, defineGroup, type GuestWork, type Work } from '../../host/commands/command.js';
+import { aboveZero, flag, optional, required, unchecked } from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { eachPage, page } from '../../host/operations/paging.js';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import type { ResourceDifference } from '../../state/resources/api.js';
+import { apply, commit, diff, toSources } from '../../state/resources/api/resource-changes.js';
+import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
+import type { RuleCheck, RuleInfo, RulePage, TrialRequest, TrialResult } from './cluster/rule-answers.js';
+import { alarmToLine } from './commands/alarm-lines.js';
+import { activityToLine, infoToLines, rowToLines, stateToLines } from './commands/rule-lines.js';
+import type { RuleActivity } from './rule-view.js';
+
+/** Each method speaks for the whole cluster. With `here` it speaks for the node that answers. An unknown name gives `not-found`. */
+type Ask<Fields> = Readonly<Fields> & { readonly here?: boolean };
+type Paused = Pick<RuleInfo, 'nodes' | 'missing'>;
+
+const rules = {
+  name: 'scalebus.rules',
+  version: '1.0.0',
+  absent: { code: 'not-found', text: 'no node runs a rule; see scalebus node --rule and scalebus apply' },
+} as const;
+const list = defineWire(rules, 'list', call<Ask<{ after?: string; limit?: number }>, RulePage>(idempotent));
+const info = defineWire(rules, 'info', call<Ask<{ name: string; key?: string }>, RuleInfo>(idempotent));
+const pause = defineWire(rules, 'pause', call<Ask<{ name: string; paused: boolean }>, Paused>(idempotent));
+/** At most 200 entries a second from each node. */
+const tap = defineWire(rules, 'tap', stream<Ask<{ name: string }>, RuleActivity>());
+
+const alarms = {
+  name: 'scalebus.alarms',
+  version: '1.0.0',
+  absent: { code: 'not-found', text: 'no node runs a rule with an alarm; see scalebus rule ls' },
+} as const;
+const listAlarms = defineWire(alarms, 'list', call<AlarmQuery, AlarmPage>(idempotent));
+const acknowledge = defineWire(alarms, 'acknowledge', call<AlarmRequest, Alarm>(idempotent));
+const clear = defineWire(alarms, 'clear', call<AlarmRequest, Alarm>());
+
+const view = { right: ['view', 'rules'] } as const;
+const manage = { right: ['manage', 'rules'] } as const;
+const rule = required('the rule');
+const text = required('YAML with one or more rules');
+const trial = { ...manage, input: fields({ text }), audit: false } as const;
+const note = flag('--note <TEXT>', 'a note that is published with the change');
+const changeAlarm = {
+  input: fields({
+    rule,
+    key: required('the key of the alarm'),
+    id: optional('with it the request fails if the key has another alarm by now'),
+    note,
+  }),
+  send: (input: AlarmRequest, { name }: Asker) => ({ ...input, by: name }),
+  right: ['manage', 'alarms'],
+  audit: ['rule', 'key'],
+} as const;
+const alarmFlags = fields({ by: flag('--by <NAME>', 'who does it (default: the user of this shell)'), note });
+
+/** What people and tools can ask about rules and their alarms. */
+export const operations = [
+  defineGroup('rule', 'try rule files, and inspect and pause running rules'),
+  defineOperation({
+    ...view,
+    summary: 'list the rules with their counters',
+    input: fields(page),
+    wire: list,
+    http: 'GET /api/rules',
+    answer: async (input, request) => showAllowed(await request.ask(list, input), request),
+    commands: ['rule ls'],
+  }),
+  defineCommand({
+    usage: 'rule ls',
+    summary: 'list the rules with their counters and last failures',
+    run: async (work) => {
+      let count = 0;
+      const hasRules = (await work.nodesOf(rules)).length > 0;
+      for await (const found of hasRules ? eachPage((after) => work.ask(list, { after })) : []) {
+        noteMissing(work, found);
+        for (const row of found.rules) work.print(row, rowToLines(row));
+        count += found.rules.length;
+      }
+      if (count === 0) work.hint(rules.absent.text);
+    },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'show a rule, or what it remembers of one key',
+    input: fields({ name: rule, key: optional('also what the rule remembers of this key') }),
+    wire: info,
+    http: 'GET /api/rules/info',
+    answer: async (input, request) => showAllowed(await request.ask(info, input), request),
+    cli: {
+      usage: 'rule info <name> [key]',
+      show: (work, found, { name, key }) => {
+        noteMissing(work, found);
+        if (key === undefined) work.print(found, infoToLines(found));
+        else if (found.state !== undefined) work.print(found.state, stateToLines(found.state));
+        else throw new ClusterError('not-found', `rule ${name} remembers nothing of ${key}`);
+      },
+    },
+    differs: 'text, state and events need the right `manage`',
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'pause a rule on all nodes, or resume it',
+    input: fields({ name: rule, paused: required('false resumes', boolean()) }),
+    wire: pause,
+    http: 'POST /api/rules/pause',
+    audit: ['name', ['paused', 'paused', 'resumed']],
+    commands: ['rule pause', 'rule resume'],
+  }),
+  defineCommand({
+    usage: 'rule pause <name>',
+    summary: 'let a rule drop its events and hold its timers',
+    run: (work, { name }) => pauseRule(work, name, true),
+  }),
+  defineCommand({
+    usage: 'rule resume <name>',
+    summary: 'let a paused rule work again',
+    run: (work, { name }) => pauseRule(work, name, false),
+  }),
+  defineOperation({
+    ...view,
+    summary: 'give what a rule does with each event',
+    input: fields({ name: rule }),
+    wire: tap,
+    http: 'GET /api/rules/live',
+    events: 'The events `activity`, `left-out` and `failed`',
+    answer: followRule,
+    commands: ['rule tap'],
+    differs: 'needs the right `manage`',
+  }),
+  defineCommand({
+    usage: 'rule tap <name>',
+    summary: 'print what a rule does with each event',
+    flags: fields({ countMax: flag('--count <N>', 'stop after N lines', aboveZero) }),
+    run: async (work, { name, countMax }) => {
+      const { terminal } = work;
+      const { nodes } = await work.ask(info, { name });
+      terminal.note(`showing what ${name} does on ${nodes.join(', ')}; Ctrl-C ends it`);
+      let count = 0;
+      try {
+        for await (const activity of work.follow(tap, { name })) {
+          work.print(activity, activityToLine(activity));
+          count += 1;
+          if (count === countMax) return;
+        }
+        terminal.note(`${name} has stopped on these nodes`);
+      } catch (error) {
+        if (!terminal.signal.aborted) throw error;
+      }
+    },
+  }),
+  defineOperation({
+    ...trial,
+    summary: 'give the mistakes of a text, or its flow',
+    wire: defineWire(rules, 'check', call<{ readonly text: string }, RuleCheck>(idempotent)),
+    http: 'POST /api/rules/check',
+    commands: ['rule try'],
+  }),
+  defineOperation({
+    ...trial,
+    summary: 'run rules on given events, and send nothing',
+    input: fields({
+      text,
+      events: required('a list of { topic, value, atMs }', unchecked<TrialRequest['events']>()),
+      waitMs: optional('time that passes after the last event, such as 10m', duration({ least: 0 })),
+      answers: optional('the results of named steps', unchecked<Readonly<Record<string, unknown>>>()),
+    }),
+    wire: defineWire(rules, 'try', call<TrialRequest, TrialResult>(idempotent)),
+    http: 'POST /api/rules/try',
+    commands: ['rule try'],
+  }),
+  defineOperation({
+    ...trial,
+    summary: 'say what a text would change',
+    http: 'POST /api/rules/diff',
+    answer: diffRules,
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'write resources of the kind rule',
+    input: fields({ text }),
+    http: 'POST /api/rules/apply',
+    recorded: { isCommit: true },
+    answer: async (input, request) => {
+      await diffRules(input, request);
+      return commit(request, apply, toSources(input, request.caller));
+    },
+  }),
+  defineGroup('alarm', 'list, acknowledge and clear the alarms of rules'),
+  defineOperation({
+    summary: 'list the active alarms',
+    input: fields({ rule: optional('only this rule'), ...page }),
+    wire: listAlarms,
+    http: 'GET /api/alarms',
+    right: ['view', 'alarms'],
+    commands: ['alarm ls'],
+  }),
+  defineCommand({
+    usage: 'alarm ls [rule]',
+    summary: 'list the active alarms',
+    run: async (work, query) => {
+      let isPartial = false;
+      for await (const found of eachPage((after) => readAlarms(work, { ...query, after, limit: 1000 }))) {
+        for (const alarm of found.alarms) work.print(alarm, alarmToLine(alarm));
+        if (found.total === 0) work.hint(found.partial ? 'no active alarm was found' : 'no alarm is active');
+        isPartial ||= found.partial;
+      }
+      if (isPartial) work.terminal.note('partial: a node has failed or cannot be reached, so alarms may be missing');
+    },
+  }),
+  defineOperation({
+    ...changeAlarm,
+    summary: 'mark an alarm as seen',
+    wire: acknowledge,
+    http: 'POST /api/alarms/acknowledge',
+    commands: ['alarm ack'],
+  }),
+  defineCommand({
+    usage: 'alarm ack <rule> <key>',
+    summary: 'mark an alarm as seen, which ends its repetitions',
+    flags: alarmFlags,
+    run: (work, input) => askForAlarm(work, acknowledge, input),
+  }),
+  defineOperation({
+    ...changeAlarm,
+    summary: 'end an alarm',
+    wire: clear,
+    http: 'POST /api/alarms/clear',
+    commands: ['alarm clear'],
+  }),
+  defineCommand({
+    usage: 'alarm clear <rule> <key>',
+    summary: 'end an alarm by hand',
+    flags: alarmFlags,
+    run: (work, input) => askForAlarm(work, clear, input),
+  }),
+];
+
+/** The service of every node that has rules or a registry. */
+export const ruleContract = contractOf(rules, operations);
+
+/** The service of every node that runs a rule with state. Each instance answers for the whole cluster. */
+export const alarmsContract = contractOf(alarms, operations);
+
+function showAllowed<Answer>(answer: Answer, { caller }: OperationRequest): Answer {
+  return caller.allows('manage', 'rules') ? answer : JSON.parse(toJson(answer), hideDetails);
+}
+
+const openKinds: ReadonlySet<unknown> = new Set(['from', 'where', 'key', 'everyMs', 'window', 'alarm', 'to']);
+
+/** The text of a rule and of its actions may hold passwords. Its state and its last event hold values of topics. */
+function hideDetails(this: unknown, field: string, value: unknown): unknown {
+  if (field === 'event' || field === 'state') return undefined;
+  return field === 'text' && !openKinds.has(readField(this, 'kind')) ? '' : value;
+}
+
+/** The right for rules must not open other resources, such as accounts. */
+async function diffRules(
+  input: { readonly text: string },
+  { ask, caller }: OperationRequest,
+): Promise<readonly ResourceDifference[]> {
+  const changes = await ask(diff, toSources(input, caller));
+  if (changes.some(({ id }) => !id.startsWith('rule/'))) caller.require('manage', 'resources');
+  return changes;
+}
+
+function followRule(input: { readonly name: string }, { node, caller }: OperationRequest): Live<RuleActivity> {
+  caller.require('manage', 'rules');
+  requireService(node.rpc, rules);
+  return new Live(async (send, cancel) => {
+    let count = 0;
+    for await (const activity of follow(node.rpc, tap, input, { cancel })) {
+      caller.require('manage', 'rules');
+      if (count > 0 && send(toMessage('left-out', { count }))) count = 0;
+      if (!send(toMessage('activity', activity))) count += 1;
+    }
+  });
+}
+
+async function pauseRule({ ask, print }: GuestWork, name: string, paused: boolean): Promise<void> {
+  const { nodes, missing } = await ask(pause, { name, paused });
+  print({ name, paused, nodes, missing }, `${name} ${paused ? 'is paused' : 'runs'} on ${nodes.join(', ')}`);
+  if (missing.length > 0) {
+    throw new ClusterError('unavailable', `${missing.join(', ')} did not answer; repeat the command`);
+  }
+}
+
+function noteMissing({ terminal }: Work, { missing }: Pick<RulePage, 'missing'>): void {
+  if (missing.length > 0) terminal.note(`${missing.join(', ')} did not answer, so rules and counts may be missing`);
+}
+
+/** Right after the death of a node its alarms would seem to be gone, so it waits for their new owner. */
+async function readAlarms(work: GuestWork, query: AlarmQuery): Promise<AlarmPage> {
+  const deadline = AbortSignal.timeout(work.timeoutMs);
+  for (;;) {
+    const found = await work.ask(listAlarms, query);
+    if (found.moving === undefined || deadline.aborted) return found;
+    await work.pause(250);
+  }
+}
+
+async function askForAlarm(
+  work: GuestWork,
+  wire: typeof acknowledge | typeof clear,
+  input: AlarmRequest,
+): Promise<void> {
+  const alarm = await work.ask(wire, { by: work.variable('USER') ?? work.variable('USERNAME'), ...input });
+  work.print(alarm, alarmToLine(alarm));
+}

@@ -1,0 +1,53 @@
+import { ClusterError, type ErrorCode } from '../../core/errors.js';
+
+/** Exit codes of the command, for scripts. `--help` prints the same table. */
+export const exitCodes = {
+  done: 0,
+  /** The command ran and failed. */
+  failed: 1,
+  /** The command line or a file is wrong. Nothing was tried. */
+  usage: 2,
+  /** No node serves or answers the request. */
+  unserved: 3,
+  /** The time was over. The work may have been done. */
+  deadline: 4,
+  /** The node cannot be reached, or an address or name is taken. */
+  unreachable: 5,
+  /** Ctrl-C came before the end. Shells use 128 plus the number of the signal. */
+  interrupted: 130,
+} as const;
+
+/** A program that the command has run ended with this exit code. The program has said why. */
+export class CommandFailure extends Error {
+  readonly exitCode: number;
+
+  constructor(exitCode: number) {
+    super(`the command ended with exit code ${exitCode}`);
+    this.name = 'CommandFailure';
+    this.exitCode = exitCode;
+  }
+}
+
+/** The exit code for the error that ended a command. */
+export function exitCodeOf(error: unknown): number {
+  return byCode[ClusterError.from(error, 'internal').code] ?? exitCodes.failed;
+}
+
+const byCode: Partial<Record<ErrorCode, number>> = {
+  'invalid-options': exitCodes.usage,
+  'invalid-topic': exitCodes.usage,
+  'invalid-value': exitCodes.usage,
+  'insecure-address': exitCodes.usage,
+  'too-large': exitCodes.usage,
+  'no-responders': exitCodes.unserved,
+  'not-found': exitCodes.unserved,
+  'deadline-exceeded': exitCodes.deadline,
+  unavailable: exitCodes.unreachable,
+  'quorum-lost': exitCodes.unreachable,
+  'link-lost': exitCodes.unreachable,
+  'address-in-use': exitCodes.unreachable,
+  'name-taken': exitCodes.unreachable,
+  'join-failed': exitCodes.unreachable,
+  unauthorized: exitCodes.unreachable,
+  rejected: exitCodes.unreachable,
+};

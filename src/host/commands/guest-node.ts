@@ -1,0 +1,76 @@
+import type { Explanation } from '../../cluster/bus/explain.js';
+import type { BusEvent, Receipt } from '../../cluster/bus/api.js';
+import type { SubscriptionInfo } from '../../cluster/bus/event-bus.js';
+import type { BusLinkInfo } from '../../cluster/bus/link-info.js';
+import type { ServiceInstance } from '../../cluster/rpc/api.js';
+
+/** A member of the cluster as a guest gets it. */
+export interface MemberView {
+  readonly name: string;
+  readonly epoch: number;
+  readonly address: string;
+  readonly status: string;
+  /** True for the node that answers. */
+  readonly self: boolean;
+  /** Tags of the node and facts about its host. Absent when the node has none. */
+  readonly tags?: Readonly<Record<string, string>>;
+}
+
+/** Events of one topic that this node has published since counting began. */
+export interface TopicRate {
+  readonly topic: string;
+  readonly count: number;
+}
+
+/** The counters of a node, as `scalebus top` shows them. */
+export interface NodeStats {
+  readonly name: string;
+  readonly members: readonly { readonly name: string; readonly status: string; readonly address: string }[];
+  readonly links: readonly { readonly peer: string; readonly role: string; readonly bufferedBytes: number }[];
+  readonly lanes: readonly BusLinkInfo[];
+  readonly subscriptions: readonly SubscriptionInfo[];
+  readonly topics: readonly TopicRate[];
+}
+
+/** Options of a guest's `publish` and `request`. */
+export interface GuestSendOptions {
+  readonly key?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly ttlMs?: number;
+  readonly timeoutMs?: number;
+}
+
+/** Options of a guest's `subscribe`. */
+export interface GuestSubscribeOptions {
+  readonly group?: string;
+  readonly signal?: AbortSignal;
+}
+
+/** Options of a guest's calls. */
+export interface GuestCallOptions {
+  readonly node?: string;
+  readonly timeoutMs?: number;
+}
+
+/** A client of one running node. It is not a member of the cluster: the node does everything for it. */
+export interface GuestNode {
+  /** The node that it is connected to. */
+  readonly host: { readonly name: string; readonly epoch: number; readonly address: string };
+  members(): Promise<readonly MemberView[]>;
+  /** Events until the signal aborts. Throws `link-lost` if the link ends first. The node sends no faster than the program reads. */
+  subscribe(patterns: readonly string[], options?: GuestSubscribeOptions): AsyncIterable<BusEvent>;
+  publish(topic: string, value: unknown, options?: GuestSendOptions): Promise<Receipt>;
+  request(topic: string, value: unknown, options?: GuestSendOptions): Promise<BusEvent>;
+  requestMany(topic: string, value: unknown, options?: GuestSendOptions): AsyncIterable<BusEvent>;
+  invoke(service: string, method: string, input: unknown, options?: GuestCallOptions): Promise<unknown>;
+  invokeStream(service: string, method: string, input: unknown, options?: GuestCallOptions): AsyncIterable<unknown>;
+  instances(service?: string): Promise<readonly ServiceInstance[]>;
+  /** Says who gets an event on this topic, and why. */
+  explain(topic: string): Promise<Explanation>;
+  /** A share of the events that are published anywhere in the cluster. */
+  tap(pattern: string, options?: { readonly sample?: number; readonly signal?: AbortSignal }): AsyncIterable<BusEvent>;
+  /** The counters of the node. */
+  stats(): Promise<NodeStats>;
+  /** Closes the link. Idempotent. */
+  stop(): Promise<void>;
+}

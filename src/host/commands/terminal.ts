@@ -1,0 +1,15 @@
+import type { Clock } from '../../core/clock.js';
+
+/** The terminal of a command. Tests pass their own. */
+export interface Terminal {
+  /** Writes a result on standard output: a line for people, or one JSON text for programs. */
+  line(text: string): void;
+  /** Writes a line about the command itself on standard error. */
+  note(text: string): void;
+  /** Shows lines in place of the lines that the previous call showed. */
+  show(lines: readonly string[]): void;
+  /** Aborts at Ctrl-C and at SIGTERM. */
+  readonly signal: AbortSignal;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly clock: Clock;
+}

@@ -1,0 +1,71 @@
+import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
+import { ClusterError, errorText } from '../../core/errors.js';
+import type { BuiltInService, Wire, WireInput, WireOutput } from './wire.js';
+
+/** A node that has not answered. */
+export interface MissingNode {
+  readonly node: string;
+  readonly error: string;
+}
+
+/** The answers of all nodes that have a service. */
+export interface NodeAnswers<Answer> {
+  readonly answers: readonly { readonly node: string; readonly answer: Answer }[];
+  readonly missing: readonly MissingNode[];
+}
+
+/** The nodes that have a service, or one method of it, sorted. */
+export function nodesOf(rpc: RpcApi, { name }: BuiltInService, method?: string): readonly string[] {
+  const instances = rpc.instances(name).filter((one) => method === undefined || method in one.service.methods);
+  return [...new Set(instances.map(({ node }) => node))].toSorted();
+}
+
+/** Throws `not-found` at once where a call would wait for the service to appear. */
+export function requireService(rpc: RpcApi, { name }: BuiltInService): void {
+  if (rpc.instances(name).length > 0) return;
+  throw new ClusterError('not-found', `no node of the cluster runs the module ${name.replace('scalebus.', '')}`, {
+    ran: false,
+  });
+}
+
+/** Calls a method. Members are trusted to answer by its types. */
+export function ask<W extends Wire>(
+  rpc: RpcApi,
+  wire: W,
+  input: WireInput<W>,
+  options: InvokeOptions,
+): Promise<WireOutput<W>>;
+export async function ask(rpc: RpcApi, wire: Wire, input: unknown, options: InvokeOptions): Promise<unknown> {
+  requireService(rpc, wire.service);
+  return rpc.invoke(wire.service.name, wire.name, input, options);
+}
+
+/** Reads a method with many items. */
+export function follow<W extends Wire>(
+  rpc: RpcApi,
+  wire: W,
+  input: WireInput<W>,
+  options: InvokeOptions,
+): AsyncIterable<WireOutput<W>>;
+export function follow(rpc: RpcApi, wire: Wire, input: unknown, options: InvokeOptions): AsyncIterable<unknown> {
+  requireService(rpc, wire.service);
+  return rpc.invokeStream(wire.service.name, wire.name, input, options);
+}
+
+/** Calls a method on each node that has it. */
+export async function askEach<W extends Wire>(
+  rpc: RpcApi,
+  wire: W,
+  input: WireInput<W>,
+  options: InvokeOptions,
+): Promise<NodeAnswers<WireOutput<W>>> {
+  const results = await Promise.all(
+    nodesOf(rpc, wire.service, wire.name).map((node) =>
+      ask(rpc, wire, input, { timeoutMs: 2000, ...options, node }).then(
+        (answer) => ({ node, answer }),
+        (error: unknown) => ({ node, error: errorText(error) }),
+      ),
+    ),
+  );
+  return { answers: results.filter((one) => 'answer' in one), missing: results.filter((one) => 'error' in one) };
+}

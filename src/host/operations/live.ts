@@ -1,0 +1,60 @@
+import type { CancelToken } from '../../core/cancel.js';
+import type { Clock } from '../../core/clock.js';
+import { findDataFault } from '../../core/data.js';
+import { ClusterError, withoutCode } from '../../core/errors.js';
+import { toJson } from '../../core/plain-json.js';
+import { sleep } from '../../core/time/waiting.js';
+
+/** Sends server-sent events until `end` is cancelled. `send` returns false when the client is slower than the events. */
+export type SendEvents = (send: (text: string) => boolean, end: CancelToken) => Promise<void>;
+
+/** An answer that goes on until the client leaves. `Item` is the data of its main event. */
+export class Live<Item> {
+  /** Never set. It carries the type. */
+  declare readonly item?: Item;
+  readonly run: SendEvents;
+
+  constructor(run: SendEvents) {
+    this.run = run;
+  }
+}
+
+/** `events` of an operation that answers with `liveItems`. */
+export const itemEvents = 'An event `item` for each item, and then `end` or `failed`';
+
+const slowClientPauseMs = 20;
+
+/** Sends the events `item`, and then `end` or `failed`. It reads the items no faster than the client does. */
+export function liveItems<Item>(clock: Clock, open: (cancel: CancelToken) => AsyncIterable<Item>): Live<Item> {
+  return new Live(async (send, end) => {
+    const write = async (name: string, data: unknown): Promise<void> => {
+      const text = toMessage(name, data);
+      while (!end.cancelled && !send(text)) {
+        await sleep(clock, slowClientPauseMs);
+      }
+    };
+    try {
+      for await (const item of open(end)) await write('item', item);
+      await write('end', null);
+    } catch (error) {
+      await write('failed', errorToBody(error));
+    }
+  });
+}
+
+/** One server-sent event. */
+export function toMessage(name: string, data: unknown): string {
+  return `event: ${name}\ndata: ${toJson(data)}\n\n`;
+}
+
+/** What a client learns of an error. */
+export function errorToBody(error: unknown): Pick<ClusterError, 'code' | 'message' | 'details' | 'ran'> {
+  const { code, message, details, ran } = ClusterError.from(error, 'internal');
+  // A handler of this process can give anything, such as an object that contains itself.
+  return {
+    code,
+    message: withoutCode(message),
+    details: findDataFault(details) === undefined ? details : undefined,
+    ran,
+  };
+}

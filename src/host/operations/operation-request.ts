@@ -1,0 +1,43 @@
+import type { Rights } from '../../cluster/access/api.js';
+import type { BusApi } from '../../cluster/bus/api.js';
+import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
+import type { Clock } from '../../core/clock.js';
+import type { Wire, WireInput, WireOutput } from './wire.js';
+
+/** Who asks: a user of the console, or the user of a shell. */
+export interface Asker {
+  readonly name: string | undefined;
+  /** The devices to which the area `devices` is limited; `undefined` for all. */
+  readonly deviceScope: readonly string[] | undefined;
+}
+
+/** A user of the console. `name` of a right is a topic without wildcards, a service, a stream or an area. */
+export interface RightHolder extends Asker {
+  readonly name: string;
+  allows(right: keyof Rights, name: string): boolean;
+  /** Throws `unauthorized` unless the user has the right. */
+  require(right: keyof Rights, name: string): void;
+}
+
+/** What an operation uses of the node whose console was asked. */
+export interface AskedNode {
+  readonly name: string;
+  readonly bus: BusApi;
+  readonly rpc: RpcApi;
+  members(): readonly { readonly name: string; readonly status: string; readonly address: string }[];
+}
+
+/** An HTTP request whose sender has the right of the operation. */
+export interface OperationRequest {
+  readonly node: AskedNode;
+  readonly clock: Clock;
+  /** What programs get of a feature. */
+  readonly api: <Api>(feature: { readonly name: string; readonly types?: { readonly api: Api } }) => Api;
+  readonly caller: RightHolder;
+  /** The options of a call that ends when the client goes away, or after the parameter `timeout`. */
+  readonly options: () => InvokeOptions;
+  /** Calls a method with these options. */
+  readonly ask: <W extends Wire>(wire: W, input: WireInput<W>, usual?: InvokeOptions) => Promise<WireOutput<W>>;
+  /** The body as a value, for an operation with `takesAnyBody`. */
+  readonly body: () => unknown;
+}

@@ -1,0 +1,64 @@
+import type { MethodInput, MethodOutput } from '../../cluster/rpc/rpc-manager.js';
+import {
+  type AnyMethod,
+  type ContractMethods,
+  defineService,
+  type ServiceContract,
+} from '../../cluster/rpc/contract.js';
+import type { ErrorCode } from '../../core/errors.js';
+
+/** A service that nodes offer to consoles, to the command line and to each other. */
+export interface BuiltInService<Name extends string = string> {
+  readonly name: Name;
+  readonly version: string;
+  /** How a command fails if no node has the service within `waitMs`. Without it, every node has the service. */
+  readonly absent?: { readonly code: ErrorCode; readonly text: string; readonly waitMs?: number };
+}
+
+/** One method of a built-in service. Callers name this value, and so get the types of the method. */
+export interface Wire<Method extends AnyMethod = AnyMethod, Name extends string = string, Of extends string = string> {
+  readonly service: BuiltInService<Of>;
+  readonly name: Name;
+  readonly method: Method;
+}
+
+/** What a method takes. */
+export type WireInput<W extends Wire> = MethodInput<W['method']>;
+
+/** What a method answers, or each of its items. */
+export type WireOutput<W extends Wire> = MethodOutput<W['method']>;
+
+/** The options of a method that may run twice without harm. */
+export const idempotent = { idempotent: true } as const;
+
+/** Declares a method of a service. */
+export function defineWire<Of extends string, Name extends string, Method extends AnyMethod>(
+  service: BuiltInService<Of>,
+  name: Name,
+  method: Method,
+): Wire<Method, Name, Of> {
+  return { service, name, method };
+}
+
+/** The methods of a contract. It is for the services of every node, whose contracts must load without any operation. */
+export function wiresOf<Methods extends ContractMethods>(
+  contract: ServiceContract<Methods>,
+): { readonly [Name in keyof Methods & string]: Wire<Methods[Name], Name> };
+export function wiresOf({ name, version, methods }: ServiceContract): object {
+  const wires = Object.entries(methods).map(([key, method]) => [key, defineWire({ name, version }, key, method)]);
+  return Object.fromEntries(wires);
+}
+
+type WireIn<Entry, Of extends string> = Entry extends { readonly wire: infer W extends Wire<AnyMethod, string, Of> }
+  ? W
+  : never;
+
+/** The contract of a service: the methods of the operations that name it. */
+export function contractOf<Of extends string, Entry extends object>(
+  service: BuiltInService<Of>,
+  entries: readonly Entry[],
+): ServiceContract<{ readonly [W in WireIn<Entry, Of> as W['name']]: W['method'] }>;
+export function contractOf(service: BuiltInService, entries: readonly { readonly wire?: Wire }[]): object {
+  const methods = entries.flatMap(({ wire }) => (wire?.service === service ? [[wire.name, wire.method] as const] : []));
+  return defineService(service.name, { version: service.version, methods: Object.fromEntries(methods) });
+}

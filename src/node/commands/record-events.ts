@@ -1,0 +1,27 @@
+import { appendFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import type { BusEvent } from '../../cluster/bus/api.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError, errorText } from '../../core/errors.js';
+import { toJson } from '../../core/plain-json.js';
+
+/** Passes events on, and adds each to a file that `rule try` can replay. */
+export async function* recordEvents(
+  events: AsyncIterable<BusEvent>,
+  path: string,
+  clock: Clock,
+): AsyncGenerator<BusEvent> {
+  const file = await open(path, 'a').catch((cause: unknown) => {
+    throw new ClusterError('invalid-options', `--record cannot write its file: ${errorText(cause)}`, { cause });
+  });
+  try {
+    for await (const event of events) {
+      const { topic, value, headers } = event;
+      // A write that waits for another thread would be too slow for a busy topic.
+      appendFileSync(file.fd, `${toJson({ atMs: Math.floor(clock.wallMs()), topic, value, headers })}\n`);
+      yield event;
+    }
+  } finally {
+    await file.close();
+  }
+}

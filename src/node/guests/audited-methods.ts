@@ -1,0 +1,35 @@
+// `npm run operations` writes this file from the `operations.ts` files.
+import type { AuditRule } from '../../host/operations/audit-rule.js';
+
+/** The built-in methods that change something. A node records its guests by this table, and so loads no operation. */
+export const auditedMethods = new Map<string, AuditRule>([
+  ["scalebus.alarms/acknowledge", {"action":"alarms/acknowledge","subject":["rule","key"]}],
+  ["scalebus.alarms/clear", {"action":"alarms/clear","subject":["rule","key"]}],
+  ["scalebus.bridges/pause", {"action":"bridges/pause","subject":["name"]}],
+  ["scalebus.bridges/replay", {"action":"bridges/replay","subject":["name"]}],
+  ["scalebus.bridges/resume", {"action":"bridges/resume","subject":["name"]}],
+  ["scalebus.devices/command", {"action":"devices/command","subject":["device","name"],"isFrequent":true}],
+  ["scalebus.devices/commandAll", {"action":"devices/command-all","subject":["product","parent","label","filter","name"]}],
+  ["scalebus.devices/kick", {"action":"devices/kick","subject":["device"]}],
+  ["scalebus.devices/put", {"action":"devices/put","subject":["device"],"isFrequent":true}],
+  ["scalebus.devices/remove", {"action":"devices/remove","subject":["device"]}],
+  ["scalebus.mqtt-deny/allow", {"action":"clients/allow","subject":["by","value"]}],
+  ["scalebus.mqtt-deny/deny", {"action":"clients/deny","subject":["by","value"]}],
+  ["scalebus.mqtt/endSession", {"action":"clients/end-session","subject":["clientId"]}],
+  ["scalebus.mqtt/kick", {"action":"clients/kick","subject":["clientId"]}],
+  ["scalebus.mqtt/removeRetained", {"action":"retained/remove","subject":["filter"]}],
+  ["scalebus.objects/call", {"action":"objects/{type}/{method}","subject":["key"],"isFrequent":true}],
+  ["scalebus.operations/addVoter", {"action":"registry/voters/add","subject":["node"]}],
+  ["scalebus.operations/beginBackup", {"action":"backup","subject":["at"]}],
+  ["scalebus.operations/drain", {"action":"drain","subject":["node","at"]}],
+  ["scalebus.operations/removeVoter", {"action":"registry/voters/remove","subject":["address"]}],
+  ["scalebus.operations/sendLoad", {"action":"bench","subject":["kind","node","at","to"]}],
+  ["scalebus.resources/apply", {"action":"resources/apply","subject":[],"isCommit":true}],
+  ["scalebus.resources/delete", {"action":"resources/delete","subject":["ids"],"isCommit":true}],
+  ["scalebus.resources/rollback", {"action":"resources/rollback","subject":["filter"],"isCommit":true}],
+  ["scalebus.rules/pause", {"action":"rules/pause","subject":["name",["paused","paused","resumed"]]}],
+  ["scalebus.stream-access/append", {"action":"streams/{stream}/append","subject":["topic"],"isFrequent":true}],
+  ["scalebus.stream-access/define", {"action":"streams/{stream}/define","subject":[]}],
+  ["scalebus.stream-access/remove", {"action":"streams/{stream}/remove","subject":[]}],
+  ["scalebus.stream-access/reset", {"action":"streams/{stream}/reset","subject":["consumer"]}],
+]);

@@ -1,0 +1,250 @@
+import type { BusEvent } from '../cluster/bus/api.js';
+import type { ServiceInstance } from '../cluster/rpc/api.js';
+import { call } from '../cluster/rpc/contract.js';
+import { data, duration, fields, number } from '../config/kinds.js';
+import { toJson } from '../core/plain-json.js';
+import { normalizeTopic } from '../core/topic.js';
+import { defineCommand, type Work } from '../host/commands/command.js';
+import { eventToLine, receiptToLine } from '../host/commands/event-line.js';
+import type { NodeStats } from '../host/commands/guest-node.js';
+import { askEach, follow } from '../host/operations/ask-nodes.js';
+import { aboveZero, flag, optional, pairs, required, toggle, unchecked } from '../host/operations/inputs.js';
+import { itemEvents, liveItems } from '../host/operations/live.js';
+import { defineOperation } from '../host/operations/operation.js';
+import { countRows, limit } from '../host/operations/paging.js';
+import { defineWire, wiresOf } from '../host/operations/wire.js';
+import { explanationToLines } from './commands/explain-lines.js';
+import { membersToLines } from './commands/members-table.js';
+import { recordEvents } from './commands/record-events.js';
+import { servedContract } from './guests/guest-contract.js';
+import type { NodeSummary, SummaryQuery } from './summary/api.js';
+import { explainReceivers } from './summary/explain-receivers.js';
+
+/** What `stats` answers when it is asked for a summary. */
+export type SummaryStats = Omit<NodeStats, 'topics'> & Pick<NodeSummary, 'topics' | 'totals'>;
+
+/** The methods that every node has. */
+export const nodeWires = {
+  ...wiresOf(servedContract),
+  stats: defineWire(servedContract, 'stats', call<Partial<SummaryQuery>, SummaryStats>()),
+};
+
+const view = { right: ['view', 'cluster'] } as const;
+const atNode = fields({ node: optional('the node that is asked; this one unless given') });
+const topic = required('a topic without wildcards');
+const aboutTopic = fields({ topic, node: optional('the node that would publish it; this one unless given') });
+const event = { topic, value: optional('any value', data()) };
+const request = fields({
+  ...event,
+  timeoutMs: optional('time until it fails; 10s unless given', duration({ least: 0 })),
+});
+const countMax = flag('--count <N>', 'stop after N events', aboveZero);
+const share = number({ least: Number.MIN_VALUE, most: 1, usual: 1, expected: 'a number above 0, up to 1' });
+
+/** What people and tools can ask about members, services and the bus. */
+export const operations = [
+  defineCommand({
+    usage: 'sub <pattern...>',
+    summary: 'print events',
+    flags: fields({
+      countMax,
+      group: flag('--group <NAME>', 'share the events with the other subscribers of this group'),
+      record: flag('--record <FILE>', 'also add the events to this file, for a replay by "rule try"'),
+    }),
+    run: (work, { pattern, countMax: most, record, ...options }) => {
+      const { guest, terminal } = work;
+      const events = guest.subscribe(pattern, { ...options, signal: terminal.signal });
+      terminal.note(`subscribing at ${guest.host.name} to ${pattern.join(', ')}; Ctrl-C ends it`);
+      return printEvents(work, record === undefined ? events : recordEvents(events, record, terminal.clock), most);
+    },
+  }),
+  defineCommand({
+    usage: 'tap <pattern>',
+    summary: 'print a share of the events that are published anywhere in the cluster',
+    flags: fields({
+      countMax,
+      sample: flag('--sample <SHARE>', 'share of the events to print, above 0 and at most 1', share),
+    }),
+    run: (work, { pattern, countMax: most, sample }) => {
+      const { guest, terminal } = work;
+      const events = guest.tap(pattern, { sample, signal: terminal.signal });
+      const part = sample === 1 ? '' : `${sample * 100} % of `;
+      terminal.note(`showing ${part}the events of ${pattern} at ${guest.host.name}; Ctrl-C ends it`);
+      return printEvents(work, events, most);
+    },
+  }),
+  defineOperation({
+    summary: 'publish an event, and say who gets it',
+    input: fields({
+      ...event,
+      headers: optional('texts that travel with it', unchecked<Readonly<Record<string, string>>>()),
+      key: optional('events of one key stay in order'),
+    }),
+    http: 'POST /api/publish',
+    audit: ['topic'],
+    answer: ({ topic: name, value, ...options }, { node, caller }) => {
+      caller.require('publish', normalizeTopic(name));
+      return node.bus.publish(name, value, options);
+    },
+    commands: ['pub'],
+  }),
+  defineCommand({
+    usage: 'pub <topic> [value]',
+    summary: 'publish a value (JSON or a text)',
+    flags: fields({ headers: flag('--header <NAME=VALUE>', 'header of the event; can be repeated', pairs('header')) }),
+    run: async ({ guest, print, toValue }, input) => {
+      const receipt = await guest.publish(input.topic, toValue(input.value), { headers: input.headers });
+      print(receipt, receiptToLine(receipt));
+    },
+  }),
+  defineOperation({
+    summary: 'send a request, and give the first answer',
+    input: request,
+    http: 'POST /api/request',
+    audit: ['topic'],
+    answer: (input, { node, caller, ask }) => {
+      caller.require('request', normalizeTopic(input.topic));
+      return ask(nodeWires.request, input, { node: node.name, timeoutMs: (input.timeoutMs ?? 10_000) + 1000 });
+    },
+    commands: ['request'],
+  }),
+  defineOperation({
+    summary: 'send a request, and give every answer',
+    input: request,
+    http: 'POST /api/request-all',
+    events: itemEvents,
+    audit: ['topic'],
+    answer: (input, { node, caller, clock }) => {
+      caller.require('request', normalizeTopic(input.topic));
+      return liveItems(clock, (cancel) => follow(node.rpc, nodeWires.requestMany, input, { node: node.name, cancel }));
+    },
+    commands: ['request'],
+  }),
+  defineCommand({
+    usage: 'request <topic> [value]',
+    summary: 'send a request to a topic and print the answer',
+    flags: fields({ all: flag('--all', 'print every answer until the timeout', toggle) }),
+    run: async (work, input) => {
+      const { guest, timeoutMs } = work;
+      const asked = [input.topic, work.toValue(input.value), { timeoutMs }] as const;
+      await printEvents(work, input.all ? guest.requestMany(...asked) : [await guest.request(...asked)]);
+    },
+  }),
+  defineCommand({
+    usage: 'call <service> <method> [input]',
+    summary: 'call a method of a service',
+    flags: fields({
+      node: flag('--at <NODE>', 'node to call'),
+      stream: flag('--stream', 'print each item of a stream', toggle),
+    }),
+    run: async ({ guest, terminal, timeoutMs, toValue }, { service, method, input, stream, ...at }) => {
+      const asked = [service, method, toValue(input), { timeoutMs, ...at }] as const;
+      for await (const item of stream ? guest.invokeStream(...asked) : [await guest.invoke(...asked)]) {
+        terminal.line(toJson(item));
+        if (terminal.signal.aborted) return;
+      }
+    },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'list the members of the cluster, as one node sees them',
+    input: atNode,
+    http: 'GET /api/members',
+    answer: (input, { node, ask }) => ask(nodeWires.members, undefined, { node: input.node ?? node.name }),
+    commands: ['members'],
+  }),
+  defineCommand({
+    usage: 'members',
+    summary: 'list the members of the cluster and their tags',
+    flags: fields({ all: flag('--all', 'include facts about the hosts', toggle) }),
+    run: async ({ guest, terminal, json }, { all }) => {
+      const members = await guest.members();
+      for (const line of json ? members.map((one) => toJson(one)) : membersToLines(members, all)) terminal.line(line);
+    },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'list the services of the cluster, with their nodes and methods',
+    http: 'GET /api/services',
+    answer: (_input, { node }) => node.rpc.instances(),
+    commands: ['services'],
+  }),
+  defineCommand({
+    usage: 'services',
+    summary: 'list the services and where they run',
+    flags: fields({ all: flag('--all', 'include the built-in service of each node', toggle) }),
+    run: async ({ guest, json, print, hint }, { all }) => {
+      const instances = await guest.instances();
+      const own = instances.filter((instance) => !isBuiltIn(instance));
+      // Programs that read JSON have always got all of them.
+      for (const one of json || all ? [...own, ...instances.filter(isBuiltIn)] : own) print(one, instanceToLine(one));
+      if (!all && own.length === 0) hint('no program serves anything yet; --all shows built-in services');
+    },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'show where one node would send an event on a topic',
+    input: aboutTopic,
+    http: 'GET /api/explain',
+    answer: (input, { node, ask }) => ask(nodeWires.explain, input, { node: input.node ?? node.name }),
+    commands: ['explain'],
+  }),
+  defineOperation({
+    ...view,
+    summary: 'list the subscriptions of all nodes that would get an event, and why similar ones would not',
+    input: aboutTopic,
+    http: 'GET /api/receivers',
+    answer: (input, { node, options }) => explainReceivers(node, input.topic, input.node ?? node.name, options()),
+  }),
+  defineCommand({
+    usage: 'explain <topic>',
+    summary: 'show who gets an event on this topic, and why',
+    run: async ({ guest, print }, input) => {
+      const explained = await guest.explain(input.topic);
+      print(explained, explanationToLines(explained));
+    },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'show the totals of one node, and its links, subscriptions and topics',
+    input: atNode,
+    http: 'GET /api/stats',
+    answer: (input, { node, ask }) => ask(nodeWires.stats, { rowsMax: 100 }, { node: input.node ?? node.name }),
+    commands: ['top'],
+    differs: 'the 100 busiest rows of each list',
+  }),
+  defineOperation({
+    summary: 'list the newest changes and logins at all nodes',
+    input: fields({ search: optional('a part of user, action, subject or result'), limit }),
+    http: 'GET /api/audit',
+    right: ['view', 'audit'],
+    answer: async ({ search = '', limit: wanted }, { node, options }) => {
+      const most = countRows(wanted);
+      const { answers, missing } = await askEach(node.rpc, nodeWires.audit, { search, limit: most + 1 }, options());
+      const rows = answers.flatMap(({ answer }) => answer).toSorted((left, right) => right.atMs - left.atMs);
+      return { rows: rows.slice(0, most), hasMore: rows.length > most, missing };
+    },
+  }),
+];
+
+async function printEvents(
+  { print }: Work,
+  events: AsyncIterable<BusEvent> | readonly BusEvent[],
+  most?: number,
+): Promise<void> {
+  let count = 0;
+  for await (const one of events) {
+    print(one, eventToLine(one));
+    count += 1;
+    if (count === most) return;
+  }
+}
+
+/** Every node has such a service, for its guests. */
+function isBuiltIn({ service }: ServiceInstance): boolean {
+  return service.name.startsWith('scalebus.');
+}
+
+function instanceToLine({ service, node, id }: ServiceInstance): string {
+  return `${service.name}@${service.version} at ${node} (${id}): ${Object.keys(service.methods).join(' ')}`;
+}

@@ -1,0 +1,43 @@
+import { addressToText, findAddress } from '../../../core/address.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Work } from '../../../host/commands/command.js';
+import type { Voters } from '../node-registry.js';
+
+/** `scalebus registry voters status`. Fails if no voter leads. */
+export async function showVoters({ print }: Work, voters: Voters): Promise<void> {
+  let hasLeader = false;
+  for (const [address, status] of await voters.voters()) {
+    if (status instanceof Error) {
+      print({ address, role: 'down', error: status.message }, `${address}  down       ${status.message}`);
+      continue;
+    }
+    const { role, node, term, index } = status;
+    hasLeader ||= role === 'leader';
+    print({ address, role, node, term, index }, `${address}  ${role.padEnd(9)}  ${node}, term ${term}, entry ${index}`);
+  }
+  if (!hasLeader) {
+    throw new ClusterError(
+      'quorum-lost',
+      'no voter leads: a majority must run, and the first start needs all voters with the same --registry',
+    );
+  }
+}
+
+/** `scalebus registry voters add` and `remove`. */
+export async function changeVoters(work: Work, voters: Voters, change: 'add' | 'remove', text: string): Promise<void> {
+  const found = findAddress(text);
+  if (found === undefined) {
+    throw new ClusterError('invalid-options', `the voter is ${JSON.stringify(text)}; expected HOST:PORT`);
+  }
+  const address = addressToText(found);
+  const before = [...(await voters.voters()).keys()];
+  if (change === 'remove' && !before.includes(address)) {
+    throw new ClusterError('not-found', `${address} is no voter; the voters are ${before.join(', ')}`);
+  }
+  await voters.changeVoters(change, address);
+  await showVoters(work, voters);
+  const count = change === 'add' ? new Set([...before, address]).size : before.length - 1;
+  if (count % 2 === 0) {
+    work.terminal.note(`${count} voters survive no more failures than ${count - 1}: add or remove one more`);
+  }
+}

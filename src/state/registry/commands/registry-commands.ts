@@ -1,0 +1,263 @@
+import { duration, fields, having } from '../../../config/kinds.js';
+import { onAbort } from '../../../core/abort-listener.js';
+import { ClusterError, errorText } from '../../../core/errors.js';
+import {
+  defineGroup,
+  defineLocalCommand,
+  defineNodeCommand,
+  type GuestWork,
+  type NodeWork,
+  type Work,
+} from '../../../host/commands/command.js';
+import { anyText, flag, toggle, whole } from '../../../host/operations/inputs.js';
+import type { Entry } from '../../../host/operations/operation.js';
+import { NodeClock } from '../../../io/nodejs/node-clock.js';
+import type { Registry, RegistryEvent } from '../api.js';
+import type { RegistryEntry } from '../api/registry-backend.js';
+import { copyRegistry } from '../client/copy-registry.js';
+import type { Voters } from '../node-registry.js';
+import { changeVoters, showVoters } from './change-voters.js';
+import { runLocked } from './run-locked.js';
+
+/** A registry by the address of a node that knows its voters, or by a file that names another server. */
+export type RegistryPlace = { readonly address: string } | { readonly file: string };
+
+/** A connection to a registry. */
+export interface OpenRegistry extends Voters {
+  readonly registry: Parameters<typeof copyRegistry>[0];
+}
+
+/** Connects to a registry while `use` runs. */
+export type WithRegistry = (
+  work: Work,
+  target: RegistryPlace & {
+    readonly key?: string | undefined;
+    readonly timeoutMs?: number;
+    readonly sessionMs?: number;
+  },
+  use: (open: OpenRegistry) => Promise<unknown>,
+) => Promise<void>;
+
+type Flags = { readonly file?: string; readonly sessionMs?: number };
+type Change = readonly [action: string, subject: string];
+
+const file = flag('--registry-config <FILE>', 'use the ZooKeeper, etcd or database of this YAML file');
+const stale = flag('--stale', 'accept an old answer, which needs no majority', toggle);
+const aboutRevision = 'only if the key has this revision';
+const shownCharacters = 100;
+
+/** `scalebus registry …`. A guest of the voters is made like a node, so the command line says how. */
+export function createRegistryCommands(withRegistry: WithRegistry): readonly Entry[] {
+  /** A change goes into the audit log of the node, unless a file names the registry and no node is used. */
+  const use: Use = (work, flags, run, change) => {
+    const { file: path = work.variable('SCALEBUS_REGISTRY_CONFIG'), sessionMs = 10_000 } = flags;
+    const runAt = (place: RegistryPlace): Promise<void> =>
+      withRegistry(work, { ...place, key: work.key, timeoutMs: work.timeoutMs, sessionMs }, run);
+    if (path !== undefined) return runAt({ file: path });
+    return work.connect((connected) => {
+      const place = { address: connected.guest.host.address };
+      return change === undefined ? runAt(place) : reportChange(connected, change, () => runAt(place));
+    });
+  };
+  return [
+    defineGroup('registry', 'use the registry: keys that all nodes agree on, and locks'),
+    ...keyCommands(use),
+    ...lockAndCopyCommands(use, withRegistry),
+    ...voterCommands(use),
+  ];
+}
+
+type Use = (
+  work: NodeWork,
+  flags: Flags,
+  run: (open: OpenRegistry) => Promise<unknown>,
+  change?: Change,
+) => Promise<void>;
+
+function keyCommands(use: Use): readonly Entry[] {
+  return [
+    defineNodeCommand({
+      usage: 'registry ls [path]',
+      summary: 'list a path and all keys below it',
+      flags: fields({ file, stale }),
+      run: (work, { path = '/', ...flags }) =>
+        use(work, flags, async ({ registry }) => {
+          const { entries } = await registry.list(withoutLastSlash(path), flags);
+          for (const entry of entries) work.print(entry, entryToLine(entry));
+          if (entries.length === 0) work.terminal.note(`no keys at ${path}`);
+        }),
+    }),
+    defineNodeCommand({
+      usage: 'registry get <path>',
+      summary: 'print the value of a key',
+      flags: fields({ file, stale }),
+      run: (work, { path, ...flags }) =>
+        use(work, flags, async ({ registry }) => {
+          const entry = await registry.get(path, flags);
+          if (entry === undefined) throw new ClusterError('not-found', `there is no key ${path}`);
+          work.print(entry, entry.value);
+        }),
+    }),
+    defineNodeCommand({
+      usage: 'registry put <path> <value>',
+      summary: 'write a key',
+      flags: fields({
+        file,
+        ifRevision: flag('--if-revision <N>', `${aboutRevision}; 0: only if it does not exist`, whole),
+      }),
+      run: (work, { path, value, ...flags }) => {
+        const put = async ({ registry }: OpenRegistry): Promise<void> => {
+          const revision = await registry.put(path, value, toOptions(flags));
+          work.print({ path, revision }, `revision ${revision}`);
+        };
+        return use(work, flags, put, ['registry/put', path]);
+      },
+    }),
+    defineNodeCommand({
+      usage: 'registry delete <path>',
+      summary: 'delete one key',
+      flags: fields({ file, ifRevision: flag('--if-revision <N>', aboutRevision, whole) }),
+      run: (work, { path, ...flags }) =>
+        use(work, flags, ({ registry }) => registry.delete(path, toOptions(flags)), ['registry/delete', path]),
+    }),
+    defineNodeCommand({
+      usage: 'registry watch [path]',
+      summary: 'print a path and all keys below it, and then each change',
+      flags: fields({
+        file,
+        afterRevision: flag('--after <REVISION>', 'print only the changes after this revision', whole),
+      }),
+      run: (work, { path = '/', ...flags }) =>
+        use(work, flags, ({ registry }) => watchKeys(work, registry, path, toOptions(flags))),
+    }),
+  ];
+}
+
+function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Entry[] {
+  const place = having(anyText, { required: true });
+  return [
+    defineNodeCommand({
+      usage: 'registry lock <name> <command...>',
+      summary: 'run a command while a lock is held: lock NAME -- COMMAND',
+      flags: fields({
+        file,
+        waitMs: flag('--wait <TIME>', 'give up after this time, such as 30s; 0 tries once', duration({ least: 0 })),
+        sessionMs: flag(
+          '--session <TIME>',
+          'time after which the lock of a killed holder is free',
+          duration({ usual: '5s' }),
+        ),
+      }),
+      noAddress: 'It runs a program, and the lock lasts as long as that process.',
+      run: (work, input) => use(work, input, ({ registry }) => runLocked(work.terminal, registry, input)),
+    }),
+    defineLocalCommand({
+      usage: 'registry copy',
+      summary: 'copy all lasting keys to another registry',
+      flags: fields({
+        from: flag('--from <PLACE>', 'a YAML file with a registry block, or HOST:PORT of a voter', place),
+        to: flag('--to <PLACE>', 'the same for the target', place),
+        follow: flag('--follow', 'copy later changes too, until Ctrl-C', toggle),
+        overwrite: flag('--overwrite', 'replace all keys of a target that is not empty', toggle),
+        resetTokens: flag('--reset-tokens', 'do not keep fencing tokens growing', toggle),
+      }),
+      noAddress: 'It connects to a second registry, which the caller names.',
+      run: (work, { from, to, follow, ...rest }) => {
+        if (from === to) throw new ClusterError('invalid-options', '--from and --to must be different registries');
+        const { terminal } = work;
+        const until = follow ? { until: terminal.signal } : {};
+        const options = { ...rest, ...until, clock: new NodeClock(), report: (line: string) => terminal.line(line) };
+        return withRegistry(work, toPlace(from), (source) =>
+          withRegistry(work, toPlace(to), (target) => copyRegistry(source.registry, target.registry, options)),
+        );
+      },
+    }),
+  ];
+}
+
+function voterCommands(use: Use): readonly Entry[] {
+  const change = (what: 'add' | 'remove', summary: string): Entry =>
+    defineNodeCommand({
+      usage: `registry voters ${what} <address>`,
+      summary,
+      flags: fields({ file }),
+      run: (work, { address, ...flags }) =>
+        use(work, flags, (open) => changeVoters(work, open, what, address), [`registry/voters/${what}`, address]),
+    });
+  return [
+    defineGroup('registry voters', 'show and change the voters'),
+    defineNodeCommand({
+      usage: 'registry voters status',
+      summary: 'show what each voter does',
+      flags: fields({ file }),
+      run: (work, flags) => use(work, flags, (open) => showVoters(work, open)),
+    }),
+    change('add', 'make a running node with --data a voter'),
+    change('remove', 'remove a voter; its node keeps running'),
+  ];
+}
+
+/** Makes a change that goes past the node of the guest, and then tells the audit log of that node. */
+async function reportChange(
+  { guest, terminal }: GuestWork,
+  [action, subject]: Change,
+  run: () => Promise<void>,
+): Promise<void> {
+  let result = 'done';
+  try {
+    await run();
+  } catch (error) {
+    result = ClusterError.from(error, 'internal').code;
+    throw error;
+  } finally {
+    await guest
+      .invoke('scalebus.node', 'reportChange', { action, subject, result }, { node: guest.host.name, timeoutMs: 3000 })
+      .catch((error: unknown) => terminal.note(`this change is not in the audit log: ${errorText(error)}`));
+  }
+}
+
+/** Ends when the command is interrupted. */
+function watchKeys(
+  { terminal, print }: Work,
+  registry: Registry,
+  path: string,
+  options: { readonly afterRevision?: number },
+): Promise<void> {
+  registry.state$.subscribe((state) => {
+    if (state !== 'connecting' && state !== 'connected') terminal.note(`the connection to the registry is ${state}`);
+  });
+  return new Promise((resolve, reject) => {
+    onAbort(terminal.signal, () => resolve());
+    registry
+      .watch(withoutLastSlash(path), options)
+      .subscribe({ next: (event) => print(event, eventToLines(event)), error: reject });
+  });
+}
+
+function toOptions<Given extends Flags>({ file: _file, ...options }: Given): Omit<Given, 'file'> {
+  return options;
+}
+
+function toPlace(text: string): RegistryPlace {
+  return /:\d+$/.test(text) ? { address: text } : { file: text };
+}
+
+function withoutLastSlash(path: string): string {
+  return path.length > 1 && path.endsWith('/') ? path.slice(0, -1) : path;
+}
+
+/** Control characters in a value must not reach the terminal. */
+function entryToLine({ path, value, revision, session }: RegistryEntry): string {
+  const shown =
+    value.slice(0, shownCharacters).replaceAll(/\p{Cc}/gu, ' ') + (value.length > shownCharacters ? '…' : '');
+  return `${path} = ${shown}  (revision ${revision}${session === undefined ? '' : ', ephemeral'})`;
+}
+
+function eventToLines(event: RegistryEvent): readonly string[] {
+  if (event.type === 'snapshot') {
+    return [...event.entries.map(entryToLine), `end of snapshot (revision ${event.revision})`];
+  }
+  return event.changes.map((change) =>
+    change.type === 'put' ? `put ${entryToLine(change)}` : `delete ${change.path}  (revision ${event.revision})`,
+  );
+}

@@ -1,0 +1,83 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { constants } from 'node:os';
+import { onAbort } from '../../../core/abort-listener.js';
+import { after } from '../../../core/clock.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import type { Registry, RegistryLock } from '../api.js';
+import { CommandFailure } from '../../../host/commands/exit-code.js';
+import type { Terminal } from '../../../host/commands/terminal.js';
+
+interface LockInput {
+  readonly name: string;
+  readonly command: readonly string[];
+  readonly waitMs?: number;
+  readonly sessionMs: number;
+}
+
+const hasGroups = process.platform !== 'win32';
+
+/** `scalebus registry lock`: runs a command while the lock is held, and ends it when the lock is lost. */
+export async function runLocked(terminal: Terminal, registry: Registry, input: LockInput): Promise<void> {
+  const { name, waitMs = Infinity } = input;
+  const { clock, signal } = terminal;
+  const cancelNote = clock.setTimer(after(clock.now(), 500), () => terminal.note(`waiting for lock ${name}`));
+  const lock = await registry.lock(name, { signal, waitMs }).finally(cancelNote);
+  terminal.note(`holding lock ${name} with token ${lock.token}`);
+  try {
+    const exitCode = await runCommand(terminal, lock, input);
+    if (!lock.isHeld) throw new ClusterError('link-lost', `lock ${name} was lost, so the command was ended`);
+    if (exitCode !== 0) throw new CommandFailure(exitCode);
+  } finally {
+    await lock.release();
+  }
+}
+
+async function runCommand(terminal: Terminal, lock: RegistryLock, input: LockInput): Promise<number> {
+  const [command = '', ...args] = input.command;
+  const { clock } = terminal;
+  const env = { ...terminal.env, SCALEBUS_LOCK_TOKEN: String(lock.token) };
+  // With a process group of its own, a signal reaches the children of the command too.
+  const child = spawn(command, args, { env, stdio: 'inherit', detached: hasGroups });
+  const guard = startGuard(child, (error) =>
+    terminal.note(`the command outlives a kill of this process: ${error.message}`),
+  );
+  const listeners = [onAbort(terminal.signal, () => signalAll(child, 'SIGTERM'))];
+  const end = (): void => {
+    signalAll(child, 'SIGTERM');
+    // The lock is lost a fifth of the session time before another process can get it.
+    listeners.push(clock.setTimer(after(clock.now(), input.sessionMs / 10), () => signalAll(child, 'SIGKILL')));
+  };
+  listeners.push(onAbort(lock.lost, end));
+  try {
+    return await new Promise((resolve, reject) => {
+      child.once('error', (cause) =>
+        reject(new ClusterError('invalid-options', `${command} cannot be started: ${cause.message}`, { cause })),
+      );
+      child.once('exit', (code, signal) => resolve(code ?? 128 + constants.signals[signal ?? 'SIGKILL']));
+    });
+  } finally {
+    for (const unlisten of listeners) unlisten();
+    if (!lock.isHeld || terminal.signal.aborted) signalAll(child, 'SIGKILL');
+    guard?.kill();
+  }
+}
+
+/** After `kill -9` this process can end nothing. A shell notices that its input has closed, and ends the command. */
+function startGuard({ pid }: ChildProcess, onError: (error: Error) => void): ChildProcess | undefined {
+  if (!hasGroups || pid === undefined) return undefined;
+  const script = `read line; kill -s KILL -- -${pid}`;
+  return spawn('/bin/sh', ['-c', script], { stdio: ['pipe', 'ignore', 'ignore'], detached: true }).once(
+    'error',
+    onError,
+  );
+}
+
+function signalAll({ pid }: ChildProcess, signal: NodeJS.Signals): void {
+  if (pid === undefined) return;
+  try {
+    process.kill(hasGroups ? -pid : pid, signal);
+  } catch (error) {
+    // All processes have ended already.
+    if (readField(error, 'code') !== 'ESRCH') throw error;
+  }
+}

@@ -1,0 +1,114 @@
+import type { CancelToken } from '../../core/cancel.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
+import { ClusterError } from '../../core/errors.js';
+import type { FeatureRef } from '../../host/feature.js';
+import { itemEvents, liveItems } from '../../host/operations/live.js';
+import type { OperationRequest } from '../../host/operations/operation-request.js';
+import { boolean, fields } from '../../config/kinds.js';
+import { optional, required, whole } from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { page, takeRows } from '../../host/operations/paging.js';
+import type { Registry, RegistryEvent } from './api.js';
+
+const registry: FeatureRef<unknown, Registry> = { name: 'registry' };
+const view = { right: ['view', 'registry'] } as const;
+const change = { right: ['manage', 'registry'], audit: ['path'] } as const;
+const below = optional('/ unless given');
+const key = {
+  path: required('the key'),
+  ifRevision: optional('the revision that the key must have; 0 if it must not exist', whole),
+};
+
+/** What a console offers of the registry. The commands in `commands/` go past the node, to the voters. */
+export const operations = [
+  defineOperation({
+    ...view,
+    summary: 'list a key and the keys below it',
+    input: fields({
+      path: below,
+      stale: optional('accepts an old answer, which needs no majority', boolean()),
+      ...page,
+    }),
+    http: 'GET /api/registry',
+    answer: async ({ path = '/', after = '', stale = false, limit }, { api }) => {
+      const { revision, entries } = await api(registry).list(path, { stale });
+      const shown = entries.filter((entry) => entry.path > after && !isResource(entry.path));
+      return { revision, ...(await takeRows(shown, limit)) };
+    },
+    commands: ['registry ls', 'registry get'],
+    differs: 'without the keys of resources',
+  }),
+  defineOperation({
+    ...view,
+    summary: 'give the changes of a key and of the keys below it',
+    input: fields({ path: below, afterRevision: required('the revision that /api/registry has given', whole) }),
+    http: 'GET /api/registry/live',
+    events: itemEvents,
+    answer: ({ path = '/', afterRevision }, request) =>
+      liveItems(request.clock, (cancel) => watchKeys(request, path, afterRevision, cancel)),
+    commands: ['registry watch'],
+    differs: 'only the changes after a revision, without those of resources',
+  }),
+  defineOperation({
+    ...change,
+    summary: 'write a key',
+    input: fields({ ...key, value: required('its value') }),
+    http: 'POST /api/registry/put',
+    answer: async ({ path, value, ...condition }, { api }) => ({
+      revision: await api(registry).put(checkPath(path), value, condition),
+    }),
+    commands: ['registry put'],
+  }),
+  defineOperation({
+    ...change,
+    summary: 'delete one key',
+    input: fields(key),
+    http: 'POST /api/registry/delete',
+    answer: ({ path, ...condition }, { api }) => api(registry).delete(checkPath(path), condition),
+    commands: ['registry delete'],
+  }),
+];
+
+const waitingChangesMax = 1000;
+
+async function* watchKeys(
+  { api, caller }: OperationRequest,
+  top: string,
+  afterRevision: number,
+  cancel: CancelToken,
+): AsyncIterable<Extract<RegistryEvent, { type: 'changes' }>> {
+  const queue = new PushQueue<RegistryEvent>();
+  const watch = api(registry)
+    .watch(top, { afterRevision })
+    .subscribe({
+      next: (event) =>
+        queue.size < waitingChangesMax
+          ? queue.push(event)
+          : queue.fail(new ClusterError('overflow', 'the client is too slow: ask again with its last revision')),
+      error: (error: unknown) => queue.fail(ClusterError.from(error, 'internal')),
+      complete: () => queue.end(),
+    });
+  cancel.listen(() => queue.end());
+  try {
+    for await (const event of queue) {
+      caller.require('view', 'registry');
+      if (event.type === 'snapshot') {
+        throw new ClusterError('compacted', 'changes are missing: read /api/registry again');
+      }
+      const changes = event.changes.filter(({ path }) => !isResource(path));
+      if (changes.length > 0) yield { ...event, changes };
+    }
+  } finally {
+    watch.unsubscribe();
+  }
+}
+
+/** These keys hold the passwords of accounts and bridges. */
+function isResource(path: string): boolean {
+  return path === '/resources' || path.startsWith('/resources/');
+}
+
+function checkPath(path: string): string {
+  if (!isResource(path)) return path;
+  throw new ClusterError('unauthorized', 'the keys below /resources change only through /api/resources/apply');
+}

@@ -1,0 +1,79 @@
+import pc from 'picocolors';
+import { timeToText } from '../../../core/date-text.js';
+import type {
+  NodeReport,
+  ResourceChange,
+  ResourceCommit,
+  ResourceDifference,
+  ResourceInfo,
+  ResourceRevision,
+} from '../api.js';
+
+/** What a command has changed. */
+export function commitToLines({ revision, changes }: ResourceCommit): readonly string[] {
+  return [
+    ...changes.map((change) => changeToText(change)),
+    `revision ${revision}${changes.length === 0 ? ', nothing changed' : ''}`,
+  ];
+}
+
+/** One row of `get`. */
+export function resourceToLine({ id, revision, nodes }: ResourceInfo, width: number): string {
+  const where =
+    'names' in nodes
+      ? nodes.names.join(', ') || 'no node'
+      : Object.entries(nodes.tags)
+          .map((tag) => tag.join('='))
+          .join(' ') || 'all nodes';
+  return `${pc.cyan(id.padEnd(width))}  revision ${revision}  on ${where}`;
+}
+
+/** One row of `history`. */
+export function revisionToLine({ revision, atMs, note, changes }: ResourceRevision): string {
+  const shown = changes.slice(0, 5).map((change) => changeToText(change));
+  const more = changes.length > shown.length ? ` and ${changes.length - shown.length} more` : '';
+  return `${revision}  ${pc.dim(timeToText(atMs))}  ${note}: ${shown.join(', ')}${more}`;
+}
+
+/** A node, and below it everything that is starting, has failed or has a note. */
+export function reportToLines({ node, state, revision, parts, resources }: NodeReport): readonly string[] {
+  if (state === 'unused') return [`${node}: runs no resources, because it has no registry or is of an older release`];
+  const head =
+    state === 'unreachable'
+      ? pc.red(state)
+      : `${(state === 'ready' ? pc.green : pc.yellow)(state)} at revision ${revision}`;
+  const details = [...parts, ...resources]
+    .filter(
+      (one) =>
+        one.state === 'starting' || one.state === 'failed' || (one.state === 'ready' && one.reason !== undefined),
+    )
+    .map(
+      (one) => `  ${'id' in one ? one.id : one.name} ${one.state}${one.reason === undefined ? '' : `: ${one.reason}`}`,
+    );
+  return [`${node}: ${head}`, ...details];
+}
+
+/** The document with `-` before the lines that go and `+` before those that come. */
+export function differenceToLines(difference: ResourceDifference): readonly string[] {
+  const head = changeToText(difference);
+  if (difference.before === difference.after) return [head, '  (a secret or an attached file differs)'];
+  const [before, after] = [difference.before.split('\n').slice(0, -1), difference.after.split('\n').slice(0, -1)];
+  const lastIndex = new Map(after.map((line, index) => [line, index]));
+  const lines = [head];
+  let next = 0;
+  const addUpTo = (end: number): void => {
+    for (const line of after.slice(next, end)) lines.push(pc.green(`+ ${line}`));
+    next = end + 1;
+  };
+  for (const line of before) {
+    const stays = (lastIndex.get(line) ?? -1) >= next;
+    if (stays) addUpTo(after.indexOf(line, next));
+    lines.push(stays ? `  ${line}` : pc.red(`- ${line}`));
+  }
+  addUpTo(after.length);
+  return lines;
+}
+
+function changeToText({ id, action }: ResourceChange): string {
+  return `${pc.cyan(id)} ${action}`;
+}

@@ -1,0 +1,232 @@
+import { call } from '../../cluster/rpc/contract.js';
+import { ClusterError } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { count, fields, having, list } from '../../config/kinds.js';
+import { defineCommand, type GuestWork, type Work } from '../../host/commands/command.js';
+import { anyText, flag, names, optional, repeated, required, toggle, whole } from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { limit, page, takeRows } from '../../host/operations/paging.js';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import type { NodeReport, ResourceCommit, ResourceInfo, ResourceRevision, ResourceSource } from './api.js';
+import { apply, commit, diff, resourceService as service, toSources } from './api/resource-changes.js';
+import {
+  commitToLines,
+  differenceToLines,
+  reportToLines,
+  resourceToLine,
+  revisionToLine,
+} from './commands/resource-lines.js';
+import { readSources, refuseFaults } from './read-sources.js';
+import type { Verdict } from './resource-checker.js';
+import type { StoredResource } from './stored-resource.js';
+
+/** Asks for a report. With a revision, the node answers when it has applied it, and leaves out the resources that need no attention. */
+export interface ReportQuery {
+  readonly revision?: number;
+  readonly waitMs?: number;
+}
+
+type Filter = { readonly filter?: string };
+
+const get = defineWire(service, 'get', call<Filter, readonly ResourceInfo[]>(idempotent));
+const history = defineWire(service, 'history', call<Filter, readonly ResourceRevision[]>(idempotent));
+const rollback = defineWire(service, 'rollback', call<Filter & { readonly revision?: number }, ResourceCommit>());
+const remove = defineWire(service, 'delete', call<readonly string[], ResourceCommit>());
+const status = defineWire(service, 'status', call<ReportQuery, readonly NodeReport[]>(idempotent));
+
+const view = { right: ['view', 'resources'] } as const;
+const change = { right: ['manage', 'resources'], recorded: { isCommit: true } } as const;
+const filter = optional('kind, or kind/name');
+const documents = fields({ text: required('YAML with one or more documents') });
+const aboutFiles = ['-f, --file <PATH>', 'YAML file, or a folder of them; can be repeated'] as const;
+const files = flag(...aboutFiles, having(list(anyText), { required: true }));
+const wait = flag('--wait', 'wait until each node has applied the change; fail if one has not', toggle);
+
+/** What people and tools can ask about resources. */
+export const operations = [
+  defineOperation({
+    ...change,
+    summary: 'write documents as one commit',
+    input: documents,
+    wire: apply,
+    http: 'POST /api/resources/apply',
+    answer: (input, request) => commit(request, apply, toSources(input, request.caller)),
+    commands: ['apply'],
+    differs: 'only text: no attached files, and so no code',
+  }),
+  defineCommand({
+    usage: 'apply',
+    summary: 'write documents to the cluster as one commit',
+    flags: fields({ files, wait }),
+    run: async (work, input) => showCommit(work, input, await work.ask(apply, await readFiles(work, input))),
+  }),
+  defineOperation({
+    summary: 'check documents and say what they would change',
+    input: documents,
+    wire: diff,
+    send: toSources,
+    http: 'POST /api/resources/diff',
+    right: ['manage', 'resources'],
+    audit: false,
+    commands: ['diff'],
+  }),
+  defineCommand({
+    usage: 'diff',
+    summary: 'check documents and show what apply would change',
+    flags: fields({ files }),
+    run: async (work, input) => {
+      for (const one of await work.ask(diff, await readFiles(work, input))) work.print(one, differenceToLines(one));
+    },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'list the resources, without keys and passwords',
+    input: fields({ filter, ...page }),
+    wire: get,
+    http: 'GET /api/resources',
+    answer: async ({ after = '', limit: wanted, ...query }, { ask }) => {
+      const rest = (await ask(get, query)).filter(({ id }) => id > after);
+      return takeRows(
+        rest.toSorted((left, right) => (left.id < right.id ? -1 : 1)),
+        wanted,
+      );
+    },
+    commands: ['get'],
+  }),
+  defineCommand({
+    usage: 'get [resource] [name]',
+    summary: 'list the resources: all, KIND or KIND/NAME',
+    flags: fields({ yaml: flag('--yaml', 'print the documents', toggle) }),
+    run: async ({ ask, print }, input) => {
+      const query = toFilter(input);
+      const resources = await ask(get, query);
+      const isOne = query.filter?.includes('/') === true;
+      if (isOne && resources.length === 0) throw new ClusterError('not-found', `there is no resource ${query.filter}`);
+      const width = resources.reduce((most, { id }) => Math.max(most, id.length), 0);
+      for (const one of resources) {
+        print(one, input.yaml || isOne ? ['---', one.text.replace(/\n$/, '')] : resourceToLine(one, width));
+      }
+    },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'list the commits, the newest first',
+    input: fields({ filter, limit }),
+    wire: history,
+    http: 'GET /api/resources/history',
+    answer: async ({ limit: wanted, ...query }, { ask }) => takeRows((await ask(history, query)).toReversed(), wanted),
+    commands: ['history'],
+  }),
+  defineCommand({
+    usage: 'history [resource] [name]',
+    summary: 'list the commits: all, of KIND or of KIND/NAME',
+    run: async ({ ask, print }, input) => {
+      for (const one of await ask(history, toFilter(input))) print(one, revisionToLine(one));
+    },
+  }),
+  defineOperation({
+    ...change,
+    summary: 'restore the resources of a revision',
+    input: fields({ filter, revision: optional('the one before the last change unless given', whole) }),
+    wire: rollback,
+    http: 'POST /api/resources/rollback',
+    audit: ['filter'],
+    answer: (input, request) => commit(request, rollback, input),
+    commands: ['rollback'],
+  }),
+  defineCommand({
+    usage: 'rollback [resource] [name]',
+    summary: 'undo the last change: of all, of KIND or of KIND/NAME',
+    flags: fields({
+      revision: flag(
+        '--to <REVISION>',
+        'restore this revision',
+        count({ least: 0, expected: 'a revision of the history' }),
+      ),
+      wait,
+    }),
+    run: async (work, input) => {
+      const query = withoutUndefined({ ...toFilter(input), revision: input.revision });
+      await showCommit(work, input, await work.ask(rollback, query));
+    },
+  }),
+  defineOperation({
+    ...change,
+    summary: 'delete resources',
+    input: fields({ ids: required('each as kind/name', names) }),
+    wire: remove,
+    http: 'POST /api/resources/delete',
+    audit: ['ids'],
+    answer: ({ ids }, request) => commit(request, remove, ids),
+    commands: ['delete'],
+  }),
+  defineCommand({
+    usage: 'delete [resource...]',
+    summary: 'delete resources: KIND/NAME, or those of a file',
+    flags: fields({ files: flag(...aboutFiles, repeated), wait }),
+    run: async (work, input) => {
+      const { drafts, faults } = await readSources(await readFiles(work, input), () => '');
+      if (faults.length > 0) throw refuseFaults(faults);
+      const [kind = '', ...others] = input.resource;
+      const named =
+        kind.includes('/') || others.length === 0 ? input.resource : others.map((name) => `${kind}/${name}`);
+      const ids = [...named, ...drafts.keys()];
+      if (ids.length === 0) throw new ClusterError('invalid-options', 'give KIND/NAME or --file PATH');
+      await showCommit(work, input, await work.ask(remove, ids));
+    },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'show the revision of each node, and what is starting or has failed',
+    input: fields({
+      revision: optional('waits for this revision, and lists only resources that are not ready', whole),
+    }),
+    wire: status,
+    http: 'GET /api/resources/status',
+    cli: { usage: 'status', show: (work, reports) => showReports(work, reports, 'not all nodes are ready') },
+  }),
+  defineOperation({
+    summary: 'tell another node what this one has applied',
+    wire: defineWire(service, 'report', call<ReportQuery, NodeReport>(idempotent)),
+  }),
+  defineOperation({
+    summary: 'tell another node whether this one could run these resources',
+    wire: defineWire(service, 'check', call<readonly StoredResource[], readonly Verdict[]>(idempotent)),
+  }),
+];
+
+/** The service of each node that runs resources. */
+export const resourceContract = contractOf(service, operations);
+
+async function readFiles(
+  { variable }: Work,
+  input: { readonly files: readonly string[] },
+): Promise<readonly ResourceSource[]> {
+  return (await import('./api/resource-files.js')).readResourceFiles(input.files, variable('SCALEBUS_CODE_KEY'));
+}
+
+function toFilter({ resource, name }: { readonly resource?: string; readonly name?: string }): Filter {
+  if (resource === undefined) return {};
+  if (!/^\d+$/.test(resource)) return { filter: name === undefined ? resource : `${resource}/${name}` };
+  throw new ClusterError(
+    'invalid-options',
+    `${resource} is no kind; to restore a revision, use rollback --to ${resource}`,
+  );
+}
+
+async function showCommit(work: GuestWork, input: { readonly wait: boolean }, done: ResourceCommit): Promise<void> {
+  work.print(done, commitToLines(done));
+  if (!input.wait) return;
+  const [{ revision }, { timeoutMs }] = [done, work];
+  // The reports come after the end of the wait.
+  const reports = await work.ask(status, { revision, waitMs: timeoutMs }, { timeoutMs: timeoutMs + 5000 });
+  showReports(work, reports, `revision ${revision} is committed, but not all nodes are ready`);
+}
+
+function showReports({ print }: Work, reports: readonly NodeReport[], message: string): void {
+  for (const report of reports) print(report, reportToLines(report));
+  const others = reports.filter(({ state }) => state !== 'ready' && state !== 'unused');
+  if (others.length === 0) return;
+  const code = others.some(({ state }) => state === 'failed') ? 'remote' : 'deadline-exceeded';
+  throw new ClusterError(code, `${message}: ${others.map(({ node }) => node).join(', ')}`);
+}

@@ -1,0 +1,67 @@
+import pc from 'picocolors';
+import { timeToText } from '../../../core/date-text.js';
+import { toJson } from '../../../core/plain-json.js';
+import { eventToLine } from '../../../host/commands/event-line.js';
+import type { ConsumerInfo, StreamInfo, UpstreamInfo } from '../api.js';
+import type { StreamItem } from '../stream-access.js';
+
+/** A stream with its definition, consumers and hub. */
+export function streamToLines(info: StreamInfo): readonly string[] {
+  const { definition, consumers = [], upstream = [] } = info;
+  const details = [
+    `definition ${toJson(definition)}`,
+    ...consumers.map(consumerToLine),
+    ...upstream.map(upstreamToLine),
+  ];
+  return [streamToLine(info), ...details.map((line) => `  ${line}`)];
+}
+
+/** A stream in a list. */
+export function streamToLine({
+  name,
+  home,
+  copy,
+  definition,
+  available,
+  first,
+  next,
+  bytes,
+  consumers,
+}: StreamInfo): string {
+  if (!available) return `${pc.cyan(name)} ${pc.yellow(`unavailable: its home ${home} is away`)}`;
+  const records =
+    first === undefined || next === undefined || first === next ? 'no records' : `records ${first} to ${next - 1}`;
+  const users = consumers === undefined || consumers.length === 0 ? '' : `, ${consumers.length} consumers`;
+  const second = copy === undefined ? pc.yellow(' without its copy') : ` and ${copy}`;
+  return `${pc.cyan(name)} at ${home}${definition.copies === 2 ? second : ''}: ${records}, ${bytes ?? 0} bytes${users}`;
+}
+
+/** A consumer with its position. */
+export function consumerToLine(consumer: ConsumerInfo): string {
+  const { name, position, pending, inFlight, oldestMs, redelivered, deadLettered, members } = consumer;
+  const trouble = deadLettered > 0 ? pc.red(`, ${deadLettered} given up`) : '';
+  const age = pending === 0 ? '' : `, oldest ${Math.round(oldestMs / 1000)} s`;
+  return `${pc.cyan(name)} at record ${position}: ${pending} pending${age}, ${inFlight} in flight, ${redelivered} repeated${trouble}, ${members} programs`;
+}
+
+/** How far the hub is. While it is away, the numbers are what this edge knows, and the line says since when. */
+function upstreamToLine({ target, waiting, waitingBytes, oldestMs, unknownSinceMs }: UpstreamInfo): string {
+  const to = target === undefined ? 'to the hub' : `to ${pc.cyan(target)} of the hub`;
+  const age = waiting === 0 ? '' : `, ${waitingBytes} bytes, oldest ${Math.round(oldestMs / 1000)} s`;
+  const since = unknownSinceMs === undefined ? '' : pc.yellow(`, unknown since ${timeToText(unknownSinceMs)}`);
+  return `${to}: ${waiting} waiting${age}${since}`;
+}
+
+/** An event or a gap. */
+export function itemToLine(item: StreamItem): string {
+  if ('event' in item) {
+    const { sequence, timeMs } = item.event;
+    return `${pc.dim(`${sequence} ${timeToText(timeMs)}`)} ${eventToLine(item.event)}`;
+  }
+  const { from, to, reason, sinceMs, untilMs } = item.gap;
+  if (sinceMs === undefined || untilMs === undefined) {
+    return pc.yellow(`records ${from} to ${to - 1} are missing: ${reason}`);
+  }
+  const [since, until] = [timeToText(sinceMs), timeToText(untilMs)];
+  return pc.yellow(`nothing was recorded from ${since} to ${until}`);
+}

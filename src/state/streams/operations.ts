@@ -1,0 +1,243 @@
+import { ClusterError } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { toJson } from '../../core/plain-json.js';
+import { normalizeTopic } from '../../core/topic.js';
+import { follow } from '../../host/operations/ask-nodes.js';
+import { boolean, converted, data, duration, either, fields, having, list, size, text } from '../../config/kinds.js';
+import { defineCommand, defineGroup } from '../../host/commands/command.js';
+import {
+  aboveZero,
+  anyText,
+  findStartTime,
+  flag,
+  optional,
+  pairs,
+  required,
+  unchecked,
+  whole,
+} from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { countRows, limit, takeRows } from '../../host/operations/paging.js';
+import { wiresOf } from '../../host/operations/wire.js';
+import type { StreamDefinition, StreamSource } from './api.js';
+import { consumerToLine, itemToLine, streamToLine, streamToLines } from './commands/stream-lines.js';
+import { type ConsumerReset, streamAccessContract } from './stream-access.js';
+
+type Start = ConsumerReset['from'];
+
+const access = wiresOf(streamAccessContract);
+const view = { right: ['view', 'streams'] } as const;
+const manage = { right: ['manage', 'streams'] } as const;
+const stream = required('the stream');
+const starts = 'start, new, a sequence, a date, or a duration before now such as 2h';
+const expected = 'start, new, a sequence or a date, or a duration such as 2h';
+const start = converted(text({ expected }), toStart);
+const topic = flag('--topic <TOPIC>', 'topic of the event');
+const id = flag('--id <ID>', 'a second event with this id is not stored');
+
+/** What people and tools can ask about streams and their consumers. */
+export const operations = [
+  defineGroup('stream', 'use streams: events that a node with --data keeps'),
+  defineOperation({
+    ...view,
+    summary: 'list the streams and where they live',
+    wire: access.list,
+    http: 'GET /api/streams',
+    cli: { usage: 'stream ls', lines: streamToLine, empty: 'no stream is defined; see scalebus stream define --help' },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'show a stream and its consumers',
+    input: fields({ stream }),
+    wire: access.info,
+    http: 'GET /api/streams/{stream}',
+    cli: { usage: 'stream info <stream>', lines: streamToLines },
+    commands: ['consumer ls', 'consumer info'],
+  }),
+  defineOperation({
+    summary: 'give recorded events and gaps',
+    input: fields({
+      stream,
+      from: optional(
+        `${starts}; the oldest unless given`,
+        either([converted(whole, (sequence) => ({ sequence })), start]),
+      ),
+      last: optional('the newest records', boolean()),
+      limit,
+    }),
+    http: 'GET /api/streams/{stream}/events',
+    answer: async (input, { node, caller, ask, options }) => {
+      caller.require('follow', input.stream);
+      let from: Start = input.from ?? 'start';
+      if (input.last === true) {
+        const { first = 1, next = 1 } = await ask(access.info, { stream: input.stream });
+        from = { sequence: Math.max(first, next - countRows(input.limit)) };
+      }
+      const query = { stream: input.stream, from, untilNow: true };
+      return takeRows(follow(node.rpc, access.read, query, { timeoutMs: 10_000, ...options() }), input.limit);
+    },
+    commands: ['stream read'],
+    differs: 'needs the right `follow` for the stream; ask again with `from` for newer records',
+  }),
+  defineCommand({
+    usage: 'stream read <stream>',
+    summary: 'print the events of a stream, and then what comes',
+    flags: fields({
+      from: flag('--from <START>', starts, having(start, { usual: 'start' })),
+      topics: flag('--topic <PATTERN>', 'only events on this pattern; can be repeated', list(anyText)),
+      countMax: flag('--count <N>', 'stop after N events', aboveZero),
+      untilNow: flag('--until-now', 'stop after the last event that is there', boolean()),
+    }),
+    run: async (work, { countMax, ...query }) => {
+      let count = 0;
+      for await (const item of work.follow(access.read, query)) {
+        work.print(item, itemToLine(item));
+        count += 'event' in item ? 1 : 0;
+        if (count === countMax || work.terminal.signal.aborted) return;
+      }
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'define a stream',
+    input: fields({
+      stream,
+      definition: required('topics, retention and the other fields of a stream', unchecked<StreamDefinition>()),
+    }),
+    wire: access.define,
+    http: 'POST /api/streams/{stream}/define',
+    commands: ['stream define'],
+  }),
+  defineCommand({
+    usage: 'stream define <name>',
+    summary: 'make a stream; defining it again with the same options changes nothing',
+    flags: fields({
+      topics: flag('--topic <PATTERN>', 'record events on this pattern; can be repeated', list(anyText)),
+      sources: flag(
+        '--source <[EDGE:]STREAM>',
+        'collect a stream of this cluster, of an edge, of * or of hub; can be repeated',
+        list(converted(anyText, textToSource)),
+      ),
+      ageMs: flag('--max-age <TIME>', 'delete events older than this, such as 30d', duration({ bare: 's' })),
+      bytes: flag('--max-bytes <SIZE>', 'delete the oldest events beyond this size, such as 1GB', size()),
+      events: flag('--max-events <N>', 'delete the oldest events beyond this number', aboveZero),
+      eventsPerTopic: flag('--max-per-topic <N>', 'keep only the newest events of each topic', aboveZero),
+      untilAcknowledged: flag('--until-acknowledged', 'delete what every consumer has acknowledged', boolean()),
+      whenFull: flag('--when-full <POLICY>', 'drop-oldest or refuse', unchecked<'drop-oldest' | 'refuse'>(anyText)),
+      sync: flag(
+        '--sync <WHEN>',
+        'always, interval or never: what a receipt survives',
+        unchecked<'always' | 'interval' | 'never'>(anyText),
+      ),
+      copies: flag('--copies <N>', '2: a second node has each record, and takes over', unchecked<1 | 2>(aboveZero)),
+      strict: flag('--strict', 'two copies, and never two homes; needs a registry', boolean()),
+    }),
+    run: async ({ ask, print }, { name, ageMs, bytes, events, eventsPerTopic, untilAcknowledged, ...rest }) => {
+      const retention = withoutUndefined({ ageMs, bytes, events, eventsPerTopic, untilAcknowledged });
+      const definition = Object.keys(retention).length === 0 ? rest : { ...rest, retention };
+      const info = await ask(access.define, { stream: name, definition });
+      print(info, streamToLine(info));
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'store a value',
+    input: fields({ stream, value: required('any value', data()), topic, id }),
+    wire: access.append,
+    http: 'POST /api/streams/{stream}/append',
+    audit: ['topic'],
+    recorded: { isFrequent: true },
+    answer: (input, { ask, caller }) => {
+      if (input.topic !== undefined && input.topic !== '') caller.require('publish', normalizeTopic(input.topic));
+      return ask(access.append, input);
+    },
+    commands: ['stream append'],
+    differs: '`topic` needs the right `publish`',
+  }),
+  defineCommand({
+    usage: 'stream append <stream> [value]',
+    summary: 'store a value (JSON or a text)',
+    flags: fields({
+      topic,
+      id,
+      headers: flag('--header <NAME=VALUE>', 'header of the event; can be repeated', pairs('header')),
+    }),
+    run: async ({ ask, print, toValue }, input) => {
+      const { sequence, repeated } = await ask(access.append, { ...input, value: toValue(input.value) });
+      print({ sequence, repeated }, repeated ? `stored before as record ${sequence}` : `stored as record ${sequence}`);
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'delete a stream with its records and consumers',
+    input: fields({ stream }),
+    wire: access.remove,
+    http: 'POST /api/streams/{stream}/remove',
+    cli: {
+      usage: 'stream remove <stream>',
+      show: ({ terminal }, _done, input) => terminal.note(`stream ${input.stream} and its records are deleted`),
+    },
+  }),
+  defineGroup('consumer', 'use the consumers of streams'),
+  defineCommand({
+    usage: 'consumer ls <stream>',
+    summary: 'list the consumers of a stream',
+    run: async ({ ask, print }, input) => {
+      for (const one of (await ask(access.info, input)).consumers ?? []) print(one, consumerToLine(one));
+    },
+  }),
+  defineCommand({
+    usage: 'consumer info <stream> <consumer>',
+    summary: 'show a consumer',
+    run: async ({ ask, print }, { consumer, ...input }) => {
+      const found = (await ask(access.info, input)).consumers?.find(({ name }) => name === consumer);
+      if (found === undefined) {
+        throw new ClusterError('not-found', `stream ${input.stream} has no consumer ${consumer}`);
+      }
+      print(found, consumerToLine(found));
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'set the position of a consumer',
+    input: fields({
+      stream,
+      consumer: required('the consumer'),
+      from: required(
+        `${starts}; also { sequence } or { time }`,
+        converted(unchecked<Start>(), (given) => (typeof given === 'string' ? (findStart(given) ?? given) : given)),
+      ),
+    }),
+    wire: access.reset,
+    http: 'POST /api/streams/{stream}/reset',
+    audit: ['consumer'],
+    commands: ['consumer reset'],
+  }),
+  defineCommand({
+    usage: 'consumer reset <stream> <consumer>',
+    summary: 'set the position of a consumer',
+    flags: fields({ from: flag('--from <START>', starts, having(start, { required: true })) }),
+    run: async ({ ask, terminal }, input) => {
+      await ask(access.reset, input);
+      terminal.note(`consumer ${input.consumer} goes on from ${toJson(input.from)}`);
+    },
+  }),
+];
+
+function findStart(given: string): Start | undefined {
+  if (given === 'start' || given === 'new') return given;
+  if (/^\d+$/.test(given)) return { sequence: Number(given) };
+  const time = findStartTime(given);
+  return time === undefined ? undefined : { time };
+}
+
+function toStart(given: string): Start {
+  const found = findStart(given);
+  if (found === undefined) throw new Error(`give ${starts}`);
+  return found;
+}
+
+function textToSource(given: string): StreamSource {
+  const colon = given.indexOf(':');
+  return colon === -1 ? { stream: given } : { edge: given.slice(0, colon), stream: given.slice(colon + 1) };
+}

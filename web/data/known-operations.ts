@@ -1,0 +1,26 @@
+// `npm run operations` writes this file from the `operations.ts` files.
+import type { operations as consoleList } from '../../src/console/operations.js';
+import type { operations as bridgesList } from '../../src/features/bridges/operations.js';
+import type { operations as brokerList } from '../../src/features/broker/operations.js';
+import type { operations as devicesList } from '../../src/features/devices/operations.js';
+import type { operations as objectsList } from '../../src/features/objects/operations.js';
+import type { operations as operationsList } from '../../src/features/operations/operations.js';
+import type { operations as rulesList } from '../../src/features/rules/operations.js';
+import type { operations as nodeList } from '../../src/node/operations.js';
+import type { operations as registryList } from '../../src/state/registry/operations.js';
+import type { operations as resourcesList } from '../../src/state/resources/operations.js';
+import type { operations as streamsList } from '../../src/state/streams/operations.js';
+
+/** Every operation and command, with its types. */
+export type KnownOperation =
+  | (typeof consoleList)[number]
+  | (typeof bridgesList)[number]
+  | (typeof brokerList)[number]
+  | (typeof devicesList)[number]
+  | (typeof objectsList)[number]
+  | (typeof operationsList)[number]
+  | (typeof rulesList)[number]
+  | (typeof nodeList)[number]
+  | (typeof registryList)[number]
+  | (typeof resourcesList)[number]
+  | (typeof streamsList)[number];
