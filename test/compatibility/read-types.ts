@@ -78,7 +78,8 @@ export class PublicTypes {
       const place = places.get(way);
       if (place === undefined) continue;
       const now = this.#describe(place, false);
-      facts.set(way, [...now, ...words.filter((word) => !now.includes(word) && this.#fits(place, word))]);
+      const isKept = (word: string): boolean => this.#fits(place, word) || this.#isStillTaken(way, place, word);
+      facts.set(way, [...now, ...words.filter((word) => !now.includes(word) && isKept(word))]);
       if (parents.has(way)) for (const [step, next] of this.#steps(place.types)) places.set(`${way} ${step}`, next);
     }
     return facts;
@@ -127,6 +128,12 @@ export class PublicTypes {
     if (named === undefined) return false;
     const steps = this.#steps(types);
     return [...this.#steps(named.types).keys()].every((step) => steps.has(step));
+  }
+
+  /** The parameter of an exported function may have a wider type, if the compiler accepts the recorded type for it. */
+  #isStillTaken(way: string, { types }: Place, word: string): boolean {
+    const named = /^\S+ value \w+ \(\d+\)$/.test(way) ? this.#exports.get(word) : undefined;
+    return named?.types.every((one) => types.some((type) => this.#checker.isTypeAssignableTo(one, type))) === true;
   }
 
   #countNeeded({ parameters }: ts.Signature): number {
