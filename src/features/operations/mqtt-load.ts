@@ -28,74 +28,97 @@ export async function sendMqttLoad(clock: Clock, load: MqttLoad, signal: AbortSi
   const { from, to, durationMs, bytes, inFlight } = load;
   checkInteger('the number of bytes', bytes, 1, 1_000_000);
   checkInteger('the number in flight', inFlight, 1, 1000);
-  const topic = `scalebus-bench/${randomUUID()}`;
-  const clients: ClientConnection<undefined>[] = [];
-  const failed = new AbortController();
-  const fail = (reason: string): void => failed.abort(new ClusterError('unavailable', reason));
-  const ended = AbortSignal.any([signal, failed.signal]);
-  let [sent, received, answer] = [0, 0, new Pending()];
-  const ask = async (send: () => void): Promise<void> => {
-    const [waiting, before] = [(answer = new Pending()), received];
-    send();
-    // A broker may confirm a message and then drop it, so silence of the subscriber has its own deadline.
-    for (
-      let seen = before;
-      !(await endsInTime(clock, limits.answerMs, unlessAborted(waiting.promise, ended)));
-      seen = received
-    ) {
-      if (received === seen) fail('no answer for 10 s');
-    }
-  };
-  const open = async (url: string): Promise<ClientConnection<undefined>> => {
-    const client = new ClientConnection<undefined>(
-      clock,
-      await dial(clock, url),
-      { ...limits, login: toLogin(load) },
-      {
-        connected: () => answer.resolve(),
-        subscribed: (_id, [code]) =>
-          code === 1 ? answer.resolve() : fail('the user needs all rights on scalebus-bench/#'),
-        message: (packet) => {
-          received += 1;
-          if (Number(bytesToText(packet.payload)) !== received) fail('a message was lost or overtaken');
-          client.machine.acknowledge(packet);
-          if (received === sent) answer.resolve();
-        },
-        skipped: () => fail('a message has grown'),
-        published: () => undefined,
-        failed: (kind, reason) =>
-          fail(
-            kind === 'refused'
-              ? 'the login was refused; give SCALEBUS_MQTT_LOGIN as USER=PASSWORD'
-              : `${url}: ${reason}`,
-          ),
-        proceed: () => client.flush(),
-        onClosed: () => fail(`${url}: the broker has closed the connection`),
-      },
-    );
-    clients.push(client);
-    await ask(() => client.start());
-    return client;
-  };
+  const clients = new LoadClients(clock, load, signal);
   try {
-    const subscriber = await open(to);
-    await ask(() => {
-      subscriber.machine.subscribe(clock.now(), [
-        { filter: topic, qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 },
-      ]);
-      subscriber.flush();
-    });
-    const publisher = await open(from);
-    const publish = (): void => {
-      for (let count = 0; count < inFlight; count += 1) {
-        const payload = textToBytes(String((sent += 1)).padEnd(bytes));
-        publisher.machine.publish(clock.now(), { topic, payload, qos: 1, retain: false }, undefined);
-      }
-      publisher.flush();
-    };
-    return await measureLoad(clock, { durationMs, concurrency: 1, stepSize: inFlight, step: () => ask(publish) });
+    await clients.subscribe(await clients.open(to));
+    const publisher = await clients.open(from);
+    const step = (): Promise<void> => clients.publish(publisher);
+    return await measureLoad(clock, { durationMs, concurrency: 1, stepSize: inFlight, step });
   } finally {
-    for (const client of clients) client.destroy();
+    clients.close();
+  }
+}
+
+type Client = ClientConnection<undefined>;
+
+/** The clients of one measurement. They wait for one answer at a time, and the first failure ends everything. */
+class LoadClients {
+  readonly #clock: Clock;
+  readonly #load: MqttLoad;
+  readonly #topic = `scalebus-bench/${randomUUID()}`;
+  readonly #clients: Client[] = [];
+  readonly #failed = new AbortController();
+  readonly #ended: AbortSignal;
+  #answer = new Pending();
+  #sent = 0;
+  #received = 0;
+
+  constructor(clock: Clock, load: MqttLoad, signal: AbortSignal) {
+    this.#clock = clock;
+    this.#load = load;
+    this.#ended = AbortSignal.any([signal, this.#failed.signal]);
+  }
+
+  async open(url: string): Promise<Client> {
+    const connection = await dial(this.#clock, url);
+    const settings = { ...limits, login: toLogin(this.#load) };
+    const refused = 'the login was refused; give SCALEBUS_MQTT_LOGIN as USER=PASSWORD';
+    const client: Client = new ClientConnection(this.#clock, connection, settings, {
+      connected: () => this.#answer.resolve(),
+      subscribed: (_id, [code]) =>
+        code === 1 ? this.#answer.resolve() : this.#fail('the user needs all rights on scalebus-bench/#'),
+      message: (packet) => {
+        this.#received += 1;
+        if (Number(bytesToText(packet.payload)) !== this.#received) this.#fail('a message was lost or overtaken');
+        client.machine.acknowledge(packet);
+        if (this.#received === this.#sent) this.#answer.resolve();
+      },
+      skipped: () => this.#fail('a message is larger than it was sent'),
+      published: () => undefined,
+      failed: (kind, reason) => this.#fail(kind === 'refused' ? refused : `${url}: ${reason}`),
+      proceed: () => client.flush(),
+      onClosed: () => this.#fail(`${url}: the broker has closed the connection`),
+    });
+    this.#clients.push(client);
+    client.start();
+    await this.#ask(client);
+    return client;
+  }
+
+  subscribe(client: Client): Promise<void> {
+    const flags = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
+    client.machine.subscribe(this.#clock.now(), [{ filter: this.#topic, ...flags }]);
+    return this.#ask(client);
+  }
+
+  /** Resolves when the subscriber has all messages. */
+  publish(client: Client): Promise<void> {
+    for (let count = 0; count < this.#load.inFlight; count += 1) {
+      this.#sent += 1;
+      const payload = textToBytes(String(this.#sent).padEnd(this.#load.bytes));
+      client.machine.publish(this.#clock.now(), { topic: this.#topic, payload, qos: 1, retain: false }, undefined);
+    }
+    return this.#ask(client);
+  }
+
+  close(): void {
+    for (const client of this.#clients) client.destroy();
+  }
+
+  /** A broker may confirm a message and then drop it, so the silence of the subscriber has its own deadline. */
+  async #ask(client: Client): Promise<void> {
+    this.#answer = new Pending();
+    const answered = unlessAborted(this.#answer.promise, this.#ended);
+    client.flush();
+    let seen = this.#received;
+    while (!(await endsInTime(this.#clock, limits.answerMs, answered))) {
+      if (this.#received === seen) this.#fail('no answer for 10 s');
+      seen = this.#received;
+    }
+  }
+
+  #fail(reason: string): void {
+    this.#failed.abort(new ClusterError('unavailable', reason));
   }
 }
 

@@ -107,11 +107,12 @@ export class HttpClient {
  */
 export function urlToRequest(
   text: string,
-  given: Readonly<Record<string, string>>,
+  given: Readonly<Record<string, string | number>>,
   tls: ConnectTls = {},
 ): Omit<HttpRequest, 'method'> {
-  if (!/^https?:\/\//i.test(text))
+  if (!/^https?:\/\//i.test(text)) {
     throw new ClusterError('invalid-value', 'the URL must begin with http:// or https://');
+  }
   const url = URL.canParse(text) ? new URL(text) : undefined;
   const pairs = Object.entries(given).map(([name, value]) => [name.toLowerCase(), String(value).trim()] as const);
   const isValid = pairs.every(

@@ -74,23 +74,25 @@ function toPlainName(name: string): string {
   return name.toLowerCase().replaceAll(/[-_]/g, '');
 }
 
-/** An unknown word gets the safe answer. */
 function findMode(values: ReadonlyMap<string, string>, ca: string | undefined, hasFiles: boolean): Mode | undefined {
   const isOn = (name: string): boolean => !/^(?:false|0|no|off)$/i.test(values.get(name) ?? 'false');
-  const word = (values.get('sslmode') ?? values.get('sslaccept'))?.toLowerCase();
-  // As in the client of PostgreSQL, an authority that the address names is always checked.
-  const ofAuthority = ca === undefined || ca === 'system' ? 'full' : 'authority';
-  const required = ca === undefined ? 'encrypt' : ofAuthority;
-  if (word === 'no-verify' || word === 'accept_invalid_certs' || values.get('ssl') === 'no-verify') return 'encrypt';
-  if (word !== undefined) {
-    if (word.startsWith('disable')) return 'off';
-    // The drivers cannot try TLS first and then go without.
-    if (/^(?:prefer|allow)/.test(word)) return undefined;
-    if (/^(?:require|trust)/.test(word)) return required;
-    return /^verify.ca$/.test(word) ? ofAuthority : 'full';
-  }
+  const word = values.get('sslmode') ?? values.get('sslaccept');
+  if (word !== undefined) return wordToMode(word.toLowerCase(), ca);
+  if (values.get('ssl') === 'no-verify') return 'encrypt';
   if (tlsNames.checked.some(isOn)) return 'full';
-  if (tlsNames.unchecked.some(isOn)) return required;
+  if (tlsNames.unchecked.some(isOn)) return wordToMode('require', ca);
   if (['ssl', 'tls', 'usessl'].some((name) => values.has(name))) return 'off';
   return hasFiles || ca !== undefined ? 'full' : undefined;
+}
+
+/** An unknown word gets the safe answer. */
+function wordToMode(word: string, ca: string | undefined): Mode | undefined {
+  if (word.startsWith('disable')) return 'off';
+  // The drivers cannot try TLS first and then go without.
+  if (/^(?:prefer|allow)/.test(word)) return undefined;
+  if (word === 'no-verify' || word === 'accept_invalid_certs') return 'encrypt';
+  const isRequired = /^(?:require|trust)/.test(word);
+  if (ca === undefined) return isRequired ? 'encrypt' : 'full';
+  // As in the client of PostgreSQL, an authority that the address names is always checked.
+  return ca !== 'system' && (isRequired || /^verify.ca$/.test(word)) ? 'authority' : 'full';
 }

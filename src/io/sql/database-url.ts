@@ -47,28 +47,26 @@ export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseA
   if (/^\s*jdbc:/i.test(text)) return readDatabaseUrl({ url: text, ...(tls && { tls }) });
   const url = new URL(text);
   const query = new URLSearchParams(url.search);
-  const isMysql = findDatabaseKind(text) === 'mysql';
   const read = readDatabaseParameters(query, tls);
-  // mysql2 reads `ssl` as JSON, or as the name of a list of authorities.
-  const hasOwnTls = isMysql && tls === undefined && /^\s*\{|^Amazon RDS$/.test(query.get('ssl') ?? '');
-  for (const name of query.keys()) {
-    if (isDatabaseParameter(name) && !(hasOwnTls && name === 'ssl')) url.searchParams.delete(name);
+  if (findDatabaseKind(text) === 'postgresql') {
+    const unused = read.unused.filter((name) => name !== 'sslnegotiation');
+    return { ...readForDriver(url, read), unused, ...(tls === undefined && findModeOfPg(query)) };
   }
-  const driverUrl = url.href;
-  const unused = read.unused.filter((name) => isMysql || name !== 'sslnegotiation');
-  const { host = '', port, database = '', user = '', password = '' } = parseIntoClientConfig(driverUrl);
-  const address = {
-    ...read,
-    unused,
-    driverUrl,
-    host,
-    port,
-    database,
-    user: read.user ?? user,
-    password: read.password ?? String(password),
-  };
-  if (isMysql) return { ...address, database: decode(url.pathname.slice(1)), tls: hasOwnTls ? undefined : read.tls };
-  return tls === undefined ? { ...address, ...findModeOfPg(query) } : address;
+  // mysql2 reads `ssl` as JSON, or as the name of a list of authorities.
+  const hasOwnTls = tls === undefined && /^\s*\{|^Amazon RDS$/.test(query.get('ssl') ?? '');
+  const address = hasOwnTls ? readForDriver(url, { ...read, tls: undefined }, 'ssl') : readForDriver(url, read);
+  return { ...address, database: decode(url.pathname.slice(1)) };
+}
+
+/** Leaves to the driver the parameter `kept`, and all that are not read here. */
+function readForDriver(url: URL, read: DatabaseParameters, kept?: string): DatabaseAddress {
+  const rest = new URL(url);
+  for (const name of url.searchParams.keys()) {
+    if (isDatabaseParameter(name) && name !== kept) rest.searchParams.delete(name);
+  }
+  const { host = '', port, database = '', user = '', password = '' } = parseIntoClientConfig(rest.href);
+  const login = { user: read.user ?? user, password: read.password ?? String(password) };
+  return { ...read, ...login, host, port, database, driverUrl: rest.href };
 }
 
 /** `pg` is stricter than the client of PostgreSQL: unless `uselibpqcompat` is true, even `prefer` demands TLS and checks the certificate. */

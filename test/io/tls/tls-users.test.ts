@@ -153,9 +153,9 @@ describe('the option tls', function tlsUsers() {
     const answers = async (mutual: { mutual?: true }, own: object): Promise<boolean> => {
       const web = createConsole(node, { listen: '127.0.0.1:0', tls: { ...identityOf('node-a'), ca, ...mutual } });
       await web.start();
-      return (
-        (await codeOf(once(get(web.url, { ca, agent: false, ...own }), 'response').finally(() => web.stop()))) === 0
-      );
+      const code = await codeOf(once(get(web.url, { ca, agent: false, ...own }), 'response'));
+      await web.stop();
+      return code === 0;
     };
     assert.equal(await answers({}, {}), true);
     assert.equal(await answers({ mutual: true }, {}), false);

@@ -3,7 +3,7 @@ import type { SessionWill } from '../../devices/api/session-owner.js';
 import { isCleanText, isPublishTopic, type MqttVersion, propertiesToHeaders } from './mqtt-packets.js';
 import type { MqttReason } from './mqtt-reasons.js';
 import type { ConnectPacket } from '../../../io/mqtt/machine/packets.js';
-import { readConnect } from '../../../io/mqtt/machine/read-connect.js';
+import { type ConnectResult, readConnect } from '../../../io/mqtt/machine/read-connect.js';
 
 /** The contents of a CONNECT, checked and copied. */
 export interface ConnectRequest {
@@ -34,13 +34,8 @@ export function judgeConnect(bytes: Uint8Array): ConnectVerdict {
   const packet = readConnect(bytes, true);
   const version: MqttVersion = packet.level === 5 ? 5 : 4;
   const refuse = (reason: MqttReason): ConnectVerdict => ({ kind: 'refused', version, reason });
-  // Only the broker serves MQTT 3.1 and other brokers.
-  if (packet.level === 3 || (packet.kind === 'connect' && packet.isBridge === true))
-    return refuse('version-unsupported');
-  if (packet.kind === 'refused') {
-    if (packet.fault === 'malformed') return { kind: 'malformed' };
-    return refuse(packet.fault === 'version' ? 'version-unsupported' : packet.fault);
-  }
+  if (isOtherVersion(packet)) return refuse('version-unsupported');
+  if (packet.kind === 'refused') return packet.fault === 'malformed' ? { kind: 'malformed' } : refuse('protocol-error');
   const { clientId, user, password, keepAlive, cleanStart, properties } = packet;
   if (user !== undefined && !isCleanText(user)) return { kind: 'malformed' };
   const reason = findConnectFault(packet);
@@ -63,6 +58,11 @@ export function judgeConnect(bytes: Uint8Array): ConnectVerdict {
       packetBytesMax: properties.packetBytesMax ?? 0xffff_ffff,
     },
   };
+}
+
+/** Only the broker serves MQTT 3.1, and bridges of mosquitto. */
+function isOtherVersion(packet: ConnectResult): boolean {
+  return packet.level === 3 || (packet.kind === 'connect' ? packet.isBridge === true : packet.fault === 'version');
 }
 
 function findConnectFault({ level, clientId, cleanStart, properties }: ConnectPacket): MqttReason | undefined {

@@ -1,6 +1,7 @@
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
+import { ClusterError, errorText } from '../../../core/errors.js';
 import { type HttpAnswer as TextAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import type { HttpAnswer, HttpRequest } from '../api/rule-services.js';
+import { findSystemCode } from '../../../io/transport/transport-errors.js';
 
 const client = new HttpClient({ answerBytesMax: 1_048_576 });
 
@@ -14,7 +15,7 @@ export async function sendHttp(
     return { status: answer.status, body: readBody(answer) };
   } catch (error) {
     if (error instanceof ClusterError) throw error;
-    const why = String(readField(error, 'code') ?? errorText(error));
+    const why = findSystemCode(error) ?? errorText(error);
     throw new ClusterError('unavailable', `${new URL(url).host} gave no answer: ${why}`);
   }
 }

@@ -62,7 +62,7 @@ const allowedIds: Readonly<Record<PropertyPlace, ReadonlySet<number>>> = {
   auth: new Set([0x15, 0x16, 0x1f, 0x26]),
 };
 
-const allIds: ReadonlySet<number> = new Set(Object.values(allowedIds).flatMap((ids) => [...ids]));
+const allIds: ReadonlySet<number> = new Set(Object.values(allowedIds).flatMap((ids) => Array.from(ids)));
 
 /** Reads one value; false if it is not allowed. */
 function readProperty(reader: ByteReader, id: number, found: Draft): boolean {
