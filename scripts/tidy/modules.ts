@@ -46,7 +46,7 @@ const featuresWithNode = [
   /^features\/broker\/(logins\/|(kinds|listener-options|open-listener)\.ts$)/,
   /^features\/rules\/(cluster\/(action-services|local-host|send-mail|value-text)|node-rules|trial\/trial-clock)\.ts$/,
   /^features\/bridges\/(ends\/|file-tools\.ts$)/,
-  /^features\/operations\/(backup-folder|machine-checks)\.ts$/,
+  /^features\/operations\/(backup-folder|machine-checks|mqtt-load)\.ts$/,
 ];
 
 /** What the source may use from outside. */
