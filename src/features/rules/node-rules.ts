@@ -46,7 +46,7 @@ export async function startRules(
   readFields(optionFields, options, { of: 'startRules' });
   const { parts } = node;
   const [rules, { startRunner }] = await Promise.all([
-    compileFiles(files, node, options),
+    compileFiles(files, node, options, (doubt) => parts.logger.warn('a rule file has a doubtful text', { doubt })),
     import('./cluster/node-runners.js'),
   ]);
   // The node may have stopped while the files were read, or while the rules started.
@@ -75,12 +75,14 @@ async function compileFiles(
   files: readonly string[],
   node: Pick<HostNode, 'parts'>,
   extensions: RuleExtensions,
+  warn?: (doubt: string) => void,
 ): Promise<readonly CompiledRule[]> {
   readFields(filesField, files, { of: 'startRules', path: ['files'] });
   // The libraries for YAML and CEL are loaded only by nodes that have rules.
-  const [{ compileRules }, { faultsToError }] = await Promise.all([
+  const [{ compileRules }, { faultsToError }, { findDoubts }] = await Promise.all([
     import('./rule-compiler.js'),
     import('./rule-fault.js'),
+    import('../../config/doubtful-texts.js'),
   ]);
   const sources: RuleSource[] = [];
   const faults: RuleFault[] = [];
@@ -95,6 +97,7 @@ async function compileFiles(
   });
   if (compiled.kind === 'faulty') faults.push(...compiled.faults);
   if (compiled.kind === 'faulty' || faults.length > 0) throw faultsToError(faults);
+  if (warn !== undefined) for (const doubt of sources.flatMap(findDoubts)) warn(doubt);
   return compiled.rules;
 }
 

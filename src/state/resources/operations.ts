@@ -199,10 +199,16 @@ export const operations = [
 export const resourceContract = contractOf(service, operations);
 
 async function readFiles(
-  { variable }: Work,
+  { variable, terminal }: Work,
   input: { readonly files: readonly string[] },
 ): Promise<readonly ResourceSource[]> {
-  return (await import('./api/resource-files.js')).readResourceFiles(input.files, variable('SCALEBUS_CODE_KEY'));
+  const [{ readResourceFiles }, { findDoubts }] = await Promise.all([
+    import('./api/resource-files.js'),
+    import('../../config/doubtful-texts.js'),
+  ]);
+  const sources = await readResourceFiles(input.files, variable('SCALEBUS_CODE_KEY'));
+  for (const doubt of sources.flatMap(findDoubts)) terminal.note(doubt);
+  return sources;
 }
 
 function toFilter({ resource, name }: { readonly resource?: string; readonly name?: string }): Filter {

@@ -5,7 +5,10 @@ import type { DeviceProtocol } from '../api/device.js';
 import { importModule } from '../../../host/commands/import-module.js';
 
 /** One protocol from what a command line names: included protocols, profiles and modules. */
-export async function loadProtocols(given: readonly ProtocolSource[]): Promise<DeviceProtocol> {
+export async function loadProtocols(
+  given: readonly ProtocolSource[],
+  warn?: (doubt: string) => void,
+): Promise<DeviceProtocol> {
   const sources = given.map(async (source) => {
     if (typeof source !== 'string' || !isModuleName(source)) return source;
     const protocol = findExportedProtocol(await importModule(source));
@@ -15,5 +18,5 @@ export async function loadProtocols(given: readonly ProtocolSource[]): Promise<D
       `${source} has no protocol; write export const protocol = defineDeviceProtocol(…)`,
     );
   });
-  return loadDeviceProtocol(await Promise.all(sources));
+  return loadDeviceProtocol(await Promise.all(sources), { warn });
 }

@@ -68,7 +68,8 @@ export const protocolOperations = [
         await import('../products/product-files.js'),
         await import('yaml'),
       ];
-      const documents = (await readProductFiles([file])).map((model) => stringify({ kind: 'product', ...model }));
+      const models = await readProductFiles([file], (doubt) => terminal.note(doubt));
+      const documents = models.map((model) => stringify({ kind: 'product', ...model }));
       terminal.line(documents.join('---\n').trimEnd());
     },
   }),

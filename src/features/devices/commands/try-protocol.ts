@@ -36,11 +36,12 @@ export interface TrialFlags {
 /** `scalebus protocol try`: all messages come from one connection. Resolves with false if one of them is refused. */
 export async function tryProtocol(work: Work, source: string, flags: TrialFlags): Promise<boolean> {
   const steps = work.typed.filter(({ flag }) => ['topic', 'hex', 'text', 'base64'].includes(flag));
-  const protocol = await loadProtocols(source.split(','));
+  const warn = (doubt: string): void => work.terminal.note(doubt);
+  const protocol = await loadProtocols(source.split(','), warn);
   if (flags.command === undefined && steps.every(({ flag }) => flag === 'topic')) {
     throw new ClusterError('invalid-options', 'give a message with --hex, --text or --base64, or give --command');
   }
-  const models = await readProductFiles(flags.product === undefined ? [] : [flags.product]);
+  const models = await readProductFiles(flags.product === undefined ? [] : [flags.product], warn);
   const products = models.map((model) => new CheckedProduct(model, { metrics: noMetrics, logger: silentLogger }));
   const trial = new Trial(protocol, products, (fields) => work.print(fields, toLine(fields)));
   let topic = steps.find(({ flag }) => flag === 'topic')?.text;

@@ -9,7 +9,7 @@ export function readAliyunModel(root: DocumentField): ThingModel {
   return {
     properties: readListed(root.at('properties').items(), 'identifier', (item) => ({
       ...readMember(item),
-      write: item.at('accessMode').value !== 'r',
+      write: !item.at('accessMode').is('r'),
     })),
     events: readListed(without(root.at('events'), ['post']), 'identifier', (item) =>
       withoutUndefined({ title: item.at('name').given?.text(), data: readObject(item.at('outputData')) }),
@@ -26,7 +26,7 @@ export function readAliyunModel(root: DocumentField): ThingModel {
 
 /** Aliyun generates `post`, `get` and `set` from the properties. They are our report, `read` and `write`. */
 function without(list: DocumentField, names: readonly unknown[]): readonly DocumentField[] {
-  return list.items().filter((item) => !names.includes(item.at('identifier').value));
+  return list.items().filter((item) => !names.includes(item.at('identifier').name()));
 }
 
 function readObject(members: DocumentField): ValueModel {

@@ -72,6 +72,18 @@ export class DocumentField {
     return this.#read(kinds.text);
   }
 
+  /** The name of a product or of a part of its model. Spaces around it come from forms and tables, and no device sends them. */
+  name(): string {
+    const name = this.text().trim();
+    if (name === '') throw this.expected('a name');
+    return name;
+  }
+
+  /** Whether it is this word, in any letter case and with spaces around it. */
+  is(word: string): boolean {
+    return typeof this.value === 'string' && this.value.trim().toLowerCase() === word.toLowerCase();
+  }
+
   number(): number {
     return this.#read(kinds.number);
   }

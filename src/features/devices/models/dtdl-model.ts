@@ -29,7 +29,7 @@ class DtdlReader {
     const commands = bases.flatMap((base) => Object.entries(base.commands));
     for (const content of field.at('contents').items()) {
       this.#stepsLeft -= 1;
-      const name = content.at('name').text();
+      const name = content.at('name').name();
       if (hasType(content, 'Command')) commands.push([name, this.#readCommand(content, depth)]);
       else if (hasType(content, 'Component')) {
         const part = this.readInterface(content.at('schema'), depth + 1);
@@ -129,7 +129,7 @@ function hasType(field: DocumentField, type: string): boolean {
   return field
     .at('@type')
     .items()
-    .some(({ value }) => value === type);
+    .some((item) => item.is(type));
 }
 
 /** A display name is a text, or texts by language. */

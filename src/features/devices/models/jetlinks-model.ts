@@ -21,7 +21,7 @@ export function readJetLinksModel(root: DocumentField): ThingModel {
 function isWritable(property: DocumentField): boolean {
   const expands = property.at('expands');
   const access = expands.at('type').given?.items();
-  return access?.some(({ value }) => value === 'write') ?? expands.at('readOnly').given?.flag() !== true;
+  return access?.some((kind) => kind.is('write')) ?? expands.at('readOnly').given?.flag() !== true;
 }
 
 function readFunction(field: DocumentField): CommandModel {
@@ -85,7 +85,7 @@ function readBoolean(field: DocumentField): ValueModel {
   const values = ['trueValue', 'falseValue']
     .flatMap((name) => field.at(name).given ?? [])
     .map(({ value }) => String(value));
-  return values.length < 2 || values[0] === 'true' ? { type: 'boolean' } : toChoice(values);
+  return values.length < 2 || values[0]?.trim() === 'true' ? { type: 'boolean' } : toChoice(values);
 }
 
 /** JetLinks writes every choice as text, also for devices that send numbers. */

@@ -15,7 +15,11 @@ export function readOwnModel(root: DocumentField): ThingModel {
 }
 
 function readNamed<T>(field: DocumentField, read: (item: DocumentField) => T): Record<string, T> | undefined {
-  return field.given && Object.fromEntries(field.entries().map(([name, item]) => [name, read(item)]));
+  const entries = field.given?.entries();
+  const names = new Set(entries?.map(([name]) => name));
+  // Spaces around a name are dropped, unless only they make two names differ.
+  const toName = (name: string): string => (name.trim() === '' || names.has(name.trim()) ? name : name.trim());
+  return entries && Object.fromEntries(entries.map(([name, item]) => [toName(name), read(item)]));
 }
 
 function readEvent(field: DocumentField): EventModel {
@@ -101,7 +105,7 @@ export function readListed<T>(
 ): Record<string, T> {
   const found = new Map<string, T>();
   for (const item of items) {
-    const name = item.at(key).text();
+    const name = item.at(key).name();
     if (found.has(name)) throw item.at(key).error(`${name} is there twice`);
     found.set(name, read(item));
   }

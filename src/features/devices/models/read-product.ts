@@ -29,7 +29,7 @@ export function readProduct(document: unknown, defaultName: string, typed?: unkn
 function findName(root: DocumentField): string | undefined {
   const field = root.part('name').given ?? root.part('product').given;
   if (field?.text().includes('/') === true) throw field.expected('a name without /');
-  return field?.text();
+  return field?.name();
 }
 
 function merge<T extends object>(base: T | undefined, own: T | undefined): T | undefined {

@@ -14,7 +14,9 @@ export async function loadProducts(
   sources: readonly (string | ResourceSource)[],
 ): Promise<readonly ProductModel[]> {
   const { addProducts, readProductFiles } = await import('./product-files.js');
-  const models = await readProductFiles(sources);
+  const models = await readProductFiles(sources, (doubt) =>
+    node.parts.logger.warn('a product file has a doubtful text', { doubt }),
+  );
   addProducts(node, models);
   return models;
 }

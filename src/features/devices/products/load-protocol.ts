@@ -6,14 +6,18 @@ export type ProtocolSource = string | ResourceSource | DeviceProtocol;
 
 /**
  * Makes one protocol for a listener. The included ones are `json`, `tasmota`, `zigbee2mqtt`, `shelly`, `homeassistant`, `things-stack`,
- * `jetlinks` and `sparkplug`. Rejects with `invalid-options`, and names file and line.
+ * `jetlinks` and `sparkplug`. Rejects with `invalid-options`, and names file and line. `warn` gets a line for each text of a
+ * profile that may not be what it looks like, such as a topic that ends with a space.
  *
  * @example
  * createMqttBroker(node, { devices: { protocol: await loadDeviceProtocol(['tasmota', 'meter.yaml']) } });
  */
 export async function loadDeviceProtocol(
   sources: ProtocolSource | readonly ProtocolSource[],
-  { clock = { wallMs: Date.now } }: { readonly clock?: { wallMs(): number } } = {},
+  {
+    clock = { wallMs: Date.now },
+    warn,
+  }: { readonly clock?: { wallMs(): number }; readonly warn?: ((doubt: string) => void) | undefined } = {},
 ): Promise<DeviceProtocol> {
-  return (await import('./open-protocols.js')).openProtocols([sources].flat(), clock);
+  return (await import('./open-protocols.js')).openProtocols([sources].flat(), clock, warn);
 }

@@ -12,7 +12,7 @@ import type { DeviceProtocol } from '../api/device.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 import type { ResourceSource } from '../../../state/resources/api.js';
 import { readResourceFiles } from '../../../state/resources/api/resource-files.js';
-import { readDocuments, readPlaced } from './yaml-documents.js';
+import { readDocuments, readPlaced, type Warn } from './yaml-documents.js';
 
 type Source = string | ResourceSource | DeviceProtocol;
 type WallClock = { wallMs(): number };
@@ -31,12 +31,16 @@ const sparkplugHost = 'sparkplug:';
 const lastNames: readonly Source[] = ['shelly', 'json', 'homeassistant'];
 
 /** See `loadDeviceProtocol`. */
-export async function openProtocols(sources: readonly Source[], clock: WallClock): Promise<DeviceProtocol> {
+export async function openProtocols(
+  sources: readonly Source[],
+  clock: WallClock,
+  warn?: Warn,
+): Promise<DeviceProtocol> {
   const protocols: DeviceProtocol[] = [];
   for (const source of [...new Set(sources)].toSorted(
     (left, right) => lastNames.indexOf(left) - lastNames.indexOf(right),
   )) {
-    protocols.push(...(await open(source, clock)));
+    protocols.push(...(await open(source, clock, warn)));
   }
   const [first] = protocols;
   if (first === undefined) throw optionError('protocol', 'give at least one', 'an empty list');
@@ -64,12 +68,12 @@ export function openProtocolField(
   return openProtocols(sources, clock);
 }
 
-async function open(source: Source, clock: WallClock): Promise<readonly DeviceProtocol[]> {
+async function open(source: Source, clock: WallClock, warn: Warn | undefined): Promise<readonly DeviceProtocol[]> {
   if (typeof source !== 'string') {
     if ((readField(source, 'decode') ?? readField(source, 'text')) === undefined) {
       throw optionError('protocol', 'give a name, a path, { file, text } or a protocol', source);
     }
-    return 'decode' in source ? [source] : readDocuments(source, toProtocol);
+    return 'decode' in source ? [source] : readDocuments(source, toProtocol, warn);
   }
   if (source.startsWith(sparkplugHost)) return [new SparkplugProtocol(clock, source.slice(sparkplugHost.length))];
   const [create, text] = [inCode.get(source), readyProfiles.get(source)];
@@ -78,7 +82,7 @@ async function open(source: Source, clock: WallClock): Promise<readonly DevicePr
   if (!/[./\\]/.test(source)) {
     throw optionError('protocol', `give ${names.join(', ')}, or the path of a profile`, source);
   }
-  return (await readResourceFiles([source], undefined)).flatMap((file) => readDocuments(file, toProtocol));
+  return (await readResourceFiles([source], undefined)).flatMap((file) => readDocuments(file, toProtocol, warn));
 }
 
 function toProtocol(document: unknown, typed: unknown): DeviceProtocol {

@@ -8,21 +8,26 @@ import type { ResourceSource } from '../../../state/resources/api.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { readResourceFiles } from '../../../state/resources/api/resource-files.js';
 import { productsOf } from '../api/node-products.js';
-import { readDocuments } from './yaml-documents.js';
+import { readDocuments, type Warn } from './yaml-documents.js';
 
 /** Reads products. One without a name has that of its file, up to the first dot. Rejects with `invalid-options`. */
 export async function readProductFiles(
   sources: readonly (string | ResourceSource)[],
+  warn?: Warn,
 ): Promise<readonly ProductModel[]> {
   const fileOf = new Map<string, string>();
   return (await readResourceFiles(sources, undefined)).flatMap((source) =>
-    readDocuments(source, (document, typed) => {
-      const model = readProduct(document, basename(source.file).replace(/\..*/, ''), typed);
-      const other = fileOf.get(model.name);
-      if (other !== undefined) throw new ClusterError('invalid-options', `product ${model.name} is also in ${other}`);
-      fileOf.set(model.name, source.file);
-      return model;
-    }),
+    readDocuments(
+      source,
+      (document, typed) => {
+        const model = readProduct(document, basename(source.file).replace(/\..*/, ''), typed);
+        const other = fileOf.get(model.name);
+        if (other !== undefined) throw new ClusterError('invalid-options', `product ${model.name} is also in ${other}`);
+        fileOf.set(model.name, source.file);
+        return model;
+      },
+      warn,
+    ),
   );
 }
 

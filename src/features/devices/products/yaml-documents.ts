@@ -1,13 +1,19 @@
+import { findDoubts } from '../../../config/doubtful-texts.js';
+import { findYamlHabit } from '../../../config/yaml-text.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import type { ResourceFault, ResourceSource } from '../../../state/resources/api.js';
 import { contentOf } from '../../../state/resources/api/open-document.js';
 import { findOwn } from '../models/document-field.js';
 
+/** Gets a line for each text that may not be what it looks like. */
+export type Warn = (doubt: string) => void;
+
 /** Reads each document of a YAML or JSON file. Throws `invalid-options` with file, line and column. */
 export function readDocuments<T>(
   { file, text, files = {} }: ResourceSource,
   read: (value: unknown, typed: unknown) => T,
+  warn?: Warn,
 ): readonly T[] {
   const refuse = (faults: readonly Fault[], cause?: unknown): ClusterError => {
     const lines = faults.map(({ line, column, message }) => `${file}:${line}:${column}: ${message}`);
@@ -16,7 +22,10 @@ export function readDocuments<T>(
   const results = [...parseYaml(text, { merge: true })].flatMap((document) => {
     const fault = document.findFault();
     const hint = /\.json$/i.test(file) ? 'JSON allows no comments' : 'a value with ": ", braces or ! needs quotes';
-    if (fault !== undefined) throw refuse([{ ...fault, message: `${fault.message}; ${hint}` }]);
+    if (fault !== undefined) {
+      const isExplained = findYamlHabit(document.text) !== undefined;
+      throw refuse([isExplained ? fault : { ...fault, message: `${fault.message}; ${hint}` }]);
+    }
     try {
       const { value, typed } = document.values((name) => contentOf(findOwn(files, name)));
       return value === null ? [] : [read(value, typed)];
@@ -25,6 +34,7 @@ export function readDocuments<T>(
     }
   });
   if (results.length === 0) throw new ClusterError('invalid-options', `${file} is empty`);
+  if (warn !== undefined) for (const doubt of findDoubts({ file, text })) warn(doubt);
   return results;
 }
 

@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { findDoubts } from '../../../config/doubtful-texts.js';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { silentLogger } from '../../../core/logger.js';
 import { decodeTextFile } from '../../../config/text-file.js';
@@ -30,10 +31,12 @@ export async function tryRules(
 ): Promise<void> {
   const { terminal, toValue } = work;
   const { file: files, event, replay, waitMs, answers } = input;
+  const sources = await Promise.all(
+    files.map(async (file) => ({ file, text: await readText(file), otherFields: resourceFields })),
+  );
+  for (const doubt of sources.flatMap(findDoubts)) terminal.note(doubt);
   const end = await runTrial({
-    sources: await Promise.all(
-      files.map(async (file) => ({ file, text: await readText(file), otherFields: resourceFields })),
-    ),
+    sources,
     language,
     host: createLocalHost({ clock: terminal.clock, logger: silentLogger }),
     events: [

@@ -178,6 +178,21 @@ describe('a product', () => {
     deepEqual(readProduct(model, 'other'), model);
   });
 
+  it('has no spaces around its names, and reads the words of access in any case', () => {
+    const int = { type: 'int' };
+    const integer = { type: 'integer' };
+    const jetLinks = { properties: [{ id: ' t ', valueType: int, expands: { type: [' Write '] } }] };
+    deepEqual(readProduct(jetLinks, 'p').properties, { t: { ...integer, write: true } });
+    const aliyun = { properties: [{ identifier: 't\u00a0', dataType: int, accessMode: 'R ' }] };
+    deepEqual(readProduct(aliyun, 'p').properties, { t: { ...integer, write: false } });
+    const dtdl = { '@type': 'Interface', contents: [{ '@type': 'Telemetry', name: ' t', schema: 'integer' }] };
+    deepEqual(readProduct(dtdl, 'p').properties, { t: { ...integer, write: false } });
+    deepEqual(readProduct({ name: ' b ', properties: { ' t': 'integer', u: 'integer', 'u ': 'integer' } }, 'p'), {
+      name: 'b',
+      properties: { t: integer, u: integer, 'u ': integer },
+    });
+  });
+
   it('is read from Aliyun, without the generated services', () => {
     const on = { identifier: 'on', dataType: { type: 'bool', specs: { 0: '关', 1: '开' } } };
     const tsl = {
