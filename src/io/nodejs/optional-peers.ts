@@ -47,7 +47,7 @@ interface Peer<Loaded> {
 const peers: { readonly [Name in keyof Peers]: Peer<Peers[Name]> } = {
   kafka: {
     install: '@platformatic/kafka@1',
-    versions: { '@platformatic/kafka': ['1.35.0'] },
+    versions: { '@platformatic/kafka': ['1.35.0', '2.0.0'] },
     load: (fail) => import('@platformatic/kafka').catch(fail),
   },
   mysql: {
@@ -75,7 +75,7 @@ const peers: { readonly [Name in keyof Peers]: Peer<Peers[Name]> } = {
   },
   redis: {
     install: '@redis/client@6',
-    versions: { '@redis/client': ['5.12.0'] },
+    versions: { '@redis/client': ['5.0.0'] },
     load: (fail) => import('@redis/client').catch(fail),
   },
   rocketmq: {

@@ -51,7 +51,7 @@ describe('an optional package', () => {
   });
 
   it('that fails while it is loaded gives its reason, and the version to install', async () => {
-    install('@platformatic/kafka', '2.15.0', "throw new Error('needs a newer Node.js');");
+    install('@platformatic/kafka', '1.99.0', "throw new Error('needs a newer Node.js');");
     await assert.rejects(load('kafka', 'it'), /needs a newer Node.js.*npm install @platformatic\/kafka@1/);
   });
 
