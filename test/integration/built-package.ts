@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
+  copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -10,7 +11,9 @@ import {
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   utimesSync,
+  writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -24,13 +27,24 @@ let folder: string | undefined;
 /** The path of the built command `scalebus`. */
 export function builtCommand(): string {
   folder ??= build();
-  return join(folder, 'cli/main.js');
+  return join(folder, 'dist/cli/main.js');
 }
 
 /** The URL of the built main entry. */
 export function builtEntryUrl(): string {
   folder ??= build();
-  return pathToFileURL(join(folder, 'index.js')).href;
+  return pathToFileURL(join(folder, 'dist/index.js')).href;
+}
+
+/** Makes a folder whose modules get the built package as `scalebus`, and all other packages of the checkout. The caller removes it. */
+export function createModuleFolder(): string {
+  folder ??= build();
+  const made = mkdtempSync(join(checkout, 'test', 'programs-'));
+  // Without a package.json of its own, the name would lead to `dist` of the checkout, which may be old or missing.
+  writeFileSync(join(made, 'package.json'), '{ "type": "module" }');
+  mkdirSync(join(made, 'node_modules'));
+  symlinkSync(folder, join(made, 'node_modules/scalebus'), 'junction');
+  return made;
 }
 
 /** A build has the hash of its inputs as its name. So it is made once, and is never out of date. */
@@ -43,9 +57,10 @@ function build(): string {
   mkdirSync(builds, { recursive: true });
   removeUnused();
   const draft = mkdtempSync(`${target}-`);
-  execFileSync(process.execPath, ['--import', './scripts/typescript.js', 'scripts/bundle.ts', draft], {
+  execFileSync(process.execPath, ['--import', './scripts/typescript.js', 'scripts/bundle.ts', join(draft, 'dist')], {
     cwd: checkout,
   });
+  copyFileSync(join(checkout, 'package.json'), join(draft, 'package.json'));
   try {
     renameSync(draft, target);
   } catch (error) {
@@ -62,6 +77,7 @@ function hashInputs(): string {
   );
   const hash = createHash('sha256');
   for (const name of [
+    'test/integration/built-package.ts',
     'package.json',
     'package-lock.json',
     'tsconfig.json',

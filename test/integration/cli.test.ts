@@ -8,7 +8,8 @@ import { createProgram } from '../../src/cli/commands.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { findAllBlocks } from '../docs/snippets.js';
-import { drawLabel, eventually, type Program, Programs, rootFolder } from './process-fixture.js';
+import { createModuleFolder } from './built-package.js';
+import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';
 
 describe('the command line, as processes', function commandLine() {
   this.timeout(120_000);
@@ -140,8 +141,7 @@ describe('the command line, as processes', function commandLine() {
 
   it('node --load: adds the module of the guide', async () => {
     const module = findAllBlocks('docs/guide/cli.md').find(({ info }) => info === 'js load');
-    // Inside the checkout, where the module finds the package.
-    const near = mkdtempSync(join(rootFolder, 'test', 'programs-'));
+    const near = createModuleFolder();
     const file = join(near, 'greeting.mjs');
     try {
       writeFileSync(file, module?.text ?? '');
