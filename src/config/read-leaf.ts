@@ -91,7 +91,9 @@ function readSecret(field: Field, form: LeafForm, reading: Reading): string | La
   const { options } = reading;
   const isLate = form.kind === 'secret' && form.isLate;
   try {
+    const before = reading.faults.length;
     const parts = findParts(reading, isLate);
+    if (reading.faults.length > before) return undefined;
     if (parts === undefined) return reportExpected(field, reading, 'type');
     for (const part of parts) {
       if (typeof part === 'string' || part.source === 'file') continue;
@@ -106,7 +108,7 @@ function readSecret(field: Field, form: LeafForm, reading: Reading): string | La
 function findParts(reading: Reading, isLate: boolean): LateSecret | undefined {
   const { value, typed, options } = reading;
   const { from = 'code' } = options;
-  if (isRecord(value)) return from === 'file' || isLate ? findNamed(value) : undefined;
+  if (isRecord(value)) return from === 'file' || isLate ? findNamed(value, reading) : undefined;
   const text = from === 'code' ? value : findTyped(reading);
   if (typeof text !== 'string') return undefined;
   if (from !== 'file') return [text];
@@ -118,13 +120,18 @@ function findParts(reading: Reading, isLate: boolean): LateSecret | undefined {
   return [text];
 }
 
-function findNamed(value: Readonly<Record<string, unknown>>): LateSecret | undefined {
-  const [first, ...others] = Object.entries(value);
-  const source = first?.[0].toLowerCase();
-  const name = first?.[1];
-  if (others.length > 0 || (source !== 'env' && source !== 'file')) return undefined;
-  if (typeof name === 'string' && name !== '') return [{ source, name }];
-  throw new Error('give a text, { env: NAME } or { file: PATH }');
+/** After a mistake inside the braces it returns no parts. */
+function findNamed(value: Readonly<Record<string, unknown>>, reading: Reading): LateSecret | undefined {
+  const key = Object.keys(value).find((one) => /^(?:env|file)$/i.test(one));
+  if (key === undefined) return undefined;
+  const name = value[key];
+  const other = Object.keys(value).find((one) => one !== key);
+  if (other === undefined && typeof name === 'string' && name !== '') {
+    return [{ source: /^env$/i.test(key) ? 'env' : 'file', name }];
+  }
+  const wrong = { ...reading, path: [...reading.path, other ?? key] };
+  report(wrong, 'give a text, { env: NAME } or { file: PATH }', other === undefined ? 'value' : 'name');
+  return [];
 }
 
 function resolvePart(part: SecretPart, { variables, readFile }: ReadOptions): string {

@@ -141,14 +141,21 @@ interface Variant {
   readonly what: string;
   readonly field: string;
   readonly text: string;
+  /** The offsets in `text` of the name of the damaged field, and of its end. */
+  readonly span: readonly [number, number];
 }
 
 /** Adds an unknown field to each map, and gives each field a value of a type that no field has. A number also becomes a word. */
-function damage(text: string): readonly Variant[] {
+export function damage(text: string): readonly Variant[] {
   const variants: Variant[] = [];
-  const replace = (what: string, field: string, [from, to]: readonly number[], by: string): void => {
+  const replace = (what: string, field: string, [name = 0, from = 0, to]: readonly number[], by: string): void => {
     const end = text.slice(from, to).endsWith('\n') ? '\n' : '';
-    variants.push({ what, field, text: text.slice(0, from) + by + end + text.slice(to) });
+    variants.push({
+      what,
+      field,
+      text: text.slice(0, from) + by + end + text.slice(to),
+      span: [name, from + by.length],
+    });
   };
   const walk = (node: unknown, path: string): void => {
     if (isSeq(node)) for (const [index, item] of node.items.entries()) walk(item, `${path}.${index}`);
@@ -156,13 +163,13 @@ function damage(text: string): readonly Variant[] {
     const at = node.items.at(-1)?.key.range[0];
     if (at === undefined) return;
     const separator = node.flow === true ? ', ' : `\n${' '.repeat(at - text.lastIndexOf('\n', at) - 1)}`;
-    replace(`${path}.strange added`, 'strange', [at, at], `strange: 1${separator}`);
+    replace(`${path}.strange added`, 'strange', [at, at, at], `strange: 1${separator}`);
     for (const { key, value } of node.items) {
       if (value === null) continue;
       const field = text.slice(key.range[0], key.range[1]);
-      replace(`${path}.${field} as lists`, field, value.range, '[[1]]');
+      replace(`${path}.${field} as lists`, field, [key.range[0], ...value.range], '[[1]]');
       if (isScalar(value) && typeof value.value === 'number') {
-        replace(`${path}.${field} as word`, field, value.range, 'soon');
+        replace(`${path}.${field} as word`, field, [key.range[0], ...value.range], 'soon');
       }
       walk(value, `${path}.${field}`);
     }

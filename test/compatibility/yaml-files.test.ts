@@ -4,6 +4,7 @@ import { recordedRelease, todayFolder } from './history.js';
 import { loadSources } from './product.js';
 import { listYamlResults, readYamlFiles } from './read-yaml.js';
 import { assertNoLoss, findLosses, readFacts } from './record-file.js';
+import { correctPlaces } from './corrected-places.js';
 
 describe(`today reads the YAML files of ${recordedRelease}`, function yamlFiles() {
   this.timeout(180_000);
@@ -13,7 +14,8 @@ describe(`today reads the YAML files of ${recordedRelease}`, function yamlFiles(
       const recorded = new Map([...readFacts('yaml-results.txt')].filter(([name]) => name.startsWith(`${reader} `)));
       assert.ok(recorded.size > 10);
       const files = readYamlFiles().filter((file) => file.reader === reader);
-      assertNoLoss(findLosses(recorded, await listYamlResults(await loadSources(todayFolder), files)));
+      const today = await listYamlResults(await loadSources(todayFolder), files);
+      assertNoLoss(findLosses(correctPlaces(recorded, today, files), today));
     });
   }
 });

@@ -61,7 +61,16 @@ export function locateError(source: string, error: unknown): readonly DocumentFa
   const message = withoutCode(errorText(error));
   const document = parseOne(source);
   const offset = findNamed(document.tree.contents, message, true)?.offset ?? 0;
-  return document.locate(error, [], 'name') ?? [{ ...document.placeAt(offset), message }];
+  const faults = Array.isArray(details) ? details.map(atItsField) : [];
+  return document.locate({ details: faults }, [], 'name') ?? [{ ...document.placeAt(offset), message }];
+}
+
+/** A list whose item is of another type is shown at its name. The message has the number of the item. */
+function atItsField(fault: unknown): unknown {
+  const path = readField(fault, 'path');
+  if (!Array.isArray(path) || readField(fault, 'about') !== 'type') return fault;
+  const end = path.findLastIndex((step) => typeof step === 'string') + 1;
+  return { message: readField(fault, 'message'), path: path.slice(0, end) };
 }
 
 function isFault(value: unknown): value is DocumentFault {
