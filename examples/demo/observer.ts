@@ -43,7 +43,7 @@ stopOnSignal(node);
 if (node.parts.storage !== undefined) {
   await node.streams.define('reports', {
     topics: ['/device/*/*/message/property/report'],
-    retention: { bytes: 50_000_000 },
+    retention: { bytes: '50MB' },
     sync: 'never',
   });
 }

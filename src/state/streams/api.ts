@@ -1,5 +1,16 @@
 import type { Observable } from 'rxjs';
 import type { BusEvent } from '../../cluster/bus/api.js';
+import type { Resolved } from '../../config/field.js';
+import type {
+  ConsumerOptions,
+  retentionFields,
+  sourceFields,
+  streamFields,
+  StreamSettings,
+  StreamStart,
+} from './options.js';
+
+export type { ConsumerOptions, StreamSettings } from './options.js';
 
 /**
  * Streams record events, so that programs can read the past and then go on with what comes. All nodes that define the same name share one
@@ -10,12 +21,12 @@ export interface Streams {
    * Defines a stream, or joins the one that has this name. Resolves when its home is known. Rejects with `incompatible` when the cluster has
    * another definition, naming the field; with `invalid-options`, also when the stream would collect its own records; and with `unavailable` when the home must be asked and is away.
    */
-  define(name: string, definition?: StreamDefinition): Promise<EventStream>;
+  define(name: string, definition?: StreamSettings): Promise<EventStream>;
   /**
    * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a restart of its home. Rejects
    * with `not-found`, and with `incompatible` if `copies` or `strict` would change.
    */
-  update(name: string, definition: StreamDefinition): Promise<EventStream>;
+  update(name: string, definition: StreamSettings): Promise<EventStream>;
   /** Uses a stream that another node defined. Rejects with `not-found`. */
   open(name: string): Promise<EventStream>;
   /** All streams that the cluster has, and where they live. */
@@ -34,57 +45,14 @@ export interface LaterOptions {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** What a stream records and how long it keeps it. */
-export interface StreamDefinition {
-  /** Events on these patterns are recorded as the bus delivers them. @defaultValue none: only `append` writes */
-  readonly topics?: readonly string[];
-  /** Streams whose records are collected here, each once and in order. @defaultValue none */
-  readonly sources?: readonly StreamSource[];
-  readonly retention?: StreamRetention;
-  /**
-   * What happens at the limit of bytes or events, or when the disk is nearly full: `drop-oldest` deletes records, and readers get a
-   * gap; `refuse` makes `append` reject with `disk-full`. @defaultValue 'drop-oldest'
-   */
-  readonly whenFull?: 'drop-oldest' | 'refuse';
-  /**
-   * What a receipt of `append` means. `always`: the record survives a power failure. `interval`: a power failure loses at most the last
-   * second. `never`: the record survives the end of the process. @defaultValue 'always'
-   */
-  readonly sync?: 'always' | 'interval' | 'never';
-  /**
-   * Nodes that keep the records. With 2, a receipt means that both have the record, and the second one takes over when the home is lost. In a
-   * partition both halves may go on; their records are merged afterwards. @defaultValue 1
-   */
-  readonly copies?: 1 | 2;
-  /**
-   * The stream never has two homes that give receipts, and a record never changes its sequence. It has two copies and `sync: 'always'`. Home and
-   * copy change only where the registry has a majority. @defaultValue false
-   */
-  readonly strict?: boolean;
-}
+/** What a stream records and how long it keeps it, as the cluster stores it: with numbers for times and sizes, and without defaults. */
+export interface StreamDefinition extends Partial<Resolved<typeof streamFields>> {}
 
 /** A stream that another one collects. */
-export interface StreamSource {
-  readonly stream: string;
-  /**
-   * The edge that has the stream, or `*` for every edge that has one of this name. `hub`, at an edge: its hub has it, and the account of the edge
-   * may `follow` it. @defaultValue this cluster
-   */
-  readonly edge?: string;
-  /** Only events on these patterns. @defaultValue all */
-  readonly topics?: readonly string[];
-}
+export interface StreamSource extends Resolved<typeof sourceFields> {}
 
 /** Limits of a stream. The oldest records go first; without any limit the stream grows until the disk is nearly full. */
-export interface StreamRetention {
-  readonly ageMs?: number;
-  readonly bytes?: number;
-  readonly events?: number;
-  /** Keeps the newest records of each topic: with 1, the stream is a table of latest values. */
-  readonly eventsPerTopic?: number;
-  /** Deletes what every consumer has acknowledged. Before the first consumer exists, everything is kept. @defaultValue false */
-  readonly untilAcknowledged?: boolean;
-}
+export interface StreamRetention extends Resolved<typeof retentionFields> {}
 
 /** One stream, as any node uses it. */
 export interface EventStream {
@@ -127,7 +95,7 @@ export interface AppendReceipt {
 /** Options of `read`. */
 export interface ReadOptions {
   /** @defaultValue 'start' */
-  readonly from?: 'start' | 'new' | { readonly sequence: number } | { readonly time: Date | number };
+  readonly from?: StreamStart;
   /** Only events on these patterns. @defaultValue all */
   readonly topics?: string | readonly string[];
   /** Ends with the last record that is there when reading begins, instead of waiting for more. @defaultValue false */
@@ -170,25 +138,6 @@ export interface StreamReading extends AsyncIterable<StreamEvent> {
   toObservable(): Observable<StreamEvent>;
 }
 
-/** Options of a consumer. The first user's options are stored with the consumer; others may leave them out or give the same. */
-export interface ConsumerOptions {
-  /** Where a new consumer begins. @defaultValue 'start' */
-  readonly from?: ReadOptions['from'];
-  readonly topics?: string | readonly string[];
-  /** An event that is not acknowledged within this time is delivered again. From 100 to 86,400,000. @defaultValue 30000 */
-  readonly ackWaitMs?: number;
-  /** The pause before the second delivery; it doubles with each more, up to `retryMaxMs`. @defaultValue 1000 */
-  readonly retryMs?: number;
-  /** @defaultValue 300000 */
-  readonly retryMaxMs?: number;
-  /** After this number of deliveries the event goes to the dead-letter stream. @defaultValue 10 */
-  readonly attemptsMax?: number;
-  /** Name of the dead-letter stream. @defaultValue the stream's name, `.dead.` and the consumer's name */
-  readonly deadLetter?: string;
-  /** Events that may be with handlers at the same time, over all members. @defaultValue 1000 */
-  readonly inFlightMax?: number;
-}
-
 /**
  * A named consumer. All programs that use the name share its work; events with the same key go to one of them at a time, in order.
  */
@@ -214,7 +163,7 @@ export interface HandleOptions {
   readonly concurrencyMax?: number;
 }
 
-/** One event with a consumer. It must be settled once, by `done`, `later` or `never`; if it is not, it comes again after `ackWaitMs`. */
+/** One event with a consumer. It must be settled once, by `done`, `later` or `never`; if it is not, it comes again after `ackWait`. */
 export interface Delivery extends StreamEvent {
   /** 1 for the first delivery. */
   readonly attempt: number;
@@ -224,7 +173,7 @@ export interface Delivery extends StreamEvent {
   later(delayMs?: number): Promise<void>;
   /** Gives up: the event goes to the dead-letter stream. */
   never(reason?: string): Promise<void>;
-  /** Starts `ackWaitMs` again. */
+  /** Starts `ackWait` again. */
   stillWorking(): void;
 }
 

@@ -1,57 +1,33 @@
 import { ClusterError } from '../../core/errors.js';
-import {
-  checkFlag,
-  checkInteger,
-  checkObject,
-  checkOptionNames,
-  checkWord,
-  optionError,
-} from '../../core/option-checks.js';
-import { parsePattern } from '../../core/topic.js';
+import { optionError } from '../../core/option-checks.js';
+import { read } from '../../config/read.js';
 import type { LogOptions } from '../../io/storage/log.js';
-import type { StreamDefinition, StreamRetention, StreamSource } from './api.js';
-
-/** Longest name of a stream or a consumer. */
-const nameLengthMax = 100;
+import type { StreamDefinition } from './api.js';
+import { streamFields, streamName, type StreamSettings } from './options.js';
 
 /** Throws `invalid-options` unless a text may name a stream or a consumer. */
 export function checkStreamName(what: string, name: unknown): void {
-  const isName = typeof name === 'string' && name.length <= nameLengthMax && /^[A-Za-z0-9_][A-Za-z0-9._-]*$/.test(name);
-  if (!isName) throw optionError(what, `give 1 to ${nameLengthMax} letters, digits, ".", "_" or "-"`, name);
+  if (typeof name !== 'string' || !streamName.pattern.test(name)) {
+    throw optionError(what, `give ${streamName.expected}`, name);
+  }
 }
 
-/** Checks a definition and returns it with its fields in one order, so that equal definitions have equal texts. */
-export function checkDefinition(given: StreamDefinition): StreamDefinition {
-  checkObject('the definition of a stream', 'give an object, such as { topics: ["/device/**"] }', given);
-  checkOptionNames(given, definitionNames, 'a stream');
-  const { topics, sources, retention, whenFull, sync } = given;
-  if (topics !== undefined && !Array.isArray(topics)) {
-    throw optionError('topics', 'give a list of patterns, such as ["/device/**"]', topics);
-  }
-  for (const topic of topics ?? []) parsePattern(topic);
-  if (whenFull !== undefined) checkWord('whenFull', whenFull, policies);
-  if (sync !== undefined) checkWord('sync', sync, syncs);
+/** Checks a definition and returns it in one order and without defaults, so that equal definitions have equal texts. */
+export function checkDefinition(given: StreamSettings): StreamDefinition {
+  const checked = read(streamFields, given, { of: 'a stream' });
+  const { topics = [], sources = [], retention, whenFull, sync } = checked;
   return {
-    ...(topics === undefined || topics.length === 0
-      ? undefined
-      : { topics: topics.toSorted((left, right) => (left < right ? -1 : 1)) }),
-    ...checkSources(sources),
-    ...(retention === undefined ? undefined : { retention: checkRetention(retention) }),
-    ...(whenFull === undefined || whenFull === 'drop-oldest' ? undefined : { whenFull }),
-    ...(sync === undefined || sync === 'always' ? undefined : { sync }),
-    ...checkCopies(given),
+    ...(topics.length === 0 ? undefined : { topics: topics.toSorted((left, right) => (left < right ? -1 : 1)) }),
+    ...(sources.length === 0 ? undefined : { sources }),
+    ...(retention === undefined ? undefined : { retention }),
+    ...(whenFull === 'drop-oldest' ? undefined : { whenFull }),
+    ...(sync === 'always' ? undefined : { sync }),
+    ...checkCopies(checked),
   };
 }
 
-function checkSources(sources: readonly StreamSource[] = []): StreamDefinition {
-  if (!Array.isArray(sources)) throw optionError('sources', 'give a list, such as [{ stream: "readings" }]', sources);
-  return sources.length === 0 ? {} : { sources: sources.map(checkSource) };
-}
-
-function checkCopies({ copies, strict = false, sync = 'always' }: StreamDefinition): StreamDefinition {
-  if (copies !== undefined) checkInteger('copies', copies, 1, 2);
-  checkFlag('strict', strict);
-  if (!strict) return copies === 2 ? { copies } : {};
+function checkCopies({ copies, strict, sync }: StreamDefinition): StreamDefinition {
+  if (strict !== true) return copies === 2 ? { copies } : {};
   if (copies === 1) throw optionError('copies', 'give 2 for a strict stream', copies);
   if (sync !== 'always') throw optionError('sync', "give 'always' for a strict stream", sync);
   return { copies: 2, strict };
@@ -69,48 +45,6 @@ export function checkCollectable(stream: string, { copies, strict }: StreamDefin
 /** The name of the log that keeps a stream. */
 export function logName(stream: string): string {
   return `stream/${stream}`;
-}
-
-const policies: ReadonlySet<string> = new Set<NonNullable<StreamDefinition['whenFull']>>(['drop-oldest', 'refuse']);
-const syncs: ReadonlySet<string> = new Set<NonNullable<StreamDefinition['sync']>>(['always', 'interval', 'never']);
-const definitionNames: ReadonlySet<string> = new Set<keyof StreamDefinition>([
-  'topics',
-  'sources',
-  'retention',
-  'whenFull',
-  'sync',
-  'copies',
-  'strict',
-]);
-const limitNames = ['ageMs', 'bytes', 'events', 'eventsPerTopic'] as const satisfies readonly (keyof StreamRetention)[];
-const retentionNames: ReadonlySet<string> = new Set<keyof StreamRetention>([...limitNames, 'untilAcknowledged']);
-
-const sourceNames: ReadonlySet<string> = new Set<keyof StreamSource>(['stream', 'edge', 'topics']);
-
-function checkSource(given: StreamSource): StreamSource {
-  checkOptionNames(given, sourceNames, 'a source');
-  const { stream, edge, topics } = given;
-  checkStreamName('the stream of a source', stream);
-  if (edge !== undefined && edge !== '*') checkStreamName('the edge of a source', edge);
-  for (const topic of topics ?? []) parsePattern(topic);
-  return { stream, ...(edge === undefined ? undefined : { edge }), ...(topics === undefined ? undefined : { topics }) };
-}
-
-function checkRetention(given: StreamRetention): StreamRetention {
-  checkObject('retention', 'give an object, such as { ageMs: 86400000 }', given);
-  checkOptionNames(given, retentionNames, 'retention');
-  const checked: { -readonly [Name in keyof StreamRetention]: StreamRetention[Name] } = {};
-  for (const name of limitNames) {
-    const limit = given[name];
-    if (limit === undefined) continue;
-    checkInteger(`retention.${name}`, limit, 1, Number.MAX_SAFE_INTEGER);
-    checked[name] = limit;
-  }
-  if (given.untilAcknowledged !== undefined) {
-    checkFlag('retention.untilAcknowledged', given.untilAcknowledged);
-    checked.untilAcknowledged = given.untilAcknowledged;
-  }
-  return checked;
 }
 
 /** Throws `incompatible`, naming the field, when two definitions of one stream differ. */

@@ -12,6 +12,7 @@ export const streams: Feature<RunningStreams, Streams, StreamsHostOptions> = def
   startsWhileDraining: true,
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),
+  documents: () => import('./kinds.js'),
   operations: () => import('./operations.js'),
   api: (host) =>
     callLater(

@@ -1,8 +1,10 @@
 import { ClusterError, readField } from '../../core/errors.js';
-import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { checkDefinition, checkStreamName } from './definition.js';
 import type { FeatureHost, FeatureRef } from '../../host/feature.js';
 import type { Streams } from './api.js';
+import { readDocument } from '../../config/read.js';
+import { streamFields } from './options.js';
 
 const streamsRef: FeatureRef<unknown, Streams> = { name: 'streams' };
 
@@ -13,7 +15,9 @@ export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
 
 /** The kind `stream`. Its fields are the definition. Deleting the document keeps the stream: a rollback could not bring records back. */
 function createStreamKind(streams: Streams, self: string): ResourceKind {
-  const define = async ({ name, fields }: ResourceDocument): Promise<void> => {
+  const define = async (document: ResourceDocument): Promise<void> => {
+    const { name } = document;
+    const fields = readDocument(streamFields, document);
     try {
       await streams.define(name, fields);
     } catch (error) {
@@ -28,13 +32,18 @@ function createStreamKind(streams: Streams, self: string): ResourceKind {
   };
   return {
     stage: 'storage',
-    check: ({ name, fields }) => {
-      checkStreamName('name', name);
-      checkDefinition(fields);
-    },
+    check: checkStream,
     start: async (document) => {
       await define(document);
       return { stop: () => undefined };
     },
   };
 }
+
+function checkStream(document: ResourceDocument): void {
+  checkStreamName('name', document.name);
+  checkDefinition(readDocument(streamFields, document));
+}
+
+/** What is known about the kind `stream` without a node. */
+export const documentKinds: Record<string, DocumentKind> = { stream: { fields: streamFields, check: checkStream } };

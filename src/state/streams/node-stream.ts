@@ -13,7 +13,7 @@ import type {
 import { messagingAttributes } from '../../io/metrics/tracing.js';
 import { AppendLine } from './append-line.js';
 import { checkAppendOptions } from './append-options.js';
-import { checkConsumerOptions, type ConsumerSettings } from './consumers/consumer-options.js';
+import { toSettings } from './consumers/consumer-options.js';
 import { checkStreamName } from './definition.js';
 import { EventReader } from './reading/event-reader.js';
 import type { NodeStreamParts } from './stream-context.js';
@@ -66,15 +66,7 @@ export class NodeStream implements EventStream {
 
   consumer(name: string, options: ConsumerOptions = {}): StreamConsumer {
     checkStreamName('the name of a consumer', name);
-    checkConsumerOptions(options);
-    const { from, topics, ...rules } = options;
-    const patterns = toPatterns(topics);
-    const settings: ConsumerSettings = {
-      ...rules,
-      ...(from === undefined ? undefined : { from: toStartPoint(from) }),
-      ...(patterns === undefined ? undefined : { patterns }),
-    };
-    return new NodeConsumer({ stream: this.name, consumer: name, settings }, this.#parts);
+    return new NodeConsumer({ stream: this.name, consumer: name, settings: toSettings(options) }, this.#parts);
   }
 
   async info(): Promise<StreamInfo> {

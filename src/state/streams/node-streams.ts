@@ -5,7 +5,7 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { waitFor } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
-import type { EventStream, LaterOptions, StreamDefinition, StreamInfo, Streams } from './api.js';
+import type { EventStream, LaterOptions, StreamDefinition, StreamSettings, StreamInfo, Streams } from './api.js';
 import { checkAppendOptions } from './append-options.js';
 import { checkCollectable, checkDefinition, checkSameDefinition, checkStreamName } from './definition.js';
 import type { LocalStreams } from './local-streams.js';
@@ -88,7 +88,7 @@ export class NodeStreams implements Streams {
     await this.#parts.local?.stop();
   }
 
-  async define(name: string, definition: StreamDefinition = {}): Promise<EventStream> {
+  async define(name: string, definition: StreamSettings = {}): Promise<EventStream> {
     checkStreamName('the name of a stream', name);
     const wanted = checkDefinition(definition);
     const { directory } = this.#parts;
@@ -99,7 +99,7 @@ export class NodeStreams implements Streams {
     return this.#use(name);
   }
 
-  async update(name: string, definition: StreamDefinition): Promise<EventStream> {
+  async update(name: string, definition: StreamSettings): Promise<EventStream> {
     const wanted = checkDefinition(definition);
     const stream = await this.open(name);
     await this.#checkSources(name, wanted);

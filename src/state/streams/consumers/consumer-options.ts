@@ -1,9 +1,11 @@
 import { ClusterError } from '../../../core/errors.js';
-import { checkInteger, checkOptionNames } from '../../../core/option-checks.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import { read } from '../../../config/read.js';
 import type { ConsumerRules } from '../machine/consumer-machine.js';
-import type { ConsumerOptions } from '../api.js';
-import { checkStreamName, textOf } from '../definition.js';
-import type { StartPoint } from '../reading/start-point.js';
+import { consumerFields, type ConsumerOptions } from '../options.js';
+import { textOf } from '../definition.js';
+import { type StartPoint, toStartPoint } from '../reading/start-point.js';
+import type { Retry } from '../../../core/time/backoff.js';
 
 /** Options of a consumer in the form that is sent and stored. */
 export interface ConsumerSettings extends Partial<ConsumerRules> {
@@ -12,48 +14,31 @@ export interface ConsumerSettings extends Partial<ConsumerRules> {
   readonly deadLetter?: string;
 }
 
-const defaults: ConsumerRules = {
-  ackWaitMs: 30_000,
-  retryMs: 1000,
-  retryMaxMs: 300_000,
-  attemptsMax: 10,
-  inFlightMax: 1000,
-};
-
-const limits = {
-  ackWaitMs: [100, 86_400_000],
-  retryMs: [1, 86_400_000],
-  retryMaxMs: [1, 2_000_000_000],
-  attemptsMax: [1, 1_000_000],
-  inFlightMax: [1, 100_000],
-} as const;
-
 const limitNames = ['ackWaitMs', 'retryMs', 'retryMaxMs', 'attemptsMax', 'inFlightMax'] as const;
 
-const optionNames: ReadonlySet<string> = new Set<keyof ConsumerOptions>([
-  'from',
-  'topics',
-  'ackWaitMs',
-  'retryMs',
-  'retryMaxMs',
-  'attemptsMax',
-  'deadLetter',
-  'inFlightMax',
-]);
-
-/** Checks what a program gave. Throws `invalid-options`. */
-export function checkConsumerOptions(options: ConsumerOptions): void {
-  checkOptionNames(options, optionNames, 'a consumer');
-  for (const name of limitNames) {
-    const value = options[name];
-    if (value !== undefined) checkInteger(name, value, limits[name][0], limits[name][1]);
+/** Checks what a program gave, and adds no default. Throws `invalid-options` or `invalid-topic`. */
+export function toSettings(options: ConsumerOptions): ConsumerSettings {
+  const { from, topics, retry, ...rest } = read(consumerFields, options, { of: 'a consumer', withoutDefaults: true });
+  if (options.retry !== undefined && (rest.attemptsMax ?? rest.retryMs ?? rest.retryMaxMs) !== undefined) {
+    throw new ClusterError('invalid-options', 'option retry: give it without attemptsMax, retryMs and retryMaxMs');
   }
-  if (options.deadLetter !== undefined) checkStreamName('deadLetter', options.deadLetter);
+  return {
+    ...rest,
+    ...(options.retry && retryToRules(retry)),
+    ...(from === undefined ? undefined : { from: toStartPoint(from) }),
+    ...(topics === undefined ? undefined : { patterns: topics }),
+  };
+}
+
+function retryToRules({ attempts, backoffMs, backoffMaxMs }: Retry): Omit<ConsumerRules, 'ackWaitMs' | 'inFlightMax'> {
+  return withoutUndefined({ retryMs: backoffMs, retryMaxMs: backoffMaxMs, attemptsMax: attempts });
 }
 
 /** Returns the rules with every default. */
 export function toRules(settings: ConsumerSettings): ConsumerRules {
-  const { ackWaitMs, retryMs, retryMaxMs, attemptsMax, inFlightMax } = { ...defaults, ...settings };
+  const usual = read(consumerFields, {});
+  const all = { ...usual, ...retryToRules(usual.retry), ...settings };
+  const { ackWaitMs, retryMs, retryMaxMs, attemptsMax, inFlightMax } = all;
   return { ackWaitMs, retryMs, retryMaxMs, attemptsMax, inFlightMax };
 }
 

@@ -1,0 +1,104 @@
+import { parsePattern } from '../../core/topic.js';
+import type { Given } from '../../config/field.js';
+import { boolean, choice, code, converted, count, duration, fields, list, size, text } from '../../config/kinds.js';
+import { retry } from '../../config/retry-field.js';
+
+/** The names of streams and consumers. */
+export const streamName = { pattern: /^\w[\w.-]{0,99}$/, expected: '1 to 100 letters, digits, ".", "_" or "-"' };
+
+const pattern = converted(text({ expected: 'a pattern, such as /device/**' }), (given) => {
+  parsePattern(given);
+  return given;
+});
+const patterns = list(pattern, { expected: 'a list of patterns, such as ["/device/**"]' });
+
+/** A stream that another one collects. */
+export const sourceFields = fields({
+  /** The name of that stream. */
+  stream: text({ ...streamName, required: true }),
+  /**
+   * The edge that has the stream, or `*` for every edge that has one of this name. `hub`, at an edge: its hub has it, and the account of the edge
+   * may `follow` it. @defaultValue this cluster
+   */
+  edge: text({ pattern: /^(?:\*|\w[\w.-]{0,99})$/, expected: `${streamName.expected}, or *` }),
+  /** Only events on these patterns. @defaultValue all */
+  topics: patterns,
+});
+
+/** Limits of a stream. */
+export const retentionFields = fields({
+  /** Older records are deleted. */
+  ageMs: duration(),
+  /** The size of all records. */
+  bytes: size(),
+  /** The number of records. */
+  events: count(),
+  /** Keeps the newest records of each topic: with 1, the stream is a table of latest values. */
+  eventsPerTopic: count(),
+  /** Deletes what every consumer has acknowledged. Before the first consumer exists, everything is kept. @defaultValue false */
+  untilAcknowledged: boolean(),
+});
+
+/** The definition of a stream, and the fields of the kind `stream`. Definitions are compared as texts, so the order of all fields must stay. */
+export const streamFields = fields({
+  /** Events on these patterns are recorded as the bus delivers them. @defaultValue none: only `append` writes */
+  topics: patterns,
+  /** Streams whose records are collected here, each once and in order. @defaultValue none */
+  sources: list(sourceFields, { expected: 'a list, such as [{ stream: "readings" }]' }),
+  /** The oldest records go first. @defaultValue the stream grows until the disk is nearly full */
+  retention: retentionFields,
+  /**
+   * What happens at the limit of bytes or events, or when the disk is nearly full: `drop-oldest` deletes records, and readers get a
+   * gap; `refuse` makes `append` reject with `disk-full`.
+   */
+  whenFull: choice(['drop-oldest', 'refuse'], { usual: 'drop-oldest' }),
+  /**
+   * What a receipt of `append` means. `always`: the record survives a power failure. `interval`: a power failure loses at most the last
+   * second. `never`: the record survives the end of the process.
+   */
+  sync: choice(['always', 'interval', 'never'], { usual: 'always' }),
+  /**
+   * Nodes that keep the records. With 2, a receipt means that both have the record, and the second one takes over when the home is lost. In a
+   * partition both halves may go on; their records are merged afterwards. @defaultValue 1
+   */
+  copies: choice([1, 2]),
+  /**
+   * The stream never has two homes that give receipts, and a record never changes its sequence. It has two copies and `sync: 'always'`. Home and
+   * copy change only where the registry has a majority.
+   */
+  strict: boolean({ usual: false }),
+});
+
+/** What a stream records and how long it keeps it, as a program gives it. */
+export interface StreamSettings extends Given<typeof streamFields> {}
+
+/** Where reading begins. */
+export type StreamStart = 'start' | 'new' | { readonly sequence: number } | { readonly time: Date | number };
+
+/** The pauses and attempts of a consumer. */
+export const consumerRetry = retry({ attempts: 10, backoff: '1s', backoffMax: '5m' });
+
+/** The options of a consumer. */
+export const consumerFields = fields({
+  /** Where a new consumer begins. @defaultValue 'start' */
+  from: code<StreamStart>("'start', 'new', { sequence } or { time }", (value) => value !== null),
+  /** Only events on these patterns. @defaultValue all */
+  topics: list(pattern, { single: true }),
+  /** An event that is not acknowledged within this time is delivered again. */
+  ackWaitMs: duration({ usual: '30s', least: 100, most: '1d' }),
+  /** How often an event is delivered before it goes to the dead-letter stream, and the pauses between. */
+  retry: consumerRetry,
+  /** Name of the dead-letter stream. @defaultValue the stream's name, `.dead.` and the consumer's name */
+  deadLetter: text(streamName),
+  /** Events that may be with handlers at the same time, over all members. */
+  inFlightMax: count({ usual: 1000, most: 100_000 }),
+  /** The older name of `retry.attempts`. */
+  attemptsMax: count({ most: 1_000_000, isOld: true }),
+  /** The older name of `retry.backoff`. */
+  retryMs: duration({ most: '1d', isOld: true }),
+  /** The older name of `retry.backoffMax`. */
+  retryMaxMs: duration({ most: 2_000_000_000, isOld: true }),
+});
+
+/** Options of a consumer. The first user's options are stored with the consumer; others may leave them out or give the same. */
+export interface ConsumerOptions extends Omit<Given<typeof consumerFields>, 'retryMax'> {}
