@@ -1,24 +1,7 @@
 import type { RegistryCondition } from '../../state/registry/api/registry-backend.js';
+import type { JobOptions, JobWaitOptions } from './options.js';
 
-/** When and how a job runs. Give the same options on each node; only `concurrency` may differ. */
-export interface JobOptions {
-  /** A cron expression with five fields, or six with the seconds first. @defaultValue the job runs only by `start` */
-  readonly at?: string;
-  /** The time zone of `at`, such as `Europe/Berlin`. @defaultValue 'UTC' */
-  readonly timeZone?: string;
-  /** A time of `at` that was missed by more than this is skipped; from 1000. @defaultValue no limit: one run makes up for all missed times */
-  readonly lateMsMax?: number;
-  /** Runs of this job at the same time on this node; 1 to 1000. @defaultValue 8 */
-  readonly concurrency?: number;
-  /** How often a run is repeated after its handler has thrown; 0 to 1000. @defaultValue 0 */
-  readonly retries?: number;
-  /** The pause before such a repetition; up to an hour. @defaultValue 1000 */
-  readonly retryMs?: number;
-  /** How often a run is taken over from a lost node before it fails. It protects against input that kills a process. @defaultValue 10 */
-  readonly takeoversMax?: number;
-  /** How long the id and the result of an ended run are kept, at least. @defaultValue 7 days */
-  readonly keepMs?: number;
-}
+export type { JobOptions, JobWaitOptions } from './options.js';
 
 /** One attempt of a run, as its handler sees it. */
 export interface JobRun<Input = unknown> {
@@ -60,13 +43,6 @@ export interface JobStatus {
   /** Why it failed. */
   readonly error?: string;
   readonly endedAtMs?: number;
-}
-
-/** Options of `wait`. */
-export interface JobWaitOptions {
-  /** Ends the wait with `deadline-exceeded`. The run goes on. @defaultValue 60000 */
-  readonly waitMs?: number;
-  readonly signal?: AbortSignal;
 }
 
 /** A job that this node runs. */

@@ -8,6 +8,7 @@ import type { RegistrySession } from '../../state/registry/api.js';
 import type { ListedRun } from './job-board.js';
 import type { JobContext } from './job-context.js';
 import { putRecord, type RunRecord, valueBytesMax } from './job-records.js';
+import { retryDelayMs } from '../../core/time/backoff.js';
 
 /** Time for an aborted handler to end before its run is given back. */
 export const abortMs = 2000;
@@ -57,7 +58,7 @@ export class JobAttempt {
     }
     const [outcome] = await work;
     if (outcome.status === 'fulfilled') return this.#succeed(outcome.value);
-    return failures < settings.retries ? this.#retry(outcome.reason) : this.#fail(outcome.reason);
+    return failures + 1 < settings.retry.attempts ? this.#retry(outcome.reason) : this.#fail(outcome.reason);
   }
 
   async #call(): Promise<unknown> {
@@ -95,7 +96,9 @@ export class JobAttempt {
     const { logger, clock, settings } = this.#job;
     this.#count('retried');
     logger.warn('a job has failed, and runs again', this.#describe(thrown));
-    await Promise.allSettled([unlessAborted(sleep(clock, settings.retryMs), this.#abort.signal)]);
+    await Promise.allSettled([
+      unlessAborted(sleep(clock, retryDelayMs(settings.retry, this.#record.failures)), this.#abort.signal),
+    ]);
     return [this.#putBack({ failures: this.#record.failures + 1 })];
   }
 

@@ -1,30 +1,28 @@
-import { checkInteger, checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
-import type { JobOptions } from './api.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Retry } from '../../core/time/backoff.js';
+import type { Resolved } from '../../config/field.js';
+import { read } from '../../config/read.js';
 import { JobSchedule } from './job-schedule.js';
+import { jobFields, type JobOptions } from './options.js';
 
 /** Checked options, with their defaults. */
-export interface JobSettings extends Required<Omit<JobOptions, 'at' | 'timeZone'>> {
+export interface JobSettings extends Required<
+  Pick<Resolved<typeof jobFields>, 'lateMsMax' | 'concurrency' | 'takeoversMax' | 'keepMs'>
+> {
+  readonly retry: Retry;
   readonly schedule: JobSchedule | undefined;
 }
 
-const most = Number.MAX_SAFE_INTEGER;
-const defaults = { lateMsMax: most, concurrency: 8, retries: 0, retryMs: 1000, takeoversMax: 10, keepMs: 604_800_000 };
-const names = new Set(['at', 'timeZone', ...Object.keys(defaults)]);
-
 /** Throws `invalid-options`. */
 export function resolveJobSettings(options: JobOptions, nowMs: number): JobSettings {
-  checkOptionNames(options, names, 'a job');
-  const { at, timeZone = 'UTC', ...settings } = { ...defaults, ...withoutUndefined(options) };
-  checkInteger('lateMsMax', settings.lateMsMax, 1000, most);
-  checkInteger('concurrency', settings.concurrency, 1, 1000);
-  checkInteger('retries', settings.retries, 0, 1000);
-  checkInteger('retryMs', settings.retryMs, 0, 3_600_000);
-  checkInteger('takeoversMax', settings.takeoversMax, 0, most);
-  checkInteger('keepMs', settings.keepMs, 1000, most);
-  if (at === undefined) return { ...settings, schedule: undefined };
-  // The library takes a text with a colon as a date.
-  if (typeof at !== 'string' || at.includes(':')) {
-    throw optionError('at', "give a cron expression such as '0 2 * * *'", at);
+  const { at, timeZone, retry, retries, retryMs, ...settings } = read(jobFields, options, { of: 'a job' });
+  if (retry !== undefined && (retries ?? retryMs) !== undefined) {
+    throw new ClusterError('invalid-options', 'option retry: give it without retries and retryMs');
   }
-  return { ...settings, schedule: new JobSchedule(at, timeZone, nowMs) };
+  return {
+    lateMsMax: Number.MAX_SAFE_INTEGER,
+    ...settings,
+    retry: retry ?? { attempts: (retries ?? 0) + 1, backoffMs: retryMs ?? 1000, backoffMaxMs: retryMs ?? 1000 },
+    schedule: at === undefined ? undefined : new JobSchedule(at, timeZone, nowMs),
+  };
 }

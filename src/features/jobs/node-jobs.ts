@@ -2,7 +2,7 @@ import { onAbort } from '../../core/abort-listener.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { checkJson, checkName } from '../../core/stored-values.js';
-import { checkFunction, checkInteger, checkOptionNames } from '../../core/option-checks.js';
+import { checkFunction, checkOptionNames } from '../../core/option-checks.js';
 import type { DefinedJob, JobHandler, JobOptions, Jobs, JobStart, JobStatus, JobWaitOptions } from './api.js';
 import type { RegistryEntry } from '../../state/registry/api/registry-backend.js';
 import type { JobsDeps } from './job-context.js';
@@ -18,9 +18,10 @@ import {
 } from './job-records.js';
 import { resolveJobSettings } from './job-settings.js';
 import { JobWorker } from './job-worker.js';
+import { read as readOptions } from '../../config/read.js';
+import { waitFields } from './options.js';
 
 const startNames = new Set(['id', 'input']);
-const waitNames = new Set(['waitMs', 'signal']);
 
 /** The jobs of one node. */
 export class NodeJobs implements Jobs {
@@ -75,9 +76,7 @@ export class NodeJobs implements Jobs {
   async wait(name: string, id: string, options: JobWaitOptions = {}): Promise<JobStatus> {
     const { registry, clock } = this.#deps;
     const path = pathsOf(name).ended(keyOf(id));
-    checkOptionNames(options, waitNames, 'wait');
-    const { waitMs = 60_000, signal } = options;
-    checkInteger('waitMs', waitMs, 1, 0x7fff_ffff);
+    const { waitMs, signal } = readOptions(waitFields, options, { of: 'wait' });
     const undo: (() => void)[] = [];
     const ended = new Promise<RegistryEntry>((resolve, reject) => {
       const late = `the run ${id} of ${name} has not ended within ${waitMs} ms: ask for its status`;

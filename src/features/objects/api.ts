@@ -1,4 +1,5 @@
 import type { KeyPlacement } from '../../state/placement/api.js';
+import type { Duration } from '../../config/units.js';
 
 /** Keyed objects: for each type and key, one object in the cluster. Its state is kept on two nodes and moves with it. */
 export interface KeyedObjects {
@@ -34,9 +35,13 @@ export interface ObjectDefinition<State, Methods, Reads> {
   readonly reads?: Reads & ObjectReads<State>;
   /** Both halves of a partition changed an object: returns the state that stays. @defaultValue the first one, and an event with the other */
   readonly merge?: (newer: State, older: State) => State;
-  /** After this time without a call, only the encoded state stays in memory. 10 ms to a day. @defaultValue 30000 */
+  /** After this time without a call, only the encoded state stays in memory. 10 ms to a day. @defaultValue '30s' */
+  readonly idle?: Duration;
+  /** `idle` in milliseconds. */
   readonly idleMs?: number;
-  /** A method that takes longer fails, and the next call runs. 10 ms to an hour. @defaultValue 30000 */
+  /** A method that takes longer fails, and the next call runs. 10 ms to an hour. @defaultValue '30s' */
+  readonly methodMax?: Duration;
+  /** `methodMax` in milliseconds. */
   readonly methodMsMax?: number;
   /** Nodes that have each object, the owner included. @defaultValue 2 */
   readonly copies?: 1 | 2;
@@ -82,11 +87,15 @@ export interface KeyedObject<State> extends ObjectView<State> {
   clearTimer(name: string): void;
 }
 
-/** When a timer or a reminder calls its method. It needs `afterMs`, `everyMs` or both. */
+/** When a timer or a reminder calls its method. It needs `after`, `every` or both. */
 export interface ObjectSchedule {
-  /** Time until the first call. @defaultValue `everyMs` */
+  /** Time until the first call. @defaultValue `every` */
+  readonly after?: Duration;
+  /** `after` in milliseconds. */
   readonly afterMs?: number;
   /** Time between calls, at least 10 ms. Missed calls become one. @defaultValue one call */
+  readonly every?: Duration;
+  /** `every` in milliseconds. */
   readonly everyMs?: number;
   readonly input?: unknown;
   /** It replaces an earlier timer or reminder of this name. @defaultValue the name of the method */
@@ -95,7 +104,9 @@ export interface ObjectSchedule {
 
 /** Options of one call. */
 export interface ObjectCallOptions {
-  /** Includes the wait for a new owner. @defaultValue 10000 */
+  /** Includes the wait for a new owner. @defaultValue '10s' */
+  readonly timeout?: Duration;
+  /** `timeout` in milliseconds. */
   readonly timeoutMs?: number;
   /** Sends the call again if the owner fails. The method may then run twice, but the state changes once. @defaultValue false */
   readonly repeat?: boolean;

@@ -7,6 +7,7 @@ import {
   optionError,
 } from '../../core/option-checks.js';
 import type { NoMethods, ObjectDefinition, ObjectMethods, ObjectReads, ObjectType } from './api.js';
+import { findGivenMs } from '../../config/given-time.js';
 
 /** Describes a type of keyed objects, for `node.objects.define` and `node.objects.get`. Throws `invalid-options`. */
 export function defineObject<State, Methods extends ObjectMethods<State>, Reads extends ObjectReads<State> = NoMethods>(
@@ -15,18 +16,28 @@ export function defineObject<State, Methods extends ObjectMethods<State>, Reads 
 ): ObjectType<State, Methods, Reads> {
   checkTypeName(name);
   checkOptionNames(definition, optionNames, `the object type ${name}`);
-  const { state, methods, reads = {}, merge, idleMs, methodMsMax, strict, stored } = definition;
+  const { state, methods, reads = {}, merge, strict, stored } = definition;
   if (state === undefined) {
     throw optionError('state', 'give the state of a new object, or a function that returns it', state);
   }
   checkMethods('methods', methods, {});
   checkMethods('reads', reads, methods);
   if (merge !== undefined) checkFunction('merge', merge);
-  if (idleMs !== undefined) checkNumber('idleMs', idleMs, 10, 86_400_000);
-  if (methodMsMax !== undefined) checkNumber('methodMsMax', methodMsMax, 10, 3_600_000);
+  readTimes(definition);
   if (strict !== undefined) checkFlag('strict', strict);
   if (stored !== undefined) checkFlag('stored', stored);
   return { name, definition };
+}
+
+/** The times of a definition in milliseconds, with their defaults. Throws `invalid-options`. */
+export function readTimes(
+  given: Pick<ObjectDefinition<unknown, unknown, unknown>, 'idle' | 'idleMs' | 'methodMax' | 'methodMsMax'>,
+): { readonly idleMs: number; readonly methodMsMax: number } {
+  const idleMs = findGivenMs('idle', given.idle, given.idleMs) ?? 30_000;
+  const methodMsMax = findGivenMs('methodMax', given.methodMax, given.methodMsMax) ?? 30_000;
+  checkNumber('idleMs', idleMs, 10, 86_400_000);
+  checkNumber('methodMsMax', methodMsMax, 10, 3_600_000);
+  return { idleMs, methodMsMax };
 }
 
 /** Throws `invalid-options`. */
@@ -62,7 +73,9 @@ const optionNames = new Set([
   'methods',
   'reads',
   'merge',
+  'idle',
   'idleMs',
+  'methodMax',
   'methodMsMax',
   'copies',
   'strict',

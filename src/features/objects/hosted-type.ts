@@ -12,6 +12,7 @@ import { LoadedObject } from './loaded-object.js';
 import { mergeObject } from './merge-object.js';
 import { callKinds, findReminderTime, nonePlanned, type ObjectRecord, type ObjectWire } from './object-wire.js';
 import type { ObjectCounts, ObjectMethod, TypeContext } from './type-context.js';
+import { readTimes } from './define-object.js';
 
 /** What objects need of their node. */
 export interface ObjectsDeps {
@@ -49,7 +50,8 @@ export class HostedType implements TypeContext {
   #cancelSweep: CancelTimer | undefined;
 
   constructor({ name, definition }: ObjectType, { placement, bus, clock, logger, wire }: ObjectsDeps) {
-    const { state, methods, reads = {}, merge, idleMs = 30_000, methodMsMax = 30_000, ...placed } = definition;
+    const { state, methods, reads = {}, merge, copies, strict, stored, slots } = definition;
+    const { idleMs, methodMsMax } = readTimes(definition);
     this.name = name;
     this.clock = clock;
     this.wire = wire;
@@ -64,7 +66,7 @@ export class HostedType implements TypeContext {
     this.timers = new Alarms({ clock, nowMs: () => clock.now(), ring: (key) => this.#ring(key, 'timer') });
     this.reminders = new Alarms({ clock, nowMs: () => clock.wallMs(), ring: (key) => this.#ring(key, 'reminder') });
     this.role = placement.join({
-      ...withoutUndefined(placed),
+      ...withoutUndefined({ copies, strict, stored, slots }),
       name: typeToRole(name),
       handle: (call) => this.#handle(call),
       merge: (key, sides) => mergeObject({ type: this, bus, merge }, key, sides),

@@ -6,6 +6,7 @@ import type { KeyCall, KeyPlacement } from '../../state/placement/api.js';
 import { checkTypeName } from './define-object.js';
 import { HostedType, type ObjectsDeps, typeToRole } from './hosted-type.js';
 import { callKinds } from './object-wire.js';
+import { findGivenMs } from '../../config/given-time.js';
 
 /** One object in the cluster. */
 export interface ObjectAddress {
@@ -54,7 +55,8 @@ export class NodeObjects {
 
   #callWith({ role, key, body }: KeyCall, options: ObjectCallOptions): Promise<Uint8Array> {
     checkOptionNames(options, optionNames, 'a call, which takes one input and then options,');
-    const { timeoutMs = 10_000, repeat = false, signal } = options;
+    const { repeat = false, signal } = options;
+    const timeoutMs = findGivenMs('timeout', options.timeout, options.timeoutMs) ?? 10_000;
     checkNumber('timeoutMs', timeoutMs, 1, 0x7fff_ffff);
     checkFlag('repeat', repeat);
     const request = { role, key, body, ordered: true, timeoutMs, repeat };
@@ -83,6 +85,6 @@ function explainFailure(error: unknown): never {
   });
 }
 
-const optionNames = new Set(['timeoutMs', 'repeat', 'signal']);
+const optionNames = new Set(['timeout', 'timeoutMs', 'repeat', 'signal']);
 /** Names of types may come from outside. */
 const rolesMax = 1024;

@@ -5,12 +5,15 @@ import { retryDelayMs } from '../../core/time/backoff.js';
 import type { ObjectSchedule } from './api.js';
 import { methodLengthMax } from './define-object.js';
 import type { ObjectWire, PlannedCall } from './object-wire.js';
+import { findGivenMs } from '../../config/given-time.js';
 
 /** Throws `invalid-options` or `invalid-value`. */
 export function planCall(method: string, schedule: ObjectSchedule, nowMs: number, wire: ObjectWire): PlannedCall {
   checkOptionNames(schedule, scheduleNames, 'a timer or reminder');
-  const { everyMs, afterMs = everyMs, name = method } = schedule;
-  if (afterMs === undefined) throw optionError('afterMs', 'give afterMs, everyMs or both', afterMs);
+  const { name = method } = schedule;
+  const everyMs = findGivenMs('every', schedule.every, schedule.everyMs);
+  const afterMs = findGivenMs('after', schedule.after, schedule.afterMs) ?? everyMs;
+  if (afterMs === undefined) throw optionError('afterMs', 'give after, every or both', afterMs);
   if (everyMs !== undefined) checkNumber('everyMs', everyMs, 10, centuryMs);
   // A time in the past is due at once, so that a program may pass `deadline - Date.now()`.
   checkNumber('afterMs', afterMs, -centuryMs, centuryMs);
@@ -55,6 +58,6 @@ export function afterFailure(calls: readonly PlannedCall[], call: PlannedCall, n
   return withCall(calls, { ...call, atMs, failures: call.failures + 1 });
 }
 
-const scheduleNames = new Set(['afterMs', 'everyMs', 'input', 'name']);
+const scheduleNames = new Set(['after', 'every', 'afterMs', 'everyMs', 'input', 'name']);
 const centuryMs = 100 * 365 * 86_400_000;
 const plannedMax = 1000;

@@ -1,4 +1,5 @@
 import type { Observable } from 'rxjs';
+import type { Duration } from '../../config/units.js';
 
 /**
  * Data that all nodes read and change, without a majority. Names have 1 to 256 bytes, keys and members 1 to 1024. Values are JSON, up to 64 KiB.
@@ -24,7 +25,9 @@ export interface SharedCollection {
 
 /** Options of a write. */
 export interface SharedWriteOptions {
-  /** The entry is deleted after this time; from 1. @defaultValue it stays */
+  /** The entry is deleted after this time. @defaultValue it stays */
+  readonly ttl?: Duration;
+  /** `ttl` in milliseconds. */
   readonly ttlMs?: number;
 }
 
@@ -91,6 +94,8 @@ export interface SharedSet extends SharedCollection {
 /** Options of `take`. */
 export interface SharedTakeOptions {
   /** How long to wait for an item. @defaultValue 0 */
+  readonly wait?: Duration;
+  /** `wait` in milliseconds. */
   readonly waitMs?: number;
   /** Ends the wait with `cancelled`. An item that is on its way is still returned. */
   readonly signal?: AbortSignal;

@@ -8,8 +8,9 @@ import type { SharedWriteOptions } from './api.js';
 import type { Replica, ReplicaChange } from './replica.js';
 import type { SharedClient } from './shared-client.js';
 import { type EntryChange, isExpired, keyBytesMax, type SharedRequest, valueBytesMax } from './shared-wire.js';
+import { findGivenMs } from '../../config/given-time.js';
 
-const writeNames = new Set(['ttlMs']);
+const writeNames = new Set(['ttl', 'ttlMs']);
 /** About 300 years. */
 const ttlMsMax = 1e13;
 
@@ -47,7 +48,7 @@ export class CollectionHandle {
     options: SharedWriteOptions = {},
   ): Promise<boolean> {
     checkOptionNames(options, writeNames, 'a shared entry');
-    const { ttlMs } = options;
+    const ttlMs = findGivenMs('ttl', options.ttl, options.ttlMs);
     if (ttlMs !== undefined) checkInteger('ttlMs', ttlMs, 1, ttlMsMax);
     return (await this.callKey({ operation, key, value: valueToText(value), durationMs: ttlMs ?? 0 })) === 'true';
   }

@@ -12,8 +12,9 @@ import type { SharedTakeOptions } from './api.js';
 import { Replica, type ReplicaChange } from './replica.js';
 import { SharedOwner } from './shared-owner.js';
 import { bytesToPage, deletesMax, pollMs, requestToBytes, roleName, type SharedRequest } from './shared-wire.js';
+import { findGivenMs } from '../../config/given-time.js';
 
-const takeNames = new Set(['waitMs', 'signal']);
+const takeNames = new Set(['wait', 'waitMs', 'signal']);
 const retryMs = 250;
 const snapshotMsMax = 60_000;
 
@@ -62,7 +63,8 @@ export class SharedClient {
 
   async take(id: string, options: SharedTakeOptions): Promise<string> {
     checkOptionNames(options, takeNames, 'take');
-    const { waitMs = 0, signal } = options;
+    const { signal } = options;
+    const waitMs = findGivenMs('wait', options.wait, options.waitMs) ?? 0;
     checkInteger('waitMs', waitMs, 0, Number.MAX_SAFE_INTEGER);
     const endAt = after(this.clock.now(), waitMs);
     const cancel = new CancelSource();

@@ -1,0 +1,14 @@
+import { optionError } from '../core/option-checks.js';
+import { type Duration, findDurationMs } from './units.js';
+
+/**
+ * The milliseconds of an option that has two names, such as `ttl: '5m'` and `ttlMs`. It is for options of single calls, where reading a
+ * declaration would cost too much. Throws `invalid-options`; the caller checks the range.
+ */
+export function findGivenMs(option: string, text: Duration | undefined, ms: number | undefined): number | undefined {
+  if (text === undefined) return ms;
+  if (ms !== undefined) throw optionError(option, 'give it only once, with a unit or in milliseconds', ms);
+  const found = typeof text === 'string' ? findDurationMs(text) : undefined;
+  if (found === undefined) throw optionError(option, 'give a time with a unit such as ms, s, m, h or d', text);
+  return found;
+}

@@ -1,0 +1,40 @@
+import type { Given } from '../../config/field.js';
+import { code, count, duration, fields, text } from '../../config/kinds.js';
+import { retry } from '../../config/retry-field.js';
+
+/** When and how a job runs. */
+export const jobFields = fields({
+  // The library takes a text with a colon as a date.
+  /** A cron expression with five fields, or six with the seconds first. @defaultValue the job runs only by `start` */
+  at: text({ pattern: /^[^:]*$/, expected: "a cron expression such as '0 2 * * *'" }),
+  /** The time zone of `at`, such as `Europe/Berlin`. */
+  timeZone: text({ usual: 'UTC' }),
+  /** A time of `at` that was missed by more than this is skipped. @defaultValue no limit: one run makes up for all missed times */
+  lateMsMax: duration({ least: '1s' }),
+  /** Runs of this job at the same time on this node. */
+  concurrency: count({ usual: 8, most: 1000 }),
+  /** How often a run is tried if its handler throws, and the pauses between. @defaultValue one try */
+  retry: fields(retry({ attempts: 3, backoff: '1s', backoffMax: '1h', attemptsMax: 1001 }).shape),
+  /** How often a run is taken over from a lost node before it fails. It protects against input that kills a process. */
+  takeoversMax: count({ usual: 10, least: 0 }),
+  /** How long the id and the result of an ended run are kept, at least. */
+  keepMs: duration({ usual: '7d', least: '1s' }),
+  /** The older form of `retry`: the tries after the first one. */
+  retries: count({ least: 0, most: 1000, isOld: true }),
+  /** The pause before each of `retries`. It does not grow. */
+  retryMs: duration({ least: 0, most: '1h', isOld: true }),
+});
+
+/** When and how a job runs. Give the same options on each node; only `concurrency` may differ. */
+export interface JobOptions extends Given<typeof jobFields> {}
+
+/** The options of `wait`. */
+export const waitFields = fields({
+  /** Ends the wait with `deadline-exceeded`. The run goes on. */
+  waitMs: duration({ usual: '1m', most: 0x7fff_ffff }),
+  /** Ends the wait with `cancelled`. */
+  signal: code<AbortSignal>('an AbortSignal', (value) => typeof value === 'object' && value !== null),
+});
+
+/** Options of `wait`. */
+export interface JobWaitOptions extends Given<typeof waitFields> {}

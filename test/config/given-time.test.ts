@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict';
+import { findGivenMs } from '../../src/config/given-time.js';
+import type { Duration } from '../../src/config/units.js';
+
+describe('a time of a single call', () => {
+  it('has a unit, or stands under its name with Ms', () => {
+    assert.deepEqual([findGivenMs('ttl', '5m', undefined), findGivenMs('ttl', undefined, 0.5)], [300_000, 0.5]);
+    assert.equal(findGivenMs('ttl', undefined, undefined), undefined);
+  });
+
+  it('is refused without a unit, and under both names', () => {
+    for (const bare of [5, '5']) {
+      assert.throws(() => findGivenMs('ttl', bare as unknown as Duration, undefined), /ttl: give a time with a unit/);
+    }
+    assert.throws(() => findGivenMs('ttl', '5m', 5), /ttl: give it only once/);
+  });
+});

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict';
+import { resolveJobSettings } from '../../../src/features/jobs/job-settings.js';
+
+describe('the options of a job', () => {
+  it('take times with units', () => {
+    const { keepMs, lateMsMax, retry } = resolveJobSettings({ keep: '1d', lateMax: '5m', retry: { backoff: '2s' } }, 0);
+    assert.deepEqual([keepMs, lateMsMax], [86_400_000, 300_000]);
+    assert.deepEqual(retry, { attempts: 3, backoffMs: 2000, backoffMaxMs: 3_600_000 });
+  });
+
+  it('keep the meaning of retries and retryMs', () => {
+    assert.equal(resolveJobSettings({}, 0).retry.attempts, 1);
+    assert.deepEqual(resolveJobSettings({ retries: 2, retryMs: 50 }, 0).retry, {
+      attempts: 3,
+      backoffMs: 50,
+      backoffMaxMs: 50,
+    });
+    assert.throws(() => resolveJobSettings({ retries: 2, retry: {} }, 0), /option retry: give it without/);
+  });
+});
