@@ -17,6 +17,7 @@ export const bridges = defineFeature({
   stops: 'storage',
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),
+  documents: () => import('./kinds.js'),
   operations: () => import('./operations.js'),
   extensions: [extend(bridgeHistory, () => import('./device-history.js'))],
   api: createApi,

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { resolve, sep } from 'node:path';
-import type { FieldTools, Language } from './file/fields.js';
+import type { Language } from './file/field-kinds.js';
+import type { FieldTools } from './file/fields.js';
 import { SecretKeeper, type SecretSource } from './file/secret-keeper.js';
 import { must } from '../../core/assert.js';
 import type { Clock } from '../../core/clock.js';

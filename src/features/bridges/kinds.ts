@@ -1,23 +1,19 @@
-import type { BridgeFile } from './file/read-bridge.js';
+import type { BridgeFile, BridgeSource } from './file/read-bridge.js';
 import { ClusterError } from '../../core/errors.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
-import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { loadBridges } from './load-bridges.js';
+import { findSpelling } from '../../config/similar-names.js';
+import { NodeClock } from '../../io/nodejs/node-clock.js';
+import { bridgeResource } from './options.js';
 
 /** The kind `bridge`. Deleting the document keeps the queue. */
 export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
   const load = (): ReturnType<typeof loadBridges> => loadBridges(host);
   const read = async (document: ResourceDocument): Promise<BridgeFile> => {
-    const isLimited = selectsNodes(document);
-    // Other nodes would choose one of the selected nodes for each event, which breaks the order.
-    const fields = isLimited ? { intake: 'oldest', ...document.fields } : document.fields;
-    const file = await (await load()).read({ ...document, fields }, true);
-    if (!isLimited || file.queue.copies !== 2) return file;
-    throw new ClusterError(
-      'invalid-options',
-      'nodes: a queue with two copies can move to any node with a data folder, so remove this field',
-    );
+    const running = await load();
+    return readDocument(document, (source) => running.read(source, true));
   };
   const run = async (document: ResourceDocument): Promise<void> => (await load()).run(await read(document));
   const bridge: ResourceKind = {
@@ -35,3 +31,30 @@ export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
   };
   return { bridge };
 }
+
+async function readDocument(
+  document: ResourceDocument,
+  read: (source: BridgeSource) => Promise<BridgeFile>,
+): Promise<BridgeFile> {
+  if (!selectsNodes(document)) return read(document);
+  // Other nodes would choose one of the selected nodes for each event, which breaks the order.
+  const intake = findSpelling('intake', Object.keys(document.fields)) ?? 'intake';
+  const file = await read({ ...document, fields: { [intake]: 'oldest', ...document.fields } });
+  if (file.queue.copies !== 2) return file;
+  throw new ClusterError(
+    'invalid-options',
+    'nodes: a queue with two copies can move to any node with a data folder, so remove this field',
+  );
+}
+
+async function readAlone(source: BridgeSource): Promise<BridgeFile> {
+  const { readBridge } = await import('./file/read-bridge.js');
+  const { bridgeEnds } = await import('./bridge-ends.js');
+  const { createFileTools } = await import('./file-tools.js');
+  return readBridge(source, new Map(Object.entries(bridgeEnds)), createFileTools(new NodeClock(), {}, true));
+}
+
+/** What is known about the kind `bridge` without a node. It knows only the built-in ends, and needs their client libraries. */
+export const documentKinds: Record<string, DocumentKind> = {
+  bridge: { fields: bridgeResource, check: async (document) => void (await readDocument(document, readAlone)) },
+};

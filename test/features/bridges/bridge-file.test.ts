@@ -27,7 +27,7 @@ describe('a bridge file', function () {
     ['server: tcp://me:hunter2@t0:99999', /^(?!.*hunter2).*a port from/],
     ['backup_server: [kafka://t1]', /one type/],
     ['keepalife: 5', /keepalife: this field is not used.*keepalive/],
-    ['connect_timeout: 5', /with its unit/],
+    ['connect_timeout: 5', /with a unit/],
     ['max_send_queue_len: 5', /queue.messages/],
     ['password: { env: OTHER }', /begin with BRIDGE_/],
     ['password: { file: ../other }', /only files in/],

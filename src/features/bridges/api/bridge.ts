@@ -27,9 +27,9 @@ export interface BridgePlan {
   readonly settings: BridgeSettings;
   /** The addresses of all servers, without user and password. */
   readonly urls: readonly string[];
-  /** The items of `forwards`. The bridge reads `from`, `local_topic`, `remote_topic`, `prefix`, `suffix`, `where`, `value`, `key` and `headers`. */
+  /** The items of `forwards`. The bridge reads `from`, `localTopic`, `remoteTopic`, `prefix`, `suffix`, `where`, `value`, `key` and `headers`. */
   readonly forwards: readonly BridgeSettings[];
-  /** The items of `subscription`. The bridge reads `to`, `local_topic`, `prefix`, `suffix`, `where`, `value` and `decode`; the end reads `remote_topic`. */
+  /** The items of `subscription`. The bridge reads `to`, `localTopic`, `prefix`, `suffix`, `where`, `value` and `decode`; the end reads `remoteTopic`. */
   readonly subscriptions: readonly BridgeSettings[];
 }
 
@@ -141,7 +141,7 @@ export interface BridgeMessage {
   readonly timeMs: number;
   /** The index of its item in `forwards`. */
   readonly route: number;
-  /** The result of `remote_topic`. Without that field, the topic of the event without the first `/`. */
+  /** The result of `remoteTopic`. Without that field, the topic of the event without the first `/`. */
   readonly topic: string;
   /** Messages of one key keep their order. By default the topic of the event. */
   readonly key: string;

@@ -21,7 +21,7 @@ export function hostToText({ host, port }: { host: string; port: number }): stri
 /** Refuses addresses with several hosts, for clients that use one. */
 export function requireOneHost({ urls, settings }: BridgePlan): void {
   if (urls.some((url) => /:\/\/[^/?]*,/.test(url.split('?', 1).join()))) {
-    throw settings.fault('server', 'give one host, and the others in backup_server');
+    throw settings.fault('server', 'give one host, and the others in backupServer');
   }
 }
 

@@ -16,6 +16,8 @@ import type {
 } from '../api/bridge.js';
 import { firstHost, headersOf, hostToText, requireOneHost, requireText } from './clients.js';
 import { Outcome, type Refusal } from './outcome.js';
+import { take } from '../file/fields.js';
+import { jetstreamFields, jetstreamSubscriptionFields } from './options.js';
 
 interface Session {
   readonly nats: typeof Nats;
@@ -43,18 +45,15 @@ const tooLargeCodes = new Set<unknown>([10_054, 10_097]);
 export const jetstreamEnd: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
-    const credentials = plan.settings.secret('credentials');
-    const start = plan.settings.word('start', ['earliest', 'latest']) === 'latest' ? 'new' : 'all';
+    const { credentials, start } = take(plan.settings, jetstreamFields);
     const sources = plan.subscriptions.map((item, route): Source => {
-      const subject = requireText(item, 'remote_topic', 'give a subject, such as orders.>');
+      const subject = requireText(item, 'remoteTopic', 'give a subject, such as orders.>');
       const hash = createHash('sha256').update(`${plan.name} ${subject}`).digest('hex').slice(0, 8);
-      return {
-        route,
-        subject,
-        start,
-        stream: item.text('stream'),
-        consumer: item.text('consumer') ?? `scalebus-${plan.name.replaceAll(/\W/g, '-')}-${hash}`,
-      };
+      const { stream, consumer = `scalebus-${plan.name.replaceAll(/\W/g, '-')}-${hash}` } = take(
+        item,
+        jetstreamSubscriptionFields,
+      );
+      return { route, subject, start: start === 'latest' ? 'new' : 'all', stream, consumer };
     });
     if (new Set(sources.map(({ consumer }) => consumer)).size < sources.length) {
       throw plan.settings.fault('subscription', 'give each item its own consumer');

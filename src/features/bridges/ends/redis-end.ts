@@ -16,6 +16,8 @@ import type {
 } from '../api/bridge.js';
 import { firstHost, headersOf, requireOneHost, requireText, routeOf, toBuffer } from './clients.js';
 import { Outcome } from './outcome.js';
+import { take } from '../file/fields.js';
+import { redisFields, redisForwardFields, redisRouteFields } from './options.js';
 
 interface RedisSettings {
   readonly group: string;
@@ -33,7 +35,6 @@ interface Client {
 type Entry = [id: Buffer, fields: Buffer[] | null];
 type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;
 
-const modes = ['stream', 'channel'] as const;
 const readCount = '500';
 const pingPeriodMs = 5000;
 /** Entries that another consumer has not confirmed for this time are taken over. */
@@ -56,16 +57,16 @@ function readSettings(plan: BridgePlan): RedisSettings {
   if (!urls.every((url) => /:\/\/[^/?]+(?:\/\d*)?$/.test(url))) {
     throw settings.fault('server', 'give only the number of the database after the host, as in redis://cache/0');
   }
+  const { group = `scalebus-${name}`, start } = take(settings, redisFields);
   return {
-    group: settings.text('group') ?? `scalebus-${name}`,
-    start: settings.word('start', ['earliest', 'latest']) === 'latest' ? '$' : '0',
-    forwards: forwards.map((item) => ({
-      isChannel: item.word('mode', modes) === 'channel',
-      lengthMax: item.integer('max_length', 1, Number.MAX_SAFE_INTEGER),
-    })),
+    group,
+    start: start === 'latest' ? '$' : '0',
+    forwards: forwards
+      .map((item) => take(item, redisForwardFields))
+      .map(({ mode, maxLength }) => ({ isChannel: mode === 'channel', lengthMax: maxLength })),
     subscriptions: subscriptions.map((item) => ({
-      isChannel: item.word('mode', modes) === 'channel',
-      name: requireText(item, 'remote_topic', 'give the key of a stream, or a pattern of channels'),
+      isChannel: take(item, redisRouteFields).mode === 'channel',
+      name: requireText(item, 'remoteTopic', 'give the key of a stream, or a pattern of channels'),
     })),
   };
 }

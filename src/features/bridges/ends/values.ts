@@ -2,21 +2,6 @@
 import { isDate, isMap, isPlainObject } from '../../../core/data.js';
 import { ClusterError } from '../../../core/errors.js';
 import { toJson } from '../../../core/plain-json.js';
-import type { BridgeSettings } from '../api/bridge.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
-
-/** A compiled expression. */
-export type Expression = (event: BusEvent) => unknown;
-
-/** The fields of a group, each with its expression. */
-export function readExpressions(group: BridgeSettings | undefined): [name: string, expression: Expression][] {
-  if (group === undefined) return [];
-  return group.names().map((name) => {
-    const expression = group.expression(name);
-    if (expression === undefined) throw group.fault(name, 'give an expression, such as value.temperature');
-    return [name, expression];
-  });
-}
 
 /** The fields of an object or map. Throws for other values. */
 export function fieldsOf(value: unknown, what: string): [string, unknown][] {

@@ -1,17 +1,34 @@
-import { isPlainObject } from '../../../core/data.js';
+import { assert } from '../../../core/assert.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
-import { checkInteger, optionError, secretOptionError } from '../../../core/option-checks.js';
+import { secretOptionError } from '../../../core/option-checks.js';
+import { isRecord, pathToText } from '../../../config/faults.js';
+import {
+  type Field,
+  type FieldFault,
+  type FieldPath,
+  type Group,
+  type ReadOptions,
+  type Resolved,
+  type Shape,
+  unitNameOf,
+} from '../../../config/field.js';
+import { boolean, choice, count, duration, fields } from '../../../config/kinds.js';
+import { findField, read } from '../../../config/read.js';
+import { findNumber } from '../../../config/read-leaf.js';
+import { findSpelling } from '../../../config/similar-names.js';
 import type { BridgeSettings } from '../api/bridge.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
+import {
+  anyText,
+  bridgeSecret,
+  expression,
+  type Language,
+  type OfEvent,
+  type ReadText,
+  template,
+  texts,
+  toolsByOptions,
+} from './field-kinds.js';
 import type { SecretKeeper } from './secret-keeper.js';
-
-/** The rule language. Each method throws for a mistake in the text. */
-export interface Language {
-  expression(text: string): (event: BusEvent) => unknown;
-  condition(text: string): (event: BusEvent) => boolean;
-  text(text: string): (event: BusEvent) => string;
-  topic(text: string): (event: BusEvent) => string;
-}
 
 /** What all groups of a file share. */
 export interface FieldTools {
@@ -19,160 +36,132 @@ export interface FieldTools {
   readonly secrets: SecretKeeper;
 }
 
-const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+/** The tools of a file, and how its values are read. */
+export interface FileReading extends FieldTools {
+  readonly options: ReadOptions;
+}
 
-/** Reads a group of fields, and remembers which names were asked for. */
+/** Reads the declared fields of a built-in end. */
+export function take<G extends Group>(settings: BridgeSettings, group: G): Resolved<G> {
+  assert(settings instanceof Fields, 'a built-in end gets the fields of a file');
+  return settings.take(group);
+}
+
+/** A group of fields that the bridge and its end share. Each takes its own, and a field that nobody has taken is a mistake. */
 export class Fields implements BridgeSettings {
   /** The names that expressions in this group know. */
   captures: readonly string[] = [];
-  readonly #path: string;
-  readonly #values: ReadonlyMap<string, unknown>;
+  readonly #path: FieldPath;
+  readonly #values: Readonly<Record<string, unknown>>;
   readonly #typed: unknown;
-  readonly #tools: FieldTools;
+  readonly #file: FileReading;
   readonly #asked = new Set<string>();
   readonly #used = new Set<string>();
   readonly #groups = new Map<string, Fields>();
 
   /** `typed` has the same fields as they were typed, so that the password `0123` is not the number 123. */
-  constructor(path: string, values: unknown, typed: unknown, tools: FieldTools) {
-    if (!isGroup(values)) throw secretOptionError(path || 'the bridge', 'give fields with names', values);
-    this.#path = path === '' ? '' : `${path}.`;
-    this.#values = new Map(Object.entries(values));
+  constructor(path: FieldPath, values: unknown, typed: unknown, file: FileReading) {
+    if (!isRecord(values)) throw secretOptionError(pathToText(path) || 'the bridge', 'give fields with names', values);
+    this.#path = path;
+    this.#values = values;
     this.#typed = typed;
-    this.#tools = tools;
+    this.#file = file;
+  }
+
+  /** Reads the fields that a group declares. */
+  take<G extends Group>(group: G): Resolved<G> {
+    const { language, secrets } = this.#file;
+    const options = { ...this.#file.options, typed: this.#typed, path: this.#path, allowsEmpty: true };
+    const own = Object.entries(this.#values).filter(([key]) => findField(group.shape, key, options) !== undefined);
+    for (const [key] of own) this.#used.add(key);
+    for (const [name, field] of Object.entries(group.shape)) {
+      if (field.traits.isOld !== true) this.#asked.add(unitNameOf(group.shape, name, field) ?? name);
+    }
+    const { captures } = this;
+    toolsByOptions.set(options, {
+      secrets,
+      get language() {
+        return language(captures);
+      },
+    });
+    try {
+      return read(group, Object.fromEntries(own), options);
+    } catch (error) {
+      const faults = readField(error, 'details');
+      throw Array.isArray(faults) ? this.#refuse(withoutCode(errorText(error)), faults) : error;
+    }
+  }
+
+  /** Reads one of the fields that a group declares. */
+  takeOne<S extends Shape, Name extends keyof S & string>(
+    { shape }: Group<S>,
+    name: Name,
+  ): Resolved<S[Name]> | undefined {
+    return this.#one<S[Name]>(name, shape[name]);
   }
 
   names(): readonly string[] {
-    return [...this.#values.keys()];
-  }
-
-  has(name: string): boolean {
-    return this.#get(name) !== undefined;
-  }
-
-  isGroup(name: string): boolean {
-    return isGroup(this.#get(name));
+    return Object.keys(this.#values);
   }
 
   text(name: string): string | undefined {
-    const value = this.#get(name);
-    return value === undefined ? undefined : this.#toText(name, value, this.#typedOf(name));
+    return this.#one(name, anyText);
   }
 
   texts(name: string): readonly string[] | undefined {
-    if (!this.has(name)) return undefined;
-    return [this.#get(name)].flat().map((item, index) => this.#toText(name, item, [this.#typedOf(name)].flat()[index]));
+    return this.#one(name, texts);
   }
 
   word<Word extends string>(name: string, words: readonly Word[]): Word | undefined {
-    const text = this.text(name);
-    const found = words.find((word) => word === text);
-    if (text === undefined || found !== undefined) return found;
-    throw optionError(this.#pathOf(name), `give one of ${words.join(', ')}`, text);
+    return this.#one(name, choice(words));
   }
 
   integer(name: string, least: number, most: number): number | undefined {
-    const given = this.#get(name);
-    if (given === undefined) return undefined;
-    const value = typeof given === 'string' && /^\d+$/.test(given) ? Number(given) : given;
-    checkInteger(this.#pathOf(name), value, least, most);
-    return Number(value);
+    return this.#one(name, count({ least, most }));
   }
 
   flag(name: string): boolean | undefined {
-    const value = this.#get(name);
-    if (value === undefined || typeof value === 'boolean') return value;
-    return ['true', '1'].includes(this.word(name, ['true', 'false', '1', '0']) ?? '');
+    return this.#one(name, boolean());
   }
 
   duration(name: string, unitMs = 1): number | undefined {
-    const text = this.text(name);
-    if (text === undefined) return undefined;
-    const [, count, unit = ''] = /^(\d{1,12}(?:\.\d+)?) ?(ms|s|m|h|d)?$/.exec(text) ?? [];
-    if (count === undefined) throw optionError(this.#pathOf(name), 'give a time, such as 500ms, 5s or 1h', text);
-    return Math.round(Number(count) * (unitsMs[unit] ?? unitMs));
+    const bare = findNumber(this.text(name)) ?? -1;
+    return bare < 0 ? this.#one(name, duration({ least: 0 })) : Math.round(bare * unitMs);
   }
 
-  /** Bytes of a size such as `64KB` or `1GiB`. A kilobyte has 1024 bytes. */
-  size(name: string): number | undefined {
-    const text = this.text(name);
-    if (text === undefined) return undefined;
-    const [, count, unit = ' '] = /^([1-9]\d{0,14}) ?(?:([kmgt])i?)?b?$/.exec(text.toLowerCase()) ?? [];
-    if (count === undefined) throw optionError(this.#pathOf(name), 'give a size, such as 64KB or 1GB', text);
-    return Number(count) * 1024 ** ' kmgt'.indexOf(unit);
+  secret(name: string): ReadText | undefined {
+    return this.#one(name, bridgeSecret);
   }
 
-  secret(name: string): (() => Promise<string>) | undefined {
-    const read = this.source(name);
-    return read === undefined ? undefined : async () => this.#tools.secrets.keep(await read());
+  expression(name: string): OfEvent<unknown> | undefined {
+    return this.#one(name, expression);
   }
 
-  /** Like `secret`, for a value that reports may show. */
-  source(name: string): (() => Promise<string>) | undefined {
-    if (!this.isGroup(name)) {
-      const text = this.text(name);
-      return text === undefined ? undefined : () => Promise.resolve(text);
-    }
-    const place = this.section(name);
-    const read = place.outside('env', 'env') ?? place.outside('file', 'file');
-    if (read === undefined) throw this.fault(name, 'give a text, { env: NAME } or { file: PATH }');
-    return read;
-  }
-
-  /** A field that names a variable or a file of the node. */
-  outside(name: string, kind: 'env' | 'file'): (() => Promise<string>) | undefined {
-    return this.parse(name, (text) => this.#tools.secrets.source(kind, text));
-  }
-
-  expression(name: string): ((event: BusEvent) => unknown) | undefined {
-    if (!this.isGroup(name)) return this.parse(name, (text) => this.language.expression(text));
-    const group = this.section(name);
-    const fields = group.names().map((field) => [field, group.expression(field)] as const);
-    return (event) => Object.fromEntries(fields.map(([field, read]) => [field, read?.(event) ?? null]));
-  }
-
-  template(name: string): ((event: BusEvent) => string) | undefined {
-    return this.parse(name, (text) => (/[{}]/.test(text) ? this.language.text(text) : () => text));
-  }
-
-  get language(): Language {
-    return this.#tools.language(this.captures);
-  }
-
-  /** Converts a text, and names the field if that throws. */
-  parse<Value>(name: string, convert: (text: string) => Value): Value | undefined {
-    const text = this.text(name);
-    return text === undefined ? undefined : this.checked(name, () => convert(text));
-  }
-
-  checked<Value>(name: string, read: () => Value): Value {
-    try {
-      return read();
-    } catch (error) {
-      throw this.fault(name, withoutCode(errorText(error)));
-    }
+  template(name: string): OfEvent<string> | undefined {
+    return this.#one(name, template);
   }
 
   group(name: string): Fields | undefined {
-    return this.has(name) ? this.section(name) : undefined;
-  }
-
-  /** A group that is empty if it is missing. */
-  section(name: string): Fields {
-    return this.#open(this.#pathOf(name), this.#get(name) ?? {}, this.#typedOf(name));
+    const key = this.#use(name);
+    const values = readField(this.#values, key) ?? undefined;
+    return values === undefined ? undefined : this.#open([key], values, readField(this.#typed, key));
   }
 
   /** An item that is only a text counts as the field `short`. */
   groups(name: string, short?: string): readonly Fields[] {
-    const typed = [this.#typedOf(name)].flat();
-    return [this.#get(name) ?? []].flat().map((item: unknown, index) => {
+    const key = this.#use(name);
+    const given = readField(this.#values, key) ?? [];
+    const typed = [readField(this.#typed, key)].flat();
+    return [given].flat().map((item: unknown, index) => {
       const values = short !== undefined && typeof item === 'string' ? { [short]: item } : item;
-      return this.#open(`${this.#pathOf(name)}[${index}]`, values, typed[index]);
+      return this.#open(Array.isArray(given) ? [key, index] : [key], values, typed[index]);
     });
   }
 
   fault(name: string, todo: string): Error {
-    return new ClusterError('invalid-options', `${this.#pathOf(name)}: ${todo}`);
+    const key = this.#findKey(name);
+    const message = `${pathToText([...this.#path, key])}: ${todo}`;
+    return this.#refuse(message, [{ path: [key], about: 'name', message }]);
   }
 
   /** Throws for a field that nobody has read. */
@@ -184,47 +173,38 @@ export class Fields implements BridgeSettings {
     for (const group of this.#groups.values()) group.checkAllRead();
   }
 
-  #open(path: string, values: unknown, typed: unknown): Fields {
-    const known = this.#groups.get(path);
-    if (known !== undefined) return known;
-    const group = new Fields(path, values, typed, this.#tools);
-    group.captures = this.captures;
-    this.#groups.set(path, group);
+  /** Names of headers and columns may differ only in their letter case, so the others are left to their own calls. */
+  #one<F extends Field>(name: string, field: F): Resolved<F> | undefined;
+  #one(name: string, field: Field): unknown {
+    const key = this.#use(name);
+    const values = Object.hasOwn(this.#values, key) ? { [key]: this.#values[key] } : {};
+    const one = new Fields(this.#path, values, this.#typed, this.#file);
+    one.captures = this.captures;
+    return readField(one.take(fields({ [key]: field })), key);
+  }
+
+  #use(name: string): string {
+    const key = this.#findKey(name);
+    this.#asked.add(name);
+    this.#used.add(key);
+    return key;
+  }
+
+  #findKey(name: string): string {
+    return findSpelling(name, this.names()) ?? name;
+  }
+
+  #open(steps: FieldPath, values: unknown, typed: unknown): Fields {
+    const group =
+      this.#groups.get(pathToText(steps)) ?? new Fields([...this.#path, ...steps], values, typed, this.#file);
+    if (!this.#groups.has(pathToText(steps))) group.captures = this.captures;
+    this.#groups.set(pathToText(steps), group);
     return group;
   }
 
-  #get(name: string): unknown {
-    const given = this.#givenName(name);
-    this.#asked.add(name);
-    this.#used.add(given);
-    return this.#values.get(given) ?? undefined;
+  /** The paths of the faults begin at the top of the file, where the reader of the YAML looks for them. */
+  #refuse(message: string, faults: readonly FieldFault[]): ClusterError {
+    const details = faults.map(({ path, ...rest }) => ({ ...rest, path: [...this.#path, ...path] }));
+    return new ClusterError('invalid-options', message, { details });
   }
-
-  #givenName(name: string): string {
-    return this.#values.has(name) ? name : (this.names().find((given) => toPlain(given) === toPlain(name)) ?? name);
-  }
-
-  #pathOf(name: string): string {
-    return this.#path + this.#givenName(name);
-  }
-
-  #typedOf(name: string): unknown {
-    return readField(this.#typed, this.#givenName(name));
-  }
-
-  #toText(name: string, value: unknown, typed: unknown): string {
-    if (typeof value === 'string') return value;
-    if (typeof value === 'number' || typeof value === 'boolean') {
-      return typeof typed === 'string' ? typed : String(value);
-    }
-    throw secretOptionError(this.#pathOf(name), 'give a text, in quotes if it begins with a brace', value);
-  }
-}
-
-function toPlain(name: string): string {
-  return name.replaceAll('_', '').toLowerCase();
-}
-
-function isGroup(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && isPlainObject(value);
 }

@@ -3,10 +3,12 @@ import type { FailoverRules } from '../machine/failover.js';
 import type { SendRules } from '../machine/send-window.js';
 import type { BridgeConnector, BridgeEnd } from '../api/bridge.js';
 import type { StreamDefinition } from '../../../state/streams/api.js';
+import { deliveryFields } from '../options.js';
 import { Fields, type FieldTools } from './fields.js';
 import { type Forward, readForward, readSubscription, type Route } from './read-routes.js';
 import { readServers, type ServerEntry } from './read-servers.js';
 import type { SecretKeeper } from './secret-keeper.js';
+import type { ReadOptions } from '../../../config/field.js';
 
 /** How an end is found and loaded. */
 export interface EndEntry {
@@ -44,24 +46,30 @@ export interface BridgeFile extends BridgeRules {
 }
 
 /** The fields of a bridge, as YAML reads them and as they were typed. */
-export interface BridgeSource {
+export interface BridgeSource extends Pick<ReadOptions, 'keepsPlaceholders'> {
+  readonly warn?: ((message: string) => void) | undefined;
   readonly name: string;
   readonly fields: unknown;
+  /** Only a document has them. In the fields of a program, `${NAME}` is a plain text. */
   readonly texts?: unknown;
 }
 
 /** Rejects with `invalid-options`, which names the field. It opens nothing. */
 export async function readBridge(
-  { name, fields, texts }: BridgeSource,
+  { name, fields, texts, keepsPlaceholders, warn }: BridgeSource,
   ends: ReadonlyMap<string, EndEntry>,
   tools: FieldTools,
 ): Promise<BridgeFile> {
   if (!/^\w[\w-]{0,63}$/.test(name)) throw optionError('name', 'give 1 to 64 letters, digits, "_" or "-"', name);
   const { secrets } = tools;
-  const top = new Fields('', fields, texts, tools);
+  const options: ReadOptions =
+    texts === undefined
+      ? { from: 'text' }
+      : { from: 'file', keepsPlaceholders, variablePrefix: 'BRIDGE_', ...withoutUndefined({ warn }) };
+  const top = new Fields([], fields, texts, { ...tools, options });
   const servers = readServers(top, secrets);
   const [type, entry] = chooseEnd(top, servers, ends);
-  const items = { forwards: top.groups('forwards', 'from'), subscriptions: top.groups('subscription', 'remote_topic') };
+  const items = { forwards: top.groups('forwards', 'from'), subscriptions: top.groups('subscription', 'remoteTopic') };
   const forwards = items.forwards.map((item) => readForward(item, type));
   const subscriptions = items.subscriptions.map((item) => readSubscription(item, type));
   const rules = readRules(top);
@@ -92,57 +100,24 @@ function schemesOf({ schemes, tlsSchemes }: EndEntry): readonly string[] {
 }
 
 function readRules(top: Fields): BridgeRules {
-  const probe = top.section('probe');
+  const {
+    backoffMs,
+    backoffMaxMs,
+    probe,
+    batch,
+    rate = Infinity,
+    retry,
+    queue,
+    whenSplit,
+    ...rules
+  } = top.take(deliveryFields);
+  const strict = whenSplit === 'one';
+  const { bytes, messages: events, age: ageMs, whenFull, copies = strict ? 2 : 1 } = queue;
+  if (strict && copies === 1) throw (top.group('queue') ?? top).fault('copies', 'give 2 with whenSplit: one');
   return {
-    ack: top.word('ack', ['received', 'stored', 'delivered']) ?? 'stored',
-    intake: top.word('intake', ['local-first', 'oldest']) ?? 'local-first',
-    parts: top.integer('parts', 1, 64) ?? 1,
-    hopsMax: top.integer('hops_max', 1, 64) ?? 8,
-    connectTimeoutMs: readTime(top, 'connect_timeout', 5000),
-    sendTimeoutMs: readTime(top, 'send_timeout', 30_000),
-    ackTimeoutMs: readTime(top, 'ack_timeout', 30_000),
-    failover: {
-      backoffMs: readTime(top, 'backoff', 500),
-      backoffMaxMs: readTime(top, 'backoff_max', 10_000),
-      probeMs: readTime(probe, 'every', 5000),
-      probes: probe.integer('successes', 1, 1000) ?? 3,
-      returnMs: readTime(probe, 'over', 10_000, 0),
-    },
-    sending: readSendRules(top),
-    queue: readQueue(top),
+    ...rules,
+    failover: { backoffMs, backoffMaxMs, probeMs: probe.every, probes: probe.successes, returnMs: probe.over },
+    sending: { batchMessages: batch.messages, batchBytes: batch.bytes, batchWaitMs: batch.wait, rate, ...retry },
+    queue: { retention: withoutUndefined({ bytes, events, ageMs }), whenFull, strict, copies },
   };
-}
-
-function readSendRules(top: Fields): SendRules {
-  const batch = top.section('batch');
-  const retry = top.section('retry');
-  return {
-    batchMessages: batch.integer('messages', 1, 20_000) ?? 1000,
-    batchBytes: batch.size('bytes') ?? 512 * 1024,
-    batchWaitMs: readTime(batch, 'wait', 0, 0),
-    rate: top.integer('rate', 1, 100_000_000) ?? Infinity,
-    attempts: retry.integer('attempts', 1, 1_000_000) ?? 10,
-    backoffMs: readTime(retry, 'backoff', 500),
-    backoffMaxMs: readTime(retry, 'backoff_max', 30_000),
-  };
-}
-
-function readQueue(top: Fields): StreamDefinition {
-  const queue = top.section('queue');
-  const strict = top.word('when_split', ['both', 'one']) === 'one';
-  const copies = queue.integer('copies', strict ? 2 : 1, 2);
-  const retention = withoutUndefined({
-    bytes: queue.size('bytes') ?? 1024 ** 3,
-    events: queue.integer('messages', 1, Number.MAX_SAFE_INTEGER),
-    ageMs: queue.duration('age', 1000),
-  });
-  const whenFull = queue.word('when_full', ['drop-oldest', 'refuse']) ?? 'drop-oldest';
-  return { retention, whenFull, strict, copies: strict || copies === 2 ? 2 : 1 };
-}
-
-/** Other bridges count some times in seconds and others in milliseconds, so the unit is required. */
-function readTime(fields: Fields, name: string, usualMs: number, leastMs = 1): number {
-  const timeMs = fields.duration(name, Number.MAX_SAFE_INTEGER) ?? usualMs;
-  if (timeMs >= leastMs && timeMs <= 86_400_000) return timeMs;
-  throw fields.fault(name, `give a time with its unit, from ${leastMs}ms to 24h, such as 5s`);
 }

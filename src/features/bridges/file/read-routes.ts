@@ -1,60 +1,61 @@
 import { bytesToText } from '../../../core/text.js';
 import { parsePattern, type TopicPattern, topicSegment } from '../../../core/topic.js';
 import { isText } from '../../../io/mqtt/machine/read-fields.js';
-import { parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
+import { errorText, withoutCode } from '../../../core/errors.js';
+import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.js';
+import type { OfEvent } from './field-kinds.js';
 import type { Fields } from './fields.js';
-
-type Read<Value> = (event: BusEvent) => Value;
+import { fields as declare } from '../../../config/kinds.js';
 
 /** An item of `subscription`, and what a forward has in common with it. */
 export interface Route {
   readonly decode: ((bytes: Uint8Array) => unknown) | undefined;
-  readonly where: Read<boolean> | undefined;
-  readonly value: Read<unknown> | undefined;
+  readonly where: OfEvent<boolean> | undefined;
+  readonly value: OfEvent<unknown> | undefined;
   /** The topic on the other side. */
-  readonly topic: Read<string>;
+  readonly topic: OfEvent<string>;
 }
 
 /** An item of `forwards`. Without patterns, it takes only what is sent to the bridge. */
 export interface Forward extends Route {
   readonly patterns: readonly TopicPattern[];
-  readonly key: Read<unknown> | undefined;
-  readonly headers: readonly (readonly [string, Read<string>])[];
+  readonly key: OfEvent<unknown> | undefined;
+  readonly headers: readonly (readonly [string, OfEvent<string>])[];
   /** Events of one topic have the same remote topic and key. */
   readonly isFixedByTopic: boolean;
 }
 
 /** Reads an item of `forwards`. */
 export function readForward(fields: Fields, type: string): Forward {
-  const filter = fields.parse('local_topic', checkFilter);
-  const from = filter === undefined ? (fields.texts('from') ?? []) : [filterToPattern(filter)];
-  const patterns = fields.checked('from', () => from.flatMap((text) => parsePattern(text)));
+  const filter = fields.takeOne(forwardFields, 'localTopic');
+  const from = filter === undefined ? (fields.takeOne(forwardFields, 'from') ?? []) : [filterToPattern(filter)];
+  const patterns = checked(fields, 'from', () => from.flatMap((text) => parsePattern(text)));
   const [names = [], ...others] = patterns.map(({ captures }) => captures.map(({ name }) => name));
   fields.captures = [...names.filter((name) => others.every((other) => other.includes(name))), 'messageId'];
-  const own: Read<string> = ({ topic }) =>
+  const own: OfEvent<string> = ({ topic }) =>
     (type === 'mqtt' || filter !== undefined ? findMqttTopic(topic) : undefined) ?? topic.slice(1);
-  const headers = fields.section('headers');
-  const texts = `${fields.text('key') ?? ''} ${fields.text('remote_topic') ?? ''}`;
+  const texts = `${fields.text('key') ?? ''} ${fields.text('remoteTopic') ?? ''}`;
   return {
     ...readValueFields(fields, false),
     patterns,
-    topic: readTopic(fields, 'remote_topic', filter, own),
-    key: fields.expression('key'),
-    headers: headers.names().map((name) => [name, headers.template(name) ?? (() => '')]),
+    topic: readTopic(fields, 'remoteTopic', filter, own),
+    key: fields.takeOne(forwardFields, 'key'),
+    headers: Object.entries(fields.takeOne(forwardFields, 'headers') ?? {}),
     isFixedByTopic: !/\b(?:value|headers|source|nowMs|messageId)\b|\(/.test(texts),
   };
 }
 
+const remoteFilter = declare({ remoteTopic: mqttFilter });
+
 /** Reads an item of `subscription`. Its expressions see the remote topic as `topic`. */
 export function readSubscription(fields: Fields, type: string): Route {
   fields.captures = ['key', 'messageId'];
-  const to = fields.parse('to', (text) => fields.language.topic(text));
+  const to = fields.takeOne(subscriptionFields, 'to');
   if (to !== undefined) return { ...readValueFields(fields, true), topic: to };
-  const root = fields.has('local_topic') ? 'mqtt' : type;
-  const filter = type === 'mqtt' ? fields.parse('remote_topic', checkFilter) : undefined;
-  const path = readTopic(fields, 'local_topic', filter, ({ topic }) => topic);
+  const root = fields.takeOne(subscriptionFields, 'localTopic') === undefined ? type : 'mqtt';
+  const filter = type === 'mqtt' ? fields.take(remoteFilter).remoteTopic : undefined;
+  const path = readTopic(fields, 'localTopic', filter, ({ topic }) => topic);
   return {
     ...readValueFields(fields, root !== 'mqtt'),
     topic: (event) => `/${root}/${path(event).split('/').map(topicSegment).join('/')}`,
@@ -62,10 +63,9 @@ export function readSubscription(fields: Fields, type: string): Route {
 }
 
 function readValueFields(fields: Fields, wantsValues: boolean): Omit<Route, 'topic'> {
-  const where = fields.parse('where', (text) => fields.language.condition(text));
-  const value = fields.expression('value');
+  const { where, value, decode } = fields.take(valueFields);
   const usual = wantsValues || where !== undefined || value !== undefined ? 'auto' : 'bytes';
-  return { where, value, decode: decoders[fields.word('decode', ['auto', 'json', 'text', 'bytes']) ?? usual] };
+  return { where, value, decode: decoders[decode ?? usual] };
 }
 
 const decoders = { bytes: undefined, text: bytesToText, json: decodeJson, auto: decodeAny };
@@ -83,18 +83,20 @@ function decodeAny(bytes: Uint8Array): unknown {
   }
 }
 
-function checkFilter(text: string): string {
-  const parsed = parseFilter(text);
-  if (parsed === undefined) throw new Error('give an MQTT topic filter, such as plant/+/alarm or plant/#');
-  return parsed.filter;
+/** Names the field if `convert` throws. */
+function checked<Value>(fields: Fields, name: string, convert: () => Value): Value {
+  try {
+    return convert();
+  } catch (error) {
+    throw fields.fault(name, withoutCode(errorText(error)));
+  }
 }
 
-function readTopic(fields: Fields, name: string, filter: string | undefined, own: Read<string>): Read<string> {
+function readTopic(fields: Fields, name: string, filter: string | undefined, own: OfEvent<string>): OfEvent<string> {
   const text = fields.text(name) ?? '';
-  const prefix = fields.text('prefix') ?? '';
-  const suffix = fields.text('suffix') ?? '';
+  const { prefix = '', suffix = '' } = fields.take(affixFields);
   const remap = /(?:^|\/)[+#](?:\/|$)/.test(text)
-    ? fields.checked(name, () => createRemap(filter ?? '#', text))
+    ? checked(fields, name, () => createRemap(filter ?? '#', text))
     : undefined;
   if (remap !== undefined) return (event) => prefix + remap(own(event)) + suffix;
   const middle = text === '' ? own : (fields.template(name) ?? own);

@@ -11,7 +11,7 @@ export const mqttEnd: BridgeEnd = { configure };
 function configure(plan: BridgePlan): BridgeConnector {
   const settings = readMqttSettings(plan);
   if (plan.urls.some((url) => url.includes(','))) {
-    throw plan.settings.fault('server', 'give one host, and the others in backup_server');
+    throw plan.settings.fault('server', 'give one host, and the others in backupServer');
   }
   const histories: LinkHistory[] = [];
   const nameOf = ({ origin = '' }: BridgeContext): string => settings.clientId ?? `${plan.name}-${origin}`;

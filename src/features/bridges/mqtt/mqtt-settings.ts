@@ -1,8 +1,12 @@
 import { textToBytes, utf8Length } from '../../../core/text.js';
 import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.js';
-import type { MqttLevel, Qos, SubscribeFilter, WillFields } from '../../../io/mqtt/machine/packets.js';
+import type { SubscribeFilter, WillFields } from '../../../io/mqtt/machine/packets.js';
 import { parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BridgePlan, BridgeSettings } from '../api/bridge.js';
+import type { Resolved } from '../../../config/field.js';
+import { findSpelling } from '../../../config/similar-names.js';
+import { mqttFields, mqttRouteFields, mqttSubscriptionFields } from '../ends/options.js';
+import { take } from '../file/fields.js';
 
 /** Flags of a forward or a subscription. Without `retain`, a message keeps its flag. */
 interface RouteFlags {
@@ -36,16 +40,16 @@ const replaced: Readonly<Record<string, string>> = {
 export function readMqttSettings(plan: BridgePlan): MqttSettings {
   const { settings } = plan;
   for (const [name, todo] of Object.entries(replaced)) {
-    if (settings.names().includes(name)) throw settings.fault(name, todo);
+    if (findSpelling(name, settings.names()) !== undefined) throw settings.fault(name, todo);
   }
+  const given = take(settings, mqttFields);
   return {
-    login: readLogin(plan),
-    clientId: readShort(settings, 'clientid'),
-    probeClientId: readShort(settings, 'probe_clientid'),
-    inFlightMax: settings.integer('max_inflight', 1, 65_000) ?? 1000,
-    packetBytesMax:
-      settings.group('conn_properties')?.integer('maximum_packet_size', 128, 32 * 1024 * 1024) ?? 8 * 1024 * 1024,
-    forwards: plan.forwards.map(readFlags),
+    login: toLogin(given, plan),
+    clientId: given.clientId,
+    probeClientId: given.probeClientId,
+    inFlightMax: given.maxInflight,
+    packetBytesMax: given.connProperties.maximumPacketSize,
+    forwards: plan.forwards.map((item) => toFlags(take(item, mqttRouteFields))),
     subscriptions: plan.subscriptions.map(readSubscription),
   };
 }
@@ -55,77 +59,50 @@ export function isTopic(topic: string): boolean {
   return topic !== '' && !/[+#\p{Cc}]/u.test(topic) && utf8Length(topic) <= 0xffff;
 }
 
-function readLogin({ settings, forwards, subscriptions }: BridgePlan): MqttSettings['login'] {
-  const levels: readonly MqttLevel[] = [3, 4, 5];
-  const level = levels.find((each) => each === settings.integer('proto_ver', 3, 5)) ?? 5;
-  const cleanStart = settings.flag('clean_start') ?? false;
+type Given = Resolved<typeof mqttFields>;
+
+function toLogin(given: Given, { settings, forwards, subscriptions }: BridgePlan): MqttSettings['login'] {
+  const { protoVer: level, cleanStart, noLocalV4 = forwards.length > 0 && subscriptions.length > 0 } = given;
+  const {
+    sessionExpiryInterval = cleanStart ? 0 : 86_400_000,
+    receiveMaximum,
+    userProperty = {},
+  } = given.connProperties;
   return {
     level,
     cleanStart,
-    isBridge: (settings.flag('no_local_v4') ?? (forwards.length > 0 && subscriptions.length > 0)) && level < 5,
-    keepAlive: readSeconds(settings, 'keepalive', 0xffff) ?? 30,
-    will: readWill(settings.group('will')),
-    properties: readProperties(settings.group('conn_properties'), cleanStart),
+    isBridge: noLocalV4 && level < 5,
+    keepAlive: toSeconds(given.keepalive),
+    will: given.will && toWill(given.will, settings),
+    properties: {
+      sessionExpiry: toSeconds(sessionExpiryInterval),
+      receiveMax: receiveMaximum,
+      userProperties: Object.entries(userProperty),
+    },
   };
 }
 
-function readProperties(group: BridgeSettings | undefined, cleanStart: boolean): ClientLogin['properties'] {
-  const user = group?.group('user_property');
-  return {
-    sessionExpiry: readSeconds(group, 'session_expiry_interval', 0xffff_ffff) ?? (cleanStart ? 0 : 86_400),
-    receiveMax: group?.integer('receive_maximum', 1, 0xffff) ?? 1000,
-    userProperties: user?.names().map((name) => [name, readShort(user, name) ?? '']) ?? [],
-  };
+function toWill(will: NonNullable<Given['will']>, settings: BridgeSettings): WillFields {
+  const { topic = '', payload = '', qos, retain, properties: { willDelayInterval = 0 } = {} } = will;
+  if (!isTopic(topic)) {
+    throw (settings.group('will') ?? settings).fault('topic', 'give an MQTT topic without wildcards');
+  }
+  return { topic, payload: textToBytes(payload), qos, retain, properties: { willDelay: toSeconds(willDelayInterval) } };
 }
 
-function readWill(will: BridgeSettings | undefined): WillFields | undefined {
-  if (will === undefined) return undefined;
-  const topic = will.text('topic') ?? '';
-  if (!isTopic(topic)) throw will.fault('topic', 'give an MQTT topic without wildcards');
-  const properties = { willDelay: readSeconds(will.group('properties'), 'will_delay_interval', 0xffff_ffff) ?? 0 };
-  return {
-    topic,
-    payload: textToBytes(readShort(will, 'payload') ?? ''),
-    qos: readUpToTwo(will, 'qos') ?? 1,
-    retain: will.flag('retain') ?? false,
-    properties,
-  };
-}
-
-function readFlags(item: BridgeSettings): RouteFlags {
-  return {
-    qos: readUpToTwo(item, 'qos') === 0 ? 0 : 1,
-    retain: item.text('retain') === '2' ? undefined : item.flag('retain'),
-  };
+function toFlags({ qos, retain }: Resolved<typeof mqttRouteFields>): RouteFlags {
+  return { qos: qos === 0 ? 0 : 1, retain: retain === 2 ? undefined : retain };
 }
 
 function readSubscription(item: BridgeSettings): SubscribeFilter & RouteFlags {
-  const filter = item.text('remote_topic') ?? '';
+  const filter = item.text('remoteTopic') ?? '';
   if (parseFilter(filter) === undefined) {
-    throw item.fault('remote_topic', 'give an MQTT topic filter, such as commands/#');
+    throw item.fault('remoteTopic', 'give an MQTT topic filter, such as commands/#');
   }
-  return {
-    ...readFlags(item),
-    filter,
-    noLocal: item.flag('nolocal') ?? true,
-    retainAsPublished: item.flag('retain_as_published') ?? true,
-    retainHandling: readUpToTwo(item, 'retain_handling') ?? 1,
-  };
+  const given = take(item, mqttSubscriptionFields);
+  return { ...given, ...toFlags(given), filter };
 }
 
-function readUpToTwo(group: BridgeSettings, name: string): Qos | undefined {
-  return ([0, 1, 2] as const).find((each) => each === group.integer(name, 0, 2));
-}
-
-function readSeconds(group: BridgeSettings | undefined, name: string, most: number): number | undefined {
-  const timeMs = group?.duration(name, 1000);
-  if (group === undefined || timeMs === undefined) return undefined;
-  if (timeMs > most * 1000) throw group.fault(name, `give at most ${most} seconds`);
+function toSeconds(timeMs: number): number {
   return Math.ceil(timeMs / 1000);
-}
-
-function readShort(group: BridgeSettings, name: string): string | undefined {
-  const text = group.text(name);
-  if (utf8Length(text ?? '') > 65_000) throw group.fault(name, 'give at most 65000 bytes');
-  return text;
 }

@@ -7,10 +7,10 @@ describe('the fields of an end', () => {
   const rig = new EndRig();
   const row = { table: 't', columns: { a: 'value' } };
   const cases: [scheme: string, path: string, forward: object, top: object, error: RegExp][] = [
-    ['kafka', '', {}, {}, /remote_topic.*name of a Kafka topic/],
+    ['kafka', '', {}, {}, /remoteTopic.*name of a Kafka topic/],
     ['kafka', '', { remote_topic: 'a/b' }, {}, /remote_topic.*name of a Kafka topic/],
     ['kafka', '', { remote_topic: 'a' }, { sasl: 'gssapi' }, /sasl.*SCRAM-SHA-256/],
-    ['kafka', '', { remote_topic: 'a' }, { session_timeout: 30 }, /session_timeout.*such as 15s/],
+    ['kafka', '', { remote_topic: 'a' }, { session_timeout: 30 }, /session_timeout.*at least 1s/],
     ['http', '', {}, { subscription: ['a'] }, /only sends/],
     ['http', '', {}, { headers: { 'a b': 'c' } }, /name of an HTTP header/],
     ['http', '/write?precision=h', { remote_topic: 'a' }, { format: 'influx' }, /as precision/],
@@ -21,7 +21,7 @@ describe('the fields of an end', () => {
     ['mysql', '/db', { ...row, history: { device: 'a' } }, {}, /column with the time/],
     ['rocketmq', '', { remote_topic: '{topic}' }, {}, /fixed name/],
     ['redis', '/cache', {}, {}, /number of the database/],
-    ['nats', ',HOST', {}, {}, /others in backup_server/],
+    ['nats', ',HOST', {}, {}, /others in backupServer/],
   ];
 
   it('are refused with what to give instead', async () => {

@@ -8,6 +8,8 @@ import { type HttpAnswer, HttpClient, type HttpRequest } from '../../../../io/ht
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
 import { createInfluxFormat } from './influx-format.js';
 import { signWebhook } from './webhook-signature.js';
+import { take } from '../../file/fields.js';
+import { httpFields } from '../options.js';
 
 type Secret = (() => Promise<string>) | undefined;
 
@@ -50,17 +52,17 @@ function readSettings(plan: BridgePlan): HttpSettings {
   const { settings } = plan;
   requireOneHost(plan);
   requireNoSubscriptions(plan);
-  const group = settings.group('headers');
-  const headers = group?.names().map((name) => {
-    if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name)) throw group.fault(name, 'give the name of an HTTP header');
-    return [name.toLowerCase(), group.secret(name)] as const;
-  });
+  const { format, headers = {}, secret, compression, healthPath } = take(settings, httpFields);
+  const wrong = Object.keys(headers).find((name) => !/^[\w!#$%&'*+.^`|~-]+$/.test(name));
+  if (wrong !== undefined) {
+    throw (settings.group('headers') ?? settings).fault(wrong, 'give the name of an HTTP header');
+  }
   return {
-    format: formats[settings.word('format', ['json', 'ndjson', 'elasticsearch', 'influx']) ?? 'json'](plan),
-    headers: headers ?? [],
-    secret: settings.secret('secret'),
-    isCompressed: settings.word('compression', ['none', 'gzip']) === 'gzip',
-    healthPath: settings.text('health_path'),
+    format: formats[format](plan),
+    headers: Object.entries(headers).map(([name, read]) => [name.toLowerCase(), read]),
+    secret,
+    isCompressed: compression === 'gzip',
+    healthPath,
   };
 }
 

@@ -4,6 +4,8 @@ import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
 import { requireText, routeOf } from '../clients.js';
 import type { Refusal } from '../outcome.js';
 import { fieldsOf, timeToText } from '../values.js';
+import { take } from '../../file/fields.js';
+import { elasticsearchFields, ndjsonFields } from '../options.js';
 
 /** How messages become the body of a request. */
 export interface HttpFormat {
@@ -31,7 +33,7 @@ export function createJsonFormat(): HttpFormat {
 
 /** One line of JSON for each value. */
 export function createNdjsonFormat({ forwards }: BridgePlan): HttpFormat {
-  const routes = forwards.map((forward) => ({ idField: forward.text('id_field') }));
+  const routes = forwards.map((forward) => take(forward, ndjsonFields));
   return {
     contentType: 'application/x-ndjson',
     encode(message) {
@@ -45,8 +47,8 @@ export function createNdjsonFormat({ forwards }: BridgePlan): HttpFormat {
 /** The bulk requests of Elasticsearch and OpenSearch. The id of a message is the id of its document, so a repetition adds nothing. */
 export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat {
   const routes = forwards.map((forward) => {
-    requireText(forward, 'remote_topic', 'give the name of the index or data stream');
-    return { documentId: forward.template('document_id') };
+    requireText(forward, 'remoteTopic', 'give the name of the index or data stream');
+    return take(forward, elasticsearchFields);
   });
   return {
     contentType: 'application/x-ndjson',

@@ -1,8 +1,10 @@
 import { ClusterError } from '../../../../core/errors.js';
 import type { BridgePlan } from '../../api/bridge.js';
 import { requireText, routeOf } from '../clients.js';
-import { fieldsOf, readExpressions, toTimeMs, valueToText } from '../values.js';
+import { fieldsOf, toTimeMs, valueToText } from '../values.js';
 import { type HttpFormat, joinLines } from './http-formats.js';
+import { take } from '../../file/fields.js';
+import { influxFields } from '../options.js';
 
 const nanosecondsPerUnit = new Map([
   ['n', 1n],
@@ -22,12 +24,9 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
   };
   for (const url of urls) unitOf(new URLSearchParams(url.split('?')[1]));
   const routes = forwards.map((forward) => {
-    requireText(forward, 'remote_topic', 'give the name of the measurement');
-    return {
-      tags: readExpressions(forward.group('tags')),
-      time: forward.expression('time'),
-      integers: new Set(forward.texts('integers')),
-    };
+    requireText(forward, 'remoteTopic', 'give the name of the measurement');
+    const { tags = {}, time, integers } = take(forward, influxFields);
+    return { tags: Object.entries(tags), time, integers: new Set(integers) };
   });
   return {
     contentType: 'text/plain; charset=utf-8',

@@ -1,23 +1,27 @@
 import { isIP } from 'node:net';
 import type { BaseOptions, SASLOptions } from '@platformatic/kafka';
 import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
-import type { BridgeEnd, BridgePlan, BridgeServer, BridgeSettings } from '../../api/bridge.js';
+import type { BridgeEnd, BridgePlan, BridgeServer } from '../../api/bridge.js';
 import { firstHost, requireText } from '../clients.js';
 import { explain, isKafkaTopic, type Kafka } from './kafka-client.js';
 import { KafkaReader, type ReaderSettings } from './kafka-reader.js';
 import { KafkaWriter, type WriterSettings } from './kafka-writer.js';
+import { take } from '../../file/fields.js';
+import { kafkaFields, kafkaForwardFields } from '../options.js';
+import type { Resolved } from '../../../../config/field.js';
 
 const topicTodo = 'give the name of a Kafka topic: letters, digits, ".", "_" and "-"';
-const mechanisms = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
+
+type Given = Resolved<typeof kafkaFields>;
 
 /** Writes records to Kafka, and reads them as a consumer group. */
 export const kafkaEnd: BridgeEnd = {
   async configure(plan) {
     const kafka = await loadPeer('kafka', 'this bridge');
-    const clientId = plan.settings.text('client_id') ?? `scalebus-${plan.name}`;
-    const mechanism = readMechanism(plan.settings);
-    const writing = readWriter(plan, kafka);
-    const reading = readReader(plan);
+    const given = take(plan.settings, kafkaFields);
+    const { clientId = `scalebus-${plan.name}`, sasl: mechanism } = given;
+    const writing = readWriter(given, plan, kafka);
+    const reading = readReader(given, plan);
     return {
       async connect(server, context) {
         const options: BaseOptions = {
@@ -55,13 +59,6 @@ function rethrow(error: unknown): never {
   throw explain(error);
 }
 
-function readMechanism(settings: BridgeSettings): SASLOptions['mechanism'] {
-  const typed = settings.text('sasl')?.toUpperCase().replaceAll('_', '-') ?? 'PLAIN';
-  const mechanism = mechanisms.find((name) => name === typed);
-  if (mechanism === undefined) throw settings.fault('sasl', `give one of ${mechanisms.join(', ')}`);
-  return mechanism;
-}
-
 function security(server: BridgeServer, mechanism: SASLOptions['mechanism']): Partial<BaseOptions> {
   const { tls, username = '', password } = server;
   const secure =
@@ -73,34 +70,32 @@ function security(server: BridgeServer, mechanism: SASLOptions['mechanism']): Pa
   };
 }
 
-function readWriter({ settings, forwards }: BridgePlan, kafka: Kafka): WriterSettings {
-  const compression = settings.word('compression', ['none', 'gzip', 'snappy', 'lz4', 'zstd']) ?? 'none';
+function readWriter(given: Given, { settings, forwards }: BridgePlan, kafka: Kafka): WriterSettings {
+  const { compression, idempotent, createTopics, partitioner } = given;
   if (!kafka.compressionsAlgorithms[compression].available) {
     throw settings.fault('compression', 'use lz4, snappy or gzip: zstd needs Node.js 22.15');
   }
   return {
     compression,
-    idempotent: settings.flag('idempotent') ?? true,
-    createsTopics: settings.flag('create_topics') ?? false,
-    partitioner: settings.word('partitioner', ['murmur2', 'crc32', 'round-robin']) ?? 'murmur2',
+    idempotent,
+    createsTopics: createTopics,
+    partitioner,
     partitions: forwards.map((forward) => {
-      const topic = requireText(forward, 'remote_topic', topicTodo);
-      if (!topic.includes('{') && !isKafkaTopic(topic)) throw forward.fault('remote_topic', topicTodo);
-      return forward.expression('partition');
+      const topic = requireText(forward, 'remoteTopic', topicTodo);
+      if (!topic.includes('{') && !isKafkaTopic(topic)) throw forward.fault('remoteTopic', topicTodo);
+      return take(forward, kafkaForwardFields).partition;
     }),
   };
 }
 
-function readReader({ name, settings, subscriptions }: BridgePlan): ReaderSettings {
-  const sessionTimeoutMs = settings.duration('session_timeout') ?? 15_000;
-  if (sessionTimeoutMs < 1000) throw settings.fault('session_timeout', 'give at least a second, such as 15s');
+function readReader({ group, start, sessionTimeoutMs }: Given, { name, subscriptions }: BridgePlan): ReaderSettings {
   return {
-    group: settings.text('group') ?? `scalebus-${name}`,
-    start: settings.word('start', ['earliest', 'latest']) ?? 'earliest',
+    group: group ?? `scalebus-${name}`,
+    start,
     sessionTimeoutMs,
     topics: subscriptions.map((subscription) => {
-      const topic = requireText(subscription, 'remote_topic', topicTodo);
-      if (!isKafkaTopic(topic)) throw subscription.fault('remote_topic', topicTodo);
+      const topic = requireText(subscription, 'remoteTopic', topicTodo);
+      if (!isKafkaTopic(topic)) throw subscription.fault('remoteTopic', topicTodo);
       return topic;
     }),
   };

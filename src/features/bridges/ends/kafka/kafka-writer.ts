@@ -5,7 +5,8 @@ import { sleep } from '../../../../core/time/waiting.js';
 import type { BridgeFailure, BridgeMessage } from '../../api/bridge.js';
 import { positionPrefixOf } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
-import { type Expression, valueToText } from '../values.js';
+import { valueToText } from '../values.js';
+import type { OfEvent } from '../../file/field-kinds.js';
 import { destroyOnCancel, explain, isKafkaTopic, type KafkaClient, nestedErrors } from './kafka-client.js';
 import { murmur2 } from './murmur2.js';
 import { type PartitionBatch, produce } from './produce.js';
@@ -18,7 +19,7 @@ export interface WriterSettings {
   readonly createsTopics: boolean;
   readonly partitioner: 'murmur2' | 'crc32' | 'round-robin';
   /** The field `partition` of each forward. */
-  readonly partitions: readonly (Expression | undefined)[];
+  readonly partitions: readonly (OfEvent<unknown> | undefined)[];
 }
 
 type Placed = Item<{ readonly key: Buffer; readonly partition: number }>;

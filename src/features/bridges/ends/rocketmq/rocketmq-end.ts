@@ -4,6 +4,8 @@ import type { BridgeEnd } from '../../api/bridge.js';
 import { requireNoSubscriptions, requireOneHost, requireText, routeOf } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
 import { RocketmqProxy, type RocketmqStatus } from './rocketmq-proxy.js';
+import { take } from '../../file/fields.js';
+import { rocketmqFields, rocketmqForwardFields } from '../options.js';
 
 const ok = 20_000;
 const unauthorized = 40_100;
@@ -21,15 +23,15 @@ export const rocketmqEnd: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
     requireNoSubscriptions(plan);
-    const namespace = plan.settings.text('namespace') ?? '';
+    const { namespace = '' } = take(plan.settings, rocketmqFields);
     const routes = plan.forwards.map((forward) => {
       // While a broker is down, its topics are "not found". Only with fixed names does that surely mean that the bridge should wait.
       const todo = 'give the fixed name of a RocketMQ topic, and put what varies into tag';
-      const topic = requireText(forward, 'remote_topic', todo);
-      if (!/^[\w%|-]{1,127}$/.test(topic)) throw forward.fault('remote_topic', todo);
+      const topic = requireText(forward, 'remoteTopic', todo);
+      if (!/^[\w%|-]{1,127}$/.test(topic)) throw forward.fault('remoteTopic', todo);
       return {
         topic: `${forward.text('prefix') ?? ''}${topic}${forward.text('suffix') ?? ''}`,
-        tag: forward.template('tag'),
+        tag: take(forward, rocketmqForwardFields).tag,
       };
     });
     const libraries = await loadPeer('rocketmq', 'this bridge');

@@ -1,0 +1,281 @@
+/** The fields of the built-in ends. This file loads no client. */
+import { utf8Length } from '../../../core/text.js';
+import {
+  boolean,
+  choice,
+  converted,
+  count,
+  duration,
+  either,
+  fields,
+  having,
+  map,
+  size,
+} from '../../../config/kinds.js';
+import { anyText, bridgeSecret, expression, orEmpty, template, texts } from '../file/field-kinds.js';
+
+const shortText = converted(anyText, (text) => {
+  if (utf8Length(text) <= 65_000) return text;
+  throw new Error('give at most 65000 bytes');
+});
+
+const qos = choice([0, 1, 2], { usual: 1 });
+
+const connProperties = fields(
+  {
+    /** How long the server keeps the session. A number counts seconds. @defaultValue 1d; with `cleanStart`, 0 */
+    sessionExpiryInterval: duration({ bare: 's', least: 0, most: 0xffff_ffff * 1000 }),
+    /** Messages of the server that may wait for their acknowledgement. */
+    receiveMaximum: count({ usual: 1000, most: 0xffff }),
+    /** The largest packet that the bridge takes. */
+    maximumPacketSize: size({ usual: '8MiB', least: 128, most: '32MiB' }),
+    /** User properties of CONNECT. */
+    userProperty: map(orEmpty(shortText)),
+  },
+  { usual: {} },
+);
+
+const willProperties = fields({
+  /** How long the server waits before it publishes the will. A number counts seconds. @defaultValue 0 */
+  willDelayInterval: duration({ bare: 's', least: 0, most: 0xffff_ffff * 1000 }),
+});
+
+const will = fields({
+  /** Its MQTT topic. */
+  topic: anyText,
+  /** Its text. */
+  payload: shortText,
+  /** Its quality of service. */
+  qos,
+  /** The server retains it. */
+  retain: boolean({ usual: false }),
+  /** Its properties in MQTT 5. */
+  properties: willProperties,
+});
+
+/** The fields of an MQTT bridge, under the names that NanoMQ gives them. */
+export const mqttFields = fields({
+  /** MQTT: 3 for MQTT 3.1, 4 for 3.1.1, or 5. */
+  protoVer: choice([3, 4, 5], { usual: 5 }),
+  /** MQTT and Kafka: the id of the client. @defaultValue made from the name of the bridge */
+  clientId: having(shortText, { aliases: ['clientid'] }),
+  /** MQTT: the client id of probes. @defaultValue `clientId` and `-probe` */
+  probeClientId: having(shortText, { aliases: ['probe_clientid'] }),
+  /** MQTT: begins each connection with a new session. */
+  cleanStart: boolean({ usual: false }),
+  /** MQTT: the keep-alive period. A number counts seconds. */
+  keepalive: duration({ usual: '30s', bare: 's', least: 0, most: '65535s' }),
+  /** MQTT: messages that may wait for their acknowledgement. */
+  maxInflight: count({ usual: 1000, most: 65_000 }),
+  /** MQTT 3: asks the server not to send the bridge's own messages back. @defaultValue true, if it has both directions */
+  noLocalV4: boolean(),
+  /** MQTT 5: properties of the connection. */
+  connProperties,
+  /** MQTT: what the server publishes when the bridge is lost. */
+  will,
+});
+
+/** What an item of `forwards` has in an MQTT bridge. */
+export const mqttRouteFields = fields({
+  /** MQTT: the quality of service. 2 counts as 1. */
+  qos,
+  /** MQTT: sets the retain flag. With 2, a message keeps its own. @defaultValue 2 */
+  retain: either([boolean(), choice([2])], { expected: 'true, false or 2' }),
+});
+
+/** What an item of `subscription` has in an MQTT bridge. */
+export const mqttSubscriptionFields = fields({
+  ...mqttRouteFields.shape,
+  /** MQTT 5: the server does not send the bridge's own messages back. */
+  noLocal: boolean({ usual: true, aliases: ['nolocal'] }),
+  /** MQTT 5: messages keep their retain flag. */
+  retainAsPublished: boolean({ usual: true }),
+  /** MQTT 5: retained messages come at each subscription (0), at a new one (1), or never (2). */
+  retainHandling: choice([0, 1, 2], { usual: 1 }),
+});
+
+const reading = {
+  /** Kafka and Redis: the consumer group. @defaultValue `scalebus-` and the name of the bridge */
+  group: anyText,
+  /** Kafka, Redis and JetStream: where a new group or consumer begins. */
+  start: choice(['earliest', 'latest'], { usual: 'earliest' }),
+};
+
+const mechanisms = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
+
+const mechanism = converted(anyText, (text) => {
+  const found = mechanisms.find((name) => name === text.toUpperCase().replaceAll('_', '-'));
+  if (found !== undefined) return found;
+  throw new Error(`give one of ${mechanisms.join(', ')}`);
+});
+
+/** The fields of a Kafka bridge. */
+export const kafkaFields = fields({
+  clientId: mqttFields.shape.clientId,
+  /** Kafka: how it logs in: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512` or `OAUTHBEARER`. */
+  sasl: having(mechanism, { usual: 'PLAIN' }),
+  /** How batches are compressed. HTTP takes only `none` and `gzip`. */
+  compression: choice(['none', 'gzip', 'snappy', 'lz4', 'zstd'], { usual: 'none' }),
+  /** Kafka: the broker drops a batch that it has already. */
+  idempotent: boolean({ usual: true }),
+  /** Kafka: asks the broker to create a missing topic. */
+  createTopics: boolean({ usual: false }),
+  /** Kafka: how a key selects a partition. */
+  partitioner: choice(['murmur2', 'crc32', 'round-robin'], { usual: 'murmur2' }),
+  /** Kafka: after this time without a heartbeat, the group gives the partitions to another member. */
+  sessionTimeoutMs: duration({ usual: '15s', least: '1s', bare: 'ms' }),
+  ...reading,
+});
+
+/** What an item of `forwards` has in a Kafka bridge. */
+export const kafkaForwardFields = fields({
+  /** Kafka: an expression for the partition. @defaultValue as `partitioner` says */
+  partition: expression,
+});
+
+/** The fields of an HTTP bridge. */
+export const httpFields = fields({
+  /** HTTP: the form of the body. */
+  format: choice(['json', 'ndjson', 'elasticsearch', 'influx'], { usual: 'json' }),
+  /** HTTP: headers of each request. Each value is a secret. */
+  headers: map(orEmpty(bridgeSecret)),
+  /** HTTP: signs each request, as Standard Webhooks describes. */
+  secret: bridgeSecret,
+  /** HTTP: how the body is compressed. */
+  compression: choice(['none', 'gzip'], { usual: 'none' }),
+  /** HTTP: a path that answers GET while the server works. */
+  healthPath: anyText,
+});
+
+/** What an item of `forwards` has with `format: ndjson`. */
+export const ndjsonFields = fields({
+  /** HTTP with `ndjson`: the field that gets the id of the message. */
+  idField: anyText,
+});
+
+/** What an item of `forwards` has with `format: elasticsearch`. */
+export const elasticsearchFields = fields({
+  /** HTTP with `elasticsearch`: a template for the id of the document, which is then replaced. @defaultValue the id of the message */
+  documentId: template,
+});
+
+/** What an item of `forwards` has with `format: influx`. */
+export const influxFields = fields({
+  /** HTTP with `influx`: an expression for each tag. */
+  tags: map(expression),
+  /** HTTP with `influx`: an expression for the time of the point. @defaultValue the time of the message */
+  time: expression,
+  /** HTTP with `influx`: the fields that are written as integers. */
+  integers: texts,
+});
+
+const each = fields({
+  /** An expression for the object. */
+  of: having(expression, { required: true, expected: 'an object, such as value.properties' }),
+  /** The column for the name of a field. */
+  name: having(anyText, { usual: 'name' }),
+  /** The column for its value. */
+  value: having(anyText, { usual: 'value' }),
+});
+
+const history = fields({
+  /** The column with the id of the device. */
+  device: having(anyText, { required: true, expected: 'the column with the id of the device' }),
+  /** The column with the product. */
+  product: anyText,
+  /** The column with the time. */
+  time: having(anyText, { required: true, expected: 'the column with the time' }),
+  /** A column with all properties as JSON. */
+  properties: anyText,
+});
+
+/** What an item of `forwards` has in a bridge to PostgreSQL or MySQL. */
+export const rowFields = fields({
+  /** SQL: the name of the table, without quotes. */
+  table: anyText,
+  /** SQL: an expression for each column. */
+  columns: map(expression),
+  /** SQL: the column for the id of the message. */
+  idColumn: anyText,
+  /** SQL: the column for the time of the message. */
+  timeColumn: anyText,
+  /** SQL: the column for the whole value. */
+  valueColumn: anyText,
+  /** SQL: writes one row for each field of an object. */
+  each,
+  /** SQL: the columns that identify a row to replace. @defaultValue rows are only added */
+  upsert: texts,
+  /** SQL: lets the history of devices read this table. */
+  history,
+});
+
+/** The fields of a Redis bridge. */
+export const redisFields = fields(reading);
+
+/** What an item of `subscription` has in a Redis bridge. */
+export const redisRouteFields = fields({
+  /** Redis: whether the remote topic is a stream or a channel. */
+  mode: choice(['stream', 'channel'], { usual: 'stream' }),
+});
+
+/** What an item of `forwards` has in a Redis bridge. */
+export const redisForwardFields = fields({
+  ...redisRouteFields.shape,
+  /** Redis: cuts the stream to about this number of entries. @defaultValue no limit */
+  maxLength: count(),
+});
+
+/** The fields of a JetStream bridge. */
+export const jetstreamFields = fields({
+  /** JetStream: the content of a `.creds` file. */
+  credentials: bridgeSecret,
+  start: reading.start,
+});
+
+/** What an item of `subscription` has in a JetStream bridge. */
+export const jetstreamSubscriptionFields = fields({
+  /** JetStream: the stream. @defaultValue the one that has the subject */
+  stream: anyText,
+  /** JetStream: the name of the durable consumer. @defaultValue made from the name of the bridge and the subject */
+  consumer: anyText,
+});
+
+/** The fields of a RocketMQ bridge. */
+export const rocketmqFields = fields({
+  /** RocketMQ: the namespace of the topics. */
+  namespace: anyText,
+});
+
+/** What an item of `forwards` has in a RocketMQ bridge. */
+export const rocketmqForwardFields = fields({
+  /** RocketMQ: a template for the tag. */
+  tag: template,
+});
+
+/** The fields of all built-in ends, for editors and the reference. */
+export const endFields = fields({
+  ...mqttFields.shape,
+  ...httpFields.shape,
+  ...kafkaFields.shape,
+  ...jetstreamFields.shape,
+  ...rocketmqFields.shape,
+});
+
+/** The same for an item of `forwards`. */
+export const endForwardFields = fields({
+  ...mqttRouteFields.shape,
+  ...kafkaForwardFields.shape,
+  ...ndjsonFields.shape,
+  ...elasticsearchFields.shape,
+  ...influxFields.shape,
+  ...rowFields.shape,
+  ...redisForwardFields.shape,
+  ...rocketmqForwardFields.shape,
+});
+
+/** The same for an item of `subscription`. */
+export const endSubscriptionFields = fields({
+  ...mqttSubscriptionFields.shape,
+  ...redisRouteFields.shape,
+  ...jetstreamSubscriptionFields.shape,
+});

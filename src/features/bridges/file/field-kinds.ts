@@ -1,0 +1,89 @@
+/** The kinds of fields that only bridges have. They need the language and the secrets of their file. */
+import { must } from '../../../core/assert.js';
+import { isRecord } from '../../../config/faults.js';
+import type { Field, Reading, ReadOptions } from '../../../config/field.js';
+import { converted, either, lateSecret, lazy, list, map, text } from '../../../config/kinds.js';
+import { type LateSecret, resolveSecret } from '../../../config/secret-text.js';
+import type { BusEvent } from '../../../cluster/bus/api.js';
+import type { SecretKeeper } from './secret-keeper.js';
+
+/** A compiled expression or template. */
+export type OfEvent<Value> = (event: BusEvent) => Value;
+
+/** Reads the current value of a secret. */
+export type ReadText = () => Promise<string>;
+
+/** The rule language. Each method throws for a mistake in the text. */
+export interface Language {
+  expression(text: string): OfEvent<unknown>;
+  condition(text: string): OfEvent<boolean>;
+  text(text: string): OfEvent<string>;
+  topic(text: string): OfEvent<string>;
+}
+
+/** What the fields of one group are read with. */
+export interface GroupTools {
+  readonly language: Language;
+  readonly secrets: SecretKeeper;
+}
+
+/** The tools of each reading, by its options. */
+export const toolsByOptions = new WeakMap<ReadOptions, GroupTools>();
+
+function toolsOf({ options }: Reading): GroupTools {
+  return must(toolsByOptions.get(options), 'the tools of a bridge file');
+}
+
+/** A text that may be empty. */
+export const anyText = text({ least: 0, expected: 'a text, in quotes if it begins with a brace' });
+
+/** One text, or a list of texts. */
+export const texts = list(anyText, { single: true });
+
+/** A value in a map that may have nothing after its colon. That counts as the text `empty`. */
+export function orEmpty<F extends Field>(field: F, empty = ''): F {
+  return { ...field, traits: { ...field.traits, prepare: (value) => value ?? empty } };
+}
+
+/** An expression of the rule language, or an object of expressions. */
+export const expression: Field<unknown, OfEvent<unknown>, 'optional'> = converted(
+  either([anyText, map(lazy(() => orEmpty(expression, 'null')))], { expected: 'an expression' }),
+  (given, reading) => {
+    if (!isRecord(given)) return toolsOf(reading).language.expression(given);
+    const parts = Object.entries(given);
+    return (event) => Object.fromEntries(parts.map(([name, read]) => [name, read(event)]));
+  },
+);
+
+/** An expression that gives true or false. */
+export const condition = converted(anyText, (given, reading) => toolsOf(reading).language.condition(given));
+
+/** A text with `{expressions}`. */
+export const template = converted(anyText, (given, reading): OfEvent<string> =>
+  /[{}]/.test(given) ? toolsOf(reading).language.text(given) : () => given,
+);
+
+/** A topic of the bus with `{expressions}`. */
+export const topicTemplate = converted(anyText, (given, reading) => toolsOf(reading).language.topic(given));
+
+/** Throws at once if the bridge may not read one of the variables or files. */
+function toReader(parts: LateSecret, secrets: SecretKeeper): ReadText {
+  for (const part of parts) if (typeof part !== 'string') secrets.source(part.source, part.name);
+  return () => resolveSecret(parts, (source, name) => secrets.source(source, name)());
+}
+
+const expected = 'a text, { env: NAME } or { file: PATH }';
+
+/** Like `bridgeSecret`, for a value that reports may show. */
+export const lateText = converted(lateSecret({ expected }), (parts, reading) =>
+  toReader(parts, toolsOf(reading).secrets),
+);
+
+/** A secret that is read at each connect, and then hidden in all reports. */
+export const bridgeSecret = converted(lateText, (read, reading): ReadText => {
+  const { secrets } = toolsOf(reading);
+  return async () => secrets.keep(await read());
+});
+
+/** The path of a file of the node, which is read at each connect. */
+export const nodeFile = converted(anyText, (name, reading) => toolsOf(reading).secrets.source('file', name));

@@ -1,0 +1,49 @@
+import { converted, lateSecret } from '../../../config/kinds.js';
+import type { BridgeServer } from '../api/bridge.js';
+
+/** The address of a server. Its texts have `mark` around the name of each variable. */
+export type ServerAddress = Omit<BridgeServer, 'tls'>;
+
+/** No address has this character. */
+export const mark = '\0';
+
+const expected = 'an address, such as tcp://broker:1883';
+
+/** Variables may stand in the login, the path and the query. No error quotes the address, which may hold a password. */
+export const serverAddress = converted(lateSecret({ expected, required: true }), (parts): ServerAddress => {
+  if (parts.some((part) => typeof part !== 'string' && part.source === 'file')) throw new Error(`give ${expected}`);
+  const text = parts.map((part) => (typeof part === 'string' ? part : mark + part.name + mark)).join('');
+  const [, given, login, list = '', path = ''] =
+    /^(?:jdbc:)?([a-z][\w+.-]*):\/\/(?:([^/?]*)@)?([^/?@]+)([/?].*)?$/i.exec(text.trim()) ?? [];
+  const [, variable] = (given === undefined ? text : list).split(mark);
+  if (variable !== undefined) {
+    throw new Error(
+      `write the scheme and the host; ${variable} can stand for a user, a password or a part of the path`,
+    );
+  }
+  if (given === undefined) throw new Error('give an address with its scheme, such as tcp://broker:1883');
+  const scheme = given.toLowerCase();
+  if (scheme.endsWith('quic')) {
+    throw new Error('Node.js has no QUIC: use the TLS port of this server, with tls+mqtt-tcp://');
+  }
+  if (login?.includes('%00') === true) throw new Error('give a user and a password without %00');
+  const [username, ...rest] = login?.split(':').map(decodeURIComponent) ?? [];
+  return {
+    url: `${scheme}://${list}${path}`,
+    scheme,
+    hosts: list.split(',').map(readHost),
+    path,
+    username: username === '' ? undefined : username,
+    password: rest.length === 0 ? undefined : rest.join(':'),
+  };
+});
+
+function readHost(text: string): BridgeServer['hosts'][number] {
+  const [, inBrackets, name, digits] = /^(?:\[([\w:.%]+)\]|([\w.-]+))(?::(\d+))?$/.exec(text.trim()) ?? [];
+  const host = inBrackets ?? name;
+  const port = digits === undefined ? undefined : Number(digits);
+  if (host === undefined || port === 0 || (port ?? 0) > 0xffff) {
+    throw new Error('give a host, and a port from 1 to 65535');
+  }
+  return { host, port };
+}
