@@ -70,7 +70,7 @@ export { ClusterError, type ErrorCode, mayHaveRun } from './core/errors.js';
 export type { GivenLogger as Logger, LogFields } from './core/logger.js';
 export { segmentToText, topicSegment } from './core/topic.js';
 export { packageVersion } from './core/version.js';
-export type { GatewayOptions } from './features/devices/gateway/device-gateway.js';
+export type { GatewayOptions } from './features/devices/api/gateway-options.js';
 export type { GatewayCounters, GatewayStats, RefusedMessage } from './features/devices/gateway/gateway-counters.js';
 export type { RuleStats } from './features/rules/runner-options.js';
 export { clusterAlarms } from './features/rules/cluster/cluster-alarms.js';
@@ -117,7 +117,6 @@ export type { ConsoleUser } from './console/access/caller.js';
 export type { ConsoleAccount, ConsoleLogin } from './console/access/logins.js';
 export type { ConsoleAuthenticate } from './console/access/request-guard.js';
 export { createMqttBroker, type MqttBroker } from './features/broker/mqtt-broker.js';
-export type { MqttBrokerOptions } from './features/broker/mqtt-broker-options.js';
 export type {
   BrokerAdmission,
   BrokerAuthenticate,
@@ -130,13 +129,13 @@ export type {
 } from './features/broker/access.js';
 export type { DenyRule, DenyTarget } from './features/broker/access/deny-list.js';
 export type { DenyReport } from './features/broker/admin-rows.js';
-export type { MqttListener, MqttTls } from './features/broker/listener-options.js';
+export type { MqttTls } from './features/broker/listener-options.js';
 export type { MqttLogin } from './features/broker/logins/login-options.js';
 export type { BrokerCounters } from './features/broker/broker-counters.js';
-export type { BrokerLimits } from './features/broker/broker-options.js';
+export type { BrokerLimits, MqttBrokerOptions, MqttGatewayOptions, MqttListener } from './features/broker/options.js';
 export { startListener } from './features/devices/listeners/start-listener.js';
 export type { DeviceListener } from './features/devices/listeners/running-listener.js';
-export type { DeviceListenerOptions } from './features/devices/listeners/device-listener-options.js';
+export type { DeviceListenerOptions } from './features/devices/listeners/options.js';
 export type { ModbusRegister } from './features/devices/network/modbus/register-table.js';
 export { defineDeviceProtocol } from './features/devices/gateway/define-device-protocol.js';
 export type {
@@ -147,7 +146,7 @@ export type {
   ProtocolDefinition,
 } from './features/devices/api/device-definition.js';
 export type { Framing, LengthField } from './features/devices/api/device.js';
-export { createMqttGateway, type MqttGateway, type MqttGatewayOptions } from './features/broker/mqtt-gateway.js';
+export { createMqttGateway, type MqttGateway } from './features/broker/mqtt-gateway.js';
 export { JsonLogger, type JsonLoggerOptions, type LogLevel } from './io/nodejs/json-logger.js';
 export type { NodeExtension } from './node/node-extension.js';
 export { type NodeRules, type RuleOptions, startRules } from './features/rules/node-rules.js';
@@ -227,6 +226,7 @@ export type {
   StreamInfo,
   StreamReading,
   StreamRetention,
+  StreamSettings,
   StreamSource,
   Streams,
   UpstreamInfo,

@@ -7,7 +7,6 @@ import {
   choice,
   converted,
   count,
-  data,
   either,
   fields,
   having,
@@ -21,31 +20,10 @@ import {
 import { splitList } from '../config/read.js';
 import { toFileShape } from '../config/settings.js';
 import { textToBytes } from '../core/text.js';
-import { isRecord } from '../config/faults.js';
-import type { MqttBrokerOptions } from '../features/broker/mqtt-broker-options.js';
+import { mqttBrokerFields } from '../features/broker/options.js';
 import { nodeFields } from '../node/options/node-fields.js';
 import { registryFields, voterList } from '../state/registry/options.js';
 import { withoutOtherStores } from '../state/registry/store-options.js';
-
-const mqttBrokerFields = converted(data(), (value, { typed, options }): MqttBrokerOptions => {
-  const given = typed === undefined ? value : toBrokerValue(typed, '', options.toPath ?? String);
-  if (isRecord(given)) return given;
-  throw new Error('give options, such as { listen: 127.0.0.1:1883 }');
-});
-
-function toBrokerValue(tree: unknown, name: string, toPath: (path: string) => string): unknown {
-  if (name === 'headers') return tree;
-  if (Array.isArray(tree)) return tree.map((item) => toBrokerValue(item, name, toPath));
-  if (isRecord(tree)) {
-    return Object.fromEntries(Object.entries(tree).map(([key, item]) => [key, toBrokerValue(item, key, toPath)]));
-  }
-  const typed = String(tree);
-  if (/(?:Max|Ms|Copies|PerSecond|^slots)$/.test(name) && /^\d+$/.test(typed)) return Number(typed);
-  if (/^(?:insecure|mutual|verify|devices)$/.test(name) && /^(?:true|false)$/i.test(typed)) return /^t/i.test(typed);
-  return /^(?:file|aclFile|cert|key|ca|crl|publicKey)$/.test(name) && !typed.includes('-----BEGIN ')
-    ? toPath(typed)
-    : typed;
-}
 
 /** The options of the command itself. */
 export const commandFields = fields({

@@ -3,7 +3,7 @@ import { withoutUndefined } from '../core/option-checks.js';
 import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
 import { findListenerPlace, listenerForms } from '../features/broker/listener-options.js';
 import type { Resolved } from '../config/field.js';
-import type { MqttBrokerOptions } from '../features/broker/mqtt-broker-options.js';
+import type { MqttBrokerOptions } from '../features/broker/options.js';
 import type { commandFields } from './config-fields.js';
 
 /** What the broker needs to know besides the options of the command. */

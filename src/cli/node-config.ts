@@ -9,7 +9,7 @@ import type { ConsoleOptions } from '../console/console-options.js';
 import { findAddress, isLoopbackHost } from '../core/address.js';
 import { ClusterError, readField } from '../core/errors.js';
 import { withoutUndefined } from '../core/option-checks.js';
-import type { MqttBrokerOptions } from '../features/broker/mqtt-broker-options.js';
+import type { MqttBrokerOptions } from '../features/broker/options.js';
 import type { GuestOptions } from '../node/guests/connect-guest.js';
 import { nodeFields } from '../node/options/node-fields.js';
 import type { NodeOptions } from '../node/options/node-options.js';

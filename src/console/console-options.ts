@@ -1,30 +1,68 @@
+import { readField } from '../core/errors.js';
+import type { Given, Resolved } from '../config/field.js';
+import { boolean, callback, code, count, either, fields, list, map, secret, text } from '../config/kinds.js';
+import { serverTls } from '../io/tls/tls-fields.js';
+import type { FixedAccess } from '../cluster/access/api.js';
 import type { ConsoleAccount, ConsoleLogin } from './access/logins.js';
 import type { ConsoleAuthenticate } from './access/request-guard.js';
-import type { FixedAccess } from '../cluster/access/api.js';
-import type { ServerTls } from '../io/tls/tls-options.js';
 
-/** How a node shows its cluster over HTTP. */
-export interface ConsoleOptions {
+const expected = 'a password as a text';
+
+const account = fields({
+  /** The password of the user. */
+  password: secret({ required: true, expected }),
+  /** May publish, call services and change things. @defaultValue false */
+  mayChange: boolean(),
+});
+
+/** A program may pass its own records of users, which have more fields. */
+const ownAccount = code<ConsoleAccount>(expected, (user) => {
+  const password = readField(user, 'password');
+  return typeof password === 'string' && password !== '';
+});
+
+/** A program may pass the options of its own HTTPS server. */
+const ownTls = code<Resolved<typeof serverTls>>('{ cert, key }', (tls) =>
+  ['cert', 'key'].every((part) => Boolean(readField(tls, part))),
+);
+
+const origin = text({
+  pattern: /^[a-z][a-z\d+.-]*:\/\/[a-z\d_.:[\]-]+$/,
+  expected: "a site without a path or a final slash, such as 'https://app.example.com'",
+});
+
+/** The options of `createConsole`. */
+export const consoleFields = fields({
   /** `host:port` to listen on. Port 0 takes any free port. @defaultValue 127.0.0.1:7780 */
-  readonly listen?: string;
+  listen: text({ expected: "host:port, such as '127.0.0.1:7780'" }),
   /**
    * `true`: a login is always needed, and the accounts of the cluster can log in. `false`: they cannot.
    * @defaultValue they can, and a login is needed as soon as one has the right `view` or `manage`
    */
-  readonly accounts?: boolean;
-  /** Names and passwords of users that only this console has. */
-  readonly users?: Readonly<Record<string, string | ConsoleAccount>>;
+  accounts: boolean(),
+  /** Names and passwords of users that only this console has. A user with only a password may do everything; with `{ password, mayChange }`, only look unless it is `true`. */
+  users: map(either([secret({ expected }), account, ownAccount], { expected }), {
+    expected: "an object of names and passwords, such as { anna: 'a long secret text' }",
+  }),
   /** Finds users elsewhere, instead of `users`. Returns `undefined` for a wrong name or password. */
-  readonly login?: ConsoleLogin;
+  login: callback<ConsoleLogin>(),
   /** Finds the user of a request by its headers. With `undefined` the console asks for a password. */
-  readonly authenticate?: ConsoleAuthenticate;
+  authenticate: callback<ConsoleAuthenticate>(),
   /** Other sites whose pages may use `scalebus/browser`, such as `https://app.example.com`. @defaultValue none */
-  readonly origins?: readonly string[];
+  origins: list(origin, {
+    expected: "a list of sites without a path or a final slash, such as ['https://app.example.com']",
+  }),
   /** WebSocket clients at a time. @defaultValue 10000 */
-  readonly socketsMax?: number;
-  /** The console then speaks HTTPS. It asks browsers for a certificate of `ca` only with `mutual: true`. */
-  readonly tls?: ServerTls;
-}
+  socketsMax: count({ least: 0, most: 1_000_000 }),
+  /** Certificate and key. The console then speaks HTTPS. */
+  tls: either([serverTls, ownTls], { expected: '{ cert, key } with PEM texts or paths' }),
+});
+
+/** How a node shows its cluster over HTTP. */
+export interface ConsoleOptions extends Given<typeof consoleFields> {}
+
+/** The options of a console after all checks. */
+export type ConsoleSettings = Resolved<typeof consoleFields>;
 
 /** Says whether the options, or the rights of some accounts, ask for a login. */
 export function hasLogin(

@@ -6,9 +6,9 @@ import { ClusterError } from '../core/errors.js';
 import type { Unlisten } from '../core/listeners.js';
 import { bindError } from '../io/transport/transport-errors.js';
 import type { ClusterNode } from '../node/cluster-node.js';
-import { type ConsoleOptions, hasLogin } from './console-options.js';
+import { consoleFields, type ConsoleOptions, type ConsoleSettings, hasLogin } from './console-options.js';
 import type { OpenConsole } from './open-console.js';
-import { checkConsoleOptions } from '../config/option-kinds.js';
+import { read } from '../config/read.js';
 import { checkRunning } from '../host/running-node.js';
 
 /** The console of one node. */
@@ -32,23 +32,23 @@ const lastAnswersMs = 2000;
  * Creates the console of a running node: its state for people, programs, probes and Prometheus. Throws `invalid-options`, `insecure-address`, `not-started`
  * or `stopped`.
  */
-export function createConsole(node: ClusterNode, options: ConsoleOptions = {}): NodeConsole {
+export function createConsole(node: ClusterNode, given: ConsoleOptions = {}): NodeConsole {
   checkRunning(node);
-  checkConsoleOptions(options);
+  const options = read(consoleFields, given, { of: 'createConsole' });
   return new ConsoleOnNode(node, checkListen(node, options), options);
 }
 
 class ConsoleOnNode implements NodeConsole {
   readonly #node: ClusterNode;
   readonly #listen: Address;
-  readonly #options: ConsoleOptions;
+  readonly #options: ConsoleSettings;
   readonly #forget: Unlisten;
   #loading: Promise<OpenConsole> | undefined;
   #server: Server | undefined;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
 
-  constructor(node: ClusterNode, listen: Address, options: ConsoleOptions) {
+  constructor(node: ClusterNode, listen: Address, options: ConsoleSettings) {
     this.#node = node;
     this.#listen = listen;
     this.#options = options;

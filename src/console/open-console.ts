@@ -16,7 +16,7 @@ import { ClusterError } from '../core/errors.js';
 import { WatchedFiles } from '../io/nodejs/watched-files.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import { NodeSecrets } from '../io/nodejs/node-secrets.js';
-import { type ConsoleOptions, hasLogin } from './console-options.js';
+import { type ConsoleSettings, hasLogin } from './console-options.js';
 import { readGroupMetrics } from '../node/processes/group-metrics.js';
 import { serveConsole } from './console-service.js';
 import { readPackedPage } from './packed-page.js';
@@ -41,7 +41,7 @@ const connectionsMax = 1000;
 let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
 
 /** Creates the parts of a console and connects them. */
-export async function openConsole(node: ClusterNode, options: ConsoleOptions): Promise<OpenConsole> {
+export async function openConsole(node: ClusterNode, options: ConsoleSettings): Promise<OpenConsole> {
   const routes = toRoutes([...operations, ...(await loadOperations())]);
   const { clock, logger, metrics, access } = node.parts;
   const { users = {}, login, authenticate } = options;
@@ -103,7 +103,7 @@ async function loadPage(): Promise<ReadonlyMap<string, PageFile>> {
   return new Map(files);
 }
 
-async function createServer(tls: ConsoleOptions['tls'], files: WatchedFiles): Promise<Server> {
+async function createServer(tls: ConsoleSettings['tls'], files: WatchedFiles): Promise<Server> {
   const limits = {
     IncomingMessage: WebSocketOnlyMessage as typeof IncomingMessage,
     requestTimeout: requestMs,
@@ -111,7 +111,6 @@ async function createServer(tls: ConsoleOptions['tls'], files: WatchedFiles): Pr
     keepAliveTimeout: 5000,
   };
   if (tls === undefined) return createHttpServer(limits);
-  if (!tls.cert || !tls.key) throw new ClusterError('invalid-options', 'option tls: give cert and key');
   const { mutual = false, ca, crl: _crl, ...own } = tls;
   if (mutual && !ca) throw new ClusterError('invalid-options', 'option tls: give ca with mutual');
   const server = createHttpsServer({ ...limits, handshakeTimeout: requestMs, requestCert: mutual });

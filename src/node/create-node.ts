@@ -1,6 +1,5 @@
 import { resolveKey } from '../cluster/access/node-key.js';
 import type { Member } from '../cluster/membership/api.js';
-import { checkBytes } from '../config/option-kinds.js';
 import { bridges } from '../features/bridges/feature.js';
 import { devices } from '../features/devices/feature.js';
 import { jobs } from '../features/jobs/feature.js';
@@ -19,6 +18,8 @@ import { acceptTexts } from './key-ring.js';
 import { createNodeEnvironment, createOptionSources } from './node-environment.js';
 import { NodeHost } from './node-host.js';
 import { type NodeOptions, resolveNodeOptions, type ResolvedNodeOptions } from './options/node-options.js';
+import { bytes } from '../config/kinds.js';
+import { read } from '../config/read.js';
 
 /** Creates a node. Throws `invalid-options` or `insecure-address`. No port is opened before `start()`. */
 export function createNode(options: NodeOptions = {}): ClusterNode {
@@ -120,7 +121,7 @@ class AssembledNode implements ClusterNode {
   }
 
   updateMetadata(metadata: Uint8Array): void {
-    checkBytes('metadata', metadata);
+    read(bytes(), metadata, { path: ['metadata'] });
     this.#host.running().membership.updateMetadata(metadata);
   }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Answer, ConsoleRequest } from '../../src/console/http-message.js';
 import { CancelSource } from '../../src/core/cancel.js';
 import { textToBytes } from '../../src/core/text.js';
-import type { ConsoleOptions } from '../../src/console/console-options.js';
+import type { ConsoleSettings } from '../../src/console/console-options.js';
 import { openConsole } from '../../src/console/open-console.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
@@ -10,7 +10,7 @@ describe('the console on a simulated clock', function simulated() {
   this.timeout(60_000);
   const statusOf = (answer: Answer): number => ('run' in answer ? 200 : answer.status);
 
-  async function start(options: ConsoleOptions) {
+  async function start(options: ConsoleSettings) {
     const cluster = new SimCluster(1, ['a']);
     const { app } = await openConsole(
       await cluster.start('a', { accounts: { staff: { key: 'the key of the staff', subscribe: ['/a'] } } }),

@@ -16,15 +16,8 @@ import {
 
 /** Options whose every name must stand in a document, in back quotes. */
 const documented: readonly (readonly [string, string, string])[] = [
-  ['src/features/broker/mqtt-gateway.ts', 'MqttGatewayOptions', 'docs/reference/devices.md'],
-  ['src/console/console-options.ts', 'ConsoleOptions', 'docs/guide/console.md'],
-  ['src/features/broker/mqtt-broker-options.ts', 'MqttBrokerOptions', 'docs/reference/mqtt-broker.md'],
   ['src/features/broker/mqtt-broker.ts', 'MqttBroker', 'docs/reference/mqtt-broker.md'],
-  ['src/features/broker/broker-options.ts', 'BrokerLimits', 'docs/reference/mqtt-broker.md'],
   ['src/features/broker/access.ts', 'BrokerRights', 'docs/reference/mqtt-broker.md'],
-  ['src/features/broker/gateway/mqtt-options.ts', 'MqttOptions', 'docs/reference/devices.md'],
-  ['src/features/devices/gateway/device-gateway.ts', 'GatewayOptions', 'docs/reference/devices.md'],
-  ['src/features/devices/api/gateway.ts', 'NodeGatewayOptions', 'docs/reference/devices.md'],
   ['src/features/devices/api/gateway.ts', 'NodeGateway', 'docs/reference/devices.md'],
   ['src/features/rules/rule-compiler.ts', 'RuleExtensions', 'docs/reference/devices.md'],
   ['src/features/rules/node-rules.ts', 'NodeRules', 'docs/reference/devices.md'],

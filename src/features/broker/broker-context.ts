@@ -5,7 +5,7 @@ import type { Properties } from '../../io/mqtt/machine/packets.js';
 import type { ClientGate } from './access/client-gate.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerCounters } from './broker-counters.js';
-import type { ResolvedBrokerLimits } from './broker-options.js';
+import type { ResolvedBrokerLimits } from './options.js';
 import type { OnOpened, SessionWish } from './broker-sessions.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
 

@@ -12,7 +12,7 @@ import type { ClientGate } from './access/client-gate.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import type { BrokerCounters } from './broker-counters.js';
-import type { ResolvedBrokerLimits } from './broker-options.js';
+import type { ResolvedBrokerLimits } from './options.js';
 import { ClientHandshake } from './client-handshake.js';
 import { SysTopics } from './sys-topics.js';
 import { type BrokerParts, startBrokerParts } from './broker-parts.js';

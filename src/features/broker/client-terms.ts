@@ -2,7 +2,7 @@ import type { ConnectPacket, MqttLevel, Properties } from '../../io/mqtt/machine
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { findReasonText } from '../../io/mqtt/machine/reason-texts.js';
 import { findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
-import type { ResolvedBrokerLimits } from './broker-options.js';
+import type { ResolvedBrokerLimits } from './options.js';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
 import { variableLength } from '../../io/mqtt/machine/write-packet.js';
 

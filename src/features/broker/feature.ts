@@ -8,5 +8,6 @@ export const broker = defineFeature({
   name: 'broker',
   uses: [placement, resources, devices],
   kinds: () => import('./kinds.js'),
+  documents: () => import('./kinds.js'),
   operations: () => import('./operations.js'),
 });

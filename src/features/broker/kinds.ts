@@ -5,14 +5,18 @@ import type { Address } from '../../core/address.js';
 import { base64ToBytes } from '../../core/base64.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
-import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { resolveBrokerSettings } from './broker-settings.js';
 import type { HostNode } from '../../host/host-node.js';
 import { createMqttBroker } from './mqtt-broker.js';
-import { createMqttGateway, toMqttAddress } from './mqtt-gateway.js';
-import { type ListenerResources, protocolOfDocument } from '../devices/api/document-protocol.js';
+import { createMqttGateway, readMqttGateway, toMqttAddress } from './mqtt-gateway.js';
+import { type ListenerResources, protocolOfDocument, readWithoutCode } from '../devices/api/document-protocol.js';
 import { importCode } from '../../state/resources/api/resource-code.js';
 import type { FeatureHost } from '../../host/feature.js';
+import { isRecord } from '../../config/faults.js';
+import type { Group, Variables } from '../../config/field.js';
+import { readDocument } from '../../config/read.js';
+import { mqttBrokerResource, mqttGatewayResource } from './options.js';
 
 type Options = Record<string, unknown>;
 type Close = () => Promise<void>;
@@ -33,8 +37,9 @@ export function createKinds(
 
 /** The kind `mqtt-gateway`. Its fields are the options of `createMqttGateway`. */
 export function createGatewayKind(node: HostNode, { codeKey, protocol }: ListenerResources): ResourceKind {
-  return createListenerKind(node, async (document) => {
-    const options = withoutUndefined({ protocol, ...(await withCode(node, document, codeKey)) });
+  return createListenerKind(node, async (document, variables) => {
+    const given = readFields(mqttGatewayResource, document, variables);
+    const options = withoutUndefined({ protocol, ...(await withCode(given, node, document, codeKey)) });
     return {
       addresses: [toMqttAddress(createMqttGateway(node, options).address)],
       open: () => start(createMqttGateway(node, options)),
@@ -44,8 +49,9 @@ export function createGatewayKind(node: HostNode, { codeKey, protocol }: Listene
 
 /** The kind `mqtt-broker`. Its fields are the options of `createMqttBroker`, and `protocol` for its devices. */
 export function createBrokerKind(node: HostNode, resources: ListenerResources): ResourceKind {
-  return createListenerKind(node, async (document) => {
-    const { protocol, ...options } = await withCode(node, document, resources.codeKey);
+  return createListenerKind(node, async (document, variables) => {
+    const given = readFields(mqttBrokerResource, document, variables);
+    const { protocol, ...options } = await withCode(given, node, document, resources.codeKey);
     const devices = options['devices'] ?? protocol !== undefined;
     if (devices === true || typeof devices === 'object') {
       options['devices'] = withoutUndefined({
@@ -60,9 +66,29 @@ export function createBrokerKind(node: HostNode, resources: ListenerResources): 
   });
 }
 
-/** The fields, with the exports of the modules that they name. */
-async function withCode(node: HostNode, document: ResourceDocument, codeKey: string | undefined): Promise<Options> {
-  const options = { ...document.fields };
+function readFields(group: Group, document: ResourceDocument, variables: Variables | undefined): Options {
+  const fields = withFileNames(document.fields, document.texts);
+  return readDocument(group, { ...document, fields }, { variablePrefix: 'BROKER_', variables });
+}
+
+/** An attached ACL or password file counts by its name, because the broker reads it itself. */
+function withFileNames(value: unknown, typed: unknown): unknown {
+  const step = (part: unknown, key: string): unknown =>
+    /^(?:acl[_-]?)?file$/i.test(key) ? readField(typed, key) : withFileNames(part, readField(typed, key));
+  if (Array.isArray(value)) return value.map((item: unknown, index) => step(item, String(index)));
+  return isRecord(value)
+    ? Object.fromEntries(Object.entries(value).map(([key, part]) => [key, step(part, key)]))
+    : value;
+}
+
+/** The options, with the exports of the modules that they name. */
+async function withCode(
+  given: Options,
+  node: HostNode,
+  document: ResourceDocument,
+  codeKey: string | undefined,
+): Promise<Options> {
+  const options = { ...given };
   if ('protocol' in options) options['protocol'] = await protocolOfDocument(document, node.parts.clock, codeKey);
   const field = 'authenticate';
   if (field in options) {
@@ -74,10 +100,10 @@ async function withCode(node: HostNode, document: ResourceDocument, codeKey: str
 }
 
 /** The broker reads ACL and password files by their paths, so attached ones are written to a private folder. */
-async function openBroker(node: HostNode, given: Options, { texts, files }: ResourceDocument): Promise<Close> {
+async function openBroker(node: HostNode, given: Options, { fields, texts, files }: ResourceDocument): Promise<Close> {
   let folder: string | undefined;
-  const withPath = async (options: Options, field: string, typed: unknown): Promise<Options> => {
-    const name = String(readField(typed, field));
+  const withPath = async (options: Options, field: string): Promise<Options> => {
+    const name = String(options[field]);
     const file = files.get(name);
     if (file === undefined) return options;
     folder ??= await mkdtemp(join(tmpdir(), 'scalebus-broker-'));
@@ -90,9 +116,13 @@ async function openBroker(node: HostNode, given: Options, { texts, files }: Reso
   try {
     const logins: Options[] = Array.isArray(given['logins']) ? [...given['logins']] : [];
     for (const [index, login] of logins.entries()) {
-      logins[index] = await withPath(login, 'file', readField(texts['logins'], String(index)));
+      const [content, typed] = [fields, texts].map(({ logins: all }) =>
+        readField(readField(all, `${index}`), 'secret'),
+      );
+      // Tokens are signed with the whole file, also with the line break at its end.
+      logins[index] = files.has(String(typed)) ? { ...login, secret: content } : await withPath(login, 'file');
     }
-    const close = await start(createMqttBroker(node, await withPath({ ...given, logins }, 'aclFile', texts)));
+    const close = await start(createMqttBroker(node, await withPath({ ...given, logins }, 'aclFile')));
     return () => close().then(remove);
   } catch (error) {
     await remove();
@@ -112,13 +142,14 @@ async function start(listener: { start(): Promise<void>; stop(): Promise<void> }
 
 function createListenerKind(
   node: HostNode,
-  toPlan: (document: ResourceDocument) => Promise<ListenerPlan>,
+  toPlan: (document: ResourceDocument, variables?: Variables) => Promise<ListenerPlan>,
 ): ResourceKind {
   return {
     stage: 'listener',
+    // The node that checks a document may not be selected, and need not have its variables.
     check: async (document) => void (await toPlan(document)),
     start: async (first) => {
-      let plan = await toPlan(first);
+      let plan = await toPlan(first, process.env);
       let close = await plan.open();
       let refused: { readonly version: string; readonly error: unknown } | undefined;
       const update = async (document: ResourceDocument): Promise<void> => {
@@ -126,7 +157,7 @@ function createListenerKind(
         // Each further try would disconnect the clients again.
         if (refused?.version === version) throw refused.error;
         refused = undefined;
-        const next = await toPlan(document);
+        const next = await toPlan(document, process.env);
         await checkNewPorts(node, next, plan);
         await close();
         try {
@@ -150,4 +181,23 @@ async function checkNewPorts({ parts }: HostNode, next: ListenerPlan, open: List
     const trial = await parts.deviceConnections.listen(address, (connection) => connection.destroy());
     await trial.close();
   }
+}
+
+/** What is known about the kinds `mqtt-broker` and `mqtt-gateway` without a node. */
+export const documentKinds: Record<string, DocumentKind> = {
+  'mqtt-broker': {
+    fields: mqttBrokerResource,
+    check: async (document) => {
+      const { protocol: _protocol, ...options } = await readAlone(mqttBrokerResource, document);
+      resolveBrokerSettings(options);
+    },
+  },
+  'mqtt-gateway': {
+    fields: mqttGatewayResource,
+    check: async (document) => void readMqttGateway(await readAlone(mqttGatewayResource, document)),
+  },
+};
+
+async function readAlone(group: Group, document: ResourceDocument): Promise<Options> {
+  return { ...readFields(group, document, undefined), ...(await readWithoutCode(document)) };
 }

@@ -3,20 +3,8 @@ import { type Address, addressToText, findAddress, isLoopbackHost } from '../../
 import { findIpRange, type IpRange } from '../../core/ip-range.js';
 import { optionError } from '../../core/option-checks.js';
 import { clientCertificates, type ServerTls } from '../../io/tls/tls-options.js';
-
-/** One address on which a broker accepts clients. */
-export interface MqttListener {
-  /** `host:port`, `mqtt://`, `mqtts://`, `ws://` or `wss://` with host and port, or `unix:PATH`. */
-  readonly url: string;
-  /** `host:port` by which clients reach this listener, if that differs. Nodes that stop send their clients there. */
-  readonly advertise?: string;
-  /** @defaultValue the option `tls` of the broker */
-  readonly tls?: MqttTls;
-  /** Addresses or ranges of load balancers. Only they may connect, and they must send a PROXY header. */
-  readonly proxyProtocol?: readonly string[];
-  /** Origins of pages that may use this WebSocket listener. @defaultValue every page; without logins, pages of this machine */
-  readonly origins?: readonly string[];
-}
+import type { Resolved } from '../../config/field.js';
+import type { mqttListenerFields } from './options.js';
 
 /** The certificates of a listener. */
 export interface MqttTls extends ServerTls {}
@@ -35,7 +23,10 @@ export interface ResolvedListener {
 const defaultPorts: Readonly<Record<string, number>> = { mqtt: 1883, mqtts: 8883, ws: 8083, wss: 8084 };
 
 /** Throws `invalid-options`. */
-export function resolveListener(listener: MqttListener, sharedTls: MqttTls | undefined): ResolvedListener {
+export function resolveListener(
+  listener: Resolved<typeof mqttListenerFields>,
+  sharedTls: MqttTls | undefined,
+): ResolvedListener {
   const { url, advertise, origins, proxyProtocol, tls = sharedTls } = listener;
   const place = findListenerPlace(url);
   if (place === undefined) throw optionError('option listen', `give ${listenerForms}`, url);

@@ -3,7 +3,7 @@ import { type BrokerCounters, createBrokerCounters } from './broker-counters.js'
 import { addressToText } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
 import { type BrokerSettings, resolveBrokerSettings } from './broker-settings.js';
-import type { MqttBrokerOptions } from './mqtt-broker-options.js';
+import type { MqttBrokerOptions } from './options.js';
 import type { OpenBroker } from './open-broker.js';
 import type { DenyReport } from './admin-rows.js';
 import type { HostNode } from '../../host/host-node.js';

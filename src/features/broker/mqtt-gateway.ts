@@ -1,19 +1,12 @@
 import { type Address, findAddress } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
-import { type MqttOptions, resolveMqttOptions } from './gateway/mqtt-options.js';
-import type { DeviceProtocol } from '../devices/api/device.js';
+import { resolveMqttOptions } from './gateway/mqtt-options.js';
 import type { HostNode } from '../../host/host-node.js';
-import { type CreateComponent, type GatewayOptions, GatewayOnNode, type NodeGateway } from '../devices/api/gateway.js';
-import { checkMqttGatewayOptions } from '../../config/option-kinds.js';
+import { type CreateComponent, GatewayOnNode, type NodeGateway } from '../devices/api/gateway.js';
 import { checkRunning } from '../../host/running-node.js';
-
-/** How a node connects MQTT devices. */
-export interface MqttGatewayOptions extends Omit<MqttOptions, 'listen'>, GatewayOptions {
-  /** `host:port` to listen on. Port 0 takes any free port. @defaultValue 127.0.0.1:1883 */
-  readonly listen?: string;
-  /** Translates between the messages of the devices and those of the bus. @defaultValue JSON, see docs/guide/device-to-rule.md */
-  readonly protocol?: DeviceProtocol;
-}
+import type { Resolved } from '../../config/field.js';
+import { read } from '../../config/read.js';
+import { mqttGatewayFields, type MqttGatewayOptions } from './options.js';
 
 /** The MQTT devices of one node. */
 export type MqttGateway = NodeGateway;
@@ -21,17 +14,24 @@ export type MqttGateway = NodeGateway;
 /** Connects MQTT devices to a running node. Throws `invalid-options`, `insecure-address`, `not-started` or `stopped`. */
 export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = {}): MqttGateway {
   checkRunning(node);
-  checkMqttGatewayOptions(options);
-  const { listen: text = '127.0.0.1:1883', ...rest } = options;
-  const listen = toMqttAddress(text);
-  // Checked here as well, so that the caller gets the error at once and not from `start`.
-  resolveMqttOptions({ ...rest, listen });
+  const { listen, ...rest } = readMqttGateway(options);
   const component: CreateComponent = async ({ clock, random, logger, deviceConnections: connections }) => {
     // The MQTT parser is loaded only by nodes with MQTT devices.
     const { MqttServer } = await import('./gateway/mqtt-server.js');
     return new MqttServer({ connections, clock, random: random.fork('mqtt'), logger }, { ...rest, listen });
   };
   return new GatewayOnNode(node, { ...rest, component }, listen);
+}
+
+/** Checks the options of a gateway, and opens nothing. Throws `invalid-options` or `insecure-address`. */
+export function readMqttGateway(
+  given: MqttGatewayOptions,
+): Omit<Resolved<typeof mqttGatewayFields>, 'listen'> & { readonly listen: Address } {
+  const checked = read(mqttGatewayFields, given, { of: 'createMqttGateway' });
+  const options = { ...checked, listen: toMqttAddress(checked.listen) };
+  // Checked here as well, so that the caller gets the error at once and not from `start`.
+  resolveMqttOptions(options);
+  return options;
 }
 
 /** The address of an option `listen`. Throws `invalid-options`. */

@@ -9,7 +9,7 @@ import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { NetworkComponent } from '../devices/api/device.js';
 import type { HostNode } from '../../host/host-node.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
-import { openGateway } from '../devices/api/gateway.js';
+import { type NodeGatewayOptions, openGateway } from '../devices/api/gateway.js';
 import { serveBroker } from './broker-service.js';
 import type { BrokerSettings } from './broker-settings.js';
 import { type OpenListener, openListener } from './open-listener.js';
@@ -43,7 +43,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const { node, settings, counters, onStop } = plan;
   const { parts } = node;
   const { clock, random, logger } = parts;
-  const { packetBytesMax = 1_048_576 } = settings.options;
+  const { packetBytesMax } = settings.options;
   const files = new WatchedFiles(parts);
   onStop(() => files.stop());
   let clients: Broker['clients'] = new Set();
@@ -70,7 +70,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     clock,
     random: random.fork('broker'),
     logger,
-    limits: settings.limits,
+    limits: settings.options,
     packetBytesMax,
     counters,
     gate,
@@ -105,7 +105,7 @@ async function openGate(plan: BrokerPlan, files: WatchedFiles, disconnect: Disco
   const logins: BrokerAuthenticate[] = [];
   for (const login of settings.logins) logins.push(await openLogin(login, { node, parts, files, revoke, onStop }));
   const defaultRights = aclFile === undefined ? undefined : await openAclFile(aclFile, files, disconnect);
-  const { connectsPerMinuteMax } = settings.limits;
+  const { connectsPerMinuteMax } = settings.options;
   return new ClientGate({
     clock: parts.clock,
     logger: parts.logger,
@@ -140,7 +140,7 @@ function rulesToText({ users, patterns }: AclFile, user: string | undefined): st
 async function openDevices({ node, settings, onStop }: BrokerPlan): Promise<BrokerDevices | undefined> {
   const { devices: given = false } = settings.options;
   if (given === false) return undefined;
-  const options = given === true ? {} : given;
+  const options: Omit<NodeGatewayOptions, 'component'> = given === true ? {} : given;
   const { protocol } = options;
   const hasJson = protocol === undefined || protocol.name.split('+').includes('json');
   const findCommandsIn = (filter: string): string | undefined =>

@@ -39,8 +39,7 @@ export interface OpenListener {
 export async function openListener(listener: ResolvedListener, deps: ListenerDeps): Promise<OpenListener> {
   const { parts, settings, packetBytesMax } = deps;
   const { clock, random, logger, metrics, deviceConnections } = parts;
-  const { clientsMax = 100_000, connectingMax = 4096, connectTimeoutMs = 10_000 } = settings.options;
-  const { bufferedBytesMax = 1_048_576, connectBytesMax = 65_536 } = settings.options;
+  const { clientsMax, connectingMax, connectTimeoutMs, bufferedBytesMax, connectBytesMax } = settings.options;
   const { scheme } = listener;
   const layers = await createLayers(listener, deps);
   const handshakes = { layers, handshakeMs: connectTimeoutMs, handshakesMax: 5 * connectingMax };

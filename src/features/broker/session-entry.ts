@@ -7,7 +7,7 @@ import { Session, type SessionKeeper, type Subscription } from './machine/sessio
 import type { Answer, OfConnection, OpenCommand } from './machine/slot/commands.js';
 import type { DeliveryTerms } from './machine/slot/records.js';
 import { type BrokerCounters, countDropped } from './broker-counters.js';
-import type { ResolvedBrokerLimits } from './broker-options.js';
+import type { ResolvedBrokerLimits } from './options.js';
 import type { BusRoutes } from './bus-routes.js';
 import type { ClientEvents } from './client-events.js';
 import type { BrokerCluster } from './cluster/broker-cluster.js';

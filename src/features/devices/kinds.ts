@@ -8,12 +8,17 @@ import { addProducts } from './products/product-files.js';
 import { readPlaced } from './products/yaml-documents.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { ListenerResources } from './api/document-protocol.js';
+import { listenerResource } from './listeners/options.js';
 
 const { name: _name, ...ownFields } = productFields.shape;
 
 /** What is known about the resources of devices without a node. */
 export const documentKinds: Readonly<Record<string, DocumentKind>> = {
   product: { fields: group(ownFields), check: (document) => void read(document) },
+  listener: {
+    fields: listenerResource,
+    check: async (document) => (await import('./listeners/listener-resource.js')).checkListenerAlone(document),
+  },
 };
 
 /** The kinds of resources of devices. The fields of a `listener` are the options of `startListener`. */

@@ -10,7 +10,6 @@ import { kindOf } from './stored-resource.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import type { Resources } from './api.js';
 import type { HostNode } from '../../host/host-node.js';
-import { checkTexts } from '../../config/option-kinds.js';
 import { checkRunning } from '../../host/running-node.js';
 import type { RunningResources } from './node-resources.js';
 import { collectReports, reportHere, type ReportSources } from './node-reports.js';
@@ -18,6 +17,8 @@ import { resourceContract } from './operations.js';
 import { readResourceFiles } from './api/resource-files.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { registry as registryFeature } from '../registry/feature.js';
+import { list, text } from '../../config/kinds.js';
+import { read } from '../../config/read.js';
 
 /** The options of the node that resources read. */
 export interface ResourcesHostOptions {
@@ -86,7 +87,7 @@ function createCommands(node: FeatureHost<ResourcesHostOptions>, editor: Resourc
     history: (filter) => editor.history(filter),
     rollback: (revision, filter) => editor.rollback(revision, filter),
     delete: (ids) => {
-      checkTexts('the resources', 'rule/cool', ids);
+      read(list(text(), { expected: "a list of texts, such as ['rule/cool']" }), ids, { path: ['the resources'] });
       return editor.delete(ids);
     },
     status: () => collectReports(node, {}),
@@ -127,6 +128,6 @@ function showMetrics({ parts: { metrics } }: HostNode, runner: ResourceRunner): 
   }
 }
 
-function digest(text: string): string {
-  return createHash('sha256').update(text).digest('hex').slice(0, 32);
+function digest(content: string): string {
+  return createHash('sha256').update(content).digest('hex').slice(0, 32);
 }

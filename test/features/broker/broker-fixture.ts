@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { IConnectPacket, IPublishPacket, QoS } from 'mqtt-packet';
 import type { BrokerAuthenticate, BrokerAuthMethod } from '../../../src/features/broker/access.js';
 import { Broker } from '../../../src/features/broker/broker.js';
-import { type BrokerLimits, resolveBrokerLimits } from '../../../src/features/broker/broker-options.js';
+import { type BrokerLimits, brokerLimits } from '../../../src/features/broker/options.js';
 import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
 import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
 import { silentLogger } from '../../../src/core/logger.js';
@@ -14,6 +14,8 @@ import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
 import { connectPacket, RawClient } from './gateway/mqtt-fixture.js';
 import { ClientGate } from '../../../src/features/broker/access/client-gate.js';
 import { createBrokerCounters } from '../../../src/features/broker/broker-counters.js';
+import { read } from '../../../src/config/read.js';
+import { withoutUndefined } from '../../../src/core/option-checks.js';
 
 /** What a test can choose. */
 export interface BrokerFixtureOptions extends BrokerLimits {
@@ -40,12 +42,12 @@ export class BrokerFixture {
       bus,
       placement: new SinglePlacement('a', simulator),
       links: { self: { name: 'a', epoch: 1 }, findLink: () => undefined, serve: () => () => undefined },
-      limits: resolveBrokerLimits({ sysPeriodMs: 0, slots: 4, ...limits }),
+      limits: read(brokerLimits, { sysPeriodMs: 0, slots: 4, ...limits }),
       packetBytesMax,
       counters,
       gate: new ClientGate({
         ...shared,
-        ...limits,
+        ...withoutUndefined(limits),
         counters,
         authMethods,
         logins: authenticate === undefined ? [] : [authenticate],

@@ -1,5 +1,5 @@
 import type { BrokerCounters } from '../../../src/features/broker/broker-counters.js';
-import type { BrokerLimits } from '../../../src/features/broker/broker-options.js';
+import type { BrokerLimits } from '../../../src/features/broker/options.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';

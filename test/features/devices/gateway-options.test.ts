@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { ClusterError } from '../../../src/core/errors.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { createConsole } from '../../../src/console/create-console.js';
-import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { createMqttGateway } from '../../../src/features/broker/mqtt-gateway.js';
 import { startRules } from '../../../src/features/rules/node-rules.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -18,7 +15,10 @@ describe('options of gateways and rules', () => {
 
   const wrong: readonly (readonly [options: unknown, message: RegExp])[] = [
     ['127.0.0.1:1883', /the options of createMqttGateway: give an object/],
-    [{ authentcate: () => undefined }, /createMqttGateway takes no option authentcate; give listen, /],
+    [
+      { authentcate: () => undefined },
+      /createMqttGateway takes no option authentcate; did you mean authenticate\? Or give listen, /,
+    ],
     [{ authenticate: 'ada' }, /option authenticate: give a function, not 'ada'/],
     [{ listen: '0.0.0.0:1883', insecure: 'false' }, /option insecure: give true or false, not 'false'/],
     [{ listen: 1883 }, /option listen: give host:port, such as '127\.0\.0\.1:1883', not 1883/],
@@ -41,11 +41,8 @@ describe('options of gateways and rules', () => {
 
   it('keep their defaults when they are undefined', () => {
     const open = { listen: '0.0.0.0:1883', insecure: undefined };
-    assert.throws(() => createMqttGateway(node, open as object), { code: 'insecure-address' });
-    assert.equal(
-      createMqttGateway(node, { listen: undefined, clientsMax: undefined } as object).address,
-      '127.0.0.1:1883',
-    );
+    assert.throws(() => createMqttGateway(node, open), { code: 'insecure-address' });
+    assert.equal(createMqttGateway(node, { listen: undefined, clientsMax: undefined }).address, '127.0.0.1:1883');
   });
 
   it('of rules are checked too', async () => {
@@ -57,51 +54,8 @@ describe('options of gateways and rules', () => {
       await assert.rejects(startRules(node, [], options as object), isRefusal(message));
     }
   });
-
-  it('have a check for every option', () => {
-    const known = (run: () => unknown): string[] => {
-      try {
-        run();
-      } catch (error) {
-        return [...String(error).matchAll(/\b[a-z]\w+\b/g)].map(([word]) => word);
-      }
-      return [];
-    };
-    const words = new Set(known(() => createMqttGateway(node, { none: 1 } as object)));
-    const named = [
-      ...membersOf('src/features/broker/gateway/mqtt-options.ts', 'MqttOptions'),
-      ...membersOf('src/features/devices/gateway/device-gateway.ts', 'GatewayOptions'),
-      ...membersOf('src/features/broker/mqtt-gateway.ts', 'MqttGatewayOptions'),
-    ];
-    assert.ok(named.length > 15);
-    assert.deepEqual(
-      named.filter((name) => !words.has(name)),
-      [],
-    );
-    const ofConsole = new Set(known(() => createConsole(node, { none: 1 } as object)));
-    assert.deepEqual(
-      membersOf('src/console/console-options.ts', 'ConsoleOptions').filter((name) => !ofConsole.has(name)),
-      [],
-    );
-    const ofBroker = new Set(known(() => createMqttBroker(node, { none: 1 } as object)));
-    const brokerNames = [
-      ...membersOf('src/features/broker/broker-options.ts', 'BrokerLimits'),
-      ...membersOf('src/features/broker/mqtt-broker-options.ts', 'MqttBrokerOptions'),
-    ];
-    assert.ok(brokerNames.length > 15);
-    assert.deepEqual(
-      brokerNames.filter((name) => !ofBroker.has(name)),
-      [],
-    );
-  });
 });
 
 function isRefusal(message: RegExp): (error: unknown) => boolean {
   return (error) => error instanceof ClusterError && error.code === 'invalid-options' && message.test(error.message);
-}
-
-function membersOf(source: string, name: string): string[] {
-  const body =
-    new RegExp(`export interface ${name}\\b[^{]*\\{([^]*?)\\n\\}`).exec(readFileSync(source, 'utf8'))?.[1] ?? '';
-  return [...body.matchAll(/^ {2}(?:readonly )?(\w+)\??[:(]/gm)].map(([, member = '']) => member);
 }

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { createNode } from '../../../src/node/create-node.js';
-import { checkConsoleOptions } from '../../../src/config/option-kinds.js';
+import { read } from '../../../src/config/read.js';
+import { consoleFields } from '../../../src/console/console-options.js';
+
+const checkConsoleOptions = (options: object): unknown => read(consoleFields, options, { of: 'createConsole' });
 
 describe('options with secrets', () => {
   it('are not shown when they have the wrong type', () => {
@@ -13,7 +16,7 @@ describe('options with secrets', () => {
 
   it('need a password for each user of a console', () => {
     for (const anna of ['', 1234, undefined, {}, { password: '' }, { pasword: 'secret' }]) {
-      assert.throws(() => checkConsoleOptions({ users: { anna } }), /option users\.anna: give a password/);
+      assert.throws(() => checkConsoleOptions({ users: { anna } }), /option users\.anna\b.*give a password/);
     }
   });
 });

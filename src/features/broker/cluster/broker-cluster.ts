@@ -21,7 +21,7 @@ import { SlotRoutes } from '../machine/slot/slot-routes.js';
 import { bytesToMessage, messageToBytes } from '../machine/slot/stored-message.js';
 import type { Placement } from '../../../state/placement/api.js';
 import { type BrokerCounters, countDropped } from '../broker-counters.js';
-import type { ResolvedBrokerLimits } from '../broker-options.js';
+import type { ResolvedBrokerLimits } from '../options.js';
 import { type BrokerLinks, BrokerPeers } from './broker-peers.js';
 import { NodeNotices } from './node-notices.js';
 import { OwnedSlots } from './owned-slots.js';

@@ -10,7 +10,7 @@ import type { SlotHost } from '../machine/slot/slot-host.js';
 import { changesToWrites, type SlotEffects } from '../machine/slot/slot-journal.js';
 import type { PlacedRole, Placement } from '../../../state/placement/api.js';
 import type { BrokerCounters } from '../broker-counters.js';
-import type { ResolvedBrokerLimits } from '../broker-options.js';
+import type { ResolvedBrokerLimits } from '../options.js';
 import type { NodeNotices } from './node-notices.js';
 
 /** What the slots of a node need. */

@@ -10,7 +10,7 @@ import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
 /** Asks a service about each client. Request and answer have the fields that services for EMQX use. */
 export async function createHttpLogin(login: HttpLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
-  const { url, timeoutMs = 5000 } = login;
+  const { url, timeoutMs } = login;
   const headers = { 'content-type': 'application/json', ...login.headers };
   const tls = await watchLoginTls(login.tls ?? {}, deps);
   return async ({ clientId, user, password = emptyBytes, remote }) => {

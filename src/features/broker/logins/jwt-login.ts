@@ -11,7 +11,7 @@ import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
 /** Admits clients whose password is a valid token. A token of another key is left to the next login, so that keys can be changed. */
 export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
-  const { issuer, audience, userClaim = 'sub', clientIdClaim } = login;
+  const { issuer, audience, userClaim, clientIdClaim } = login;
   const key = await openKey(login, deps);
   const { clock } = deps.parts;
   const checks = withoutUndefined({ issuer, audience, algorithms: login.secret === undefined ? signatures : hmacs });

@@ -1,62 +1,113 @@
+import type { Given, Resolved } from '../../../config/field.js';
+import {
+  callback,
+  choice,
+  converted,
+  duration,
+  either,
+  fields,
+  having,
+  map,
+  path,
+  pem,
+  secret,
+  text,
+  union,
+} from '../../../config/kinds.js';
+import { database } from '../../../io/sql/database-field.js';
+import { clientTls } from '../../../io/tls/tls-fields.js';
 import type { BrokerAuthenticate } from '../access.js';
-import type { ClientTls } from '../../../io/tls/tls-options.js';
 
-/** One way to log in. The first one that knows a client decides. */
-export type MqttLogin =
-  | BrokerAuthenticate
-  | { readonly kind: 'accounts' | 'devices' | 'certificate' | 'anonymous' }
-  | { readonly kind: 'password-file'; readonly file: string }
-  | { readonly kind: 'jetlinks' }
-  | JwtLogin
-  | HttpLogin
-  | SqlLogin;
+const httpUrl = converted(text(), (url) => {
+  if (/^https?:\/\/[^@/]+(?:\/|$)/.test(url) && URL.canParse(url)) return url;
+  throw new Error('give a URL with http:// or https://, without a password');
+});
 
 /** The password is a JSON Web Token. Give one of `secret`, `publicKey` and `jwksUrl`. */
-export interface JwtLogin {
-  readonly kind: 'jwt';
-  readonly secret?: string;
-  /** PEM text, or the path of its file. */
-  readonly publicKey?: string;
-  readonly jwksUrl?: string;
+export const jwtLoginFields = fields({
+  /** The secret of tokens with HMAC. */
+  secret: secret(),
+  /** The key that checks signatures: a PEM text, or the path of its file. */
+  publicKey: pem(),
+  /** The address of a set of public keys. */
+  jwksUrl: httpUrl,
   /** For a `jwksUrl` with `https://`. */
-  readonly tls?: ClientTls;
-  readonly issuer?: string;
-  readonly audience?: string;
-  /** The claim with the name of the user. @defaultValue 'sub' */
-  readonly userClaim?: string;
-  /** A claim that must equal the client id. @defaultValue none */
-  readonly clientIdClaim?: string;
-}
+  tls: clientTls,
+  /** The claim `iss` must have this value. */
+  issuer: text(),
+  /** The claim `aud` must have this value. */
+  audience: text(),
+  /** The claim with the name of the user. */
+  userClaim: text({ usual: 'sub' }),
+  /** A claim that must equal the client id. */
+  clientIdClaim: text(),
+});
 
 /** A service decides. It gets a POST with JSON. */
-export interface HttpLogin {
-  readonly kind: 'http';
-  readonly url: string;
+export const httpLoginFields = fields({
+  /** The address of the service. */
+  url: having(httpUrl, { required: true }),
   /** For a `url` with `https://`. */
-  readonly tls?: ClientTls;
-  readonly headers?: Readonly<Record<string, string>>;
-  /** @defaultValue 5000 */
-  readonly timeoutMs?: number;
-}
+  tls: clientTls,
+  /** Headers of each request, such as `authorization`. */
+  headers: map(secret({ least: 0 })),
+  /** Longest wait for the answer. */
+  timeoutMs: duration({ usual: '5s' }),
+});
 
 /** Runs a statement whose parameters are `?`, and returns its rows. */
 export type RunQuery = (sql: string, values: readonly string[]) => readonly unknown[] | Promise<readonly unknown[]>;
 
 /** Users are rows of a table. `${username}` and `${clientid}` in a query become parameters. */
-export interface SqlLogin {
-  readonly kind: 'sql';
-  /** `postgres://…` with the package `pg`, `mysql://…` or `mariadb://…` with `mysql2`, or a function for any other database. */
-  readonly database: string | RunQuery;
-  /** @defaultValue as the address says */
-  readonly tls?: ClientTls;
+export const sqlLoginFields = fields({
+  /** `postgres://…` with the package `pg`, or `mysql://…` or `mariadb://…` with `mysql2`. A program may give a function for any other database. */
+  database: either([database, callback<RunQuery>()], { required: true }),
+  /** Certificates for the database. @defaultValue as the address says */
+  tls: clientTls,
   /** Selects `password_hash`, and if needed `salt` and `is_superuser`. */
-  readonly query: string;
-  /** Selects `permission`, `action` and `topic` of the rules of a client. @defaultValue none */
-  readonly aclQuery?: string;
-  /** The method of hashes that do not name one. @defaultValue 'sha256' */
-  readonly hash?: 'plain' | 'md5' | 'sha1' | 'sha256' | 'sha512';
-  /** @defaultValue 'prefix' */
-  readonly saltPosition?: 'prefix' | 'suffix';
-  /** @defaultValue 5000 */
-  readonly timeoutMs?: number;
-}
+  query: text({ required: true }),
+  /** Selects `permission`, `action` and `topic` of the rules of a client. */
+  aclQuery: text(),
+  /** The method of hashes that do not name one. */
+  hash: choice(['plain', 'md5', 'sha1', 'sha256', 'sha512'], { usual: 'sha256' }),
+  /** Whether the salt stands before the password or behind it. */
+  saltPosition: choice(['prefix', 'suffix'], { usual: 'prefix' }),
+  /** Longest wait for the database. */
+  timeoutMs: duration({ usual: '5s' }),
+});
+
+const noFields = fields({});
+
+/** One way to log in. */
+export const loginField = either([
+  union('kind', {
+    accounts: noFields,
+    devices: noFields,
+    certificate: noFields,
+    anonymous: noFields,
+    jetlinks: noFields,
+    'password-file': fields({
+      /** A password file in the format of mosquitto. */
+      file: path({ required: true }),
+    }),
+    jwt: jwtLoginFields,
+    http: httpLoginFields,
+    sql: sqlLoginFields,
+  }),
+  callback<BrokerAuthenticate>(),
+]);
+
+/** One way to log in. The first one that knows a client decides. */
+export type MqttLogin = Given<typeof loginField>;
+
+/** `MqttLogin` with all defaults. */
+export type ResolvedLogin = Resolved<typeof loginField>;
+
+/** The options of the login `jwt`. */
+export type JwtLogin = Resolved<typeof jwtLoginFields>;
+
+/** The options of the login `http`. */
+export type HttpLogin = Resolved<typeof httpLoginFields>;
+
+/** The options of the login `sql`. */
+export type SqlLogin = Resolved<typeof sqlLoginFields>;

@@ -5,13 +5,13 @@ import type { Access } from '../../../cluster/access/api.js';
 import { createDeviceLogin } from './broker-login.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
 import { createHttpLogin } from './http-login.js';
-import type { MqttLogin } from './login-options.js';
+import type { ResolvedLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.js';
 import type { LoginDeps } from './login-deps.js';
 import { devicesOf } from '../../devices/api/directory.js';
 
 /** Makes the hook for one entry of the option `logins`. Rejects with `invalid-options`. */
-export async function openLogin(login: MqttLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
+export async function openLogin(login: ResolvedLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
   const { parts, onStop, revoke } = deps;
   if (typeof login === 'function') return login;
   if (login.kind === 'password-file') return openPasswordFile(login.file, deps);

@@ -44,11 +44,7 @@ function findUser(row: unknown, { clientId, user = '' }: ClientNames, { query }:
   return /\$\{username\}/.test(query) ? user : clientId;
 }
 
-async function isPassword(
-  password: Uint8Array,
-  row: unknown,
-  { hash = 'sha256', saltPosition }: SqlLogin,
-): Promise<boolean> {
+async function isPassword(password: Uint8Array, row: unknown, { hash, saltPosition }: SqlLogin): Promise<boolean> {
   const [stored, salt] = [readField(row, 'password_hash'), readField(row, 'salt') ?? ''];
   if (typeof stored !== 'string' || typeof salt !== 'string') {
     throw new ClusterError('invalid-options', 'the query of an SQL login must select password_hash and salt as texts');
@@ -60,7 +56,7 @@ async function isPassword(
   return isSameSecret(createHash(hash).update(first).update(second).digest('hex'), stored.toLowerCase());
 }
 
-async function openDatabase({ database, tls, timeoutMs = 5000 }: SqlLogin, deps: LoginDeps): Promise<Database> {
+async function openDatabase({ database, tls, timeoutMs }: SqlLogin, deps: LoginDeps): Promise<Database> {
   if (typeof database === 'function') return { run: database, mark: () => '?' };
   const { logger } = deps.parts;
   const address = readPoolUrl(database, tls);

@@ -1,13 +1,14 @@
 import { ClientGate } from '../access/client-gate.js';
 import { Broker } from '../broker.js';
 import { createBrokerCounters } from '../broker-counters.js';
-import { type BrokerLimits, resolveBrokerLimits } from '../broker-options.js';
+import { type BrokerLimits, brokerLimits } from '../options.js';
 import { assert } from '../../../core/assert.js';
 import { MqttServer } from '../gateway/mqtt-server.js';
 import { serveBroker } from '../broker-service.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { Placement, RoleInfo } from '../../../state/placement/api.js';
 import { SimCluster } from '../../../testing/sim-cluster.js';
+import { read } from '../../../config/read.js';
 
 /** Whole nodes on simulated machines, each with an MQTT broker on port 1883. */
 export class SimBrokers {
@@ -75,7 +76,7 @@ export class SimBrokers {
     const shared = { clock, logger, random: parts.random.fork('broker') };
     const placement = await parts.placement();
     const packetBytesMax = 1_048_576;
-    const limits = resolveBrokerLimits(this.#limits);
+    const limits = read(brokerLimits, this.#limits);
     const isAlone = (): boolean => node.members().length <= 1;
     const counters = createBrokerCounters();
     const gate = new ClientGate({ ...shared, counters, logins: [] });

@@ -5,6 +5,8 @@ import type { ProtocolDefinition } from './device-definition.js';
 import type { DeviceProtocol } from './device.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 import { importCode } from '../../../state/resources/api/resource-code.js';
+import { NodeClock } from '../../../io/nodejs/node-clock.js';
+import { assert } from '../../../core/assert.js';
 
 /** What the option `resources` of a node says to the documents of listeners. */
 export interface ListenerResources {
@@ -26,6 +28,21 @@ export async function protocolOfDocument(
   const protocol = findExportedProtocol(await importCode(document, 'protocol', codeKey));
   if (protocol === undefined) throw new ClusterError('invalid-options', 'protocol: the module must export it');
   return protocol;
+}
+
+/**
+ * What the fields `protocol` and `authenticate` of a resource give without a node. No code of the document runs: a protocol in a module is left
+ * out, and a hook in a module becomes one that must not be called.
+ */
+export async function readWithoutCode(document: ResourceDocument): Promise<Record<string, unknown>> {
+  const { protocol, authenticate } = document.texts;
+  const isModule = typeof protocol === 'string' && isModuleName(protocol) && document.files.has(protocol);
+  return {
+    protocol: isModule ? undefined : await protocolOfDocument(document, new NodeClock(), undefined),
+    authenticate: document.files.has(String(authenticate))
+      ? () => assert(false, 'a check logs nobody in')
+      : authenticate,
+  };
 }
 
 /** Whether a file has code, and not a profile. */

@@ -2,32 +2,39 @@ import { type Address, addressToText } from '../../../core/address.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import { forkNext } from '../../../core/random.js';
-import type { DeviceGateway, GatewayOptions } from '../gateway/device-gateway.js';
+import type { DeviceGateway } from '../gateway/device-gateway.js';
 import type { CheckLogin } from '../gateway/device-inbox.js';
 import { createGatewayCounters, type GatewayStats } from '../gateway/gateway-counters.js';
-import type { DeviceProtocol, NetworkComponent, Sessions } from './device.js';
+import type { NetworkComponent, Sessions } from './device.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
 import { loadDevices } from './directory.js';
 import type { HostParts } from '../../../host/host-parts.js';
-import { checkGatewayOptions } from '../../../config/option-kinds.js';
 import { productsOf } from './node-products.js';
 import { checkRunning } from '../../../host/running-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { type NodeParts, partsOf } from '../../../state/placement/feature.js';
-
-export type { GatewayOptions } from '../gateway/device-gateway.js';
+import type { Given } from '../../../config/field.js';
+import { code, fields, having } from '../../../config/kinds.js';
+import { read } from '../../../config/read.js';
+import { gatewayFields } from './gateway-options.js';
 
 /** Makes a network component from what a node offers. It is called once, when the gateway starts. */
 export type CreateComponent = (parts: NodeParts) => NetworkComponent | Promise<NetworkComponent>;
 
-/** How a node connects devices of one transport. */
-export interface NodeGatewayOptions extends GatewayOptions {
+const componentField = code<NetworkComponent | CreateComponent>(
+  'a network component with kind, local, start and stop, or a function that makes one',
+  (value) => typeof value === 'function' || ['kind', 'local', 'start', 'stop'].every((part) => part in Object(value)),
+);
+
+const nodeGatewayFields = fields({
   /** Listens for devices: a component, or a function that makes one from the clock, connections and logger of the node. */
-  readonly component: NetworkComponent | CreateComponent;
-  /** Translates between the messages of the devices and those of the bus. @defaultValue JSON, see docs/guide/device-to-rule.md */
-  readonly protocol?: DeviceProtocol;
-}
+  component: having(componentField, { required: true }),
+  ...gatewayFields.shape,
+});
+
+/** How a node connects devices of one transport. */
+export interface NodeGatewayOptions extends Given<typeof nodeGatewayFields> {}
 
 /** The devices of one transport on one node. */
 export interface NodeGateway {
@@ -50,8 +57,7 @@ export interface NodeGateway {
  */
 export function createGateway(node: HostNode, options: NodeGatewayOptions): NodeGateway {
   checkRunning(node);
-  checkGatewayOptions(options);
-  return new GatewayOnNode(node, options);
+  return new GatewayOnNode(node, read(nodeGatewayFields, options, { of: 'createGateway' }));
 }
 
 /** A gateway that starts and stops with its node. `listen` is its address until it has started. */

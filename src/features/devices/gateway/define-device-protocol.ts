@@ -1,4 +1,3 @@
-import { checkFraming } from '../network/framing/check-framing.js';
 import { isBytes } from '../../../core/data.js';
 import { readField } from '../../../core/errors.js';
 import { checkFlag, checkFunction, checkOptionNames } from '../../../core/option-checks.js';
@@ -14,6 +13,8 @@ import type {
   EncodedCommand,
 } from '../api/device.js';
 import { addItems, findDeviceByName, frameToMessage, type Speaker } from './frame-items.js';
+import { read } from '../../../config/read.js';
+import { framingField } from '../network/framing/framing-field.js';
 
 /**
  * Makes a protocol from a function that reads frames and one that writes commands. Throws `invalid-options`.
@@ -29,10 +30,13 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
   definition: ProtocolDefinition<State>,
 ): DeviceProtocol {
   checkOptionNames(definition, fields, 'defineDeviceProtocol');
-  const { product = 'device', name = product, frame, needsLogin = false, filters } = definition;
+  const { product = 'device', name = product, needsLogin = false, filters } = definition;
   checkFunction('option decode', readField(definition, 'decode') ?? null);
   if (definition.encode !== undefined) checkFunction('option encode', readField(definition, 'encode'));
-  if (frame !== undefined) checkFraming('option frame', frame);
+  const frame =
+    definition.frame === undefined
+      ? undefined
+      : read(framingField, definition.frame, { of: 'defineDeviceProtocol', path: ['frame'] });
   checkFlag('option needsLogin', needsLogin);
   return {
     name,

@@ -4,7 +4,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { LimitedLog } from '../../../core/limited-log.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Random } from '../../../core/random.js';
-import type { BusApi, ConfirmLevel } from '../../../cluster/bus/api.js';
+import type { BusApi } from '../../../cluster/bus/api.js';
 import type {
   DeviceClient,
   DeviceProtocol,
@@ -28,6 +28,8 @@ import {
 } from './gateway-counters.js';
 import { GuardedProtocol } from './guarded-protocol.js';
 import { OnlineDevices } from './online-devices.js';
+import { read } from '../../../config/read.js';
+import { gatewayLimits, type GatewayOptions } from '../api/gateway-options.js';
 
 /** What a gateway needs. */
 export interface GatewayDeps {
@@ -44,24 +46,6 @@ export interface GatewayDeps {
   readonly products?: Products;
   /** Checks the `login` items of the protocol. Without it every login is accepted. */
   readonly login?: CheckLogin;
-}
-
-/** How a gateway behaves. */
-export interface GatewayOptions {
-  /**
-   * When a device's QoS 1 message is acknowledged. `accepted`: as soon as this node's bus has accepted it. `written`, `delivered` and
-   * `handled` are the levels of `publishConfirmed`: they cost a round trip, and the device sends an unconfirmed message again.
-   * @defaultValue 'accepted'
-   */
-  readonly acknowledge?: 'accepted' | ConfirmLevel;
-  /** Longest wait for a confirmation, in milliseconds. 1000 to 30000 is sensible. @defaultValue 5000 */
-  readonly acknowledgeTimeoutMs?: number;
-  /** Longest wait for a device's reply to a command, in milliseconds. An earlier deadline of the caller counts. @defaultValue 30000 */
-  readonly commandTimeoutMs?: number;
-  /** Commands that can wait for one device. Further ones are refused with `overloaded`. @defaultValue 32 */
-  readonly commandsPerDeviceMax?: number;
-  /** Commands that can wait for all devices of this gateway together. @defaultValue 10000 */
-  readonly commandsMax?: number;
 }
 
 /**
@@ -86,7 +70,8 @@ export class DeviceGateway implements Startable {
   #started = false;
   #stopping: Promise<void> | undefined;
 
-  constructor(deps: GatewayDeps, options: GatewayOptions = {}) {
+  constructor(deps: GatewayDeps, given: GatewayOptions = {}) {
+    const options = read(gatewayLimits, given, { of: 'a gateway', allowsUnknown: true });
     const { bus, clock, random, logger, host, sessions } = deps;
     const counters = this.#counters;
     this.#deps = deps;
@@ -97,14 +82,14 @@ export class DeviceGateway implements Startable {
     this.#commands = new DeviceCommands(
       { clock, random, protocol },
       {
-        timeoutMs: options.commandTimeoutMs ?? 30_000,
-        perDeviceMax: options.commandsPerDeviceMax ?? 32,
-        pendingMax: options.commandsMax ?? 10_000,
+        timeoutMs: options.commandTimeoutMs,
+        perDeviceMax: options.commandsPerDeviceMax,
+        pendingMax: options.commandsMax,
       },
     );
     const publisher = new DevicePublisher(
       { bus, clock, counters, refuse: ({ client }, ...refused) => this.#refuse(client, ...refused) },
-      { level: options.acknowledge ?? 'accepted', timeoutMs: options.acknowledgeTimeoutMs ?? 5000 },
+      { level: options.acknowledge, timeoutMs: options.acknowledgeTimeoutMs },
     );
     this.#devices = new OnlineDevices({
       host,

@@ -1,31 +1,25 @@
 import { type Address, findAddress, isLoopbackHost } from '../../../core/address.js';
-import { checkFraming, deviceFrameBytesMax } from '../network/framing/check-framing.js';
-import { isBytes } from '../../../core/data.js';
 import { ClusterError } from '../../../core/errors.js';
-import {
-  checkFlag,
-  checkInteger,
-  checkObject,
-  checkWord,
-  optionError,
-  secretOptionError,
-} from '../../../core/option-checks.js';
 import { findDeviceByName } from '../gateway/frame-items.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
-import type { ListenerLimits } from '../network/clients/component-context.js';
 import type { ModbusPlan } from '../network/modbus/modbus-poller.js';
 import { createModbusProtocol } from '../network/modbus/modbus-protocol.js';
 import { registersToBlocks, resolveRegisters } from '../network/modbus/register-table.js';
 import type { DeviceProtocol, DeviceRef, Framing } from '../api/device.js';
+import { checkInteger, checkObject, optionError } from '../../../core/option-checks.js';
+import { fields } from '../../../config/kinds.js';
+import { read } from '../../../config/read.js';
+import { certificateFields, clientTls, serverTlsFields } from '../../../io/tls/tls-fields.js';
+import { framingField } from '../network/framing/framing-field.js';
 import {
-  type Check,
-  checkKinds,
-  checkTexts,
-  count,
-  type Kinds,
-  sharedGatewayKinds,
-} from '../../../config/option-kinds.js';
-import type { DeviceListenerOptions } from './device-listener-options.js';
+  commonFields,
+  type DeviceListenerOptions,
+  listenerFields,
+  listenerLimits,
+  type ListenerSettings,
+  modbusFields,
+  transportShapes,
+} from './options.js';
 
 /** A transport, with what only it needs. */
 export type TransportPlan =
@@ -37,7 +31,7 @@ export type TransportPlan =
 
 /** A listener whose options are checked. */
 export interface ListenerPlan {
-  readonly options: DeviceListenerOptions;
+  readonly options: ListenerSettings;
   readonly scheme: string;
   readonly address: Address;
   readonly isSecure: boolean;
@@ -48,23 +42,20 @@ export interface ListenerPlan {
 type Kind = TransportPlan['kind'];
 
 /** The limits of a listener that gives none. */
-export const defaultLimits: ListenerLimits = {
-  clientsMax: 20_000,
-  messageBytesMax: 65_536,
-  bufferedBytesMax: 262_144,
-  connectTimeoutMs: 10_000,
-  firstMessageMs: 60_000,
-  idleMs: 600_000,
-  onlineForMs: 600_000,
-  pollMs: 30_000,
-};
+export const defaultLimits = read(listenerLimits, {});
+
+/** That `cert` and `key` are there is checked with the address. */
+const serverTls = fields({ ...serverTlsFields.shape, ...certificateFields.shape });
 
 /** Checks the options. Throws `invalid-options` or `insecure-address`. */
-export function planListener(options: DeviceListenerOptions): ListenerPlan {
-  checkObject('the options of a listener', "give an object, such as { listen: 'tcp://127.0.0.1:7000' }", options);
-  const { kind, ...place } = readUrl(options);
-  const kinds = { ...commonKinds, ...ownKinds[kind], ...(place.isSecure ? { tls: checkTls(options) } : {}) };
-  checkKinds(options, kinds, `a listener for ${place.scheme}://`);
+export function planListener(given: DeviceListenerOptions): ListenerPlan {
+  checkObject('the options of a listener', "give an object, such as { listen: 'tcp://127.0.0.1:7000' }", given);
+  const { kind, ...place } = readUrl(given);
+  const of = `a listener for ${place.scheme}://`;
+  const tls = place.isSecure ? { tls: given.connect === undefined ? serverTls : clientTls } : {};
+  read(fields({ ...commonFields.shape, ...transportShapes[kind], ...tls }), given, { of });
+  const options: ListenerSettings = read(listenerFields, given, { of, withoutDefaults: true });
+  if (options.device !== undefined) toDevice('option device', options.device);
   if (kind === 'modbus') return { options, ...place, ...planModbus(options) };
   const { protocol = new JsonProtocol() } = options;
   const plan = { options, ...place, protocol, transport: planTransport(kind, options, protocol) };
@@ -126,7 +117,7 @@ function readUrl(
 
 function planTransport(
   kind: Exclude<Kind, 'modbus'>,
-  options: DeviceListenerOptions,
+  options: ListenerSettings,
   protocol: DeviceProtocol,
 ): TransportPlan {
   if (kind === 'mqtt-client') {
@@ -152,8 +143,7 @@ function planTransport(
   }
   if (kind !== 'tcp' && kind !== 'tcp-client') return { kind };
   const framing = options.frame ?? protocol.frame ?? (protocol.filters === undefined ? {} : { delimiter: '\n' });
-  checkFraming('option frame', framing);
-  return { kind, framing };
+  return { kind, framing: read(framingField, framing, { of: 'a listener', path: ['frame'] }) };
 }
 
 function withHostState(filters: readonly string[], { hostState }: DeviceProtocol): readonly string[] {
@@ -162,8 +152,13 @@ function withHostState(filters: readonly string[], { hostState }: DeviceProtocol
     : [...filters, hostState.topic];
 }
 
-function planModbus(options: DeviceListenerOptions): Pick<ListenerPlan, 'protocol' | 'transport'> {
-  const { units: given = {}, registers: rows = {}, everyMs = 1000, answerMs = 1000 } = options;
+function planModbus(options: ListenerSettings): Pick<ListenerPlan, 'protocol' | 'transport'> {
+  const {
+    units: given = {},
+    registers: rows = {},
+    everyMs,
+    answerMs,
+  } = read(modbusFields, options, { allowsUnknown: true });
   if (options.protocol !== undefined) {
     throw new ClusterError('invalid-options', 'option protocol: Modbus takes registers instead');
   }
@@ -216,65 +211,8 @@ function checkExposure(plan: ListenerPlan): void {
   );
 }
 
-function toDevice(option: string, name: unknown): DeviceRef {
-  const device = typeof name === 'string' ? findDeviceByName(name) : undefined;
+function toDevice(option: string, name: string): DeviceRef {
+  const device = findDeviceByName(name);
   if (device === undefined) throw optionError(option, 'give product/id', name);
   return device;
 }
-
-const text: Check = (option, value) => {
-  if (typeof value !== 'string' || value === '') throw secretOptionError(option, 'give a text', value);
-};
-const table: Check = (option, value) => checkObject(option, 'give an object', value);
-
-function checkTls({ listen }: DeviceListenerOptions): Check {
-  return (option, value) => {
-    if (typeof value !== 'object' || value === null) throw secretOptionError(option, 'give { cert, key, ca }', value);
-    const own = listen === undefined ? { servername: text, verify: checkFlag } : { mutual: checkFlag };
-    checkKinds(value, { cert: text, key: text, ca: text, crl: text, passphrase: text, ...own }, 'tls');
-  };
-}
-
-const commonKinds: Kinds = {
-  ...sharedGatewayKinds,
-  ...Object.fromEntries(Object.keys(defaultLimits).map((name) => [name, count])),
-  messageBytesMax: (option, value) => checkInteger(option, value, 1, deviceFrameBytesMax),
-  paused: checkFlag,
-};
-
-const serverKinds: Kinds = {
-  listen: text,
-  insecure: checkFlag,
-  authenticate: (option, value) => {
-    if (typeof value !== 'function' && value !== 'directory') {
-      throw optionError(option, "give 'directory' or a function", value);
-    }
-  },
-};
-
-const ownKinds: Readonly<Record<Kind, Kinds>> = {
-  tcp: { ...serverKinds, frame: checkFraming },
-  udp: serverKinds,
-  http: serverKinds,
-  coap: serverKinds,
-  ws: { ...serverKinds, origins: (option, value) => checkTexts(option, 'https://example.com', value) },
-  'tcp-client': {
-    connect: text,
-    frame: checkFraming,
-    device: (option, value) => void toDevice(option, value),
-    greeting: (option, value) => {
-      if (Array.isArray(value)) for (const byte of value) checkInteger(option, byte, 0, 255);
-      else if (!isBytes(value)) text(option, value);
-    },
-  },
-  modbus: { connect: text, units: table, registers: table, everyMs: count, answerMs: count },
-  'mqtt-client': {
-    connect: text,
-    user: text,
-    password: text,
-    clientId: text,
-    share: text,
-    filters: (option, value) => checkTexts(option, 'meters/#', value),
-    version: (option, value) => checkWord(option, value === 5 ? '5' : value, new Set(['3.1.1', '5'])),
-  },
-};

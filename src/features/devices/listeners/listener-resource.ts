@@ -4,12 +4,14 @@ import type { ResourceDocument, RunningResource } from '../../../host/resource-k
 import { isSupervised } from '../../../io/transport/socket-listening.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { runInOneProcess } from '../../../host/run-in-one-process.js';
-import { type ListenerResources, protocolOfDocument } from '../api/document-protocol.js';
+import { type ListenerResources, protocolOfDocument, readWithoutCode } from '../api/document-protocol.js';
 import { importCode } from '../../../state/resources/api/resource-code.js';
 import { Candidacy } from './candidacy.js';
-import type { DeviceListenerOptions } from './device-listener-options.js';
+import { type DeviceListenerOptions, listenerResource } from './options.js';
 import { planListener } from './listener-plan.js';
 import { RunningListener } from './running-listener.js';
+import type { Resolved, Variables } from '../../../config/field.js';
+import { readDocument } from '../../../config/read.js';
 
 /** Rejects if the document is wrong. */
 export async function checkListener(
@@ -18,7 +20,19 @@ export async function checkListener(
   document: ResourceDocument,
 ): Promise<void> {
   // The node that checks a document may not be selected, and need not have its variable.
-  planListener(withPassword(await documentToOptions(node, resources, document), (name) => name));
+  planListener(await documentToOptions(node, resources, document));
+}
+
+/** The same without a node. If a module has the protocol, only the single fields are checked. */
+export async function checkListenerAlone(document: ResourceDocument): Promise<void> {
+  const given = readFields(document);
+  const own = await readWithoutCode(document);
+  const options: Record<string, unknown> = withoutUndefined({ ...given, ...own });
+  if (given.protocol === undefined || own['protocol'] !== undefined) planListener(options);
+}
+
+function readFields(document: ResourceDocument, variables?: Variables): Partial<Resolved<typeof listenerResource>> {
+  return readDocument(listenerResource, document, { variablePrefix: 'LISTENER_', variables, withoutDefaults: true });
 }
 
 /** Starts the listener of a document. */
@@ -45,7 +59,7 @@ async function runOnNode(
   resources: ListenerResources,
   first: ResourceDocument,
 ): Promise<RunningResource> {
-  let options = withPassword(await documentToOptions(node, resources, first));
+  let options = await documentToOptions(node, resources, first, process.env);
   let candidacy: Candidacy | undefined;
   let lastChange: Promise<unknown> = Promise.resolve();
   const forThisNode = (given: DeviceListenerOptions): DeviceListenerOptions =>
@@ -65,29 +79,12 @@ async function runOnNode(
   };
   takePart();
   return {
-    update: async (document) => change(withPassword(await documentToOptions(node, resources, document))),
+    update: async (document) => change(await documentToOptions(node, resources, document, process.env)),
     stop: async () => {
       await listener.stop();
       candidacy?.stop();
     },
   };
-}
-
-/** Reads `password: { env: NAME }`. Without the prefix, the author of a resource could send any secret of a node to a broker. */
-function withPassword(
-  options: DeviceListenerOptions,
-  read = (name: string): string | undefined => process.env[name],
-): DeviceListenerOptions {
-  const name = readField(options.password, 'env');
-  if (typeof name !== 'string') return options;
-  if (!name.startsWith('LISTENER_')) {
-    throw new ClusterError('invalid-options', 'password: give a variable that begins with LISTENER_');
-  }
-  const password = read(name);
-  if (password === undefined) {
-    throw new ClusterError('invalid-options', `password: set the variable ${name} on this node`);
-  }
-  return { ...options, password };
 }
 
 function isForOneNode({ connect, share }: DeviceListenerOptions): boolean {
@@ -98,23 +95,22 @@ async function documentToOptions(
   node: HostNode,
   resources: ListenerResources,
   document: ResourceDocument,
+  variables?: Variables,
 ): Promise<DeviceListenerOptions> {
   const { codeKey } = resources;
-  const { fields, texts, files } = document;
-  const options: Record<string, unknown> = { ...fields };
+  const { texts, files } = document;
+  const given = readFields(document, variables);
+  const options: Record<string, unknown> = { ...given };
   options['protocol'] =
     (await protocolOfDocument(document, node.parts.clock, codeKey)) ??
-    ('registers' in fields ? undefined : resources.protocol);
+    (given.registers === undefined ? resources.protocol : undefined);
   if (files.has(String(texts['authenticate']))) {
     options['authenticate'] = readField(await importCode(document, 'authenticate', codeKey), 'authenticate');
     if (options['authenticate'] === undefined) {
       throw new ClusterError('invalid-options', 'authenticate: the module must export it');
     }
   }
-  for (const name of ['user', 'password', 'clientId', 'share', 'greeting']) {
-    if (typeof fields[name] === 'number' || typeof fields[name] === 'boolean') options[name] = texts[name];
-  }
-  // A file ends with a line break that is no part of the password.
-  if (files.has(String(texts['password']))) options['password'] = String(fields['password']).trimEnd();
+  // White space at the end of a file is no part of the password.
+  if (files.has(String(texts['password']))) options['password'] = given.password?.trimEnd();
   return Object.fromEntries(Object.entries(withoutUndefined(options)));
 }

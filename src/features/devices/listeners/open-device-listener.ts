@@ -1,14 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
-import { withoutUndefined } from '../../../core/option-checks.js';
 import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.js';
 import type { Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { createGateway, type NodeGateway } from '../api/gateway.js';
-import { sharedGatewayKinds } from '../../../config/option-kinds.js';
 import { createComponent } from './create-component.js';
 import { defaultLimits, type ListenerPlan, needsSecrets } from './listener-plan.js';
 import { ListenerSockets } from './listener-sockets.js';
 import { devicesOf } from '../api/directory.js';
+import { gatewayLimits } from '../api/gateway-options.js';
 
 /** A listener on one socket. */
 export interface OpenDeviceListener {
@@ -26,7 +25,7 @@ export async function openDeviceListener(node: HostNode, first: ListenerPlan): P
   const connections = new ListenerSockets(node.parts);
   const protocol = followProtocol(() => plan);
   const gateway = createGateway(node, {
-    ...Object.fromEntries(Object.entries(plan.options).filter(([name]) => name in sharedGatewayKinds)),
+    ...Object.fromEntries(Object.entries(plan.options).filter(([name]) => name in gatewayLimits.shape)),
     protocol,
     component: await createComponent({ node, plan, context, connections, protocol }),
   });
@@ -85,7 +84,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     ...defaultLimits,
     // The device list of a Zigbee bridge is large, and a lamp that has said `online` may be quiet for days.
     ...(transport.kind === 'mqtt-client' ? { messageBytesMax: 4_194_304, onlineForMs: Infinity } : {}),
-    ...withoutUndefined(options),
+    ...options,
     paused,
     hasTopics: protocol.filters !== undefined,
     authenticate: authenticate === 'directory' ? (attempt) => devicesOf(node).authenticate(attempt) : authenticate,

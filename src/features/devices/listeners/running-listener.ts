@@ -2,7 +2,7 @@ import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { GatewayStats } from '../gateway/gateway-counters.js';
 import type { HostNode } from '../../../host/host-node.js';
-import type { DeviceListenerOptions } from './device-listener-options.js';
+import type { DeviceListenerOptions } from './options.js';
 import { type ListenerPlan, planListener } from './listener-plan.js';
 import { ListenerSockets } from './listener-sockets.js';
 import { type OpenDeviceListener, openDeviceListener } from './open-device-listener.js';

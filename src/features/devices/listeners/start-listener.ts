@@ -1,6 +1,6 @@
 import type { HostNode } from '../../../host/host-node.js';
 import { checkRunning } from '../../../host/running-node.js';
-import type { DeviceListenerOptions } from './device-listener-options.js';
+import type { DeviceListenerOptions } from './options.js';
 import type { DeviceListener } from './running-listener.js';
 
 /**

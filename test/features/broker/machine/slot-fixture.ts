@@ -1,5 +1,5 @@
 import { createBrokerCounters } from '../../../../src/features/broker/broker-counters.js';
-import { type BrokerLimits, resolveBrokerLimits } from '../../../../src/features/broker/broker-options.js';
+import { type BrokerLimits, brokerLimits } from '../../../../src/features/broker/options.js';
 import { textToBytes } from '../../../../src/core/text.js';
 import { FilterTree } from '../../../../src/io/mqtt/machine/filter-tree.js';
 import type { MessageFields } from '../../../../src/io/mqtt/machine/message.js';
@@ -8,6 +8,7 @@ import { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-
 import type { Answer, Command, CommandsRequest } from '../../../../src/features/broker/machine/slot/commands.js';
 import type { SlotHost } from '../../../../src/features/broker/machine/slot/slot-host.js';
 import { messageToBytes } from '../../../../src/features/broker/machine/slot/stored-message.js';
+import { read } from '../../../../src/config/read.js';
 
 export const startMs = 1_767_225_600_000;
 
@@ -17,7 +18,7 @@ export function createSlot(
 ): BrokerSlot {
   let jobs = 0;
   const host: SlotHost = {
-    limits: resolveBrokerLimits(limits),
+    limits: read(brokerLimits, limits),
     counters: createBrokerCounters(),
     subscribers: new FilterTree(),
     writtenBytes: 0,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../../src/core/errors.js';
 import { type Logger, silentLogger } from '../../../../src/core/logger.js';
-import { DeviceGateway, type GatewayOptions } from '../../../../src/features/devices/gateway/device-gateway.js';
+import { DeviceGateway } from '../../../../src/features/devices/gateway/device-gateway.js';
 import { commandTopic } from '../../../../src/features/devices/api/device-topic.js';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
 import { SessionTable } from '../../../../src/features/devices/session/session-table.js';
@@ -16,6 +16,7 @@ import type {
 import { FakeComponent } from '../fake-client.js';
 import { PlainCluster } from '../plain-bus.js';
 import { createPlainHost } from '../plain-host.js';
+import type { GatewayOptions } from '../../../../src/features/devices/api/gateway-options.js';
 
 describe('a device gateway', () => {
   it('publishes reports and events where rules look for them', async () => {

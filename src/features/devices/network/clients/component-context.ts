@@ -6,29 +6,11 @@ import type { Logger } from '../../../../core/logger.js';
 import { forkNext, type Random } from '../../../../core/random.js';
 import { within } from '../../../../core/time/waiting.js';
 import type { Admission, Authenticate, ConnectAttempt, DeviceClient, MessageOutcome } from '../../api/device.js';
-
-/** The limits of a listener. They can change while it runs. */
-export interface ListenerLimits {
-  /** Connections, senders of datagrams, or logins. Further ones are refused. @defaultValue 20000 */
-  readonly clientsMax: number;
-  /** Largest frame, datagram or body. A slow sender can occupy twice that memory. @defaultValue 65536 */
-  readonly messageBytesMax: number;
-  /** Bytes that can wait for one client, in each direction. @defaultValue 262144 */
-  readonly bufferedBytesMax: number;
-  /** Longest time for a dial, a TLS handshake, or the hook `authenticate`. @defaultValue 10000 */
-  readonly connectTimeoutMs: number;
-  /** Time that a new connection has for its first readable message, and an HTTP client for each request. @defaultValue 60000 */
-  readonly firstMessageMs: number;
-  /** A connection ends after this time without a readable message. @defaultValue 600000 */
-  readonly idleMs: number;
-  /** A device without a connection is online for this time after each message. @defaultValue 600000 */
-  readonly onlineForMs: number;
-  /** Longest wait of an HTTP request for a command. @defaultValue 30000 */
-  readonly pollMs: number;
-}
+import type { Resolved } from '../../../../config/field.js';
+import type { listenerLimits } from '../../listeners/options.js';
 
 /** What a component reads again each time it needs it. */
-export interface ComponentSettings extends ListenerLimits {
+export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   readonly paused: boolean;
   /** The protocol needs topics. */
   readonly hasTopics: boolean;

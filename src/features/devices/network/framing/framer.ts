@@ -13,7 +13,7 @@ export class Framer {
   /** Bytes of the rest that were searched for the delimiter already. */
   #searched = 0;
 
-  /** `framing` has passed `checkFraming`. */
+  /** `framing` was read by `framingField`. */
   constructor(framing: Framing, max = 65_536) {
     const { delimiter = emptyBytes } = framing;
     this.#framing = framing;

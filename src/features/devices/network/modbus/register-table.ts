@@ -1,33 +1,36 @@
-import {
-  checkFlag,
-  checkInteger,
-  checkNumber,
-  checkObject,
-  checkOptionNames,
-  checkWord,
-  optionError,
-} from '../../../../core/option-checks.js';
-import { type ModbusArea, type ModbusType, type Register, wordCounts } from './register-values.js';
+import { checkInteger, checkOptionNames, optionError } from '../../../../core/option-checks.js';
+import type { Given } from '../../../../config/field.js';
+import { boolean, choice, count, fields, number } from '../../../../config/kinds.js';
+import { type ModbusArea, type Register, wordCounts } from './register-values.js';
+
+const registerAddress = count({ least: 0, most: 65_535 });
 
 /** Where a property is in a Modbus device. It has one of the first four fields, with the address as it is sent: from 0. */
-export interface ModbusRegister {
-  readonly holding?: number;
-  readonly input?: number;
-  readonly coil?: number;
-  readonly discrete?: number;
-  /** @defaultValue 'uint16' */
-  readonly type?: ModbusType;
+export const registerFields = fields({
+  /** The address of a holding register. */
+  holding: registerAddress,
+  /** The address of an input register. */
+  input: registerAddress,
+  /** The address of a coil. */
+  coil: registerAddress,
+  /** The address of a discrete input. */
+  discrete: registerAddress,
+  /** How the registers are read as a number. @defaultValue 'uint16' */
+  type: choice(Object.keys(wordCounts).filter((name): name is Register['type'] => name in wordCounts)),
   /** The order of the bytes, with A as the highest. `CDAB` has the low word first. @defaultValue 'ABCD' */
-  readonly order?: 'ABCD' | 'CDAB' | 'BADC' | 'DCBA';
+  order: choice(['ABCD', 'CDAB', 'BADC', 'DCBA']),
   /** The value is `raw * scale + offset`. @defaultValue 1 */
-  readonly scale?: number;
-  /** @defaultValue 0 */
-  readonly offset?: number;
-  /** Only this bit of one register, from 0 to 15, as a boolean. */
-  readonly bit?: number;
+  scale: number({ least: -1e15, most: 1e15 }),
+  /** It is added after `scale`. @defaultValue 0 */
+  offset: number({ least: -1e15, most: 1e15 }),
+  /** Only this bit of one register, as a boolean. */
+  bit: count({ least: 0, most: 15 }),
   /** The command `write` may change it. @defaultValue false */
-  readonly write?: boolean;
-}
+  write: boolean(),
+});
+
+/** Where a property is in a Modbus device. */
+export interface ModbusRegister extends Given<typeof registerFields> {}
 
 /** Registers that one request reads. */
 export interface RegisterBlock {
@@ -39,10 +42,9 @@ export interface RegisterBlock {
 
 const areas = ['coil', 'discrete', 'holding', 'input'] as const;
 
-/** Checks a table. Throws `invalid-options`. */
+/** Checks that the fields of each register fit together. Throws `invalid-options`. */
 export function resolveRegisters(table: Readonly<Record<string, ModbusRegister>>): readonly Register[] {
   const todo = 'give properties with their registers, such as { voltage: { input: 0 } }';
-  checkObject('option registers', todo, table);
   const entries = Object.entries(table);
   if (entries.length === 0) throw optionError('option registers', todo, table);
   return entries.map(([name, given]) => resolveRegister(name, given));
@@ -51,18 +53,11 @@ export function resolveRegisters(table: Readonly<Record<string, ModbusRegister>>
 function resolveRegister(name: string, given: ModbusRegister): Register {
   const option = `option registers.${name}`;
   const todo = 'give exactly one of holding, input, coil and discrete, such as { holding: 0 }';
-  checkObject(option, todo, given);
   const [area, other] = areas.filter((one) => given[one] !== undefined);
   if (area === undefined || other !== undefined) throw optionError(option, todo, given);
   checkOptionNames(given, new Set([area, ...fieldsOf(area, given)]), `registers.${name}`);
   const { type = 'uint16', order = 'ABCD', scale = 1, offset = 0, bit, write = false } = given;
-  checkWord(`${option}.type`, type, new Set(Object.keys(wordCounts)));
-  checkWord(`${option}.order`, order, new Set(['ABCD', 'CDAB', 'BADC', 'DCBA']));
   checkInteger(`${option}.${area}`, given[area], 0, 65_536 - wordCounts[type]);
-  checkInteger(`${option}.bit`, bit ?? 0, 0, 15);
-  checkNumber(`${option}.scale`, scale, -1e15, 1e15);
-  checkNumber(`${option}.offset`, offset, -1e15, 1e15);
-  checkFlag(`${option}.write`, write);
   return { name, area, address: Number(given[area]), count: wordCounts[type], type, order, scale, offset, bit, write };
 }
 
@@ -78,12 +73,13 @@ export function registersToBlocks(registers: readonly Register[]): readonly Regi
   const blocks: RegisterBlock[] = [];
   const sorted = registers.toSorted((a, b) => areas.indexOf(a.area) - areas.indexOf(b.area) || a.address - b.address);
   for (const register of sorted) {
-    const { area, address, count } = register;
+    const { area, address } = register;
+    const end = address + register.count;
     const last = blocks.at(-1);
-    if (last?.area === area && address <= last.address + last.count && address + count - last.address <= countMax) {
-      last.count = Math.max(last.count, address + count - last.address);
+    if (last?.area === area && address <= last.address + last.count && end - last.address <= countMax) {
+      last.count = Math.max(last.count, end - last.address);
       last.registers.push(register);
-    } else blocks.push({ area, address, count, registers: [register] });
+    } else blocks.push({ area, address, count: register.count, registers: [register] });
   }
   return blocks;
 }

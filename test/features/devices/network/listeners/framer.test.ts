@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { checkFraming } from '../../../../../src/features/devices/network/framing/check-framing.js';
+import { read as readOption } from '../../../../../src/config/read.js';
+import { framingField } from '../../../../../src/features/devices/network/framing/framing-field.js';
 import { Framer } from '../../../../../src/features/devices/network/framing/framer.js';
 import type { Framing } from '../../../../../src/features/devices/api/device.js';
 
@@ -19,7 +20,7 @@ const cases: readonly (readonly [Framing, string, readonly string[]])[] = [
 describe('a framer', () => {
   it('gives the same frames when the bytes are cut at any two positions', () => {
     for (const [framing, text, frames] of cases) {
-      checkFraming('frame', framing);
+      readOption(framingField, framing);
       const bytes = Buffer.from(text, 'latin1');
       for (let first = 0; first <= bytes.length; first += 1) {
         for (let second = first; second <= bytes.length; second += 1) {

@@ -132,7 +132,7 @@ describe('devices of another MQTT broker', function suite() {
     await site.serve(1883, broker.accept);
     const document =
       "{ kind: listener, name: l, connect: 'mqtt://field', user: 007, password: { env: LISTENER_TEST } }";
-    await assert.rejects(site.deploy(document.replace('LISTENER_', 'OTHER_')), /begins with LISTENER_/);
+    await assert.rejects(site.deploy(document.replace('LISTENER_', 'OTHER_')), /begin with LISTENER_, not OTHER_TEST/);
     process.env['LISTENER_TEST'] = 'pw';
     await site.deploy(document).finally(() => Reflect.deleteProperty(process.env, 'LISTENER_TEST'));
     await site.until(() => broker.login !== '');

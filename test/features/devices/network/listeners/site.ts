@@ -3,7 +3,7 @@ import { type Address, findAddress } from '../../../../../src/core/address.js';
 import { must } from '../../../../../src/core/assert.js';
 import { readField } from '../../../../../src/core/errors.js';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import type { DeviceListenerOptions } from '../../../../../src/features/devices/listeners/device-listener-options.js';
+import type { DeviceListenerOptions } from '../../../../../src/features/devices/listeners/options.js';
 import type { DeviceListener } from '../../../../../src/features/devices/listeners/running-listener.js';
 import { startListener } from '../../../../../src/features/devices/listeners/start-listener.js';
 import type { Connection } from '../../../../../src/io/transport/connections.js';

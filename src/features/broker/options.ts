@@ -1,0 +1,190 @@
+import { groupStrategies } from '../../cluster/bus/api.js';
+import { isRecord } from '../../config/faults.js';
+import type { Given, Resolved } from '../../config/field.js';
+import {
+  boolean,
+  callback,
+  choice,
+  code,
+  count,
+  duration,
+  either,
+  fields,
+  list,
+  path,
+  size,
+  text,
+} from '../../config/kinds.js';
+import { serverTls } from '../../io/tls/tls-fields.js';
+import type { Authenticate } from '../devices/api/device.js';
+import { gatewayFields, moduleFields } from '../devices/api/gateway-options.js';
+import type { BrokerAuthenticate, BrokerAuthMethod } from './access.js';
+import { loginField } from './logins/login-options.js';
+
+/** Limits of a broker. Limits of a session count for each client. */
+export const brokerLimits = fields({
+  /** Sessions that this node owns, with those whose client is away. Further clients are refused. */
+  sessionsMax: count({ usual: 100_000 }),
+  /** Longest time that a session is kept without its client. */
+  sessionExpiryMaxMs: duration({ usual: '7d', least: 0 }),
+  /** Subscriptions of a session. */
+  subscriptionsMax: count({ usual: 1000 }),
+  /** Messages that wait for an acknowledgement, in each direction. MQTT calls it Receive Maximum. */
+  inFlightMax: count({ usual: 64, most: 32_767 }),
+  /** Messages that can wait for a client. */
+  queueMax: count({ usual: 1000 }),
+  /** The size of the payloads that can wait for a client. */
+  queueBytesMax: size({ usual: '4MiB' }),
+  /** Longest time that a message waits in the queue of a persistent session. */
+  queueAgeMaxMs: duration({ usual: '7d' }),
+  /** Which message is dropped when a queue is full. */
+  whenFull: choice(['drop-oldest', 'drop-newest'], { usual: 'drop-oldest' }),
+  /** Retained messages that this node owns. */
+  retainedMax: count({ usual: 1_000_000 }),
+  /** The size of these messages, with their topics. */
+  retainedBytesMax: size({ usual: '256MiB' }),
+  /** Topic aliases that a client may use, and that the broker uses towards a client. */
+  topicAliasMax: count({ usual: 32, least: 0, most: 65_535 }),
+  /** Longest keep-alive period of MQTT 5 clients. The default is the most that MQTT allows. */
+  keepAliveMaxMs: duration({ usual: '65535s' }),
+  /** Longest silence of a client without keep-alive. */
+  idleMs: duration({ usual: '1h' }),
+  /** Packets that a client may send in a second, without acknowledgements. A faster client is read more slowly. 0 means no limit. */
+  packetsPerSecondMax: count({ usual: 0, least: 0 }),
+  /** Bytes that a client may send in a second. A faster client is read more slowly. 0 means no limit. */
+  bytesPerSecondMax: size({ usual: 0, least: 0 }),
+  /** Connections of one client id from one host in a minute. Further ones wait up to 3 s; 0 turns this off. */
+  connectsPerMinuteMax: count({ usual: 30, least: 0 }),
+  /** Time between two updates of the topics below `$SYS`; 0 publishes none. */
+  sysPeriodMs: duration({ usual: '10s', least: 0 }),
+  /** Nodes that keep each session and each retained message. The same on every node. */
+  sessionCopies: choice([1, 2], { usual: 2 }),
+  /** Parts into which sessions and retained messages are divided: a power of two, the same on every node and for ever. */
+  slots: count({ usual: 256, most: 16_384 }),
+  /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
+  sharedStrategy: choice(['round-robin', ...groupStrategies], { usual: 'round-robin' }),
+  /** What the acknowledgement of a message waits for. `handled`: also for programs, streams and bridges that take it. */
+  confirm: choice(['delivered', 'handled'], { usual: 'delivered' }),
+  /** Time over which a node that stops disconnects its clients. */
+  moveClientsMs: duration({ usual: '2s', most: '10s' }),
+});
+
+/** Limits of a broker. Limits of a session count for each client. */
+export interface BrokerLimits extends Given<typeof brokerLimits> {}
+
+/** `BrokerLimits` with all defaults. */
+export type ResolvedBrokerLimits = Resolved<typeof brokerLimits>;
+
+/** One address on which a broker accepts clients. */
+export const mqttListenerFields = fields({
+  /** `host:port`, `mqtt://`, `mqtts://`, `ws://` or `wss://` with host and port, or `unix:PATH`. */
+  url: text({ required: true }),
+  /** `host:port` by which clients reach this listener, if that differs. Nodes that stop send their clients there. */
+  advertise: text(),
+  /** The certificate of this listener. @defaultValue the option `tls` of the broker */
+  tls: serverTls,
+  /** Addresses or ranges of load balancers. Only they may connect, and they must send a PROXY header. */
+  proxyProtocol: list(text(), { expected: "a list of texts, such as ['10.0.0.0/8']" }),
+  /** Origins of pages that may use this WebSocket listener. @defaultValue every page; without logins, pages of this machine */
+  origins: list(text(), { expected: "a list of texts, such as ['https://app.example.com']" }),
+});
+
+/** One address on which a broker accepts clients. */
+export interface MqttListener extends Given<typeof mqttListenerFields> {}
+
+const listener = either([text(), mqttListenerFields], {
+  expected: "host:port, such as '127.0.0.1:1883', or a list of listeners",
+});
+
+/** The options of `createMqttBroker`, and of `mqttBroker` in the config file. */
+export const mqttBrokerFields = fields({
+  /** Where clients connect: `host:port`, a URL, or a list of listeners. Port 0 takes any free port. @defaultValue 127.0.0.1:1883 */
+  listen: list(listener, { single: true }),
+  /** The certificate of the listeners with `mqtts://` and `wss://`. */
+  tls: serverTls,
+  /** Runs the device gateway on the same listeners: `true`, or its options. @defaultValue false; with `scalebus node` true */
+  devices: either([boolean(), gatewayFields], { expected: 'true, false or options of the gateway' }),
+  /** Ways to log in. The first one that knows a client decides. Without any, the broker accepts only loopback addresses, unless `insecure` is true. */
+  logins: list(loginField, { expected: "a list, such as [{ kind: 'accounts' }]" }),
+  /** An ACL file in the format of mosquitto, for clients whose login names no rights. @defaultValue they may do everything */
+  aclFile: path(),
+  /** A hook that is asked before `logins`. */
+  authenticate: callback<BrokerAuthenticate>(),
+  /** Methods of enhanced authentication for MQTT 5 clients, by name, such as `SCRAM-SHA-256`. @defaultValue none */
+  authMethods: code<Readonly<Record<string, BrokerAuthMethod>>>(
+    'an object of functions',
+    (value) => isRecord(value) && Object.values(value).every((method) => typeof method === 'function'),
+  ),
+  /** Allows a broker without logins on addresses that other machines can reach. @defaultValue false */
+  insecure: boolean(),
+  /** Open connections of each listener. Further ones are closed at once. */
+  clientsMax: count({ usual: 100_000 }),
+  /** Connections in their CONNECT phase; four times as many can wait. */
+  connectingMax: count({ usual: 4096 }),
+  /** Longest time for CONNECT and authentication. */
+  connectTimeoutMs: duration({ usual: '10s' }),
+  /** Largest accepted packet. */
+  packetBytesMax: size({ usual: '1MiB' }),
+  /** Largest accepted CONNECT packet: the memory that a client can use before authentication. */
+  connectBytesMax: size({ usual: '64KiB' }),
+  /** Bytes that can wait to be sent to a client. Above it, its QoS 0 messages are dropped and the others wait. */
+  bufferedBytesMax: size({ usual: '1MiB' }),
+  ...brokerLimits.shape,
+});
+
+/** How a node runs an MQTT broker. */
+export interface MqttBrokerOptions extends Given<typeof mqttBrokerFields> {}
+
+/** Limits of the listener of an MQTT gateway. They count for each connection unless they say otherwise. */
+export const mqttGatewayLimits = fields({
+  /** Open connections of the whole listener. Further ones are closed at once. */
+  clientsMax: count({ usual: 20_000 }),
+  /** Connections of the whole listener that are in their CONNECT phase. Four times as many can wait in a queue; further ones are closed at once. */
+  connectingMax: count({ usual: 1024 }),
+  /** Longest time for CONNECT and authentication, and longest time in the queue before. */
+  connectTimeoutMs: duration({ usual: '10s' }),
+  /** Largest accepted packet. A slow sender can occupy that much memory. */
+  packetBytesMax: size({ usual: '256KiB' }),
+  /** Largest accepted CONNECT packet: the memory that a client can use before authentication. */
+  connectBytesMax: size({ usual: '16KiB' }),
+  /** Longest keep-alive period of MQTT 5 clients. MQTT 3.1.1 clients choose their own. */
+  keepAliveMaxMs: duration({ usual: '20m' }),
+  /** Longest silence of an MQTT 3.1.1 client without keep-alive. */
+  idleMs: duration({ usual: '1h' }),
+  /** Messages that wait for an acknowledgement, in each direction. MQTT calls it Receive Maximum. */
+  inFlightMax: count({ usual: 32, most: 65_535 }),
+  /** QoS 1 messages that can wait to be sent to a client. Further ones are refused with `overloaded`. */
+  queueMax: count({ usual: 128 }),
+  /** Bytes that can wait to be sent to a client. Above it the client is not read, and QoS 0 messages to it are refused. */
+  bufferedBytesMax: size({ usual: '256KiB' }),
+  /** Longest wait for the acknowledgement of a client. After it the client is disconnected. */
+  ackTimeoutMs: duration({ usual: '30s' }),
+  /** Topic filters that a client can subscribe to. */
+  filtersMax: count({ usual: 64 }),
+  /** Longest time that `stop` waits for connections to send their last bytes. */
+  stopTimeoutMs: duration({ usual: '1s' }),
+});
+
+/** The options of `createMqttGateway`. */
+export const mqttGatewayFields = fields({
+  /** `host:port` to listen on. Port 0 takes any free port. */
+  listen: text({ usual: '127.0.0.1:1883', expected: "host:port, such as '127.0.0.1:1883'" }),
+  /**
+   * Decides which clients may connect and which devices each of them may speak for. Without this hook every client may speak for every
+   * device, so the listener then accepts only loopback addresses, unless `insecure` is true.
+   */
+  authenticate: callback<Authenticate>(),
+  /** Allows a listener without `authenticate` on addresses that other machines can reach. */
+  insecure: boolean({ usual: false }),
+  ...mqttGatewayLimits.shape,
+  ...gatewayFields.shape,
+});
+
+/** How a node connects MQTT devices. */
+export interface MqttGatewayOptions extends Given<typeof mqttGatewayFields> {}
+
+/** The fields of the kind `mqtt-broker`. */
+export const mqttBrokerResource = fields({ ...mqttBrokerFields.shape, ...moduleFields.shape });
+
+/** The fields of the kind `mqtt-gateway`. */
+export const mqttGatewayResource = fields({ ...mqttGatewayFields.shape, ...moduleFields.shape });

@@ -1,0 +1,42 @@
+import type { Given } from '../../../config/field.js';
+import { choice, count, data, duration, fields, withMethods } from '../../../config/kinds.js';
+import type { DeviceProtocol } from './device.js';
+
+/** How a gateway behaves. */
+export const gatewayLimits = fields({
+  /**
+   * When a device's QoS 1 message is acknowledged. `accepted`: as soon as this node's bus has accepted it. `written`, `delivered` and
+   * `handled` are the levels of `publishConfirmed`: they cost a round trip, and the device sends an unconfirmed message again.
+   */
+  acknowledge: choice(['accepted', 'written', 'delivered', 'handled'], { usual: 'accepted' }),
+  /** Longest wait for a confirmation. 1s to 30s is sensible. */
+  acknowledgeTimeoutMs: duration({ usual: '5s' }),
+  /** Longest wait for a device's reply to a command. An earlier deadline of the caller counts. */
+  commandTimeoutMs: duration({ usual: '30s' }),
+  /** Commands that can wait for one device. Further ones are refused with `overloaded`. */
+  commandsPerDeviceMax: count({ usual: 32 }),
+  /** Commands that can wait for all devices of this gateway together. */
+  commandsMax: count({ usual: 10_000 }),
+});
+
+/** How a gateway behaves. */
+export interface GatewayOptions extends Given<typeof gatewayLimits> {}
+
+/** The options of every gateway. */
+export const gatewayFields = fields({
+  /** Translates between the messages of the devices and those of the bus. @defaultValue JSON */
+  protocol: withMethods<DeviceProtocol>('a device protocol with name, decode, findCommandTarget and encode', [
+    'decode',
+    'encode',
+    'findCommandTarget',
+  ]),
+  ...gatewayLimits.shape,
+});
+
+/** What a resource gives in place of the objects of a program. */
+export const moduleFields = fields({
+  /** The protocol of the devices: the name of a built-in one, a profile, `!file` with a profile or a module, or a list of these. @defaultValue JSON */
+  protocol: data(),
+  /** `!file` with a module that exports `authenticate`. */
+  authenticate: data(),
+});

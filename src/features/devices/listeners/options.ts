@@ -1,0 +1,142 @@
+import type { Given, Resolved } from '../../../config/field.js';
+import {
+  boolean,
+  callback,
+  choice,
+  count,
+  duration,
+  either,
+  fields,
+  list,
+  map,
+  secret,
+  size,
+  text,
+} from '../../../config/kinds.js';
+import { clientTls, serverTlsFields } from '../../../io/tls/tls-fields.js';
+import type { Authenticate } from '../api/device.js';
+import { gatewayFields, moduleFields } from '../api/gateway-options.js';
+import { deviceFrameBytesMax, framingField, textOrBytes } from '../network/framing/framing-field.js';
+import { registerFields } from '../network/modbus/register-table.js';
+
+/** The limits of a listener. They can change while it runs. */
+export const listenerLimits = fields({
+  /** Connections, senders of datagrams, or logins. Further ones are refused. */
+  clientsMax: count({ usual: 20_000 }),
+  /** Largest frame, datagram or body. A slow sender can occupy twice that memory. An MQTT client takes 4MiB by default. */
+  messageBytesMax: size({ usual: '64KiB', most: deviceFrameBytesMax }),
+  /** Bytes that can wait for one client, in each direction. */
+  bufferedBytesMax: size({ usual: '256KiB' }),
+  /** Longest time for a dial, a TLS handshake, or the hook `authenticate`. */
+  connectTimeoutMs: duration({ usual: '10s' }),
+  /** Time that a new connection has for its first readable message, and an HTTP client for each request. */
+  firstMessageMs: duration({ usual: '1m' }),
+  /** A connection ends after this time without a readable message. */
+  idleMs: duration({ usual: '10m' }),
+  /** A device without a connection is online for this time after each message. An MQTT client has no limit by default. */
+  onlineForMs: duration({ usual: '10m' }),
+  /** Longest wait of an HTTP request for a command. */
+  pollMs: duration({ usual: '30s' }),
+});
+
+/** What every listener takes. */
+export const commonFields = fields({
+  ...gatewayFields.shape,
+  ...listenerLimits.shape,
+  /** Keeps the port and the connections of devices, but takes no messages. */
+  paused: boolean({ usual: false }),
+});
+
+const server = {
+  /** A URL with `tcp`, `tls`, `udp`, `http`, `https`, `ws`, `wss` or `coap`. Port 0 takes any free port. */
+  listen: text(),
+  /** Decides which clients are admitted. `directory` takes `product/id` and the device's password. */
+  authenticate: either([choice(['directory']), callback<Authenticate>()], { expected: "'directory' or a function" }),
+  /** Allows a listener without logins on an address that other machines can reach. */
+  insecure: boolean({ usual: false }),
+};
+
+const client = {
+  /** A URL with `tcp`, `tls`, `modbus`, `modbuss`, `mqtt` or `mqtts`. */
+  connect: text(),
+};
+
+const framed = {
+  /** How TCP bytes are cut into frames. @defaultValue that of the protocol; lines for a protocol with topics */
+  frame: framingField,
+};
+
+/** What a listener for Modbus takes. */
+export const modbusFields = fields({
+  ...client,
+  /** Modbus: `product/id` by unit id. */
+  units: map(text({ expected: 'product/id' })),
+  /** Modbus: the registers of each unit, by property. */
+  registers: map(registerFields, { expected: 'properties with their registers, such as { voltage: { input: 0 } }' }),
+  /** Modbus: the time between two polls of a unit. */
+  everyMs: duration({ usual: '1s' }),
+  /** Modbus: longest wait for an answer. */
+  answerMs: duration({ usual: '1s' }),
+});
+
+/** What only some transports take. */
+export const transportShapes = {
+  tcp: { ...server, ...framed },
+  udp: server,
+  http: server,
+  coap: server,
+  ws: {
+    ...server,
+    /** WebSocket: origins of web pages that may connect. @defaultValue none */
+    origins: list(text(), { expected: "a list of texts, such as ['https://example.com']" }),
+  },
+  'tcp-client': {
+    ...client,
+    ...framed,
+    /** TCP client: `product/id` of the device at the other end, if its frames do not name it. */
+    device: text({ expected: 'product/id' }),
+    /** TCP client: the first frame on each connection. */
+    greeting: textOrBytes,
+  },
+  modbus: modbusFields.shape,
+  'mqtt-client': {
+    ...client,
+    /** MQTT client: the user at the broker. */
+    user: text(),
+    /** MQTT client: the password at the broker. */
+    password: secret(),
+    /** MQTT client: with an id, the broker keeps messages while the client is away. @defaultValue a random id without a stored session */
+    clientId: text(),
+    /** MQTT client: what it subscribes to. @defaultValue the filters of the protocol */
+    filters: list(text(), { expected: "a list of texts, such as ['meters/#']" }),
+    /** MQTT client: the name of a shared subscription, by which several nodes divide the messages. */
+    share: text(),
+    /** MQTT client: the version of MQTT. @defaultValue '3.1.1' */
+    version: choice(['3.1.1', '5', 5], { expected: 'one of 3.1.1, 5' }),
+  },
+};
+
+/** The options of `startListener`. */
+export const listenerFields = fields({
+  ...transportShapes.ws,
+  ...transportShapes['tcp-client'],
+  /** With `listen` it needs `cert` and `key`. With `connect`, `ca` names the authorities of the server. */
+  tls: fields({ ...serverTlsFields.shape, ...clientTls.shape }),
+  ...transportShapes.modbus,
+  ...transportShapes['mqtt-client'],
+  ...commonFields.shape,
+});
+
+/** How a node exchanges messages with devices. It has either `listen` or `connect`. */
+export interface DeviceListenerOptions extends Given<typeof listenerFields> {}
+
+/** The options of a listener, with numbers for times and sizes. It has only those that were given. */
+export type ListenerSettings = Partial<Resolved<typeof listenerFields>>;
+
+/** The fields of the kind `listener`. */
+export const listenerResource = fields({
+  ...listenerFields.shape,
+  ...moduleFields.shape,
+  /** `directory` takes `product/id` and the device's password. Or `!file` with a module that exports `authenticate`. */
+  authenticate: moduleFields.shape.authenticate,
+});

@@ -1,0 +1,74 @@
+import { isBytes } from '../../../../core/data.js';
+import { optionError } from '../../../../core/option-checks.js';
+import {
+  boolean,
+  bytes,
+  callback,
+  converted,
+  count,
+  either,
+  fields,
+  list,
+  size,
+  text,
+} from '../../../../config/kinds.js';
+import type { Framing } from '../../api/device.js';
+
+/** No frame of a device is larger. */
+export const deviceFrameBytesMax = 16_777_216;
+
+/** A text, or bytes. */
+export const textOrBytes = either([text(), list(count({ least: 0, most: 255 })), bytes()], {
+  expected: String.raw`a text or bytes, such as "\r\n" or [0x7e]`,
+});
+
+const delimiter = converted(textOrBytes, (given, { value }) => {
+  // A file would read `0x7e` as a text of four characters.
+  const isTyped = typeof value === 'string' || Array.isArray(value) || isBytes(value);
+  if (!isTyped || given.length === 0 || given.length > 16) {
+    throw new Error(String.raw`give 1 to 16 characters or bytes, such as "\r\n" or [0x7e]`);
+  }
+  if (typeof given === 'string' && /\\[nrtx0]/.test(given)) throw new Error('put an escape into double quotes');
+  return given;
+});
+
+const lengthFields = fields({
+  /** Bytes before the field. @defaultValue 0 */
+  at: count({ least: 0, most: 1024 }),
+  /** The size of a binary field. */
+  bytes: count({ most: 4 }),
+  /** The size of a field that is decimal text. */
+  digits: count({ most: 10 }),
+  /** The lowest byte comes first. @defaultValue false */
+  littleEndian: boolean(),
+  /** Positive for a checksum that the length leaves out; negative if the length counts the header. @defaultValue 0 */
+  adds: count({ least: -1034, most: 65_536 }),
+});
+
+const length = converted(lengthFields, (given) => {
+  if ((given.bytes === undefined) !== (given.digits === undefined)) return given;
+  throw new Error('give either bytes or digits, such as { at: 4, bytes: 2 }');
+});
+
+const framingFields = fields({
+  /** Each frame has this size. */
+  size: size({ most: deviceFrameBytesMax }),
+  /** Ends each frame, and is not part of it. Frames to the device get it too. Empty frames are skipped. */
+  delimiter,
+  /** A field of each frame has its length. The frame has `at + bytes + length + adds` bytes. */
+  length,
+  /** Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end the connection. */
+  measure: callback<NonNullable<Framing['measure']>>(),
+  /** A larger frame ends the connection. @defaultValue `messageMax` of the listener */
+  max: size({ most: deviceFrameBytesMax }),
+});
+
+/** How a stream of bytes is cut into frames. */
+export const framingField = converted(framingFields, (given): Framing => {
+  const { max, ...ways } = given;
+  if (Object.keys(ways).length !== 1) {
+    throw new Error('give exactly one of size, delimiter, length and measure, such as { size: 12 }');
+  }
+  if (max === undefined || max >= (given.size ?? 1)) return given;
+  throw optionError('frame.max', 'give at least the size', max);
+});

@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { resolveBrokerSettings } from '../../../src/features/broker/broker-settings.js';
+
+describe('the options of a broker', () => {
+  it('take units, and numbers under their old names', () => {
+    const { options, logins } = resolveBrokerSettings({
+      idle: '5m',
+      packetMax: '2MiB',
+      queueBytesMax: '64KiB',
+      sysPeriodMs: 0,
+      logins: [{ kind: 'http', url: 'http://127.0.0.1:1', timeout: '2s' }],
+    });
+    const { idleMs, packetBytesMax, queueBytesMax, sysPeriodMs, slots } = options;
+    assert.deepEqual([idleMs, packetBytesMax, queueBytesMax, sysPeriodMs, slots], [300_000, 2 ** 21, 2 ** 16, 0, 256]);
+    assert.deepEqual(logins, [{ kind: 'http', url: 'http://127.0.0.1:1', timeoutMs: 2000 }]);
+  });
+
+  it('refuse a time without a unit under its new name', () => {
+    assert.throws(() => resolveBrokerSettings({ idle: 90 } as object), /option idle: give a time .* with a unit/);
+  });
+});
