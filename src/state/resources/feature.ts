@@ -10,6 +10,7 @@ export const resources: Feature<RunningResources, NodeResources, ResourcesHostOp
   uses: [registry, streams],
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),
+  documents: () => import('./kinds.js'),
   operations: () => import('./operations.js'),
   api: (host) => new NodeResources(() => host.use(resources), host.startup),
   onRunning: (host) => {

@@ -2,10 +2,14 @@ import { createHash } from 'node:crypto';
 import type { LiveAccess } from '../../cluster/access/live-access.js';
 import { ClusterError } from '../../core/errors.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
-import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import { resolveAccess, type Role } from '../../cluster/access/options.js';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
+import { type Account, resolveAccess, type Role, roleFields } from '../../cluster/access/options.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { streams } from '../streams/feature.js';
+import type { Variables } from '../../config/field.js';
+import { readDocument } from '../../config/read.js';
+import { accountResource, configResource } from './options.js';
+import { findConfigFault } from './resource-checker.js';
 
 const keySources = { hash: (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest() };
 
@@ -13,15 +17,18 @@ const keySources = { hash: (bytes: Uint8Array): Uint8Array => createHash('sha256
 export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>): Record<string, ResourceKind> {
   const { access } = host.options;
   const roles = new Map<string, Role>();
-  const accounts = new Map<string, ResourceDocument>();
+  const accounts = new Map<string, Account>();
   const setAccount = (document: ResourceDocument): void => {
-    accounts.set(document.name, document);
-    access.set(document.name, toAccess(document, roles));
+    const given = readAccount(document, process.env);
+    access.set(document.name, toAccess(document.name, given, roles));
+    accounts.set(document.name, given);
   };
   const setRole = (name: string, rights: Role | undefined): void => {
     if (rights === undefined) roles.delete(name);
     else roles.set(name, rights);
-    for (const document of accounts.values()) if (rolesOf(document).includes(name)) setAccount(document);
+    for (const [user, given] of accounts) {
+      if (given.roles?.includes(name)) access.set(user, toAccess(user, given, roles));
+    }
   };
   const account: ResourceKind = {
     stage: 'settings',
@@ -32,9 +39,9 @@ export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>):
           `name: the options of the node have the account ${document.name} too`,
         );
       }
-      toAccess(document, roles);
+      checkAccount(document);
     },
-    needs: (document) => rolesOf(document).map((name) => `role/${name}`),
+    needs: (document) => (readAccount(document).roles ?? []).map((name) => `role/${name}`),
     start: async (document) => {
       // An edge with this account may connect at once, and the streams serve it.
       await host.use(streams);
@@ -50,30 +57,47 @@ export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>):
   };
   const role: ResourceKind = {
     stage: 'settings',
-    // Patterns are checked when an account has them.
-    check: ({ name, texts }) =>
-      void resolveAccess({ trial: { key: new Uint8Array(32), roles: [name] } }, { [name]: texts }, keySources),
-    start: ({ name, texts }) => {
-      setRole(name, texts);
-      return { update: (next) => setRole(name, next.texts), stop: () => setRole(name, undefined) };
+    check: checkRole,
+    start: (first) => {
+      const update = (document: ResourceDocument): void => setRole(first.name, readDocument(roleFields, document));
+      update(first);
+      return { update, stop: () => setRole(first.name, undefined) };
     },
   };
   return { account, role };
 }
 
-/** A role that does not select this node gives no rights here. */
-function toAccess(document: ResourceDocument, roles: ReadonlyMap<string, Role>): FixedAccess {
-  const { name, texts, fields, files } = document;
-  const typed = texts['key'];
-  // A file ends with a line break, which is not part of the key.
-  const key = typeof typed === 'string' && files.has(typed) ? String(fields['key']).trim() : typed;
-  if (typeof key !== 'string' || key.length < 16) {
-    throw new ClusterError('invalid-options', 'key: give a text of at least 16 characters');
-  }
-  const own = Object.fromEntries(rolesOf(document).map((role) => [role, roles.get(role) ?? {}]));
-  return resolveAccess({ [name]: { ...texts, key } }, own, keySources);
+/** The node that checks a document need not have its variable. */
+function checkAccount(document: ResourceDocument): void {
+  toAccess(document.name, readAccount(document), new Map());
 }
 
-function rolesOf({ texts: { roles } }: ResourceDocument): readonly string[] {
-  return Array.isArray(roles) ? roles.map(String) : [];
+function checkRole(document: ResourceDocument): void {
+  // Patterns are checked when an account has them.
+  toAccess('trial', { ...readDocument(roleFields, document), key: new Uint8Array(32) }, new Map());
 }
+
+function readAccount(document: ResourceDocument, variables?: Variables): Account {
+  const { fields, texts, files } = document;
+  // White space around the text of a file is not part of the key.
+  const trimmed = files.has(String(texts['key'])) ? { ...fields, key: String(fields['key']).trim() } : fields;
+  return readDocument(accountResource, { ...document, fields: trimmed }, { variablePrefix: 'ACCOUNT_', variables });
+}
+
+/** A role that does not select this node gives no rights here. */
+function toAccess(name: string, account: Account, roles: ReadonlyMap<string, Role>): FixedAccess {
+  const own = Object.fromEntries((account.roles ?? []).map((role) => [role, roles.get(role) ?? {}]));
+  return resolveAccess({ [name]: account }, own, keySources);
+}
+
+function checkConfig({ fields }: ResourceDocument): void {
+  const fault = findConfigFault(fields);
+  if (fault !== undefined) throw new ClusterError('invalid-options', fault);
+}
+
+/** What is known about the kinds `account`, `role` and `config` without a node. */
+export const documentKinds: Record<string, DocumentKind> = {
+  account: { fields: accountResource, check: checkAccount },
+  role: { fields: roleFields, check: checkRole },
+  config: { fields: configResource, check: checkConfig },
+};

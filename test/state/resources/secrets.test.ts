@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { must } from '../../../src/core/assert.js';
+import { openDocument } from '../../../src/state/resources/api/open-document.js';
+import { readSources } from '../../../src/state/resources/read-sources.js';
+import { headPath, ResourceLog } from '../../../src/state/resources/resource-log.js';
+import { Plant } from './plant.js';
+
+const secret = 'the real long secret 1234';
+const account = (key: string): string => `kind: account\nname: e\nkey: ${key}\n`;
+
+describe('secrets of resources', function () {
+  this.timeout(120_000);
+  before(async () => {
+    process.env['ACCOUNT_OF_TEST'] = secret;
+    // Simulated time would run on while a check loads these.
+    await import('../../../src/features/devices/listeners/listener-resource.js');
+    await import('../../../src/features/bridges/ends/http/http-end.js');
+  });
+  after(() => void Reflect.deleteProperty(process.env, 'ACCOUNT_OF_TEST'));
+
+  const hasKey = (plant: Plant, key: string): boolean =>
+    createHash('sha256')
+      .update(key)
+      .digest()
+      .equals(plant.node('a').parts.access.keyOf('e') ?? new Uint8Array());
+
+  for (const form of ['${ACCOUNT_OF_TEST}', '{ env: ACCOUNT_OF_TEST }']) {
+    it(`come from the variable of ${form}, whose name is shown and whose value is not stored`, async () => {
+      const plant = await Plant.of({ a: {} });
+      await plant.apply(account(form));
+      assert.ok(hasKey(plant, secret));
+      assert.equal((await plant.settle(plant.resources.get()))[0]?.text, account(form));
+      const { entries } = await plant.settle(plant.node('a').registry.list('/resources'));
+      assert.ok(entries.length > 0 && !JSON.stringify(entries).includes(secret));
+    });
+  }
+
+  it('come from a file, and keep ${ if it is doubled', async () => {
+    const plant = await Plant.of({ a: {} });
+    const files = { key: { base64: btoa(` ${secret}\${A}\n`) } };
+    await plant.done(plant.resources.apply([{ file: 'f', text: account('!file key'), files }]));
+    assert.ok(hasKey(plant, `${secret}\${A}`));
+    await plant.apply(account('a long key with $${A} in it'));
+    assert.ok(hasKey(plant, 'a long key with ${A} in it'));
+  });
+
+  const broker = (login: string): string => `kind: mqtt-broker\nname: b\nlogins: [${login}]`;
+  const bridge = (fields: string): string => `kind: bridge\nname: b\nforwards: [/a]\n${fields}`;
+  const foreign = '"${OTHER_SECRET_OF_THE_NODE}"';
+  for (const text of [
+    account(foreign),
+    broker(`{ kind: jwt, secret: ${foreign} }`),
+    broker(`{ kind: http, url: 'http://127.0.0.1:1', headers: { authorization: ${foreign} } }`),
+    broker('{ kind: sql, query: q, database: "postgres://app:${OTHER_SECRET_OF_THE_NODE}@db/a" }'),
+    `kind: mqtt-broker\nname: b\nlisten: mqtts://127.0.0.1:0\ntls: { cert: c, key: k, passphrase: ${foreign} }`,
+    `kind: listener\nname: l\nconnect: mqtt://127.0.0.1\npassword: ${foreign}`,
+    bridge(`server: tcp://t0\npassword: ${foreign}`),
+    bridge('server: "tcp://app:${OTHER_SECRET_OF_THE_NODE}@t0"'),
+    bridge(`server: http://t0\nheaders: { authorization: ${foreign} }`),
+  ]) {
+    it(`cannot be another variable of the node: ${JSON.stringify(text)}`, async () => {
+      const plant = await Plant.of({ a: {} });
+      await assert.rejects(
+        plant.commit(text),
+        /plant\.yaml:\d+:\d+: .* begin with [A-Z]+_, not OTHER_SECRET_OF_THE_NODE/,
+      );
+    });
+  }
+
+  it('make a resource fail on a node that lacks the variable', async () => {
+    const plant = await Plant.of({ a: {} });
+    const [report] = await plant.try(account('${ACCOUNT_THAT_IS_NOT_SET}'));
+    assert.equal(report?.resources[0]?.reason, 'key: set the variable ACCOUNT_THAT_IS_NOT_SET on this node');
+    assert.equal(plant.node('a').parts.access.keyOf('e'), undefined);
+  });
+
+  it('leave a query and a config as they are, also for older nodes', async () => {
+    const query = "{ kind: sql, database: 'postgres://db/a', query: 'select ${username}' }";
+    for (const text of [`${broker(query)}\n`, 'kind: config\nname: c\nvalue: ${ACCOUNT_OF_TEST}\n']) {
+      const { drafts } = await readSources([{ file: 'f', text }], () => '');
+      assert.equal([...drafts.values()][0]?.resource.source, text);
+    }
+  });
+
+  it('keep a placeholder that an older version has stored, until the document is applied again', async () => {
+    const plant = await Plant.of({ a: {} });
+    const source = account('${ACCOUNT_OF_TEST}');
+    const stored = { id: 'account/e', revision: 1, nodes: { tags: {} }, needs: [], source, files: {}, digest: 'old' };
+    const changes = [{ id: stored.id, action: 'created' } as const];
+    const { parts, head } = new ResourceLog().append(
+      { revision: 1, atMs: 0, note: '', changes, resources: [stored] },
+      'x',
+    );
+    for (const [path, value] of [...parts, [headPath, head] as const]) {
+      await plant.settle(plant.node('a').registry.put(path, value));
+    }
+    const [report] = await plant.settle(plant.resources.wait(1));
+    const { state, reason = '' } = must(report?.resources[0], 'a state');
+    assert.equal(state, 'ready');
+    assert.match(reason, /^key: the stored text \$\{ACCOUNT_OF_TEST\} is used as it is/);
+    assert.ok(hasKey(plant, '${ACCOUNT_OF_TEST}'));
+    assert.equal(openDocument(stored).keepsPlaceholders, true);
+    await plant.apply(source);
+    assert.ok(hasKey(plant, secret));
+    assert.deepEqual((await plant.settle(plant.resources.status()))[0]?.resources, [{ id: stored.id, state: 'ready' }]);
+  });
+});
