@@ -81,7 +81,7 @@ spec:
           readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 2, timeoutSeconds: 2 }
           lifecycle:
             # Waits until the node that was restarted before has its copies. SIGTERM follows in any case.
-            preStop: { exec: { command: [sh, -c, 'scalebus drain $SCALEBUS_NAME --wait 60000'] } }
+            preStop: { exec: { command: [sh, -c, 'scalebus drain $SCALEBUS_NAME --wait 1m'] } }
           # No CPU limit: a throttled node looks dead to the others.
           resources: { requests: { cpu: '1', memory: 2Gi }, limits: { memory: 2Gi } }
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }

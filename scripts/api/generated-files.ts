@@ -72,7 +72,7 @@ async function createAuditedMethods(): Promise<string> {
   );
   return [
     notice,
-    "import type { AuditRule } from '../../src/host/operations/audit-rule.js';\n\n",
+    "import type { AuditRule } from '../../host/operations/audit-rule.js';\n\n",
     '/** The built-in methods that change something. A node records its guests by this table, and so loads no operation. */\n',
     `export const auditedMethods = new Map<string, AuditRule>([\n${rows.toSorted().join('')}]);\n`,
   ].join('');

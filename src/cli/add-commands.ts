@@ -7,9 +7,10 @@ import { read } from '../config/read.js';
 import { readVariable } from '../config/settings.js';
 import { must } from '../core/assert.js';
 import { ClusterError, errorText, withoutCode } from '../core/errors.js';
+import { toJson } from '../core/plain-json.js';
 import { type Command, type CommandGroup, defineCommand, type Work } from '../host/commands/command.js';
 import { flag, json } from '../host/operations/inputs.js';
-import type { Entry, Operation } from '../host/operations/operation.js';
+import type { Entry, Operation, PlainCommand } from '../host/operations/operation.js';
 import { loadOperations } from '../node/all-operations.js';
 import { type CommandContext, createWork } from './command-work.js';
 import { ownCommands } from './own-commands.js';
@@ -24,7 +25,9 @@ const commonFlags = {
 /** All commands that are declared, with the words before them. */
 export async function loadCommands(): Promise<readonly (Command | CommandGroup)[]> {
   const entries: readonly Entry[] = [...(await loadOperations()), ...ownCommands];
-  return entries.flatMap<Command | CommandGroup>((entry) => (entry.kind === 'operation' ? toCommands(entry) : [entry]));
+  return entries.flatMap((entry) =>
+    entry.kind === 'operation' ? ((entry.cli && toCommand(entry, entry.cli)) ?? []) : entry,
+  );
 }
 
 /** Adds declared commands to a program. */
@@ -42,24 +45,27 @@ export function addCommands(
   }
 }
 
-function toCommands(operation: Operation): readonly Command[] {
-  const { cli, summary, wire } = operation;
-  if (cli === undefined) return [];
-  const flags = Object.entries(operation.input).filter(([, { traits }]) => traits.flag !== undefined);
-  const command = defineCommand({
+function toCommand(operation: Operation, cli: PlainCommand): Command {
+  const wire = must(operation.wire, `a method for ${cli.usage}`);
+  const withFlag = Object.entries(operation.input).filter(([, { traits }]) => traits.flag !== undefined);
+  return defineCommand({
     usage: cli.usage,
-    summary,
-    flags: fields(Object.fromEntries(flags)),
+    summary: cli.summary ?? operation.summary,
+    flags: cli.flags ?? fields(Object.fromEntries(withFlag)),
     run: async (work, input) => {
-      const asker = { name: work.variable('USER'), deviceScope: undefined };
-      const output = await work.ask(must(wire, `a method for ${cli.usage}`), operation.send(input, asker));
-      if (cli.show !== undefined) return cli.show(work, output, input);
-      const rows = [output].flat();
-      for (const row of rows) work.print(row, cli.lines?.(row) ?? []);
-      return rows.length === 0 && cli.empty !== undefined ? work.hint(cli.empty) : undefined;
+      const asker = { name: undefined, deviceScope: undefined };
+      const sent = await (cli.send === undefined ? operation.send(input, asker) : cli.send(input, work));
+      if (cli.show !== undefined) return cli.show(work, await work.ask(wire, sent), input);
+      let isEmpty = true;
+      for await (const row of wire.method.kind === 'stream'
+        ? work.follow(wire, sent)
+        : [await work.ask(wire, sent)].flat()) {
+        work.print(row, cli.lines?.(row) ?? toJson(row));
+        isEmpty = false;
+      }
+      return isEmpty && cli.empty !== undefined ? work.hint(cli.empty) : undefined;
     },
   });
-  return [command];
 }
 
 function addCommand(parser: Parser, command: Command, context: CommandContext): void {
@@ -89,8 +95,9 @@ function toOption(field: Field): Option {
   const form = formOf(field);
   const option = new Option(spelling, about).makeOptionMandatory(required);
   // The flag takes one word each time, so the next word is never read as another value.
-  if (form.kind === 'list')
+  if (form.kind === 'list') {
     return option.argParser((word, before: readonly string[] | undefined) => [...(before ?? []), word]);
+  }
   // Only for the help: the field checks the word.
   if (form.kind === 'choice') option.argChoices = form.words.map(String);
   return typeof usual === 'string' || typeof usual === 'number' ? option.default(String(usual)) : option;

@@ -5,7 +5,7 @@ import type { NodeSummary } from '../../src/node/summary/api.js';
 import { address } from './addresses.js';
 import { type Loaded, useApi } from './api.js';
 import { bytesToText, sumOf } from './format.js';
-import { useModuleProblems } from './module-problems.js';
+import { type Problem, useModuleProblems } from './module-problems.js';
 
 /** A value at a time. */
 export type Point = readonly [atMs: number, value: number];
@@ -17,13 +17,6 @@ export interface Cluster extends ClusterSampleData {
   readonly published: readonly Point[];
   readonly sent: readonly Point[];
   readonly problems: readonly Problem[];
-}
-
-/** Something that needs a look, and the view that shows more. */
-export interface Problem {
-  readonly tone: 'bad' | 'warn';
-  readonly text: string;
-  readonly view?: string;
 }
 
 /** What every view gets. */

@@ -1,7 +1,13 @@
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
 import { address } from './addresses.js';
 import { useApi } from './api.js';
-import type { Problem } from './cluster.js';
+
+/** Something that needs a look, and the view that shows more. */
+export interface Problem {
+  readonly tone: 'bad' | 'warn';
+  readonly text: string;
+  readonly view?: string;
+}
 
 const everyMs = 10_000;
 

@@ -49,7 +49,6 @@ const changeClient = {
 const kinds = 'what the value is: client, user, address, client-pattern or user-pattern';
 const by = flag('--by <KIND>', kinds, having(unchecked<DenyTarget['by']>(anyText), { usual: 'client' }));
 const target = { by: required(kinds, unchecked<DenyTarget['by']>(anyText)), value: required('what is refused') };
-const allow = defineWire(denyList, 'allow', call<DenyTarget, DenyReport>());
 const reason = flag('--reason <TEXT>', 'a note for the list');
 
 /** What people and tools can ask about MQTT sessions, retained messages and the deny list. */
@@ -57,25 +56,14 @@ export const operations = [
   defineGroup('client', 'manage the MQTT clients of the cluster'),
   defineOperation({
     ...view,
-    summary: 'list the MQTT sessions',
+    summary: 'list all sessions, also those whose client is away',
     input: fields({ clientId: optional('only this client'), ...page }),
     wire: clients,
     http: 'GET /api/clients',
     answer: ({ clientId = '', after, limit }, request) =>
       takeRows(follow(request.node.rpc, clients, toQuery(clientId, after), listOptions(request)), limit),
-    commands: ['client ls', 'client info'],
-  }),
-  defineCommand({
-    usage: 'client ls',
-    summary: 'list all sessions, also those whose client is away',
-    run: async (work) => {
-      let isEmpty = true;
-      for await (const client of work.follow(clients, '')) {
-        work.print(client, clientToLine(client));
-        isEmpty = false;
-      }
-      if (isEmpty) work.hint('no MQTT client has a session');
-    },
+    cli: { usage: 'client ls', send: () => '', lines: clientToLine, empty: 'no MQTT client has a session' },
+    commands: ['client info'],
   }),
   defineCommand({
     usage: 'client info <id>',
@@ -138,16 +126,15 @@ export const operations = [
     ...manage,
     summary: 'remove an entry of the deny list',
     input: fields(target),
-    wire: allow,
+    wire: defineWire(denyList, 'allow', call<DenyTarget, DenyReport>()),
     http: 'POST /api/clients/allow',
     audit: ['by', 'value'],
-    commands: ['client allow'],
-  }),
-  defineCommand({
-    usage: 'client allow <value>',
-    summary: 'remove an entry of the deny list',
-    flags: fields({ by }),
-    run: async (work, input) => printChange(work, 'allowed', input, await work.ask(allow, input)),
+    cli: {
+      usage: 'client allow <value>',
+      flags: fields({ by }),
+      send: (given) => given,
+      show: (work, report, given) => printChange(work, 'allowed', given, report),
+    },
   }),
   defineOperation({
     ...view,
@@ -179,13 +166,11 @@ export const operations = [
       const messages = follow(request.node.rpc, retained, toQuery(filter, after), listOptions(request));
       return takeRows(hidePayloads(messages, request.caller), limit);
     },
-    commands: ['retained ls'],
-  }),
-  defineCommand({
-    usage: 'retained ls [filter]',
-    summary: 'list the messages of an MQTT topic filter, by default #',
-    run: async (work, { filter = '#' }) => {
-      for await (const message of work.follow(retained, filter)) work.print(message, retainedToLine(message));
+    cli: {
+      usage: 'retained ls [filter]',
+      summary: 'list the messages of an MQTT topic filter, by default #',
+      send: ({ filter = '#' }) => filter,
+      lines: retainedToLine,
     },
   }),
   defineOperation({

@@ -278,7 +278,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'add a device to the directory, or change its entry',
+    summary: 'add or change one device',
     input: fields({ device, entry: optional('labels, settings, secrets, parent, disabled', unchecked<DeviceEntry>()) }),
     wire: put,
     http: 'POST /api/devices/put',
@@ -292,7 +292,23 @@ export const operations = [
       }
       return request.ask(put, inScope(input, request.caller));
     },
-    commands: ['device put', 'device import'],
+    cli: {
+      usage: 'device put <device>',
+      flags: fields({
+        parent: flag('--parent <DEVICE>', 'the device that it sits behind'),
+        labels: flag('--label <NAME=VALUE>', 'set a label; can be repeated', pairs('label')),
+        settings: flag('--setting <NAME=VALUE>', 'set a setting; can be repeated', pairs('setting')),
+        secrets: flag('--secret <NAME=VALUE>', 'set a secret, such as password; can be repeated', repeated),
+        disable: flag('--disable', 'disconnect it and refuse its logins', toggle),
+        enable: flag('--enable', 'let it log in again', toggle),
+      }),
+      send: ({ device: name, secrets, disable, enable, ...rest }) => {
+        const disabled = enable || disable ? { disabled: !enable } : {};
+        return { device: name, entry: { ...rest, secrets: readSecretPairs(secrets, 'secret'), ...disabled } };
+      },
+      show: ({ print }, result, { device: name }) => print({ device: name, result }, `${name} ${result}`),
+    },
+    commands: ['device import'],
     differs: 'one device in each request',
   }),
   defineCommand({
@@ -306,24 +322,6 @@ export const operations = [
       await work.require(service);
       const { importDevices } = await import('./commands/import-devices.js');
       await importDevices(work, file, format, (row) => work.ask(put, row));
-    },
-  }),
-  defineCommand({
-    usage: 'device put <device>',
-    summary: 'add or change one device',
-    flags: fields({
-      parent: flag('--parent <DEVICE>', 'the device that it sits behind'),
-      labels: flag('--label <NAME=VALUE>', 'set a label; can be repeated', pairs('label')),
-      settings: flag('--setting <NAME=VALUE>', 'set a setting; can be repeated', pairs('setting')),
-      secrets: flag('--secret <NAME=VALUE>', 'set a secret, such as password; can be repeated', repeated),
-      disable: flag('--disable', 'disconnect it and refuse its logins', toggle),
-      enable: flag('--enable', 'let it log in again', toggle),
-    }),
-    run: async (work, { device: name, secrets, disable, enable, ...rest }) => {
-      const disabled = enable || disable ? { disabled: !enable } : {};
-      const entry = { ...rest, secrets: readSecretPairs(secrets, 'secret'), ...disabled };
-      const result = await work.ask(put, { device: name, entry });
-      work.print({ device: name, result }, `${name} ${result}`);
     },
   }),
   defineOperation({

@@ -39,8 +39,6 @@ const alarms = {
   absent: { code: 'not-found', text: 'no node runs a rule with an alarm; see scalebus rule ls' },
 } as const;
 const listAlarms = defineWire(alarms, 'list', call<AlarmQuery, AlarmPage>(idempotent));
-const acknowledge = defineWire(alarms, 'acknowledge', call<AlarmRequest, Alarm>(idempotent));
-const clear = defineWire(alarms, 'clear', call<AlarmRequest, Alarm>());
 
 const view = { right: ['view', 'rules'] } as const;
 const manage = { right: ['manage', 'rules'] } as const;
@@ -217,29 +215,17 @@ export const operations = [
   }),
   defineOperation({
     ...changeAlarm,
-    summary: 'mark an alarm as seen',
-    wire: acknowledge,
-    http: 'POST /api/alarms/acknowledge',
-    commands: ['alarm ack'],
-  }),
-  defineCommand({
-    usage: 'alarm ack <rule> <key>',
     summary: 'mark an alarm as seen, which ends its repetitions',
-    flags: alarmFlags,
-    run: (work, input) => askForAlarm(work, acknowledge, input),
+    wire: defineWire(alarms, 'acknowledge', call<AlarmRequest, Alarm>(idempotent)),
+    http: 'POST /api/alarms/acknowledge',
+    cli: { usage: 'alarm ack <rule> <key>', flags: alarmFlags, send: withUser, lines: alarmToLine },
   }),
   defineOperation({
     ...changeAlarm,
-    summary: 'end an alarm',
-    wire: clear,
-    http: 'POST /api/alarms/clear',
-    commands: ['alarm clear'],
-  }),
-  defineCommand({
-    usage: 'alarm clear <rule> <key>',
     summary: 'end an alarm by hand',
-    flags: alarmFlags,
-    run: (work, input) => askForAlarm(work, clear, input),
+    wire: defineWire(alarms, 'clear', call<AlarmRequest, Alarm>()),
+    http: 'POST /api/alarms/clear',
+    cli: { usage: 'alarm clear <rule> <key>', flags: alarmFlags, send: withUser, lines: alarmToLine },
   }),
 ];
 
@@ -306,11 +292,6 @@ async function readAlarms(work: GuestWork, query: AlarmQuery): Promise<AlarmPage
   }
 }
 
-async function askForAlarm(
-  work: GuestWork,
-  wire: typeof acknowledge | typeof clear,
-  input: AlarmRequest,
-): Promise<void> {
-  const alarm = await work.ask(wire, { by: work.variable('USER') ?? work.variable('USERNAME'), ...input });
-  work.print(alarm, alarmToLine(alarm));
+function withUser(input: AlarmRequest, { variable }: Work): AlarmRequest {
+  return { by: variable('USER') ?? variable('USERNAME'), ...input };
 }

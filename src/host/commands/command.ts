@@ -81,7 +81,9 @@ type ArgumentOf<Word> = Word extends `${'<' | '['}${infer Name}...${'>' | ']'}`
     : Word extends `[${infer Name}]`
       ? Readonly<Partial<Record<Name, string>>>
       : unknown;
-type ArgumentsOf<Usage> = Usage extends `${infer Word} ${infer Rest}`
+
+/** The arguments that a usage names. */
+export type ArgumentsOf<Usage> = Usage extends `${infer Word} ${infer Rest}`
   ? ArgumentOf<Word> & ArgumentsOf<Rest>
   : ArgumentOf<Usage>;
 

@@ -3,7 +3,7 @@ import type { MethodKind } from '../../cluster/rpc/api.js';
 import type { MethodDefinition } from '../../cluster/rpc/contract.js';
 import type { GivenShape, Group, ResolvedShape, Shape } from '../../config/field.js';
 import { assert } from '../../core/assert.js';
-import type { Command, CommandGroup, GuestWork, Lines, NoFields } from '../commands/command.js';
+import type { ArgumentsOf, Command, CommandGroup, GuestWork, Lines, NoFields } from '../commands/command.js';
 import type { AuditRule, SubjectField } from './audit-rule.js';
 import type { Live } from './live.js';
 import type { Asker, OperationRequest } from './operation-request.js';
@@ -15,16 +15,22 @@ export type Address = `${'GET' | 'POST'} /api/${string}`;
 /** What `operations.ts` of a feature lists. */
 export type Entry = Operation | Command | CommandGroup;
 
-/** A command that sends its arguments and flags to the method of its operation, and prints the answer. */
-export interface PlainCommand<Input = object, Output = unknown> {
-  /** Such as `bridge info <name>`. Each argument is an input, and so is each flag. */
-  readonly usage: string;
-  /** One value for a person: the answer, or each row if it is a list. `--json` prints the value itself. */
-  lines?(value: Output extends readonly (infer Row)[] ? Row : Output): Lines;
+/** A command that makes one call of the method of its operation, and prints the answer. */
+export interface PlainCommand<Usage = string, Flags extends Shape = Shape, Input = object, W = AnyWire> {
+  /** Such as `bridge info <name>`. */
+  readonly usage: Usage;
+  /** @defaultValue that of the operation */
+  readonly summary?: string;
+  /** @defaultValue the inputs of the operation that have a flag; the arguments are then inputs too */
+  readonly flags?: Group<Flags>;
+  /** The input of the method. @defaultValue `send` of the operation */
+  send?(input: Input, work: GuestWork): InputOf<W> | Promise<InputOf<W>>;
+  /** One value for a person: the answer, or each of its rows or items. `--json` prints the value itself. */
+  lines?(value: RowOf<OutputOf<W>>): Lines;
   /** What a person is told about an empty list. */
   readonly empty?: string;
   /** Prints in place of `lines`, where the JSON differs from the answer. */
-  show?(work: GuestWork, output: Output, input: Input): void;
+  show?(work: GuestWork, output: OutputOf<W>, input: Input): void | Promise<void>;
 }
 
 type AnyWire = Wire<MethodDefinition<MethodKind, unknown, unknown>>;
@@ -58,22 +64,24 @@ export interface Operation extends Facts {
 }
 
 type FieldName<S extends Shape, W> = (keyof S | (W extends Wire ? keyof WireInput<W> : never) | 'at') & string;
+type InputOf<W> = W extends Wire ? WireInput<W> : never;
+type RowOf<Output> = Output extends readonly (infer Row)[] ? Row : Output;
 type OutputOf<W> = W extends Wire ? WireOutput<W> : never;
 
-interface Declaration<Http, S extends Shape, W, Answer> extends Facts {
+interface Declaration<Http, S extends Shape, W, Answer, Cli> extends Facts {
   readonly http?: Http;
   readonly input?: Group<S>;
   /** The method of the built-in service. */
   readonly wire?: W;
   /** The input of the method, where it is not that of the operation. */
-  send?(input: ResolvedShape<S>, asker: Asker): W extends Wire ? WireInput<W> : never;
+  send?(input: ResolvedShape<S>, asker: Asker): InputOf<W>;
   /** Answers over HTTP, where it takes more than one call of the method. */
   answer?(input: ResolvedShape<S>, request: OperationRequest): Answer | Promise<Answer>;
   /** The inputs that the audit log shows. Every POST is recorded, unless this is `false` because it only tries something. */
   readonly audit?: false | readonly SubjectField<NoInfer<FieldName<S, W>>>[];
   /** For the audit log; `action` is the address unless given. */
   readonly recorded?: Partial<Omit<AuditRule, 'subject'>>;
-  readonly cli?: PlainCommand<ResolvedShape<S>, OutputOf<W>>;
+  readonly cli?: Cli;
 }
 
 /** A method that takes another input than its address or command needs `send`, or `answer`. */
@@ -104,10 +112,19 @@ export function defineOperation<
   S extends Shape = NoFields,
   W extends AnyWire | undefined = undefined,
   Answer = OutputOf<W>,
+  Usage extends string = string,
+  Flags extends Shape = S,
 >(
-  declaration: Declaration<Http, S, W, Answer> & NoInfer<Complete<S, W, Http>>,
+  declaration: Declaration<
+    Http,
+    S,
+    W,
+    Answer,
+    PlainCommand<Usage, Flags, ArgumentsOf<Usage> & ResolvedShape<Flags>, W>
+  > &
+    NoInfer<Complete<S, W, Http> & (S extends Flags ? unknown : { readonly cli: { readonly send: unknown } })>,
 ): TypedOperation<Http, GivenShape<S>, Answer, W>;
-export function defineOperation(declaration: Declaration<Address, Shape, AnyWire, unknown>): object {
+export function defineOperation(declaration: Declaration<Address, Shape, AnyWire, unknown, PlainCommand>): object {
   const { http, input, wire, audit, recorded, cli } = declaration;
   const isChange = audit !== false && (audit !== undefined || http?.startsWith('POST') === true);
   const send: Operation['send'] = (given) => (input === undefined ? undefined : given);

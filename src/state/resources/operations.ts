@@ -2,7 +2,7 @@ import { call } from '../../cluster/rpc/contract.js';
 import { ClusterError } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { count, fields, having, list } from '../../config/kinds.js';
-import { defineCommand, type GuestWork, type Work } from '../../host/commands/command.js';
+import { type GuestWork, type Work } from '../../host/commands/command.js';
 import { anyText, flag, names, optional, repeated, required, toggle, whole } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { limit, page, takeRows } from '../../host/operations/paging.js';
@@ -26,6 +26,8 @@ export interface ReportQuery {
   readonly waitMs?: number;
 }
 
+type Files = { readonly files: readonly string[] };
+type Named = { readonly resource?: string; readonly name?: string };
 type Filter = { readonly filter?: string };
 
 const get = defineWire(service, 'get', call<Filter, readonly ResourceInfo[]>(idempotent));
@@ -46,37 +48,23 @@ const wait = flag('--wait', 'wait until each node has applied the change; fail i
 export const operations = [
   defineOperation({
     ...change,
-    summary: 'write documents as one commit',
+    summary: 'write documents to the cluster as one commit',
     input: documents,
     wire: apply,
     http: 'POST /api/resources/apply',
     answer: (input, request) => commit(request, apply, toSources(input, request.caller)),
-    commands: ['apply'],
+    cli: { usage: 'apply', flags: fields({ files, wait }), send: readFiles, show: showCommit },
     differs: 'only text: no attached files, and so no code',
   }),
-  defineCommand({
-    usage: 'apply',
-    summary: 'write documents to the cluster as one commit',
-    flags: fields({ files, wait }),
-    run: async (work, input) => showCommit(work, input, await work.ask(apply, await readFiles(work, input))),
-  }),
   defineOperation({
-    summary: 'check documents and say what they would change',
+    summary: 'check documents and show what apply would change',
     input: documents,
     wire: diff,
     send: toSources,
     http: 'POST /api/resources/diff',
     right: ['manage', 'resources'],
     audit: false,
-    commands: ['diff'],
-  }),
-  defineCommand({
-    usage: 'diff',
-    summary: 'check documents and show what apply would change',
-    flags: fields({ files }),
-    run: async (work, input) => {
-      for (const one of await work.ask(diff, await readFiles(work, input))) work.print(one, differenceToLines(one));
-    },
+    cli: { usage: 'diff', flags: fields({ files }), send: readFiles, lines: differenceToLines },
   }),
   defineOperation({
     ...view,
@@ -91,21 +79,12 @@ export const operations = [
         wanted,
       );
     },
-    commands: ['get'],
-  }),
-  defineCommand({
-    usage: 'get [resource] [name]',
-    summary: 'list the resources: all, KIND or KIND/NAME',
-    flags: fields({ yaml: flag('--yaml', 'print the documents', toggle) }),
-    run: async ({ ask, print }, input) => {
-      const query = toFilter(input);
-      const resources = await ask(get, query);
-      const isOne = query.filter?.includes('/') === true;
-      if (isOne && resources.length === 0) throw new ClusterError('not-found', `there is no resource ${query.filter}`);
-      const width = resources.reduce((most, { id }) => Math.max(most, id.length), 0);
-      for (const one of resources) {
-        print(one, input.yaml || isOne ? ['---', one.text.replace(/\n$/, '')] : resourceToLine(one, width));
-      }
+    cli: {
+      usage: 'get [resource] [name]',
+      summary: 'list the resources: all, KIND or KIND/NAME',
+      flags: fields({ yaml: flag('--yaml', 'print the documents', toggle) }),
+      send: toFilter,
+      show: showResources,
     },
   }),
   defineOperation({
@@ -115,13 +94,11 @@ export const operations = [
     wire: history,
     http: 'GET /api/resources/history',
     answer: async ({ limit: wanted, ...query }, { ask }) => takeRows((await ask(history, query)).toReversed(), wanted),
-    commands: ['history'],
-  }),
-  defineCommand({
-    usage: 'history [resource] [name]',
-    summary: 'list the commits: all, of KIND or of KIND/NAME',
-    run: async ({ ask, print }, input) => {
-      for (const one of await ask(history, toFilter(input))) print(one, revisionToLine(one));
+    cli: {
+      usage: 'history [resource] [name]',
+      summary: 'list the commits: all, of KIND or of KIND/NAME',
+      send: toFilter,
+      lines: revisionToLine,
     },
   }),
   defineOperation({
@@ -132,22 +109,19 @@ export const operations = [
     http: 'POST /api/resources/rollback',
     audit: ['filter'],
     answer: (input, request) => commit(request, rollback, input),
-    commands: ['rollback'],
-  }),
-  defineCommand({
-    usage: 'rollback [resource] [name]',
-    summary: 'undo the last change: of all, of KIND or of KIND/NAME',
-    flags: fields({
-      revision: flag(
-        '--to <REVISION>',
-        'restore this revision',
-        count({ least: 0, expected: 'a revision of the history' }),
-      ),
-      wait,
-    }),
-    run: async (work, input) => {
-      const query = withoutUndefined({ ...toFilter(input), revision: input.revision });
-      await showCommit(work, input, await work.ask(rollback, query));
+    cli: {
+      usage: 'rollback [resource] [name]',
+      summary: 'undo the last change: of all, of KIND or of KIND/NAME',
+      flags: fields({
+        revision: flag(
+          '--to <REVISION>',
+          'restore this revision',
+          count({ least: 0, expected: 'a revision of the history' }),
+        ),
+        wait,
+      }),
+      send: (input) => withoutUndefined({ ...toFilter(input), revision: input.revision }),
+      show: showCommit,
     },
   }),
   defineOperation({
@@ -158,21 +132,12 @@ export const operations = [
     http: 'POST /api/resources/delete',
     audit: ['ids'],
     answer: ({ ids }, request) => commit(request, remove, ids),
-    commands: ['delete'],
-  }),
-  defineCommand({
-    usage: 'delete [resource...]',
-    summary: 'delete resources: KIND/NAME, or those of a file',
-    flags: fields({ files: flag(...aboutFiles, repeated), wait }),
-    run: async (work, input) => {
-      const { drafts, faults } = await readSources(await readFiles(work, input), () => '');
-      if (faults.length > 0) throw refuseFaults(faults);
-      const [kind = '', ...others] = input.resource;
-      const named =
-        kind.includes('/') || others.length === 0 ? input.resource : others.map((name) => `${kind}/${name}`);
-      const ids = [...named, ...drafts.keys()];
-      if (ids.length === 0) throw new ClusterError('invalid-options', 'give KIND/NAME or --file PATH');
-      await showCommit(work, input, await work.ask(remove, ids));
+    cli: {
+      usage: 'delete [resource...]',
+      summary: 'delete resources: KIND/NAME, or those of a file',
+      flags: fields({ files: flag(...aboutFiles, repeated), wait }),
+      send: findIds,
+      show: showCommit,
     },
   }),
   defineOperation({
@@ -198,10 +163,7 @@ export const operations = [
 /** The service of each node that runs resources. */
 export const resourceContract = contractOf(service, operations);
 
-async function readFiles(
-  { variable, terminal }: Work,
-  input: { readonly files: readonly string[] },
-): Promise<readonly ResourceSource[]> {
+async function readFiles(input: Files, { variable, terminal }: Work): Promise<readonly ResourceSource[]> {
   const [{ readResourceFiles }, { findDoubts }] = await Promise.all([
     import('./api/resource-files.js'),
     import('../../config/doubtful-texts.js'),
@@ -211,7 +173,7 @@ async function readFiles(
   return sources;
 }
 
-function toFilter({ resource, name }: { readonly resource?: string; readonly name?: string }): Filter {
+function toFilter({ resource, name }: Named): Filter {
   if (resource === undefined) return {};
   if (!/^\d+$/.test(resource)) return { filter: name === undefined ? resource : `${resource}/${name}` };
   throw new ClusterError(
@@ -220,7 +182,33 @@ function toFilter({ resource, name }: { readonly resource?: string; readonly nam
   );
 }
 
-async function showCommit(work: GuestWork, input: { readonly wait: boolean }, done: ResourceCommit): Promise<void> {
+async function findIds(
+  input: Files & { readonly resource: readonly string[] },
+  work: Work,
+): Promise<readonly string[]> {
+  const { drafts, faults } = await readSources(await readFiles(input, work), () => '');
+  if (faults.length > 0) throw refuseFaults(faults);
+  const [kind = '', ...others] = input.resource;
+  const named = kind.includes('/') || others.length === 0 ? input.resource : others.map((name) => `${kind}/${name}`);
+  if (named.length + drafts.size === 0) throw new ClusterError('invalid-options', 'give KIND/NAME or --file PATH');
+  return [...named, ...drafts.keys()];
+}
+
+function showResources(
+  { print }: Work,
+  found: readonly ResourceInfo[],
+  input: Named & { readonly yaml: boolean },
+): void {
+  const { filter: id = '' } = toFilter(input);
+  const isOne = id.includes('/');
+  if (isOne && found.length === 0) throw new ClusterError('not-found', `there is no resource ${id}`);
+  const width = found.reduce((most, one) => Math.max(most, one.id.length), 0);
+  for (const one of found) {
+    print(one, input.yaml || isOne ? ['---', one.text.replace(/\n$/, '')] : resourceToLine(one, width));
+  }
+}
+
+async function showCommit(work: GuestWork, done: ResourceCommit, input: { readonly wait: boolean }): Promise<void> {
   work.print(done, commitToLines(done));
   if (!input.wait) return;
   const [{ revision }, { timeoutMs }] = [done, work];

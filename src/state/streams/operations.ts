@@ -34,6 +34,27 @@ const expected = 'start, new, a sequence or a date, or a duration such as 2h';
 const start = converted(text({ expected }), toStart);
 const topic = flag('--topic <TOPIC>', 'topic of the event');
 const id = flag('--id <ID>', 'a second event with this id is not stored');
+const definitionFlags = fields({
+  topics: flag('--topic <PATTERN>', 'record events on this pattern; can be repeated', list(anyText)),
+  sources: flag(
+    '--source <[EDGE:]STREAM>',
+    'collect a stream of this cluster, of an edge, of * or of hub; can be repeated',
+    list(converted(anyText, textToSource)),
+  ),
+  ageMs: flag('--max-age <TIME>', 'delete events older than this, such as 30d', duration({ bare: 's' })),
+  bytes: flag('--max-bytes <SIZE>', 'delete the oldest events beyond this size, such as 1GB', size()),
+  events: flag('--max-events <N>', 'delete the oldest events beyond this number', aboveZero),
+  eventsPerTopic: flag('--max-per-topic <N>', 'keep only the newest events of each topic', aboveZero),
+  untilAcknowledged: flag('--until-acknowledged', 'delete what every consumer has acknowledged', boolean()),
+  whenFull: flag('--when-full <POLICY>', 'drop-oldest or refuse', unchecked<'drop-oldest' | 'refuse'>(anyText)),
+  sync: flag(
+    '--sync <WHEN>',
+    'always, interval or never: what a receipt survives',
+    unchecked<'always' | 'interval' | 'never'>(anyText),
+  ),
+  copies: flag('--copies <N>', '2: a second node has each record, and takes over', unchecked<1 | 2>(aboveZero)),
+  strict: flag('--strict', 'two copies, and never two homes; needs a registry', boolean()),
+});
 
 /** What people and tools can ask about streams and their consumers. */
 export const operations = [
@@ -99,49 +120,26 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'define a stream',
+    summary: 'make a stream; defining it again with the same options changes nothing',
     input: fields({
       stream,
       definition: required('topics, retention and the other fields of a stream', unchecked<StreamDefinition>()),
     }),
     wire: access.define,
     http: 'POST /api/streams/{stream}/define',
-    commands: ['stream define'],
-  }),
-  defineCommand({
-    usage: 'stream define <name>',
-    summary: 'make a stream; defining it again with the same options changes nothing',
-    flags: fields({
-      topics: flag('--topic <PATTERN>', 'record events on this pattern; can be repeated', list(anyText)),
-      sources: flag(
-        '--source <[EDGE:]STREAM>',
-        'collect a stream of this cluster, of an edge, of * or of hub; can be repeated',
-        list(converted(anyText, textToSource)),
-      ),
-      ageMs: flag('--max-age <TIME>', 'delete events older than this, such as 30d', duration({ bare: 's' })),
-      bytes: flag('--max-bytes <SIZE>', 'delete the oldest events beyond this size, such as 1GB', size()),
-      events: flag('--max-events <N>', 'delete the oldest events beyond this number', aboveZero),
-      eventsPerTopic: flag('--max-per-topic <N>', 'keep only the newest events of each topic', aboveZero),
-      untilAcknowledged: flag('--until-acknowledged', 'delete what every consumer has acknowledged', boolean()),
-      whenFull: flag('--when-full <POLICY>', 'drop-oldest or refuse', unchecked<'drop-oldest' | 'refuse'>(anyText)),
-      sync: flag(
-        '--sync <WHEN>',
-        'always, interval or never: what a receipt survives',
-        unchecked<'always' | 'interval' | 'never'>(anyText),
-      ),
-      copies: flag('--copies <N>', '2: a second node has each record, and takes over', unchecked<1 | 2>(aboveZero)),
-      strict: flag('--strict', 'two copies, and never two homes; needs a registry', boolean()),
-    }),
-    run: async ({ ask, print }, { name, ageMs, bytes, events, eventsPerTopic, untilAcknowledged, ...rest }) => {
-      const retention = withoutUndefined({ ageMs, bytes, events, eventsPerTopic, untilAcknowledged });
-      const definition = Object.keys(retention).length === 0 ? rest : { ...rest, retention };
-      const info = await ask(access.define, { stream: name, definition });
-      print(info, streamToLine(info));
+    cli: {
+      usage: 'stream define <name>',
+      flags: definitionFlags,
+      send: ({ name, ageMs, bytes, events, eventsPerTopic, untilAcknowledged, ...rest }) => {
+        const retention = withoutUndefined({ ageMs, bytes, events, eventsPerTopic, untilAcknowledged });
+        return { stream: name, definition: Object.keys(retention).length === 0 ? rest : { ...rest, retention } };
+      },
+      lines: streamToLine,
     },
   }),
   defineOperation({
     ...manage,
-    summary: 'store a value',
+    summary: 'store a value (JSON or a text)',
     input: fields({ stream, value: required('any value', data()), topic, id }),
     wire: access.append,
     http: 'POST /api/streams/{stream}/append',
@@ -151,21 +149,18 @@ export const operations = [
       if (input.topic !== undefined && input.topic !== '') caller.require('publish', normalizeTopic(input.topic));
       return ask(access.append, input);
     },
-    commands: ['stream append'],
-    differs: '`topic` needs the right `publish`',
-  }),
-  defineCommand({
-    usage: 'stream append <stream> [value]',
-    summary: 'store a value (JSON or a text)',
-    flags: fields({
-      topic,
-      id,
-      headers: flag('--header <NAME=VALUE>', 'header of the event; can be repeated', pairs('header')),
-    }),
-    run: async ({ ask, print, toValue }, input) => {
-      const { sequence, repeated } = await ask(access.append, { ...input, value: toValue(input.value) });
-      print({ sequence, repeated }, repeated ? `stored before as record ${sequence}` : `stored as record ${sequence}`);
+    cli: {
+      usage: 'stream append <stream> [value]',
+      flags: fields({
+        topic,
+        id,
+        headers: flag('--header <NAME=VALUE>', 'header of the event; can be repeated', pairs('header')),
+      }),
+      send: (input, { toValue }) => ({ ...input, value: toValue(input.value) }),
+      show: ({ print }, { sequence, repeated }) =>
+        print({ sequence, repeated }, `stored ${repeated ? 'before ' : ''}as record ${sequence}`),
     },
+    differs: '`topic` needs the right `publish`',
   }),
   defineOperation({
     ...manage,
@@ -211,15 +206,12 @@ export const operations = [
     wire: access.reset,
     http: 'POST /api/streams/{stream}/reset',
     audit: ['consumer'],
-    commands: ['consumer reset'],
-  }),
-  defineCommand({
-    usage: 'consumer reset <stream> <consumer>',
-    summary: 'set the position of a consumer',
-    flags: fields({ from: flag('--from <START>', starts, having(start, { required: true })) }),
-    run: async ({ ask, terminal }, input) => {
-      await ask(access.reset, input);
-      terminal.note(`consumer ${input.consumer} goes on from ${toJson(input.from)}`);
+    cli: {
+      usage: 'consumer reset <stream> <consumer>',
+      flags: fields({ from: flag('--from <START>', starts, having(start, { required: true })) }),
+      send: (input) => input,
+      show: ({ terminal }, _done, { consumer, from }) =>
+        terminal.note(`consumer ${consumer} goes on from ${toJson(from)}`),
     },
   }),
 ];

@@ -191,6 +191,29 @@ describe('the addresses of the console', function routes() {
     }
   });
 
+  it('takes times with units, also as the start in a stream', async () => {
+    const { node, client } = await consoles.start({ data: consoles.folder() });
+    const stream = await node.streams.define('log');
+    await stream.append('a');
+    await stream.consumer('mail').acknowledge(1);
+    for (const from of ['2h', '1']) assert.match(await client.text(`streams/log/events?from=${from}`), /"value":"a"/);
+    assert.doesNotMatch(await client.text('streams/log/events?from=2999-01-01'), /"value"/);
+    await client.text('streams/log/reset', { consumer: 'mail', from: '2h' });
+    assert.match(await client.text('streams/log'), /"pending":1/);
+    node.bus.respond('/silent', () => new Promise(() => undefined));
+    for (const wait of [{ timeout: '20ms' }, { timeoutMs: '20ms' }, { timeoutMs: 20 }]) {
+      assert.match(
+        await (await client.send('request', { topic: '/silent', ...wait })).text(),
+        /deadline-exceeded.*\b20 ms/,
+      );
+    }
+    const queries = ['timeout=5s', 'timeoutMs=5s', 'timeoutMs=5000', 'timeout=5', 'timeoutMs=soon'];
+    assert.deepEqual(
+      await Promise.all(queries.map((query) => client.status(`members?${query}`))),
+      [200, 200, 200, 400, 400],
+    );
+  });
+
   it('finds a rare event among many in a tap', async () => {
     const { node, client } = await consoles.start();
     const { data } = await client.first('live?topic=/a&limit=1&search=rare', undefined, () => {

@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict';
+import { findAction, findSubject } from '../../src/host/operations/audit-rule.js';
+import { defineOperation, type Operation } from '../../src/host/operations/operation.js';
+import { eachPage, takeRows } from '../../src/host/operations/paging.js';
+import { contractOf, defineWire } from '../../src/host/operations/wire.js';
+import { call } from '../../src/index.js';
+import { loadOperations } from '../../src/node/all-operations.js';
+
+describe('a declared operation', () => {
+  const service = { name: 'scalebus.lamps', version: '1.0.0' } as const;
+  const wire = defineWire(service, 'off', call());
+
+  it('gives its method to the contract of its service, and to no other', () => {
+    const other = defineWire({ name: 'scalebus.doors', version: '1.0.0' }, 'open', call());
+    const entries = [defineOperation({ summary: '', wire }), defineOperation({ summary: '', wire: other })];
+    assert.deepEqual(Object.keys(contractOf(service, entries).methods), ['off']);
+  });
+
+  it('is recorded if it is a POST, unless it says that it only tries', () => {
+    const post = { summary: '', wire, http: 'POST /api/lamps/off' } as const;
+    assert.deepEqual(defineOperation(post).audit, { action: 'lamps/off', subject: [] });
+    assert.equal(defineOperation({ ...post, audit: false }).audit, undefined);
+    assert.equal(defineOperation({ ...post, http: 'GET /api/lamps' }).audit, undefined);
+  });
+
+  it('shows the audit log only the inputs that it names', () => {
+    const rule = { action: 'lamps/{room}', subject: ['lamp', 'more', ['on', 'on', 'off']] } as const;
+    const input = { room: 'hall', lamp: 'l1', on: false, password: 'hidden' };
+    assert.deepEqual([findAction(rule, input), findSubject(rule, input, undefined)], ['lamps/hall', 'l1 off']);
+    assert.equal(findSubject(rule, ['l1', { text: 'hidden' }], undefined), 'l1');
+    assert.equal(findSubject({ action: 'backup', subject: ['at'] }, 'an id', undefined, 'n1'), 'n1');
+  });
+});
+
+describe('the operations of all features', function all() {
+  this.timeout(60_000);
+  let operations: readonly Operation[];
+  before(async () => {
+    operations = (await loadOperations()).filter((entry) => entry.kind === 'operation');
+  });
+
+  it('have an address each only once', () => {
+    const addresses = operations.flatMap(({ http }) => http ?? []);
+    assert.ok(addresses.length > 60);
+    assert.equal(new Set(addresses).size, addresses.length);
+  });
+
+  it('need more than the right view for a POST', () => {
+    const weak = operations.filter(({ http, right }) => http?.startsWith('POST') === true && right?.[0] === 'view');
+    assert.deepEqual(weak, []);
+  });
+
+  it('record a change of a method also for guests', () => {
+    const changes = operations.filter(({ right, audit }) => right !== undefined && audit !== undefined);
+    assert.deepEqual(
+      changes.filter(({ wire }) => wire === undefined).map(({ http }) => http),
+      // The command line reports the first two itself, and applies rules as resources.
+      ['POST /api/registry/put', 'POST /api/registry/delete', 'POST /api/rules/apply'],
+    );
+  });
+});
+
+describe('paging', () => {
+  it('takes at most the wanted rows, and says whether there are more', async () => {
+    assert.deepEqual(await takeRows([1, 2, 3], 2), { rows: [1, 2], hasMore: true });
+    assert.deepEqual(await takeRows([1, 2], 2), { rows: [1, 2], hasMore: false });
+    assert.equal((await takeRows(Array.from({ length: 600 }), 9999)).rows.length, 500);
+  });
+
+  it('asks for each page after the one before it', async () => {
+    const nexts: Record<string, string> = { '': 'a', a: 'b' };
+    const asked: string[] = [];
+    for await (const { after } of eachPage(async (given) => ({ after: given, next: nexts[given] }))) asked.push(after);
+    assert.deepEqual(asked, ['', 'a', 'b']);
+  });
+});
