@@ -3,22 +3,11 @@ import { ClusterError, mayHaveRun } from '../../core/errors.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
 import { groupCases } from './bus-groups.js';
 import { BusTestContext, hasCode, type BusFixture, type BusCases } from './bus-context.js';
-import type { TestRunner } from './suite.js';
+import { describeCases, type TestRunner, useFixture } from './suite.js';
 
 /** Tests that every implementation of `BusApi` must pass, on one node and on several. */
 export function checkBus(runner: TestRunner, name: string, make: () => Promise<BusFixture>): void {
-  runner.describe(`${name} as bus`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const setup = new BusTestContext(await make());
-        try {
-          await check(setup);
-        } finally {
-          await setup.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `${name} as bus`, cases, async (check) => useFixture(new BusTestContext(await make()), check));
 }
 
 const cases: BusCases = {

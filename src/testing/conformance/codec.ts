@@ -13,7 +13,6 @@ export function checkCodec(runner: TestRunner, name: string, make: () => Codec, 
     runner.it('returns equal values', async () => {
       const codec = make();
       for (const value of samples(range)) assert.deepEqual(codec.decode(codec.encode(value)), value);
-      await Promise.resolve();
     });
 
     runner.it('does not keep the bytes that it decodes', async () => {
@@ -24,7 +23,6 @@ export function checkCodec(runner: TestRunner, name: string, make: () => Codec, 
         bytes.fill(0xff);
         assert.deepEqual(decoded, value);
       }
-      await Promise.resolve();
     });
 
     runner.it('refuses what it cannot carry with invalid-value', async () => {
@@ -36,7 +34,6 @@ export function checkCodec(runner: TestRunner, name: string, make: () => Codec, 
       circle['self'] = circle;
       assert.throws(() => codec.encode(circle), isInvalidValue);
       assert.throws(() => codec.encode({ list: [{ bad: () => 1 }] }), /list\[0\]\.bad/);
-      await Promise.resolve();
     });
 
     runner.it('turns random bytes into a value or invalid-value', async () => {
@@ -50,7 +47,6 @@ export function checkCodec(runner: TestRunner, name: string, make: () => Codec, 
         }
         for (let round = 0; round < 200; round += 1) decodeQuietly(codec, damage(bytes, random));
       }
-      await Promise.resolve();
     });
   });
 }
@@ -75,7 +71,6 @@ export function checkLaneCodec(runner: TestRunner, name: string, make: () => Lan
         framed.set(bytes, 3);
         assert.deepEqual(decoder.decode(framed, 3, 3 + bytes.length), value);
       }
-      await Promise.resolve();
     });
 
     runner.it('serves two lanes from one encoding, one of which came later', async () => {
@@ -88,7 +83,6 @@ export function checkLaneCodec(runner: TestRunner, name: string, make: () => Lan
         assert.ok(late.define(encoder.definition(index)));
       }
       assert.deepEqual(late.decode(bytes, 0, bytes.length), { shape: 7, twice: true });
-      await Promise.resolve();
     });
 
     runner.it('keeps its definitions bounded whatever shapes come', async () => {
@@ -104,7 +98,6 @@ export function checkLaneCodec(runner: TestRunner, name: string, make: () => Lan
         assert.deepEqual(decoder.decode(bytes, 0, bytes.length), value);
       }
       assert.ok(encoder.definitionCount <= 1024, String(encoder.definitionCount));
-      await Promise.resolve();
     });
 
     runner.it('refuses definitions and values from an unknown sender', async () => {
@@ -121,7 +114,6 @@ export function checkLaneCodec(runner: TestRunner, name: string, make: () => Lan
         }
       }
       assert.ok(decoder.definitionCount <= 1024);
-      await Promise.resolve();
     });
   });
 }

@@ -8,7 +8,8 @@ import type {
   Connections,
   ConnectionServer,
 } from '../../io/transport/connections.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
+import { sameBytes } from '../../core/bytes.js';
 
 /** Two networks that can reach each other, created for each test. */
 export interface ConnectionsFixture extends Waiter {
@@ -32,18 +33,9 @@ export interface ConnectionsFixture extends Waiter {
  * waits for it.
  */
 export function checkConnections(runner: TestRunner, name: string, make: () => Promise<ConnectionsFixture>): void {
-  runner.describe(`${name} as connections`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const network = new TestNetwork(await make());
-        try {
-          await check(network);
-        } finally {
-          await network.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `${name} as connections`, cases, async (check) =>
+    useFixture(new TestNetwork(await make()), check),
+  );
 }
 
 type Case = (network: TestNetwork) => Promise<void>;
@@ -70,7 +62,7 @@ const cases: Readonly<Record<string, Case>> = {
     }
     left.connection.write(new Uint8Array(0));
     await network.until(() => right.length === sent.length);
-    assert.ok(sameContent(right.bytes(), sent));
+    assert.ok(sameBytes(right.bytes(), sent));
   },
 
   'keeps bytes that came before the first listener': async (network) => {
@@ -83,7 +75,7 @@ const cases: Readonly<Record<string, Case>> = {
     const right = new RecordingEnd(accepted);
     assert.equal(right.length, 0, 'nothing is delivered inside listen');
     await network.until(() => right.length === 1000);
-    assert.ok(sameContent(right.bytes(), pattern(1000)));
+    assert.ok(sameBytes(right.bytes(), pattern(1000)));
   },
 
   'reports refused if nothing listens': async (network) => {
@@ -114,7 +106,7 @@ const cases: Readonly<Record<string, Case>> = {
     await network.until(() => right.length === flood.length);
     await network.until(() => left.drains === 1);
     assert.equal(left.connection.bufferedBytes, 0);
-    assert.ok(sameContent(right.bytes(), flood));
+    assert.ok(sameBytes(right.bytes(), flood));
   },
 
   'can be paused inside a delivery': async (network) => {
@@ -129,7 +121,7 @@ const cases: Readonly<Record<string, Case>> = {
     right.onBytes = undefined;
     right.connection.resume();
     await network.until(() => right.length === sent.length);
-    assert.ok(sameContent(right.bytes(), sent));
+    assert.ok(sameBytes(right.bytes(), sent));
   },
 
   'ends in order: everything sent arrives, then both sides are told once': async (network) => {
@@ -140,7 +132,7 @@ const cases: Readonly<Record<string, Case>> = {
     left.connection.end();
     left.connection.write(Uint8Array.of(9));
     await network.until(() => left.ends.length > 0 && right.ends.length > 0);
-    assert.ok(sameContent(right.bytes(), sent));
+    assert.ok(sameBytes(right.bytes(), sent));
     await network.quiet(() => left.ends.length + right.ends.length);
     assert.deepEqual([left.ends, right.ends], [['ended'], ['ended']]);
     right.connection.write(Uint8Array.of(9));
@@ -157,7 +149,7 @@ const cases: Readonly<Record<string, Case>> = {
     right.connection.write(sent);
     left.connection.end();
     await network.until(() => left.ends.length > 0 && right.ends.length > 0);
-    assert.ok(sameContent(left.bytes(), sent));
+    assert.ok(sameBytes(left.bytes(), sent));
     assert.deepEqual([left.ends, right.ends], [['ended'], ['ended']]);
   },
 
@@ -364,7 +356,10 @@ class TestNetwork {
   }
 }
 
-/** Bytes without repeated sequences, so that swapped, missing or repeated data is noticed. */
+/**
+ * Bytes without repeated sequences, so that swapped, missing or repeated data is noticed. Compare them with `sameBytes`: `deepEqual` of a
+ * megabyte takes seconds to print a difference.
+ */
 function pattern(length: number): Uint8Array {
   const bytes = new Uint8Array(length);
   for (let index = 0, state = 1; index < length; index += 1) {
@@ -372,9 +367,4 @@ function pattern(length: number): Uint8Array {
     bytes[index] = state >>> 16;
   }
   return bytes;
-}
-
-function sameContent(left: Uint8Array, right: Uint8Array): boolean {
-  // `deepEqual` of a megabyte takes seconds to print a difference.
-  return left.length === right.length && left.every((byte, index) => byte === right[index]);
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type Address, addressToText } from '../../core/address.js';
 import { datagramBytesMax } from '../../core/limits.js';
 import type { Datagrams, DatagramSocket } from '../../io/transport/datagrams.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 
 /** Two networks that can reach each other, created for each test. */
 export interface DatagramsFixture extends Waiter {
@@ -16,18 +16,9 @@ export interface DatagramsFixture extends Waiter {
 
 /** Tests that every implementation of `Datagrams` must pass. Run them without faults: no datagram may be lost. */
 export function checkDatagrams(runner: TestRunner, name: string, make: () => Promise<DatagramsFixture>): void {
-  runner.describe(`${name} as datagrams`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const network = new TestNetwork(await make());
-        try {
-          await check(network);
-        } finally {
-          await network.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `${name} as datagrams`, cases, async (check) =>
+    useFixture(new TestNetwork(await make()), check),
+  );
 }
 
 type Case = (network: TestNetwork) => Promise<void>;

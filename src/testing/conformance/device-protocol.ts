@@ -8,7 +8,7 @@ import type {
   DeviceRef,
   TransportMessage,
 } from '../../features/devices/api/device.js';
-import type { TestRunner } from './suite.js';
+import { describeCases, type TestRunner } from './suite.js';
 
 /** A protocol, and messages of its devices. */
 export interface DeviceProtocolFixture {
@@ -27,9 +27,7 @@ export interface DeviceProtocolFixture {
 
 /** Tests that every device protocol must pass. */
 export function checkDeviceProtocol(runner: TestRunner, name: string, make: () => DeviceProtocolFixture): void {
-  runner.describe(`${name} as a device protocol`, () => {
-    for (const [title, check] of Object.entries(cases)) runner.it(title, async () => check(make()));
-  });
+  describeCases(runner, `${name} as a device protocol`, cases, (check) => check(make()));
 }
 
 const cases: Readonly<Record<string, (fixture: DeviceProtocolFixture) => void>> = {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Files } from '../../io/storage/files.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 
 /** An empty data folder, made anew for each test. */
 export interface FilesFixture extends Waiter {
@@ -12,18 +12,9 @@ export interface FilesFixture extends Waiter {
 
 /** What every implementation of `Files` must do while the disk is sound. */
 export function checkFiles(runner: TestRunner, name: string, make: () => Promise<FilesFixture>): void {
-  runner.describe(`${name} as files`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const fixture = await make();
-        try {
-          await fixture.settle(check(fixture.files, fixture));
-        } finally {
-          await fixture.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `${name} as files`, cases, async (check) =>
+    useFixture(await make(), (fixture) => fixture.settle(check(fixture.files, fixture))),
+  );
 }
 
 type Case = (files: Files, fixture: FilesFixture) => Promise<void>;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { emptyBytes } from '../../core/bytes.js';
 import type { PayloadView } from '../../core/payload-view.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { bytesToText } from '../../core/text.js';
 import type {
   IncomingStream,
   Interaction,
@@ -178,11 +178,6 @@ export class RecordingSink implements StreamSink {
 /** Creates a request with defaults. */
 export function request(fields: Partial<StreamRequest> & { readonly interaction: Interaction }): StreamRequest {
   return { kind: 'rpc', metadata: emptyBytes, data: emptyBytes, credit: 1, ...fields };
-}
-
-/** UTF-8 bytes. */
-export function text(value: string): Uint8Array {
-  return textToBytes(value);
 }
 
 /** A payload as `metadata|data`. Long data appears as its length. */

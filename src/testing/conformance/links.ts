@@ -1,25 +1,17 @@
 import assert from 'node:assert/strict';
 import { emptyBytes, sameBytes } from '../../core/bytes.js';
-import { bytesToText } from '../../core/text.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
 import { streamErrorCodes } from '../../cluster/link/api.js';
-import { type LinksFixture, LinkPair, pattern, RecordingSink, request, text, textOf } from './link-pair.js';
-import type { TestRunner } from './suite.js';
+import { type LinksFixture, LinkPair, pattern, RecordingSink, request, textOf } from './link-pair.js';
+import { describeCases, type TestRunner, useFixture } from './suite.js';
 
 /** Tests that every implementation of `Links` must pass. */
 export function checkLinks(runner: TestRunner, name: string, make: () => Promise<LinksFixture>): void {
-  runner.describe(`${name} as links`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const fixture = await make();
-        const pair = new LinkPair(fixture);
-        try {
-          if (fixture.cannot?.[title] === undefined) await check(pair);
-        } finally {
-          await fixture.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `${name} as links`, cases, async (check, title) =>
+    useFixture(await make(), async (fixture) => {
+      if (fixture.cannot?.[title] === undefined) await check(new LinkPair(fixture));
+    }),
+  );
 }
 
 type Case = (pair: LinkPair) => Promise<void>;
@@ -42,11 +34,11 @@ const cases: Readonly<Record<string, Case>> = {
       seen.push(
         `${incoming.interaction} ${incoming.metadataForm} ${textOf(incoming.payload)} ${incoming.stream.credit}`,
       );
-      incoming.stream.nextAndComplete(text('answer'), text('pong'));
+      incoming.stream.nextAndComplete(textToBytes('answer'), textToBytes('pong'));
       return new RecordingSink();
     });
     const ear = new RecordingSink();
-    pair.open(left, { interaction: 'response', metadata: text('who'), data: text('ping') }, ear);
+    pair.open(left, { interaction: 'response', metadata: textToBytes('who'), data: textToBytes('ping') }, ear);
     await pair.until(() => ear.isOver);
     assert.deepEqual(ear.heard, ['next answer|pong', 'complete']);
     assert.deepEqual(seen, ['response scalebus who|ping 1']);
@@ -60,7 +52,9 @@ const cases: Readonly<Record<string, Case>> = {
         return new RecordingSink();
       });
     }
-    const ears = [left, right].flatMap((link) => [1, 2, 3].map((count) => pair.ask(link, text(`${link.id} ${count}`))));
+    const ears = [left, right].flatMap((link) =>
+      [1, 2, 3].map((count) => pair.ask(link, textToBytes(`${link.id} ${count}`))),
+    );
     await pair.until(() => ears.every((ear) => ear.isOver));
     for (const ear of ears) assert.equal(ear.heard[1], 'complete');
   },
@@ -88,7 +82,7 @@ const cases: Readonly<Record<string, Case>> = {
       return new RecordingSink();
     });
     for (let count = 0; count < 100; count += 1) {
-      pair.open(left, { interaction: 'fire-and-forget', data: text(`${count}`) }, new RecordingSink());
+      pair.open(left, { interaction: 'fire-and-forget', data: textToBytes(`${count}`) }, new RecordingSink());
     }
     await pair.until(() => seen.length === 100);
     assert.equal(seen[99], '|99');
@@ -97,7 +91,9 @@ const cases: Readonly<Record<string, Case>> = {
   'sends no more of a stream than was asked for': async (pair) => {
     const { left } = await pair.links();
     let count = 0;
-    pair.serve('rpc', (incoming) => pair.produce(incoming, () => (count < 10 ? text(`${(count += 1)}`) : undefined)));
+    pair.serve('rpc', (incoming) =>
+      pair.produce(incoming, () => (count < 10 ? textToBytes(`${(count += 1)}`) : undefined)),
+    );
     const ear = new RecordingSink();
     const stream = pair.open(left, { interaction: 'stream', credit: 3 }, ear);
     await pair.until(() => ear.items === 3);
@@ -118,7 +114,7 @@ const cases: Readonly<Record<string, Case>> = {
     const far = new RecordingSink();
     const opened = pair.incoming('rpc', far);
     const near = new RecordingSink();
-    const stream = pair.open(left, { interaction: 'channel', credit: 2, data: text('first') }, near);
+    const stream = pair.open(left, { interaction: 'channel', credit: 2, data: textToBytes('first') }, near);
     assert.equal(stream.credit, 0);
     await pair.until(() => opened.stream !== undefined);
     const other = opened.stream ?? stream;
@@ -126,10 +122,10 @@ const cases: Readonly<Record<string, Case>> = {
     other.request(2);
     await pair.until(() => near.heard.includes('credit'));
     assert.equal(stream.credit, 2);
-    stream.next(emptyBytes, text('a'));
-    stream.nextAndComplete(emptyBytes, text('b'));
+    stream.next(emptyBytes, textToBytes('a'));
+    stream.nextAndComplete(emptyBytes, textToBytes('b'));
     await pair.until(() => far.heard.includes('complete'));
-    other.next(emptyBytes, text('x'));
+    other.next(emptyBytes, textToBytes('x'));
     await pair.until(() => near.items === 1);
     other.complete();
     await pair.until(() => near.isOver);
@@ -140,7 +136,7 @@ const cases: Readonly<Record<string, Case>> = {
   'carries a failure with its code and data': async (pair) => {
     const { left } = await pair.links();
     pair.serve('rpc', (incoming) => {
-      incoming.stream.fail(0x301, text('no'));
+      incoming.stream.fail(0x301, textToBytes('no'));
       return new RecordingSink();
     });
     for (const interaction of ['response', 'stream', 'channel'] as const) {
@@ -153,7 +149,7 @@ const cases: Readonly<Record<string, Case>> = {
 
   'refuses what nobody takes as not executed': async (pair) => {
     const { left } = await pair.links();
-    const ear = pair.ask(left, text('?'));
+    const ear = pair.ask(left, textToBytes('?'));
     await pair.until(() => ear.isOver);
     assert.equal(ear.fault?.kind === 'remote' ? ear.fault.code : 0, streamErrorCodes.rejected);
   },
@@ -166,9 +162,9 @@ const cases: Readonly<Record<string, Case>> = {
     const stream = pair.open(left, { interaction: 'stream', credit: 10 }, near);
     await pair.until(() => opened.stream !== undefined);
     stream.cancel();
-    opened.stream?.next(emptyBytes, text('late'));
+    opened.stream?.next(emptyBytes, textToBytes('late'));
     await pair.until(() => far.heard.includes('cancel'));
-    opened.stream?.next(emptyBytes, text('later'));
+    opened.stream?.next(emptyBytes, textToBytes('later'));
     await pair.rest();
     assert.deepEqual(near.heard, []);
     assert.deepEqual(far.heard, ['cancel']);
@@ -183,7 +179,7 @@ const cases: Readonly<Record<string, Case>> = {
     opened.stream?.cancel();
     await pair.until(() => near.heard.includes('cancel'));
     assert.equal(stream.credit, 0);
-    opened.stream?.nextAndComplete(emptyBytes, text('still'));
+    opened.stream?.nextAndComplete(emptyBytes, textToBytes('still'));
     await pair.until(() => near.isOver);
     assert.deepEqual(near.heard, ['cancel', 'next |still', 'complete']);
   },
@@ -204,7 +200,7 @@ const cases: Readonly<Record<string, Case>> = {
       incoming.stream.nextAndComplete(emptyBytes, pattern(17 * 1024 * 1024));
       return new RecordingSink();
     });
-    const ear = pair.ask(left, text('more than 16 MiB, please'));
+    const ear = pair.ask(left, textToBytes('more than 16 MiB, please'));
     await pair.until(() => ear.isOver);
     assert.equal(ear.last.length, 17 * 1024 * 1024);
   },
@@ -279,7 +275,7 @@ const cases: Readonly<Record<string, Case>> = {
 
   'proves that a request was never written': async (pair) => {
     const { left } = await pair.links();
-    const ear = pair.ask(left, text('not yet flushed'));
+    const ear = pair.ask(left, textToBytes('not yet flushed'));
     const long = pair.ask(left, pattern(1_000_000));
     left.close('reset');
     assert.deepEqual(ear.heard, [], 'nothing is told inside close');
@@ -306,8 +302,8 @@ const cases: Readonly<Record<string, Case>> = {
     bad.onItem = () => {
       throw new Error('on purpose');
     };
-    pair.open(left, { interaction: 'response', data: text('bad') }, bad);
-    const good = pair.ask(left, text('good'));
+    pair.open(left, { interaction: 'response', data: textToBytes('bad') }, bad);
+    const good = pair.ask(left, textToBytes('good'));
     await pair.until(() => good.isOver);
     assert.deepEqual(good.heard, ['next |good', 'complete']);
     assert.ok(left.up);
@@ -317,7 +313,7 @@ const cases: Readonly<Record<string, Case>> = {
     const { left } = await pair.links();
     pair.echo('rpc');
     const ear = new RecordingSink();
-    const stream = pair.open(left, { interaction: 'response', data: text('x') }, ear);
+    const stream = pair.open(left, { interaction: 'response', data: textToBytes('x') }, ear);
     await pair.until(() => ear.isOver);
     stream.request(5);
     stream.cancel();
@@ -347,7 +343,7 @@ const cases: Readonly<Record<string, Case>> = {
         address: pair.fixture.rightAddress,
         name,
         kind: 'swim',
-        data: text('hi'),
+        data: textToBytes('hi'),
         timeoutMs: 5000,
       } as const;
       left.exchange(exchange, (answer) => {
@@ -374,7 +370,7 @@ const cases: Readonly<Record<string, Case>> = {
       address: pair.fixture.rightAddress,
       name: right.self.name,
       kind: 'swim',
-      data: text('hi'),
+      data: textToBytes('hi'),
       timeoutMs: 200,
     } as const;
     left.exchange(exchange, (answer) => {

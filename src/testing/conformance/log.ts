@@ -3,7 +3,7 @@ import { bytesToText, textToBytes } from '../../core/text.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { RecordWriter } from '../../io/storage/machine/record-writer.js';
 import type { Durability, GapBatch, Log, LogOptions, LogReader, Logs } from '../../io/storage/log.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 
 /** An empty set of logs, made anew for each test. */
 export interface LogsFixture extends Waiter {
@@ -15,18 +15,9 @@ export interface LogsFixture extends Waiter {
 
 /** What every implementation of `Logs` must do while the disk is sound. */
 export function checkLogs(runner: TestRunner, name: string, make: () => Promise<LogsFixture>): void {
-  runner.describe(`${name} as logs`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const fixture = await make();
-        try {
-          await fixture.settle(check(fixture.logs, fixture));
-        } finally {
-          await fixture.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `${name} as logs`, cases, async (check) =>
+    useFixture(await make(), (fixture) => fixture.settle(check(fixture.logs, fixture))),
+  );
 }
 
 type Case = (logs: Logs, fixture: LogsFixture) => Promise<void>;

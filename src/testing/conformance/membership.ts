@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { memberMetadataBytesMax } from '../../core/limits.js';
 import type { MemberEvent, Membership } from '../../cluster/membership/api.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 
 /** A cluster of up to three nodes that know each other's addresses, created for each test. */
 export interface MembershipFixture extends Waiter {
@@ -19,18 +19,7 @@ export interface MembershipFixture extends Waiter {
 
 /** Tests that every implementation of `Membership` must pass. */
 export function checkMembership(runner: TestRunner, name: string, make: () => Promise<MembershipFixture>): void {
-  runner.describe(`${name} as a membership`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const fixture = await make();
-        try {
-          await check(fixture);
-        } finally {
-          await fixture.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `${name} as a membership`, cases, async (check) => useFixture(await make(), check));
 }
 
 const cases: Readonly<Record<string, (fixture: MembershipFixture) => Promise<void>>> = {

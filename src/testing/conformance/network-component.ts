@@ -8,7 +8,7 @@ import type {
   NetworkComponent,
   TransportMessage,
 } from '../../features/devices/api/device.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 
 /** A component that was not started, and devices that can reach it. */
 export interface NetworkComponentFixture extends Waiter {
@@ -46,18 +46,9 @@ export function checkNetworkComponent(
   make: () => Promise<NetworkComponentFixture>,
   { lacks = [] }: { readonly lacks?: readonly TransportFeature[] } = {},
 ): void {
-  runner.describe(`${name} as a network component`, () => {
-    for (const [title, check] of Object.entries(selectCases(lacks))) {
-      runner.it(title, async () => {
-        const fixture = await make();
-        try {
-          await check(fixture, new Owner());
-        } finally {
-          await fixture.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `${name} as a network component`, selectCases(lacks), async (check) =>
+    useFixture(await make(), (fixture) => check(fixture, new Owner())),
+  );
 }
 
 type Case = (fixture: NetworkComponentFixture, owner: Owner) => Promise<void>;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { ClusterError } from '../../core/errors.js';
 import type { PlacedRole, Placement, PlacementRole } from '../../state/placement/api.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { describeCases, type TestRunner, type Waiter } from './suite.js';
 
 /** The placements of a new cluster of one node or more. */
 export interface PlacementFixture extends Waiter {
@@ -88,11 +88,7 @@ export function checkPlacement(
   create: () => Promise<PlacementFixture>,
   options: Partial<PlacementRole> = {},
 ): void {
-  runner.describe(`${name} as a placement`, () => {
-    for (const [title, check] of Object.entries(checks)) {
-      runner.it(title, async () => check(await join(await create(), options)));
-    }
-  });
+  describeCases(runner, `${name} as a placement`, checks, async (check) => check(await join(await create(), options)));
 }
 
 async function join(fixture: PlacementFixture, options: Partial<PlacementRole>): Promise<Joined> {

@@ -7,7 +7,7 @@ import type { RegistryWrite } from '../../state/registry/api/registry-backend.js
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';
 import { type RegistryFixture, RegistryTest } from '../../state/registry/sim/registry-fixture.js';
 import { RegistryLoad } from '../../state/registry/sim/registry-load.js';
-import type { TestRunner } from './suite.js';
+import { describeCases, type TestRunner } from './suite.js';
 
 type Cases = Readonly<Record<string, (test: RegistryTest, a: Registry) => Promise<void>>>;
 
@@ -17,16 +17,17 @@ export function checkRegistry(
   name: string,
   create: () => RegistryFixture | Promise<RegistryFixture>,
 ): void {
-  runner.describe(`${name} as a registry`, () => {
-    for (const [title, body] of Object.entries({ ...keyCases, ...sessionCases, ...lockCases, ...loadCases })) {
-      runner.it(title, async () => {
-        const fixture = await create();
-        const test = new RegistryTest(fixture, fixture.simulator ?? new NodeClock());
-        const running = test.run(body);
-        await (fixture.simulator?.settle(running, testMsMax) ?? inRealTime(running));
-      });
-    }
-  });
+  describeCases(
+    runner,
+    `${name} as a registry`,
+    { ...keyCases, ...sessionCases, ...lockCases, ...loadCases },
+    async (body) => {
+      const fixture = await create();
+      const test = new RegistryTest(fixture, fixture.simulator ?? new NodeClock());
+      const running = test.run(body);
+      await (fixture.simulator?.settle(running, testMsMax) ?? inRealTime(running));
+    },
+  );
 }
 
 const testMsMax = 600_000;

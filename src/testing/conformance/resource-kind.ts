@@ -3,7 +3,7 @@ import { must } from '../../core/assert.js';
 import { openDocument } from '../../state/resources/api/open-document.js';
 import { readSources, refuseFaults } from '../../state/resources/read-sources.js';
 import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import type { TestRunner } from './suite.js';
+import { describeCases, type TestRunner } from './suite.js';
 
 /** A kind, with the YAML of three documents that have the same name. */
 export interface ResourceKindFixture {
@@ -18,16 +18,12 @@ export interface ResourceKindFixture {
 
 /** Tests that a kind must pass if its resources end with their documents. */
 export function checkResourceKind(runner: TestRunner, name: string, make: () => Promise<ResourceKindFixture>): void {
-  runner.describe(`${name} as a kind of resources`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const fixture = await make();
-        try {
-          await check(fixture);
-        } finally {
-          await fixture.close();
-        }
-      });
+  describeCases(runner, `${name} as a kind of resources`, cases, async (check) => {
+    const fixture = await make();
+    try {
+      await check(fixture);
+    } finally {
+      await fixture.close();
     }
   });
 }

@@ -4,23 +4,16 @@ import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { mayHaveRun } from '../../core/errors.js';
 import { payloadBytesMax } from '../../core/limits.js';
 import { collect, rejected, type RpcFixture } from './rpc-fixture.js';
-import type { TestRunner } from './suite.js';
+import { describeCases, type TestRunner, useFixture } from './suite.js';
 
 /** Tests of the limits of calls, over every implementation of `Links`. */
 export function checkRpcBounds(runner: TestRunner, name: string, make: () => Promise<RpcFixture>): void {
-  runner.describe(`the bounds of calls over ${name}`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const fixture = await make();
-        try {
-          await check(fixture);
-          await fixture.until(() => fixture.streamCount() === 0);
-        } finally {
-          await fixture.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `the bounds of calls over ${name}`, cases, async (check) =>
+    useFixture(await make(), async (fixture) => {
+      await check(fixture);
+      await fixture.until(() => fixture.streamCount() === 0);
+    }),
+  );
 }
 
 const bounds = defineService('conformance.bounds', {

@@ -4,24 +4,20 @@ import { mayHaveRun } from '../../core/errors.js';
 import { checkRpcBounds } from './rpc-bounds.js';
 import { collect, expectCode, rejected, type RpcFixture } from './rpc-fixture.js';
 import { sample, Served } from './rpc-served.js';
-import type { TestRunner } from './suite.js';
+import { describeCases, type TestRunner } from './suite.js';
 
 /** Tests that calls must pass over every implementation of `Links`. */
 export function checkRpc(runner: TestRunner, name: string, make: () => Promise<RpcFixture>): void {
-  runner.describe(`calls over ${name}`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const fixture = await make();
-        const served = new Served(fixture);
-        try {
-          await fixture.settle(fixture.one.whenAvailable(sample));
-          await check(toPlace(fixture), served);
-          await fixture.until(() => fixture.streamCount() === 0);
-        } finally {
-          served.release();
-          await fixture.stop();
-        }
-      });
+  describeCases(runner, `calls over ${name}`, cases, async (check) => {
+    const fixture = await make();
+    const served = new Served(fixture);
+    try {
+      await fixture.settle(fixture.one.whenAvailable(sample));
+      await check(toPlace(fixture), served);
+      await fixture.until(() => fixture.streamCount() === 0);
+    } finally {
+      served.release();
+      await fixture.stop();
     }
   });
   checkRpcBounds(runner, name, make);

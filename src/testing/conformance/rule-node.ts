@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { RuleMessage, RuleNode } from '../../features/rules/api.js';
-import type { TestRunner } from './suite.js';
+import { describeCases, type TestRunner } from './suite.js';
 
 /** A new rule node, and what it does with messages. */
 export interface RuleNodeFixture {
@@ -15,9 +15,7 @@ export interface RuleNodeFixture {
 
 /** Tests that every rule node must pass. */
 export function checkRuleNode(runner: TestRunner, name: string, make: () => RuleNodeFixture): void {
-  runner.describe(`${name} as a rule node`, () => {
-    for (const [title, check] of Object.entries(cases)) runner.it(title, async () => check(make()));
-  });
+  describeCases(runner, `${name} as a rule node`, cases, (check) => check(make()));
 }
 
 /** Creates a message for a rule node, with defaults for what a test does not need. */

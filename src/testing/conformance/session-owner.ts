@@ -8,7 +8,7 @@ import type {
   SessionRefusal,
   SessionRequest,
 } from '../../features/devices/api/session-owner.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { describeCases, type TestRunner, type Waiter } from './suite.js';
 
 /** An owner that admits every client. */
 export interface SessionOwnerFixture extends Waiter {
@@ -17,9 +17,7 @@ export interface SessionOwnerFixture extends Waiter {
 
 /** Tests that every owner of MQTT sessions must pass. */
 export function checkSessionOwner(runner: TestRunner, name: string, make: () => SessionOwnerFixture): void {
-  runner.describe(`${name} as an owner of sessions`, () => {
-    for (const [title, check] of Object.entries(cases)) runner.it(title, async () => check(make()));
-  });
+  describeCases(runner, `${name} as an owner of sessions`, cases, (check) => check(make()));
 }
 
 const cases: Readonly<Record<string, (fixture: SessionOwnerFixture) => Promise<void>>> = {

@@ -1,16 +1,14 @@
 import assert from 'node:assert/strict';
 import { must } from '../../core/assert.js';
 import type { DeviceClient, DeviceRef, Sessions } from '../../features/devices/api/device.js';
-import type { TestRunner } from './suite.js';
+import { describeCases, type TestRunner } from './suite.js';
 
 /**
  * Tests that every table of sessions must pass. Each test gets an empty table for 5,000 sessions, 100 for each
  * client.
  */
 export function checkSessions(runner: TestRunner, name: string, make: () => Sessions): void {
-  runner.describe(`${name} as a table of sessions`, () => {
-    for (const [title, check] of Object.entries(cases)) runner.it(title, async () => check(make()));
-  });
+  describeCases(runner, `${name} as a table of sessions`, cases, (check) => check(make()));
 }
 
 const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {

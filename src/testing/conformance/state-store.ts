@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { StateStore, StateTable } from '../../io/storage/state-store.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 
 /** An empty store, made anew for each test. */
 export interface StateStoreFixture extends Waiter {
@@ -13,18 +13,9 @@ export interface StateStoreFixture extends Waiter {
 
 /** What every implementation of `StateStore` must do while the disk is sound. */
 export function checkStateStore(runner: TestRunner, name: string, make: () => Promise<StateStoreFixture>): void {
-  runner.describe(`${name} as a state store`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const fixture = await make();
-        try {
-          await fixture.settle(check(fixture.store, fixture));
-        } finally {
-          await fixture.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `${name} as a state store`, cases, async (check) =>
+    useFixture(await make(), (fixture) => fixture.settle(check(fixture.store, fixture))),
+  );
 }
 
 type Case = (store: StateStore, fixture: StateStoreFixture) => Promise<void>;

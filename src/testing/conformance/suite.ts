@@ -4,6 +4,30 @@ export interface TestRunner {
   it(name: string, body: () => Promise<void>): void;
 }
 
+/** Declares a suite with one test for each of the cases, which are named by their titles. `run` gives a case what it needs. */
+export function describeCases<Case>(
+  runner: TestRunner,
+  name: string,
+  cases: Readonly<Record<string, Case>>,
+  run: (check: Case, title: string) => Promise<void> | void,
+): void {
+  runner.describe(name, () => {
+    for (const [title, check] of Object.entries(cases)) runner.it(title, async () => run(check, title));
+  });
+}
+
+/** Uses a fixture and stops it, also if the test fails. */
+export async function useFixture<Fixture extends { stop(): Promise<void> }>(
+  fixture: Fixture,
+  use: (fixture: Fixture) => Promise<void>,
+): Promise<void> {
+  try {
+    await use(fixture);
+  } finally {
+    await fixture.stop();
+  }
+}
+
 /** How a suite waits: in real time by checking again, in a simulation by letting simulated time pass. */
 export interface Waiter {
   /** Resolves when the condition is true. Rejects after a time that no correct implementation needs. */

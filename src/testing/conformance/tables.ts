@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import type { SharedTable, Tables } from '../../cluster/table/api.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 
 /** Two nodes with a link between them, created for each test. */
 export interface TablesFixture extends Waiter {
@@ -19,18 +19,11 @@ export interface TablesFixture extends Waiter {
 
 /** Tests that every implementation of `Tables` must pass. */
 export function checkTables(runner: TestRunner, name: string, make: () => Promise<TablesFixture>): void {
-  runner.describe(`${name} as tables`, () => {
-    for (const [title, check] of Object.entries(cases)) {
-      runner.it(title, async () => {
-        const fixture = await make();
-        try {
-          await check(fixture, fixture.one.open('conformance'), fixture.two.open('conformance'));
-        } finally {
-          await fixture.stop();
-        }
-      });
-    }
-  });
+  describeCases(runner, `${name} as tables`, cases, async (check) =>
+    useFixture(await make(), (fixture) =>
+      check(fixture, fixture.one.open('conformance'), fixture.two.open('conformance')),
+    ),
+  );
 }
 
 type Case = (fixture: TablesFixture, mine: SharedTable, theirs: SharedTable) => Promise<void>;
@@ -58,7 +51,6 @@ const cases: Readonly<Record<string, Case>> = {
     assert.equal(mine.revision, 1);
     mine.remove('a');
     assert.equal(mine.revision, 2);
-    await Promise.resolve();
   },
 
   'tells once when every peer holds a revision': async (fixture, mine, theirs) => {
@@ -101,7 +93,6 @@ const cases: Readonly<Record<string, Case>> = {
     assert.throws(() => mine.set('k'.repeat(100_000), value(1)), isTooLarge);
     assert.throws(() => mine.set('k', new Uint8Array(10_000_000)), isTooLarge);
     assert.equal(mine.revision, 0);
-    await Promise.resolve();
   },
 };
 
