@@ -1,3 +1,5 @@
+import { must } from './assert.js';
+
 /** The only source of random numbers. The same seed gives the same sequence on every machine. Not for secrets: see `spi/secrets`. */
 export interface Random {
   /** A whole number in [0, bound). `bound` is at least 1 and at most 2^32. */
@@ -42,6 +44,11 @@ export function drawUnit(random: Pick<Random, 'below'>): number {
 /** One element, each with the same probability; `undefined` for an empty list. */
 export function findRandom<T>(random: Random, items: readonly T[]): T | undefined {
   return items.length === 0 ? undefined : items[random.below(items.length)];
+}
+
+/** Like `findRandom`, for a list that is never empty. */
+export function pickRandom<T>(random: Random, items: readonly T[]): T {
+  return must(findRandom(random, items), 'something to choose');
 }
 
 /** Shuffles in place (Fisher-Yates, Durstenfeld's form). */

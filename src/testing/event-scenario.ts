@@ -1,13 +1,13 @@
 import { ClusterError } from '../core/errors.js';
-import { findRandom, type Random } from '../core/random.js';
+import { findRandom, pickRandom, type Random } from '../core/random.js';
 import { type BusEvent, groupStrategies, type GroupStrategy, type OverflowPolicy } from '../cluster/bus/api.js';
 import { BusChecker, GapLog, type MarkedValue } from '../cluster/bus/sim/bus-checker.js';
-import { EventNode, LossLog } from '../cluster/bus/sim/event-node.js';
-import { everyTopic, findDifferences, isQuiet, linkedTo, somePatterns } from '../cluster/bus/sim/event-views.js';
+import { EventNode, findDifferences, isQuiet, LossLog } from '../cluster/bus/sim/event-node.js';
+import { everyTopic, knownLanes } from '../cluster/bus/sim/event-views.js';
 import { GroupChecker } from '../cluster/bus/sim/group-checker.js';
-import { knownLanes } from '../cluster/bus/sim/known-lanes.js';
 import { SimCluster } from './sim-cluster.js';
-import type { SimOutcome, SimScenario } from './sim-scenario.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from './sim-scenario.js';
+import type { SubscriptionRules } from '../cluster/bus/sim/random-subscriptions.js';
 
 /**
  * The event bus of whole nodes under faults, then a quiet time. No event may come twice, unwanted or out of order.
@@ -34,12 +34,12 @@ class EventRun {
   readonly #floodEvents: number;
   /** In every fourth seed, group members are slow and lossless, each with its own lane from each node. */
   readonly #groupOverflow: OverflowPolicy;
+  readonly #rules: SubscriptionRules;
   readonly #checker = new BusChecker();
   readonly #log = new LossLog(this.#checker);
   readonly #hosts = new Map<string, EventNode>();
   readonly #groups = new Map<string, GroupChecker>();
   readonly #faults: string[] = [];
-  #gapsTold = 0;
   readonly #counts = {
     kills: 0,
     stops: 0,
@@ -47,6 +47,7 @@ class EventRun {
     stalls: 0,
     losses: 0,
     slow: 0,
+    gaps: 0,
     receiptDrops: 0,
     policyDrops: 0,
     confirmed: 0,
@@ -61,6 +62,16 @@ class EventRun {
     this.#names = Array.from({ length: 3 + (seed % 3) }, (_, index) => `n${index + 1}`);
     this.#cluster = new SimCluster(seed, this.#names);
     this.#random = this.#cluster.simulator.random.fork('events');
+    this.#rules = {
+      checker: this.#checker,
+      random: this.#random,
+      patterns: [...everyTopic, '/a/*', '/*/a', '/b/**', '/a/**', '/c/**/a', '/{x}'],
+      slowEvery: 4,
+      slowMaxMs: 30,
+      queueMax: 32_768,
+      handled: () => this.#cluster.simulator.mark(1),
+      count: (what, by) => addCount(this.#counts, what, by),
+    };
     for (const strategy of groupStrategies) this.#groups.set(strategy, new GroupChecker(strategy));
   }
 
@@ -69,27 +80,24 @@ class EventRun {
     for (let step = 0; step < steps; step += 1) await this.#step();
     await this.#heal();
     const faults = [...this.#faults, ...this.#checker.faults, ...this.#eachGroup().flatMap((group) => group.faults)];
-    return {
-      ok: faults.length === 0,
-      faults,
-      fingerprint: this.#cluster.simulator.fingerprint,
-      counts: {
-        published: this.#checker.publishedCount,
-        delivered: this.#checker.deliveries,
-        grouped: this.#eachGroup().reduce((sum, group) => sum + group.delivered, 0),
-        gaps: this.#gapsTold,
-        unknown: this.#log.unknown,
-        unsent: this.#log.unsent,
-        refused: this.#log.refused,
-        ...this.#counts,
-      },
-    };
+    return toOutcome(this.#cluster.simulator, faults, {
+      published: this.#checker.publishedCount,
+      delivered: this.#checker.deliveries,
+      grouped: this.#eachGroup().reduce((sum, group) => sum + group.delivered, 0),
+      unknown: this.#log.unknown,
+      unsent: this.#log.unsent,
+      refused: this.#log.refused,
+      ...this.#counts,
+    });
   }
 
   async #start(name: string): Promise<void> {
     let host: EventNode;
     try {
-      host = new EventNode(await this.#cluster.settle(this.#cluster.start(name, { drainMs: 2000 }), 30_000));
+      host = new EventNode(
+        await this.#cluster.settle(this.#cluster.start(name, { drainMs: 2000 }), 30_000),
+        this.#rules,
+      );
     } catch (error) {
       this.#faults.push(`start of ${name}: ${String(error)}`);
       return;
@@ -98,7 +106,7 @@ class EventRun {
     this.#hosts.set(name, host);
     const { life } = host;
     host.node.bus.respond(`/ask/${name}`, (event) => `${life} ${String(event.value)}`);
-    for (let count = 0; count < 3; count += 1) this.#subscribe(host);
+    for (let count = 0; count < 3; count += 1) host.subscriptions.add();
     this.#join(host);
   }
 
@@ -108,18 +116,19 @@ class EventRun {
     if (host === undefined || draw >= 80) await this.#disturb(host);
     else if (draw < 35) this.#publish(host);
     else if (draw < 50) this.#publishToGroups(host);
-    else if (draw < 58) this.#subscribe(host);
+    else if (draw < 58) host.subscriptions.add();
     else if (draw < 62) this.#update(host);
-    else if (draw < 66) this.#stopOne(host);
+    else if (draw < 66) host.subscriptions.stopOne();
     else if (draw < 72) this.#confirm(host);
     else if (draw < 78) this.#ask(host);
     else this.#changeGroups(host);
-    for (const one of this.#hosts.values()) this.#beSureAgain(one);
+    for (const one of this.#hosts.values()) one.subscriptions.beSureAgain();
     await this.#cluster.pass(this.#random.below(10) === 0 ? this.#random.below(6000) : this.#random.below(200));
   }
 
   async #disturb(host: EventNode | undefined): Promise<void> {
-    const { faults, machine } = { faults: this.#cluster.network.faults, machine: this.#cluster.network };
+    const { network } = this.#cluster;
+    const { faults } = network;
     const name = host?.node.name ?? '';
     const draw = this.#random.below(9);
     if (draw === 0 && this.#hosts.size > 2) this.#kill(name);
@@ -139,7 +148,7 @@ class EventRun {
       this.#counts.stalls += 1;
       const stallMs = this.#random.below(4000);
       host.stalledUntilMs = Math.max(host.stalledUntilMs, this.#cluster.simulator.now()) + stallMs;
-      machine.machine(name).loop.stall(stallMs, 'timer');
+      network.machine(name).loop.stall(stallMs, 'timer');
     } else {
       this.#counts.losses += 1;
       faults.setEverywhere({ lossPercent: this.#random.below(15) });
@@ -161,7 +170,7 @@ class EventRun {
     const host = this.#hosts.get(name);
     if (host === undefined) return;
     // The node withdraws its interest itself. It may still get events until then, but none are expected.
-    for (const { checked } of host.plain) checked.isSure = false;
+    for (const { checked } of host.subscriptions.entries) checked.isSure = false;
     try {
       await this.#cluster.settle(this.#cluster.stop(name), 30_000);
     } catch (error) {
@@ -183,7 +192,7 @@ class EventRun {
     // What the node knows cannot change within this turn.
     const known = new Map(everyTopic.map((topic) => [topic, knownLanes(host.node.bus, topic)]));
     for (let index = 0; index < count; index += 1) {
-      const topic = findRandom(this.#random, everyTopic) ?? '/a';
+      const topic = pickRandom(this.#random, everyTopic);
       const value = this.#draw(host, topic, known.get(topic));
       const receipt = host.node.bus.publish(topic, value);
       this.#checker.published(value, receipt);
@@ -210,7 +219,7 @@ class EventRun {
   }
 
   #confirm(host: EventNode): void {
-    const topic = findRandom(this.#random, everyTopic) ?? '/a';
+    const topic = pickRandom(this.#random, everyTopic);
     const value = this.#draw(host, topic);
     const level = this.#random.below(2) === 0 ? 'handled' : 'delivered';
     const report = host.node.bus.publishConfirmed(topic, value, { level, timeoutMs: requestMs });
@@ -223,7 +232,7 @@ class EventRun {
   }
 
   #ask(host: EventNode): void {
-    const name = findRandom(this.#random, this.#names) ?? '';
+    const name = pickRandom(this.#random, this.#names);
     const question = `${host.life} asks ${this.#random.below(1_000_000)}`;
     const answer = host.node.bus.request(`/ask/${name}`, question, { timeoutMs: requestMs });
     this.#watch(host, `request ${question} of ${name}`, answer, (event) => {
@@ -252,75 +261,9 @@ class EventRun {
     });
   }
 
-  #subscribe(host: EventNode): void {
-    if (host.plain.length >= 6) return;
-    const patterns = this.#drawPatterns();
-    const checked = this.#checker.add(host.life, patterns);
-    const slowMs = this.#random.below(4) === 0 ? 1 + this.#random.below(30) : 0;
-    if (slowMs > 0) this.#counts.slow += 1;
-    const overflow = findRandom(this.#random, overflows) ?? 'drop-oldest';
-    const subscription = host.node.bus.subscribe(
-      patterns,
-      (event) => {
-        this.#cluster.simulator.mark(1);
-        checked.got(event);
-        return slowMs === 0 ? undefined : host.pause(slowMs);
-      },
-      {
-        overflow,
-        queueMax: slowMs === 0 ? 32_768 : 40,
-        concurrencyMax: slowMs === 0 ? 256 : 1,
-        onGap: (gap) => {
-          this.#gapsTold += 1;
-          checked.gap(gap);
-        },
-        onDropped: (count) => void (this.#counts.policyDrops += count),
-      },
-    );
-    if (overflow === 'block') checked.lane = `lane ${subscription.id.replace('subscription-', '')}`;
-    checked.dropped = (): number => subscription.stats.dropped;
-    checked.received = (): number => subscription.stats.received;
-    host.plain.push({ subscription, checked });
-    this.#beSureLater(host, { subscription, checked });
-  }
-
-  #update(host: EventNode): void {
-    const index = this.#random.below(Math.max(1, host.plain.length));
-    const entry = host.plain[index];
-    if (entry === undefined) return;
-    const patterns = this.#drawPatterns();
-    entry.checked.update(patterns);
-    entry.subscription.update(patterns);
-    this.#beSureLater(host, entry);
-  }
-
-  #stopOne(host: EventNode): void {
-    const entry = findRandom(this.#random, host.plain);
-    if (entry === undefined) return;
-    host.plain = host.plain.filter((other) => other !== entry);
-    entry.subscription.stop();
-    entry.checked.end();
-  }
-
-  #beSureLater(host: EventNode, { subscription, checked }: EventNode['plain'][number]): void {
-    const { revision } = subscription;
-    subscription.ready({ scope: 'cluster', timeoutMs: requestMs }).then(
-      () => {
-        if (!checked.isOver && subscription.revision === revision) checked.sure(linkedTo(host));
-        return undefined;
-      },
-      // A fault lasted longer than the deadline. Then nothing is expected.
-      () => undefined,
-    );
-  }
-
-  /** Nodes that had no link when a subscription was announced learn of it later, so the bus is asked again. */
-  #beSureAgain(host: EventNode): void {
-    const linked = linkedTo(host);
-    for (const entry of host.plain) {
-      const { checked } = entry;
-      if (checked.isSure && linked.some((life) => !checked.isKnownTo(life))) this.#beSureLater(host, entry);
-    }
+  #update({ subscriptions }: EventNode): void {
+    const { entries } = subscriptions;
+    subscriptions.update(entries[this.#random.below(Math.max(1, entries.length))]);
   }
 
   #join(host: EventNode): void {
@@ -384,10 +327,4 @@ class EventRun {
   #eachGroup(): readonly GroupChecker[] {
     return [...this.#groups.values()];
   }
-
-  #drawPatterns(): readonly string[] {
-    return Array.from({ length: 1 + this.#random.below(2) }, () => findRandom(this.#random, somePatterns) ?? '/a');
-  }
 }
-
-const overflows: readonly OverflowPolicy[] = ['drop-oldest', 'drop-newest', 'block'];

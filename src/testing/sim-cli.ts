@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
-import type { SimOutcome, SimScenario } from './sim-scenario.js';
-import { openScenarios, simScenarios } from './sim-scenarios.js';
+import { addCount, type SimOutcome, type SimScenario } from './sim-scenario.js';
+import { simScenarios } from './sim-scenarios.js';
 
 /**
  * Command `npm run sim -- [scenario...] --from N --seeds N`: runs seeds one after the other and prints a command that
@@ -9,9 +9,7 @@ import { openScenarios, simScenarios } from './sim-scenarios.js';
  */
 const usage = `npm run sim -- [scenario...] [--from N] [--seeds N] [--twice] [--json]
 
-${known()
-  .map((scenario) => `  ${scenario.name.padEnd(12)} ${scenario.summary}`)
-  .join('\n')}
+${simScenarios.map(({ name, summary }) => `  ${name.padEnd(12)} ${summary}`).join('\n')}
 
   --from N    first sim seed (1)
   --seeds N   how many seeds (20)
@@ -66,14 +64,10 @@ interface SimFlags {
 }
 
 function findScenario(name: string): SimScenario {
-  const scenario = known().find((one) => one.name === name);
+  const scenario = simScenarios.find((one) => one.name === name);
   if (scenario !== undefined) return scenario;
-  return leave(
-    2,
-    `There is no scenario ${name}; there are ${known()
-      .map((one) => one.name)
-      .join(', ')}\n`,
-  );
+  const known = simScenarios.map((one) => one.name);
+  return leave(2, `There is no scenario ${name}; there are ${known.join(', ')}\n`);
 }
 
 async function runScenario(scenario: SimScenario): Promise<void> {
@@ -82,7 +76,7 @@ async function runScenario(scenario: SimScenario): Promise<void> {
   const { from, seeds } = flags;
   for (let seed = from; seed < from + seeds; seed += 1) {
     const outcome = await runSeed(scenario, seed);
-    for (const [name, count] of Object.entries(outcome.counts)) totals[name] = (totals[name] ?? 0) + count;
+    for (const [name, count] of Object.entries(outcome.counts)) addCount(totals, name, count);
     if (outcome.ok) passed += 1;
     else failed += 1;
     if (!outcome.ok) tellFailure(scenario, seed, outcome);
@@ -114,8 +108,4 @@ function tellFailure(scenario: SimScenario, seed: number, outcome: SimOutcome): 
 
 function print(line: string): void {
   process.stdout.write(`${line}\n`);
-}
-
-function known(): readonly SimScenario[] {
-  return [...simScenarios, ...openScenarios];
 }

@@ -16,3 +16,17 @@ export interface SimScenario {
   /** Runs one seed. The same seed MUST give the same result. */
   run(seed: number): Promise<SimOutcome>;
 }
+
+/** The result of a run that has ended. */
+export function toOutcome(
+  { fingerprint }: Pick<SimOutcome, 'fingerprint'>,
+  faults: readonly string[],
+  counts: SimOutcome['counts'],
+): SimOutcome {
+  return { ok: faults.length === 0, faults, fingerprint, counts };
+}
+
+/** Adds to a count, which may be new. */
+export function addCount(counts: Record<string, number>, name: string, by = 1): void {
+  counts[name] = (counts[name] ?? 0) + by;
+}

@@ -10,25 +10,14 @@ import { placementScenario } from '../state/placement/sim/placement-scenario.js'
 import { jobScenario } from '../features/jobs/sim/job-scenario.js';
 import { raftScenario } from '../state/registry/sim/raft-scenario.js';
 import { registryScenario } from '../state/registry/sim/registry-scenario.js';
-import { runRpcSeed } from '../cluster/rpc/sim/rpc-seed.js';
+import { callScenario } from '../cluster/rpc/sim/rpc-seed.js';
 import { rulesScenario } from '../features/rules/sim/rules-scenario.js';
 import type { SimScenario } from './sim-scenario.js';
 import { copiesScenario } from '../state/streams/sim/copies-scenario.js';
 import { streamScenario } from '../state/streams/sim/stream-scenario.js';
 import { logScenario } from '../io/storage/sim/log-scenario.js';
 
-/** Calls of all kinds over links in memory, see `rpc/rpc-seed.ts`. */
-const callScenario: SimScenario = {
-  name: 'calls',
-  summary:
-    'calls under lost links, delays, cuts, congestion and restarts: settled in time, run at most once, nothing leaks',
-  run: async (seed) => {
-    const { violations, fingerprint, outcomes } = await runRpcSeed(seed);
-    return { ok: violations.length === 0, faults: violations, fingerprint, counts: outcomes };
-  },
-};
-
-/** The scenarios that `npm run sim` runs by default. All seeds of them must pass. */
+/** The scenarios that `npm run sim` runs. All seeds of them must pass. */
 export const simScenarios: readonly SimScenario[] = [
   nodeScenario,
   membershipScenario,
@@ -48,9 +37,3 @@ export const simScenarios: readonly SimScenario[] = [
   raftScenario,
   registryScenario,
 ];
-
-/**
- * Scenarios that only run by name, because they find faults that are not understood yet. A check that is known to
- * fail protects nothing.
- */
-export const openScenarios: readonly SimScenario[] = [];

@@ -12,7 +12,7 @@ import { configFields, configFileFields, flagFields } from '../../src/cli/config
 import { findSettings } from '../../src/config/settings.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
 import { createProgram } from '../../src/cli/commands.js';
-import { openScenarios, simScenarios } from '../../src/testing/sim-scenarios.js';
+import { simScenarios } from '../../src/testing/sim-scenarios.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { findAllBlocks, findDocuments } from './snippets.js';
 
@@ -224,7 +224,7 @@ function faultOfBench(args: readonly string[]): string | undefined {
 }
 
 function faultOfSim(args: readonly string[]): string | undefined {
-  const known = new Set([...simScenarios, ...openScenarios].map(({ name }) => name));
+  const known = new Set(simScenarios.map(({ name }) => name));
   const flags = new Set(['--from', '--seeds', '--twice', '--json', '--help']);
   return args.find((word) => !/^\d+$/.test(word) && !known.has(word) && !flags.has(word));
 }

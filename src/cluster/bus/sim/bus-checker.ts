@@ -306,6 +306,7 @@ interface Published {
   receipt: Receipt | undefined;
 }
 
-function markOf(value: MarkedValue): string {
+/** Names an event in messages and maps. */
+export function markOf(value: MarkedValue): string {
   return `${value.life}#${value.number}`;
 }

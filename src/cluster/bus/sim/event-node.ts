@@ -1,8 +1,10 @@
 import { sleep } from '../../../core/time/waiting.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { BusSubscription } from '../api.js';
-import type { BusChecker, CheckedSubscription } from './bus-checker.js';
+import type { BusChecker } from './bus-checker.js';
 import type { GroupChecker } from './group-checker.js';
+import { RandomSubscriptions, type SubscriptionRules } from './random-subscriptions.js';
+import { everyTopic, linkedTo } from './event-views.js';
 
 /** One life of a node in an event run, with its subscriptions. */
 export class EventNode {
@@ -13,12 +15,19 @@ export class EventNode {
   stalledUntilMs = 0;
   /** Requests and confirmations that have not settled. */
   open = 0;
-  plain: { readonly subscription: BusSubscription; readonly checked: CheckedSubscription }[] = [];
+  readonly subscriptions: RandomSubscriptions;
   members: { readonly subscription: BusSubscription; readonly group: GroupChecker }[] = [];
 
-  constructor(node: ClusterNode) {
+  constructor(node: ClusterNode, rules: SubscriptionRules) {
     this.node = node;
     this.life = `${node.name}@${node.epoch}`;
+    const { bus } = node;
+    this.subscriptions = new RandomSubscriptions(rules, {
+      life: this.life,
+      bus,
+      linked: () => linkedTo(bus),
+      pause: (ms) => this.pause(ms),
+    });
   }
 
   /** Waits on the clock of this process. It never continues if the process was killed. */
@@ -55,4 +64,31 @@ export class LossLog {
       this.#checker.senderLost(life, peer, count);
     });
   }
+}
+
+/** Nothing waits anywhere and nothing is on its way. */
+export function isQuiet(hosts: readonly EventNode[]): boolean {
+  return hosts.every(({ node, subscriptions, open }) => {
+    const peers = ['/group/random', ...everyTopic].flatMap((topic) => node.bus.explain(topic).nodes);
+    return open === 0 && subscriptions.isIdle && peers.every(({ inFlight }) => inFlight === 0);
+  });
+}
+
+/** Where a node's belief about who wants a topic is not the truth. */
+export function findDifferences(hosts: readonly EventNode[]): readonly string[] {
+  const differences: string[] = [];
+  for (const topic of everyTopic) {
+    for (const { node } of hosts) {
+      const wanting = hosts.filter((other) => other.node !== node && other.subscriptions.wants(topic));
+      const expected = toWords(wanting.map((other) => other.node.name));
+      const explained = node.bus.explain(topic).nodes;
+      const known = toWords(explained.filter(({ linked }) => linked).map((one) => one.node));
+      if (known !== expected) differences.push(`${node.name} believes that ${known} want ${topic}, not ${expected}`);
+    }
+  }
+  return differences;
+}
+
+function toWords(names: readonly string[]): string {
+  return names.toSorted().join(' ');
 }

@@ -1,5 +1,5 @@
 import type { BusEvent } from '../api.js';
-import type { MarkedValue } from './bus-checker.js';
+import { type MarkedValue, markOf } from './bus-checker.js';
 
 /** A member of a group, as the checker sees it. */
 export interface CheckedMember {
@@ -104,7 +104,3 @@ interface GroupEvent {
 
 /** Longer than any event waits for a link in these runs. */
 const excuseMs = 30_000;
-
-function markOf(value: MarkedValue): string {
-  return `${value.life}#${value.number}`;
-}

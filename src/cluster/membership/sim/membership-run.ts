@@ -3,7 +3,7 @@ import { findRandom, type Random } from '../../../core/random.js';
 import { resolveSwimOptions, type SwimOptions } from '../machine/swim-options.js';
 import { suspicionTimes } from '../machine/suspicion.js';
 import type { LinkEvidence } from '../api.js';
-import type { SimOutcome } from '../../../testing/sim-scenario.js';
+import { addCount, type SimOutcome, toOutcome } from '../../../testing/sim-scenario.js';
 import { quietEdge } from '../../../testing/sim-network-faults.js';
 import { MembershipChecker, type MembershipRule, membershipRules } from './membership-checker.js';
 import { type Disturbance, drawPlan, type MembershipPlan } from './membership-plan.js';
@@ -93,7 +93,7 @@ export class MembershipRun {
       clockOriginMs: this.#random.below(1_000_000),
     });
     const isForgetful = forgetsTime && this.#watched.has(name) && this.#random.below(4) === 0;
-    if (isForgetful) this.#count('forgetful');
+    if (isForgetful) addCount(this.#counts, 'forgetful');
     const member = await this.#sim.start(name, {
       host,
       seeds: this.#seeds.map((seed) => this.#sim.addressOf(seed)),
@@ -108,7 +108,7 @@ export class MembershipRun {
     const watched = this.#options.wrap?.(plain, name) ?? plain;
     this.#watched.set(name, watched);
     this.checker.watch(name, watched);
-    this.#count('start');
+    addCount(this.#counts, 'start');
   }
 
   // oxlint-disable-next-line complexity -- one branch for each kind of a closed list: splitting it would only hide the list
@@ -116,7 +116,7 @@ export class MembershipRun {
     const { network } = this.#sim;
     const host = findRandom(this.#random, [...this.#hostOf.values()]) ?? '';
     const durationMs = this.#random.below(this.plan.stallMaxMs);
-    this.#count(kind);
+    addCount(this.#counts, kind);
     switch (kind) {
       case 'loss':
         return network.faults.setEverywhere({ lossPercent: this.#random.below(40) });
@@ -164,7 +164,7 @@ export class MembershipRun {
     if (name === undefined) return;
     // A node may come back on another machine, except for the seeds, which all nodes look for at fixed addresses.
     const isMoved = this.#random.below(4) === 0 && !this.#seeds.includes(name);
-    if (isMoved) this.#count('moved');
+    if (isMoved) addCount(this.#counts, 'moved');
     this.#hosts += 1;
     const host = isMoved ? `${name}h${this.#hosts}` : name;
     this.#sim.network.revive(host);
@@ -283,21 +283,16 @@ export class MembershipRun {
     const { faults, checked } = this.checker;
     const network = this.#sim.network.faults.counts;
     const counts: Record<string, number> = { ...this.#counts };
-    const add = (name: string, by: number): void => {
-      counts[name] = (counts[name] ?? 0) + by;
-    };
-    for (const rule of membershipRules) add(`checked ${rule}`, checked[rule]);
-    for (const { kind } of this.#sim.events) add(`told ${kind}`, 1);
-    for (const name of ['lost', 'cut', 'duplicated', 'reordered'] as const) add(`datagrams ${name}`, network[name]);
+    for (const rule of membershipRules) addCount(counts, `checked ${rule}`, checked[rule]);
+    for (const { kind } of this.#sim.events) addCount(counts, `told ${kind}`);
+    for (const name of ['lost', 'cut', 'duplicated', 'reordered'] as const) {
+      addCount(counts, `datagrams ${name}`, network[name]);
+    }
     if (network.tooLong > 0) faults.push(`boundedness: ${network.tooLong} datagrams were longer than 1400 bytes`);
     for (const [, watched] of this.#live()) {
-      for (const name of machineCounts) add(`machine ${name}`, watched.count(name));
+      for (const name of machineCounts) addCount(counts, `machine ${name}`, watched.count(name));
     }
-    return { ok: faults.length === 0, faults, fingerprint: this.#sim.simulator.fingerprint, counts };
-  }
-
-  #count(name: string): void {
-    this.#counts[name] = (this.#counts[name] ?? 0) + 1;
+    return toOutcome(this.#sim.simulator, faults, counts);
   }
 }
 

@@ -8,7 +8,9 @@ import { NodeRpc } from '../node-rpc.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { Metrics } from '../../../io/metrics/api.js';
 import { MemoryLinks, type MemoryLinksOptions, type MemoryNode } from '../../../testing/memory-links.js';
-import { plainCodec } from './plain-codec.js';
+import { noMetrics } from '../../../io/metrics/no-metrics.js';
+import { jsonCodec } from '../../../io/codec/json-codec.js';
+import { toForeignCodec } from '../foreign-codec.js';
 
 /** Options of a cluster in memory. */
 export interface MemoryRpcOptions {
@@ -94,8 +96,8 @@ export class MemoryRpc {
     const metrics = this.#options.metrics ?? noMetrics;
     const shared = { links, membership, clock: this.#clock, metrics, logger: this.#options.logger ?? silentLogger };
     const tables = new SharedTables(shared);
-    const codec = this.#options.codec ?? plainCodec;
-    const foreignCodecs = this.#options.foreignCodecs ?? [plainCodec];
+    const codec = this.#options.codec ?? toForeignCodec(jsonCodec);
+    const foreignCodecs = this.#options.foreignCodecs ?? [jsonCodec];
     const rpc = new NodeRpc(
       { ...shared, tables, codec, foreignCodecs, tags, random: this.#random.fork(`rpc ${node.id.name}`) },
       { ...this.#options.rpc, ...rpcOptions },
@@ -107,12 +109,3 @@ export class MemoryRpc {
     return running;
   }
 }
-
-const nothing = (): void => undefined;
-
-/** Counts nothing. */
-const noMetrics: Metrics = {
-  counter: () => ({ add: nothing }),
-  gauge: () => ({ set: nothing }),
-  histogram: () => ({ observe: nothing }),
-};

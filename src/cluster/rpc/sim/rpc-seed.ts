@@ -3,10 +3,19 @@ import type { NodeRpc } from '../node-rpc.js';
 import type { ServiceClient } from '../service-types.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
-import { findRandom, type Random } from '../../../core/random.js';
+import { findRandom, pickRandom, type Random } from '../../../core/random.js';
 import { Simulator } from '../../../testing/simulator.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import { MemoryRpc } from './memory-rpc.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
+
+/** Calls of all kinds over links in memory. */
+export const callScenario: SimScenario = {
+  name: 'calls',
+  summary:
+    'calls under lost links, delays, cuts, congestion and restarts: settled in time, run at most once, nothing leaks',
+  run: (seed) => runRpcSeed(seed),
+};
 
 /** Options of one simulated run. */
 export interface RpcSeedOptions {
@@ -16,16 +25,6 @@ export interface RpcSeedOptions {
   readonly calls?: number;
   /** Faults: lost links, delays, cuts, congestion, crashes, ordered stops. @defaultValue 20 */
   readonly faults?: number;
-}
-
-/** The result of a run. It passed if `violations` is empty. */
-export interface RpcSeedReport {
-  readonly seed: number;
-  /** What must never happen, in words, with the simulated time. */
-  readonly violations: readonly string[];
-  readonly outcomes: Readonly<Record<string, number>>;
-  /** Equal for two runs of one seed and release. */
-  readonly fingerprint: number;
 }
 
 const worker = defineService('seed.worker', {
@@ -49,7 +48,7 @@ interface Job {
  * call must settle by its deadline. Methods that are not idempotent run at most once. Items keep their order. At the
  * end no call and no stream is left, and calls work again.
  */
-export async function runRpcSeed(seed: number, options: RpcSeedOptions = {}): Promise<RpcSeedReport> {
+export async function runRpcSeed(seed: number, options: RpcSeedOptions = {}): Promise<SimOutcome> {
   const run = new SeedRun(seed, { nodes: 4, calls: 200, faults: 20, ...options });
   return run.run();
 }
@@ -87,7 +86,7 @@ class SeedRun {
     this.#cluster = new MemoryRpc(this.#simulator, this.#simulator.random, made);
   }
 
-  async run(): Promise<RpcSeedReport> {
+  async run(): Promise<SimOutcome> {
     for (const name of this.#names) await this.#startNode(name);
     await this.#simulator.runAsync(200);
     this.#plan(this.#options.calls, () => this.#callSomething());
@@ -100,15 +99,11 @@ class SeedRun {
     await this.#checkWorks();
     await this.#cluster.stop();
     await this.#simulator.runAsync(100);
-    const { seed, fingerprint } = this.#simulator;
-    return { seed, violations: this.#violations, outcomes: this.#outcomes, fingerprint };
+    return toOutcome(this.#simulator, this.#violations, this.#outcomes);
   }
 
   #plan(count: number, act: () => void): void {
-    const start = this.#simulator.now();
-    for (let index = 0; index < count; index += 1) {
-      this.#simulator.setTimer(after(start, this.#random.below(runMs)), act);
-    }
+    for (let index = 0; index < count; index += 1) this.#later(this.#random.below(runMs), act);
   }
 
   async #startNode(name: string): Promise<void> {
@@ -133,9 +128,7 @@ class SeedRun {
   }
 
   #work(job: Job): Promise<string> {
-    return new Promise((resolve) => {
-      this.#simulator.setTimer(after(this.#simulator.now(), job.workMs), () => resolve(`done ${job.id}`));
-    });
+    return new Promise((resolve) => this.#later(job.workMs, () => resolve(`done ${job.id}`)));
   }
 
   async *#count(job: Job): AsyncGenerator<number, void, undefined> {
@@ -171,9 +164,7 @@ class SeedRun {
       case 4: {
         const abort = new AbortController();
         const items = client.echo(this.#count(job), { timeoutMs, signal: abort.signal });
-        if (this.#random.below(3) === 0) {
-          this.#simulator.setTimer(after(this.#simulator.now(), this.#random.below(500)), () => abort.abort());
-        }
+        if (this.#random.below(3) === 0) this.#later(this.#random.below(500), () => abort.abort());
         this.#watch('echo', timeoutMs, this.#read(items));
         return;
       }
@@ -198,7 +189,7 @@ class SeedRun {
     const settle = (outcome: string): void => {
       this.#open -= 1;
       const key = `${kind} ${outcome}`;
-      this.#outcomes[key] = (this.#outcomes[key] ?? 0) + 1;
+      addCount(this.#outcomes, key);
       this.#simulator.mark(key.length);
       const tookMs = this.#simulator.now() - startedAt;
       if (tookMs > timeoutMs + lateMaxMs) this.#violate(`${kind} took ${tookMs} ms of ${timeoutMs}`);
@@ -213,7 +204,7 @@ class SeedRun {
   }
 
   #breakSomething(): void {
-    const [left, right] = [this.#anyName(), this.#anyName()];
+    const [left, right] = [pickRandom(this.#random, this.#names), pickRandom(this.#random, this.#names)];
     if (left === right) return;
     const { hub } = this.#cluster;
     const laterMs = 50 + this.#random.below(1500);
@@ -288,10 +279,6 @@ class SeedRun {
         }
       }
     }
-  }
-
-  #anyName(): string {
-    return findRandom(this.#random, this.#names) ?? '';
   }
 
   #violate(what: string): void {

@@ -1,11 +1,11 @@
 import { ClusterError } from '../../../core/errors.js';
-import { findRandom, type Random } from '../../../core/random.js';
 import type { BridgeInfo } from '../api.js';
 import { MemoryRegistry } from '../../../state/registry/sim/memory-registry.js';
-import { SimCluster } from '../../../testing/sim-cluster.js';
 import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
 import { addsUp, findArrivalFaults } from './bridge-checker.js';
 import { type Arrival, SimTarget, targetFaults } from './sim-target.js';
+import { ChaosRun } from '../../../testing/chaos-run.js';
+import { pickRandom } from '../../../core/random.js';
 
 /** A bridge to three MQTT servers. Seeds take turns: one node with power failures, three nodes of which one is lost, and partitions in both modes. */
 export const bridgeScenario: SimScenario = {
@@ -20,50 +20,48 @@ const kinds = ['alone', 'copies', 'both', 'one'] as const;
 class BridgeRun {
   readonly #kind: (typeof kinds)[number];
   readonly #names: readonly string[];
-  readonly #cluster: SimCluster;
-  readonly #random: Random;
+  readonly #run: ChaosRun;
   readonly #registry: MemoryRegistry;
   readonly #arrivals: Arrival[] = [];
   readonly #targets: readonly SimTarget[];
   readonly #promised = new Set<number>();
-  readonly #faults: string[] = [];
-  readonly #counts = { published: 0, nodeFaults: 0, sums: 0 };
+  #published = 0;
+  #sums = 0;
 
   constructor(seed: number) {
     this.#kind = kinds[seed % kinds.length] ?? 'alone';
     this.#names = this.#kind === 'alone' ? ['a'] : ['a', 'b', 'c'];
-    this.#cluster = new SimCluster(seed, this.#names);
-    this.#random = this.#cluster.simulator.random.fork('scenario');
-    this.#registry = new MemoryRegistry(this.#cluster.network.machine('registry').clock);
-    this.#targets = ['t0', 't1', 't2'].map((name) => new SimTarget(this.#cluster, name, this.#arrivals));
+    this.#run = new ChaosRun(seed, this.#names, ['nodeFaults']);
+    this.#registry = new MemoryRegistry(this.#run.cluster.network.machine('registry').clock);
+    this.#targets = ['t0', 't1', 't2'].map((name) => new SimTarget(this.#run.cluster, name, this.#arrivals));
   }
 
   async run(): Promise<SimOutcome> {
-    const cluster = this.#cluster;
+    const { cluster } = this.#run;
     try {
       for (const target of this.#targets) await cluster.settle(target.listen());
       await this.#repair();
       for (let step = 0; step < 2; step += 1) await this.#disturb();
       for (const target of this.#targets) target.set();
       await this.#until(() => this.#judge());
-      for (const name of cluster.running) await cluster.settle(cluster.stop(name));
+      await this.#run.stopAll();
     } catch (error) {
-      this.#faults.push(`${this.#kind}: ${String(error)}`);
+      this.#run.faults.push(`${this.#kind}: ${String(error)}`);
     }
     const arrivals = this.#arrivals;
     const repeated = arrivals.length - new Set(arrivals.map(({ id }) => id)).size;
-    const counts = {
-      ...this.#counts,
+    return this.#run.outcome({
+      published: this.#published,
+      sums: this.#sums,
       promised: this.#promised.size,
       repeated,
       atBackups: arrivals.filter(({ target }) => target !== 't0').length,
-    };
-    return { ok: this.#faults.length === 0, faults: this.#faults, fingerprint: cluster.simulator.fingerprint, counts };
+    });
   }
 
   /** Ends when the queue can survive the next failure. */
   async #repair(): Promise<void> {
-    const cluster = this.#cluster;
+    const { cluster, missing } = this.#run;
     const isStrict = this.#kind === 'one';
     const fields = {
       server: this.#targets.map(({ name }) => `tcp://${name}`),
@@ -76,7 +74,6 @@ class BridgeRun {
       forwards: ['/plant/**'],
     };
     cluster.network.faults.heal();
-    const missing = this.#names.filter((name) => !cluster.running.includes(name));
     for (const name of missing) {
       await cluster.settle(cluster.start(name, { data: 'data', ...(isStrict ? { registry: this.#registry } : {}) }));
     }
@@ -93,8 +90,7 @@ class BridgeRun {
   }
 
   async #disturb(): Promise<void> {
-    const cluster = this.#cluster;
-    const random = this.#random;
+    const { cluster, random } = this.#run;
     const home = (await cluster.settle(this.#info('a'))).parts[0]?.node ?? 'a';
     for (const target of this.#targets) {
       await this.#load();
@@ -102,7 +98,7 @@ class BridgeRun {
       await cluster.pass(random.below(1500));
     }
     await this.#load();
-    await this.#hit(findRandom(random, [home, home, ...this.#names]) ?? home);
+    await this.#hit(pickRandom(random, [home, home, ...this.#names]));
     for (let round = 0; round < 2; round += 1) {
       await cluster.pass(random.below(this.#kind === 'both' || this.#kind === 'one' ? 12_000 : 2000));
       await this.#load();
@@ -111,9 +107,9 @@ class BridgeRun {
   }
 
   async #hit(name: string): Promise<void> {
-    const cluster = this.#cluster;
-    const fault = this.#random.below(4);
-    this.#counts.nodeFaults += 1;
+    const { cluster } = this.#run;
+    const fault = this.#run.random.below(4);
+    this.#run.count('nodeFaults');
     if (fault === 0) await cluster.settle(cluster.stop(name));
     else if (this.#kind === 'alone') cluster.failPower(name);
     else if (this.#kind !== 'copies') {
@@ -129,17 +125,17 @@ class BridgeRun {
 
   /** Returns while the last messages are on their way. */
   async #load(): Promise<void> {
-    const cluster = this.#cluster;
+    const { cluster } = this.#run;
     for (const name of cluster.running) {
       for (let count = 0; count < 6 / this.#names.length; count += 1) void this.#publish(name);
     }
-    await cluster.pass(this.#random.below(150) / 10);
+    await cluster.pass(this.#run.random.below(150) / 10);
     for (const name of cluster.running.slice(0, 1)) void this.#info(name);
   }
 
   async #publish(name: string): Promise<void> {
-    const { bus, epoch } = this.#cluster.node(name);
-    const value = (this.#counts.published += 1);
+    const { bus, epoch } = this.#run.cluster.node(name);
+    const value = (this.#published += 1);
     const { missing, dropped } = await bus.publishConfirmed(`/plant/${name}/${epoch}`, value, {
       level: 'handled',
       timeoutMs: 120_000,
@@ -148,10 +144,10 @@ class BridgeRun {
   }
 
   async #info(name: string): Promise<BridgeInfo> {
-    const info = await this.#cluster.node(name).bridges.info('up');
-    this.#counts.sums += info.parts.length;
+    const info = await this.#run.cluster.node(name).bridges.info('up');
+    this.#sums += info.parts.length;
     if (!info.parts.every(({ counters }) => addsUp(counters))) {
-      this.#faults.push(`wrong sum: ${JSON.stringify(info.counters)}`);
+      this.#run.faults.push(`wrong sum: ${JSON.stringify(info.counters)}`);
     }
     return info;
   }
@@ -166,7 +162,7 @@ class BridgeRun {
   }
 
   async #until(look: () => Promise<readonly string[]>): Promise<void> {
-    const cluster = this.#cluster;
+    const { cluster } = this.#run;
     for (let seconds = 0; ; seconds += 1) {
       await cluster.pass(1000);
       const faults = await cluster.settle(look().catch((error: unknown) => [String(error)]));

@@ -1,7 +1,7 @@
 import { after } from '../../../core/clock.js';
 import { findRandom, type Random } from '../../../core/random.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
-import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { findDeliveryFaults, type SentMessage } from './sessions-checker.js';
 import { SimBrokers } from './sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
@@ -92,7 +92,7 @@ class SessionsRun {
       wills: this.#willReader.messages.length,
       moves: this.#moves,
     };
-    return { ok: faults.length === 0, faults, fingerprint: cluster.simulator.fingerprint, counts };
+    return toOutcome(cluster.simulator, faults, counts);
   }
 
   async #fail(): Promise<void> {

@@ -1,10 +1,9 @@
-import { must } from '../../../core/assert.js';
 import { errorText, readField } from '../../../core/errors.js';
-import type { Random } from '../../../core/random.js';
+import { pickRandom, type Random } from '../../../core/random.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { DeviceStatus } from '../api.js';
 import { SimCluster } from '../../../testing/sim-cluster.js';
-import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { type CommandFacts, findCommandFault, findWatchFaults } from './devices-checker.js';
 import { type SimDevice, SimFleet } from './sim-fleet.js';
 
@@ -62,12 +61,12 @@ class DevicesRun {
       if (fault !== undefined) faults.push(fault);
     }
     const seen = [...this.#seen.values()].flat();
-    for (const { state, reason = state } of seen) this.#count(`state ${reason}`);
+    for (const { state, reason = state } of seen) addCount(this.#counts, `state ${reason}`);
     const flickers = seen.some(({ device, state }) => device === steady && state !== 'online');
     if (flickers && !this.#wasSplit && this.#live(steady).length > 0) {
       faults.push('a device that never left was reported away');
     }
-    return { ok: faults.length === 0, faults, fingerprint: cluster.simulator.fingerprint, counts: this.#counts };
+    return toOutcome(cluster.simulator, faults, this.#counts);
   }
 
   async #start(name: string): Promise<void> {
@@ -86,7 +85,7 @@ class DevicesRun {
     const cluster = this.#cluster;
     const node = this.#pick([...this.#up]);
     const kind = this.#pick(['reset', 'silent', 'stop', 'split', 'split'] as const);
-    this.#count(kind);
+    addCount(this.#counts, kind);
     this.#wasCalm = false;
     if (kind === 'split') {
       const half = this.#names.filter((name) => name === node.name || name === 'n4');
@@ -143,7 +142,7 @@ class DevicesRun {
     if (!this.#up.has(node)) return;
     const result = String(readField(outcome, 'reason') ?? readField(outcome, 'status'));
     const wasConnected = before.length === 1 && this.#live(device)[0] === before[0];
-    this.#count(`${wasKept ? 'kept' : 'command'} ${result}`);
+    addCount(this.#counts, `${wasKept ? 'kept' : 'command'} ${result}`);
     this.#ended.push({
       name,
       token,
@@ -191,10 +190,6 @@ class DevicesRun {
   }
 
   #pick<T>(items: readonly T[]): T {
-    return must(items[this.#random.below(items.length)], 'something to choose');
-  }
-
-  #count(what: string): void {
-    this.#counts[what] = (this.#counts[what] ?? 0) + 1;
+    return pickRandom(this.#random, items);
   }
 }

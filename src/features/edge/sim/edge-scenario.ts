@@ -1,9 +1,9 @@
-import { findRandom, type Random } from '../../../core/random.js';
+import { pickRandom } from '../../../core/random.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { EventStream, StreamEvent, StreamRetention } from '../../../state/streams/api.js';
-import { SimCluster } from '../../../testing/sim-cluster.js';
 import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
 import { EdgeChecker } from './edge-checker.js';
+import { ChaosRun } from '../../../testing/chaos-run.js';
 
 /** Edges that record while hub, edges and network fail. In the end the hub must have every acknowledged record once, in order. */
 export const edgeScenario: SimScenario = {
@@ -16,113 +16,63 @@ export const edgeScenario: SimScenario = {
 const edges = ['e1', 'e2'] as const;
 const hubs = ['h1', 'h2'] as const;
 const retentions: readonly StreamRetention[] = [{}, { untilAcknowledged: true }, { events: 5 }, { ageMs: 1000 }];
+const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'clockJumps', 'stalls'] as const;
 const chaosSteps = 8;
 /** Longest time after the faults until the hub has everything. */
 const calmMaxMs = 180_000;
 
 class EdgeRun {
-  readonly #cluster: SimCluster;
-  readonly #random: Random;
+  readonly #run: ChaosRun;
   readonly #checkers = new Map<string, EdgeChecker>(edges.map((name) => [name, new EdgeChecker(name)]));
   readonly #retention: StreamRetention;
-  readonly #faults: string[] = [];
-  readonly #counts = {
-    appended: 0,
-    acknowledged: 0,
-    kills: 0,
-    powerFailures: 0,
-    partitions: 0,
-    losses: 0,
-    stalls: 0,
-    clockJumps: 0,
-  };
 
   constructor(seed: number) {
     this.#retention = retentions[seed % retentions.length] ?? {};
-    this.#cluster = new SimCluster(seed, [...hubs, ...edges]);
-    this.#random = this.#cluster.simulator.random.fork('scenario');
+    this.#run = new ChaosRun(seed, [...hubs, ...edges], ['appended', ...strikes]);
   }
 
   async run(): Promise<SimOutcome> {
     for (const name of [...hubs, ...edges]) await this.#start(name);
     for (let step = 0; step < chaosSteps; step += 1) await this.#disturb();
-    const { faults } = this.#cluster.network;
-    faults.heal();
-    faults.setEverywhere({ lossPercent: 0 });
-    for (const name of [...hubs, ...edges]) if (!this.#cluster.running.includes(name)) await this.#start(name);
-    await this.#check();
-    for (const name of this.#cluster.running) await this.#settle(`stop of ${name}`, this.#cluster.stop(name), 60_000);
-    for (const { acknowledged } of this.#checkers.values()) this.#counts.acknowledged += acknowledged;
-    return {
-      ok: this.#faults.length === 0,
-      faults: this.#faults,
-      fingerprint: this.#cluster.simulator.fingerprint,
-      counts: this.#counts,
-    };
+    await this.#run.heal((name) => this.#start(name));
+    this.#run.faults.push(...(await this.#run.untilRight(2000, calmMaxMs, () => this.#judge())));
+    await this.#run.stopAll();
+    const acknowledged = [...this.#checkers.values()].reduce((sum, checker) => sum + checker.acknowledged, 0);
+    return this.#run.outcome({ acknowledged });
   }
 
   async #start(name: string): Promise<void> {
     const isHub = name.startsWith('h');
-    await this.#settle(`start of ${name}`, this.#cluster.start(name, isHub ? hubOptions : edgeOptions(name)), 60_000);
-    if (name === 'h1') await this.#settle('the stream of the hub', this.#defineAll(), 60_000);
+    await this.#run.attempt(`start of ${name}`, this.#run.cluster.start(name, isHub ? hubOptions : edgeOptions(name)));
+    if (name === 'h1') await this.#run.attempt('the stream of the hub', this.#defineAll());
   }
 
   async #defineAll(): Promise<void> {
-    await this.#cluster.node('h1').streams.define('all', { sources: [{ edge: '*', stream: 'readings' }] });
+    await this.#run.cluster.node('h1').streams.define('all', { sources: [{ edge: '*', stream: 'readings' }] });
   }
 
   async #disturb(): Promise<void> {
-    for (const edge of edges) this.#append(edge, this.#random.below(12));
+    const { cluster, random } = this.#run;
+    for (const edge of edges) this.#append(edge, random.below(12));
     // The fault comes while records are on their way.
-    await this.#cluster.pass(this.#random.below(80) / 10);
-    const name = findRandom(this.#random, [...hubs, ...edges]) ?? 'h1';
-    const isRunning = this.#cluster.running.includes(name);
-    const { network } = this.#cluster;
-    switch (this.#random.below(8)) {
-      case 0:
-      case 1:
-        if (!isRunning) await this.#start(name);
-        break;
-      case 2:
-        if (!isRunning) break;
-        this.#counts.kills += 1;
-        this.#cluster.kill(name, this.#random.below(2) === 0 ? 'reset' : 'silent');
-        break;
-      case 3:
-        if (!isRunning) break;
-        this.#counts.powerFailures += 1;
-        this.#cluster.failPower(name);
-        break;
-      case 4:
-        this.#counts.partitions += 1;
-        network.faults.isolate(name);
-        break;
-      case 5:
-        network.faults.heal();
-        this.#counts.losses += 1;
-        network.faults.setEverywhere({ lossPercent: this.#random.below(15) });
-        break;
-      case 6:
-        this.#counts.clockJumps += 1;
-        network.machine(name).loop.setWallClock((this.#random.below(49) - 24) * 3_600_000);
-        break;
-      default:
-        this.#counts.stalls += 1;
-        network.machine(name).loop.stall(this.#random.below(4000), 'timer');
-    }
-    await this.#cluster.pass(this.#random.below(this.#random.below(6) === 0 ? 12_000 : 1000));
+    await cluster.pass(random.below(80) / 10);
+    const name = pickRandom(random, [...hubs, ...edges]);
+    const kind = pickRandom(random, ['start', 'start', ...strikes] as const);
+    if (kind !== 'start') this.#run.strike(kind, name);
+    else if (!cluster.running.includes(name)) await this.#start(name);
+    await cluster.pass(random.below(random.below(6) === 0 ? 12_000 : 1000));
   }
 
   /** Appends without waiting: what happens meanwhile decides which receipts come. */
   #append(edge: string, count: number): void {
     const checker = this.#checkers.get(edge);
-    if (checker === undefined || !this.#cluster.running.includes(edge)) return;
-    const { streams } = this.#cluster.node(edge);
+    if (checker === undefined || !this.#run.cluster.running.includes(edge)) return;
+    const { streams } = this.#run.cluster.node(edge);
     const appendAll = async (): Promise<void> => {
       const stream: EventStream = await streams.define('readings', { retention: this.#retention });
       for (let index = 0; index < count; index += 1) {
         const number = checker.next();
-        this.#counts.appended += 1;
+        this.#run.count('appended');
         // A refused record is one that the hub need not have.
         void stream.append(number).then(
           () => checker.acknowledge(number),
@@ -133,32 +83,16 @@ class EdgeRun {
     appendAll().catch(() => undefined);
   }
 
-  async #check(): Promise<void> {
-    const { simulator } = this.#cluster;
-    const untilMs = simulator.now() + calmMaxMs;
-    let faults: readonly string[] = ['the hub was not read'];
-    while (faults.length > 0 && simulator.now() < untilMs) {
-      await this.#cluster.pass(2000);
-      const events = await this.#settle('reading the hub', this.#readHub(), 60_000);
-      faults = [...this.#checkers.values()].flatMap((checker) => checker.judge(events ?? []));
-    }
-    this.#faults.push(...faults);
+  async #judge(): Promise<readonly string[]> {
+    const events = await this.#run.attempt('reading the hub', this.#readHub());
+    return [...this.#checkers.values()].flatMap((checker) => checker.judge(events ?? []));
   }
 
   async #readHub(): Promise<readonly StreamEvent[]> {
-    const stream = await this.#cluster.node('h1').streams.open('all');
+    const stream = await this.#run.cluster.node('h1').streams.open('all');
     const events: StreamEvent[] = [];
     for await (const event of stream.read({ untilNow: true, onGap: () => undefined })) events.push(event);
     return events;
-  }
-
-  async #settle<T>(what: string, promise: Promise<T>, maxMs: number): Promise<T | undefined> {
-    try {
-      return await this.#cluster.settle(promise, maxMs);
-    } catch (error) {
-      this.#faults.push(`${what}: ${String(error)}`);
-      return undefined;
-    }
   }
 }
 

@@ -8,7 +8,7 @@ import { NodeJobs } from '../node-jobs.js';
 import type { JobRun } from '../api.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
 import type { RegistryBackend } from '../../../state/registry/api/registry-backend.js';
-import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { SimHost } from '../../../testing/simulator-host.js';
 import { Simulator } from '../../../testing/simulator.js';
 import { MemoryRegistry } from '../../../state/registry/sim/memory-registry.js';
@@ -47,12 +47,7 @@ class JobStory {
   async run(): Promise<SimOutcome> {
     const simulator = this.#simulator;
     await simulator.settle(this.#play(), 3 * patienceMs).catch((error: unknown) => this.#faults.push(String(error)));
-    return {
-      ok: this.#faults.length === 0,
-      faults: this.#faults,
-      fingerprint: simulator.fingerprint,
-      counts: this.#counts,
-    };
+    return toOutcome(simulator, this.#faults, this.#counts);
   }
 
   async #play(): Promise<void> {

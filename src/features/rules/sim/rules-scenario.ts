@@ -13,7 +13,7 @@ import { createLocalHost } from '../cluster/local-host.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
 import type { RuleStep } from '../api.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
-import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { type ActionRun, findRuleFaults, openAlarms } from './rules-checker.js';
 import { SimRules, textToRules } from './sim-rules.js';
 
@@ -114,7 +114,7 @@ class RulesRun {
       'keys compared': devices.length - this.#lossy.size,
       'keys with lost events': this.#lossy.size,
     };
-    return { ok: faults.length === 0, faults, fingerprint: simulator.fingerprint, counts };
+    return toOutcome(simulator, faults, counts);
   }
 
   /** An action outside the cluster, which takes a moment. */

@@ -80,13 +80,6 @@ export class LogChecker {
     for (const record of this.#records.slice(0, before)) if (record.state === 'open') record.state = 'refused';
   }
 
-  /** Records before this sequence were deleted. */
-  trimmed(first: number): void {
-    for (const record of this.#records) {
-      if (record.sequence < first && record.state !== 'gone') record.state = 'free';
-    }
-  }
-
   /** This record may be deleted from now on. */
   unneeded(sequence: number): void {
     for (const record of this.#records) {

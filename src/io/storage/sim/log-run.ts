@@ -7,7 +7,7 @@ import type { CleanedRecords, Durability, Log, LogOptions, LogReader } from '../
 import type { StateStore } from '../state-store.js';
 import { noMetrics } from '../../metrics/no-metrics.js';
 import { type DataFolder, openDataFolder } from '../data-folder.js';
-import type { SimOutcome } from '../../../testing/sim-scenario.js';
+import { type SimOutcome, toOutcome } from '../../../testing/sim-scenario.js';
 import { Simulator } from '../../../testing/simulator.js';
 import { SimHost } from '../../../testing/simulator-host.js';
 import { LogChecker, type LogSight, type SeenRecord } from './log-checker.js';
@@ -87,7 +87,7 @@ export class LogRun {
     ];
     const { writeFaults, syncFaults, syncLies, full } = this.#disk.counts;
     const counts = { ...this.#counts, writeFaults, syncFaults, syncLies, full };
-    return { ok: faults.length === 0, faults, fingerprint: this.#simulator.fingerprint, counts };
+    return toOutcome(this.#simulator, faults, counts);
   }
 
   /** One process, from opening the folder to its end. */

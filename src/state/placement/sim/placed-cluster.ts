@@ -1,10 +1,11 @@
 import { must } from '../../../core/assert.js';
-import { findRandom, type Random } from '../../../core/random.js';
+import { pickRandom, type Random } from '../../../core/random.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { CallResult, OwnedCall, PlacedRole, Placement, RoleInfo } from '../api.js';
 import { MemoryRegistry } from '../../registry/sim/memory-registry.js';
 import { SimCluster } from '../../../testing/sim-cluster.js';
 import { PlacementChecker } from './placement-checker.js';
+import { addCount } from '../../../testing/sim-scenario.js';
 
 /** What differs between the clusters of the scenario. */
 export interface ClusterKind {
@@ -59,17 +60,12 @@ export class PlacedCluster {
   }
 
   pick(...others: readonly string[]): string {
-    return must(
-      findRandom(
-        this.random,
-        this.names.filter((name) => !others.includes(name)),
-      ),
-      'a node',
-    );
+    const names = this.names.filter((name) => !others.includes(name));
+    return pickRandom(this.random, names);
   }
 
   count(event: string): void {
-    this.counts[event] = (this.counts[event] ?? 0) + 1;
+    addCount(this.counts, event);
   }
 
   /** Lets a random time pass. */

@@ -1,5 +1,5 @@
 import { findRandom } from '../../../core/random.js';
-import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { PlacedCluster } from './placed-cluster.js';
 import { PlacementClients } from './placement-clients.js';
 import { schedules } from './placement-schedules.js';
@@ -43,7 +43,6 @@ async function run(seed: number): Promise<SimOutcome> {
   } catch (error) {
     checker.fail(String(error));
   }
-  const ok = checker.faults.length === 0;
-  const faults = ok ? [] : [story.join(', '), ...checker.faults];
-  return { ok, faults, fingerprint: cluster.sim.simulator.fingerprint, counts: cluster.counts };
+  const faults = checker.faults.length === 0 ? [] : [story.join(', '), ...checker.faults];
+  return toOutcome(cluster.sim.simulator, faults, cluster.counts);
 }

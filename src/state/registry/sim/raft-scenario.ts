@@ -1,5 +1,5 @@
 import type { Random } from '../../../core/random.js';
-import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { type LabVoter, RaftLab } from './raft-lab.js';
 
 /** Voters that crash, stand still, lose connections and messages, and change who votes, all at once. */
@@ -39,8 +39,7 @@ export function runRaftSeed(seed: number): SimOutcome {
   if (!isBack) lab.faults.push(`no settled leader ${recoveryMs} ms after everything was healed`);
   counts['entries'] = lab.committed.size;
   counts['terms'] = lab.leaders.size;
-  const { fingerprint } = lab.simulator;
-  return { ok: lab.faults.length === 0, faults: lab.faults, fingerprint, counts };
+  return toOutcome(lab.simulator, lab.faults, counts);
 }
 
 function heal(lab: RaftLab): void {
@@ -134,7 +133,7 @@ class Drawer {
   }
 
   #count(what: string, run?: () => void): void {
-    this.#counts[what] = (this.#counts[what] ?? 0) + 1;
+    addCount(this.#counts, what);
     run?.();
   }
 }

@@ -1,8 +1,8 @@
 import { must } from '../../../core/assert.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
-import { findRandom, type Random } from '../../../core/random.js';
+import { pickRandom, type Random } from '../../../core/random.js';
 import { repeat } from '../client/waiting.js';
-import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { RegistryLab } from './registry-lab.js';
 import { RegistryLoad } from './registry-load.js';
 
@@ -34,7 +34,7 @@ class RegistryRun {
       this.#heal();
     },
     pauses: (voter) => this.#pause(voter),
-    clientPauses: () => this.#pause(this.#choose(clients)),
+    clientPauses: () => this.#pause(pickRandom(this.#random, clients)),
     clockJumps: (voter) =>
       this.#lab.network.machine(voter).loop.setWallClock(this.#random.below(7_200_000) - 3_600_000),
     partitions: (voter) =>
@@ -45,7 +45,7 @@ class RegistryRun {
         if (this.#random.below(3) > 0) this.#lab.network.faults.cut(isDeaf ? other : voter, isDeaf ? voter : other);
       }
     },
-    resets: (voter) => this.#lab.channels.reset(this.#choose([voter, ...clients]), false),
+    resets: (voter) => this.#lab.channels.reset(pickRandom(this.#random, [voter, ...clients]), false),
     transfers: (voter) =>
       void this.#lab.servers.get(voter)?.voter?.machine.transfer(this.#lab.network.machine(voter).clock.now()),
     failingDisks: (voter) =>
@@ -66,7 +66,7 @@ class RegistryRun {
     for (const { name, error } of lab.errors) if (error !== undefined) this.#expectDiskFault(name, error);
     const faults = [...lab.faults, ...load.judge()];
     const counts = { ...this.#counts, ...load.counts, terms: lab.leaders.size };
-    return { ok: faults.length === 0, faults, fingerprint: lab.simulator.fingerprint, counts };
+    return toOutcome(lab.simulator, faults, counts);
   }
 
   async #disturb(load: RegistryLoad): Promise<void> {
@@ -97,28 +97,29 @@ class RegistryRun {
 
   #step(): void {
     const random = this.#random;
-    const voter = (random.below(2) === 0 ? this.#lab.leader?.status.node : undefined) ?? this.#choose(this.#machines);
+    const voter =
+      (random.below(2) === 0 ? this.#lab.leader?.status.node : undefined) ?? pickRandom(this.#random, this.#machines);
     const kind = random.below(10);
     if (kind < 3) this.#heal();
     else if (kind >= 5) {
-      const [name, fault] = this.#choose(Object.entries(this.#faults));
-      this.#count(name);
+      const [name, fault] = pickRandom(this.#random, Object.entries(this.#faults));
+      addCount(this.#counts, name);
       fault(voter);
     } else if (this.#losesDisk) this.#damage(voter);
-    else this.#changeVoters(this.#choose([voter, 'spare']));
+    else this.#changeVoters(pickRandom(this.#random, [voter, 'spare']));
   }
 
   #damage(voter: string): void {
     if (this.#counts['damagedLogs'] !== undefined || !this.#lab.servers.has(voter)) return;
     this.#kill(voter, 'process');
-    if (this.#lab.damage(voter, this.#random.below(300))) this.#count('damagedLogs');
+    if (this.#lab.damage(voter, this.#random.below(300))) addCount(this.#counts, 'damagedLogs');
   }
 
   #changeVoters(address: string): void {
     const backend = this.#lab.createBackend('operator', 3000);
     const change = this.#lab.leader?.status.voters.includes(address) === true ? 'remove' : 'add';
     void Promise.allSettled([backend.changeVoters(change, address)]).then(([{ status }]) => {
-      this.#count(status === 'fulfilled' ? `${change}Voter` : 'failedChanges');
+      addCount(this.#counts, status === 'fulfilled' ? `${change}Voter` : 'failedChanges');
       return backend.close();
     });
   }
@@ -153,13 +154,5 @@ class RegistryRun {
     if (ClusterError.from(error, 'internal').code !== 'disk-failed') {
       this.#lab.faults.push(`${name}: ${errorText(error)}`);
     }
-  }
-
-  #choose<T>(items: readonly T[]): T {
-    return must(findRandom(this.#random, items), 'an item');
-  }
-
-  #count(name: string): void {
-    this.#counts[name] = (this.#counts[name] ?? 0) + 1;
   }
 }

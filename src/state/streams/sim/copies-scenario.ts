@@ -1,11 +1,11 @@
 import { ClusterError } from '../../../core/errors.js';
-import { findRandom, type Random } from '../../../core/random.js';
+import { pickRandom } from '../../../core/random.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { EventStream, StreamEvent, StreamInfo } from '../api.js';
 import { MemoryRegistry } from '../../registry/sim/memory-registry.js';
-import { SimCluster } from '../../../testing/sim-cluster.js';
 import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
 import { CopiesChecker } from './copies-checker.js';
+import { ChaosRun } from '../../../testing/chaos-run.js';
 
 /**
  * Three nodes and an edge write to a stream with copies, and faults come while records are on their way. Seeds take turns between three kinds of
@@ -25,39 +25,34 @@ const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attem
 
 class CopiesRun {
   readonly #kind: (typeof kinds)[number];
-  readonly #cluster: SimCluster;
-  readonly #random: Random;
+  readonly #run: ChaosRun;
   readonly #registry: MemoryRegistry;
   readonly #checker = new CopiesChecker();
   readonly #consuming = new WeakSet<EventStream>();
-  readonly #faults: string[] = [];
-  readonly #counts = { appended: 0, refused: 0, takeOvers: 0, merges: 0, takenBack: 0, lostDisks: 0 };
+  #appended = 0;
 
   constructor(seed: number) {
     this.#kind = kinds[seed % kinds.length] ?? 'single';
-    this.#cluster = new SimCluster(seed, [...names, 'edge']);
-    this.#random = this.#cluster.simulator.random.fork('scenario');
-    this.#registry = new MemoryRegistry(this.#cluster.network.machine('registry').clock);
+    this.#run = new ChaosRun(seed, [...names, 'edge'], ['refused', 'takeOvers', 'merges', 'takenBack', 'lostDisks']);
+    this.#registry = new MemoryRegistry(this.#run.cluster.network.machine('registry').clock);
   }
 
   async run(): Promise<SimOutcome> {
-    const cluster = this.#cluster;
     try {
       await this.#begin();
       if (this.#kind === 'single') for (let step = 0; step < 3; step += 1) await this.#loseOne();
       else for (let step = 0; step < 6; step += 1) await this.#disturb();
       await this.#repair();
       await this.#until(() => this.#judge());
-      for (const name of cluster.running) await cluster.settle(cluster.stop(name));
+      await this.#run.stopAll();
     } catch (error) {
-      this.#faults.push(`${this.#kind}: ${String(error)}`);
+      this.#run.faults.push(`${this.#kind}: ${String(error)}`);
     }
-    const counts = { ...this.#counts, confirmed: this.#checker.promised };
-    return { ok: this.#faults.length === 0, faults: this.#faults, fingerprint: cluster.simulator.fingerprint, counts };
+    return this.#run.outcome({ appended: this.#appended, confirmed: this.#checker.promised });
   }
 
   async #begin(): Promise<void> {
-    const cluster = this.#cluster;
+    const { cluster } = this.#run;
     await this.#repair();
     const sources = [{ edge: '*', stream: 'jobs' }];
     await cluster.settle(
@@ -70,7 +65,7 @@ class CopiesRun {
   }
 
   async #repair(): Promise<void> {
-    const cluster = this.#cluster;
+    const { cluster } = this.#run;
     cluster.network.faults.heal();
     for (const name of names) {
       this.#registry.reconnect(name);
@@ -80,9 +75,9 @@ class CopiesRun {
 
   #options(): NodeOptions {
     const count = (text: string): void => {
-      if (text.startsWith('this node is the home')) this.#counts.takeOvers += 1;
-      if (text.startsWith('a stream had two homes')) this.#counts.merges += 1;
-      if (text.startsWith('records that never got')) this.#counts.takenBack += 1;
+      if (text.startsWith('this node is the home')) this.#run.count('takeOvers');
+      if (text.startsWith('a stream had two homes')) this.#run.count('merges');
+      if (text.startsWith('records that never got')) this.#run.count('takenBack');
     };
     const logger = { error: count, warn: count, info: count, debug: () => undefined };
     const registry = this.#kind === 'strict' ? { registry: this.#registry } : undefined;
@@ -90,7 +85,7 @@ class CopiesRun {
   }
 
   async #loseOne(): Promise<void> {
-    const cluster = this.#cluster;
+    const { cluster, random } = this.#run;
     let nodes: readonly string[] = [];
     await this.#until(async () => {
       await (await cluster.node('a').streams.open('jobs')).append(this.#nextValue());
@@ -99,26 +94,26 @@ class CopiesRun {
       return copy === undefined ? ['the copy is not complete'] : [];
     });
     await this.#load();
-    const name = findRandom(this.#random, nodes) ?? 'a';
-    cluster.kill(name, this.#random.below(3) === 0 ? 'silent' : 'reset');
-    if (this.#random.below(2) === 0) {
-      this.#counts.lostDisks += 1;
+    const name = pickRandom(random, nodes);
+    cluster.kill(name, random.below(3) === 0 ? 'silent' : 'reset');
+    if (random.below(2) === 0) {
+      this.#run.count('lostDisks');
       cluster.disk(name).erase();
     }
     await this.#load();
-    await cluster.pass(this.#random.below(3000));
+    await cluster.pass(random.below(3000));
     await this.#repair();
   }
 
   async #disturb(): Promise<void> {
-    const cluster = this.#cluster;
+    const { cluster, random } = this.#run;
     await this.#load();
-    const name = findRandom(this.#random, names) ?? 'a';
-    const fault = this.#random.below(8);
+    const name = pickRandom(random, names);
+    const fault = random.below(8);
     if (!cluster.running.includes(name)) await cluster.settle(cluster.start(name, this.#options()));
-    else if (fault === 0) cluster.kill(name, this.#random.below(2) === 0 ? 'reset' : 'silent');
-    else if (fault === 1) cluster.failPower(...(this.#random.below(3) === 0 ? names : [name]));
-    else if (fault === 2) cluster.network.machine(name).loop.stall(this.#random.below(12_000), 'timer');
+    else if (fault === 0) cluster.kill(name, random.below(2) === 0 ? 'reset' : 'silent');
+    else if (fault === 1) cluster.failPower(...(random.below(3) === 0 ? names : [name]));
+    else if (fault === 2) cluster.network.machine(name).loop.stall(random.below(12_000), 'timer');
     else if (fault === 3) await cluster.settle(cluster.stop(name));
     else if (fault === 4) await this.#repair();
     else {
@@ -129,14 +124,14 @@ class CopiesRun {
       );
       if (fault === 5) this.#registry.cutOff(name);
     }
-    await cluster.pass(this.#random.below(fault > 4 ? 25_000 : 4000));
+    await cluster.pass(random.below(fault > 4 ? 25_000 : 4000));
   }
 
   /** Lets every node append, and returns while the last records are on their way. */
   async #load(): Promise<void> {
     for (let round = 0; round < 2; round += 1) {
-      for (const name of this.#cluster.running) void this.#append(name);
-      await this.#cluster.pass(this.#random.below(60) / 10);
+      for (const name of this.#run.cluster.running) void this.#append(name);
+      await this.#run.cluster.pass(this.#run.random.below(60) / 10);
     }
   }
 
@@ -147,17 +142,17 @@ class CopiesRun {
       const { sequence } = await stream.append(value, value % 2 === 0 ? { id: `${value}` } : { key: `${value}` });
       this.#checker.acknowledge(value, name === 'edge' ? undefined : sequence);
     } catch (error) {
-      if (error instanceof ClusterError) this.#counts.refused += 1;
-      else this.#faults.push(String(error));
+      if (error instanceof ClusterError) this.#run.count('refused');
+      else this.#run.faults.push(String(error));
     }
   }
 
   #nextValue(): number {
-    return (this.#counts.appended += 1);
+    return (this.#appended += 1);
   }
 
   async #open(name: string): Promise<EventStream> {
-    const stream = await this.#cluster.node(name).streams.open('jobs');
+    const stream = await this.#run.cluster.node(name).streams.open('jobs');
     if (name === 'edge' || this.#consuming.has(stream)) return stream;
     this.#consuming.add(stream);
     stream.consumer('worker', consumerOptions).handle((event) => this.#checker.handle(event));
@@ -173,7 +168,7 @@ class CopiesRun {
     const { home, copy } = await this.#info();
     if (copy === undefined || infos.some((info) => info.home !== home)) return ['there is not one home with one copy'];
     const holders = names.filter((name) =>
-      this.#cluster.disk(name).names.filePaths.some((path) => path.includes('jobs')),
+      this.#run.cluster.disk(name).names.filePaths.some((path) => path.includes('jobs')),
     );
     if (holders.length > 2) return ['a third node still has records'];
     const events: StreamEvent[] = [];
@@ -183,13 +178,9 @@ class CopiesRun {
 
   /** Lets time pass until `look` finds no fault. Throws with the faults that stay. */
   async #until(look: () => Promise<readonly string[]>): Promise<void> {
-    const cluster = this.#cluster;
-    const untilMs = cluster.simulator.now() + calmMaxMs;
-    for (;;) {
-      await cluster.pass(1000);
-      const faults = await cluster.settle(look().catch((error: unknown) => [String(error)]));
-      if (faults.length === 0) return;
-      if (cluster.simulator.now() > untilMs) throw new ClusterError('deadline-exceeded', faults.join('; '));
-    }
+    const settled = (): Promise<readonly string[]> =>
+      this.#run.cluster.settle(look().catch((error: unknown) => [String(error)]));
+    const faults = await this.#run.untilRight(1000, calmMaxMs, settled);
+    if (faults.length > 0) throw new ClusterError('deadline-exceeded', faults.join('; '));
   }
 }

@@ -1,22 +1,22 @@
 import assert from 'node:assert/strict';
-import { runBusSeed } from '../../../../src/cluster/bus/sim/run-bus-seed.js';
+import { busScenario } from '../../../../src/cluster/bus/sim/bus-scenario.js';
 
-describe('testing/bus', function busScenario() {
+describe('testing/bus', function busRuns() {
   this.timeout(120_000);
 
   it('accounts for every event under random faults @slow', async () => {
     for (let seed = 1; seed <= 8; seed += 1) {
-      const outcome = await runBusSeed(seed);
+      const outcome = await busScenario.run(seed);
       assert.deepEqual(outcome.faults, [], `seed ${seed}`);
     }
   });
 
   it('waits for a slow lossless subscription before it judges', async () => {
-    assert.deepEqual((await runBusSeed(7229)).faults, []);
+    assert.deepEqual((await busScenario.run(7229)).faults, []);
   });
 
   it('runs one seed the same way twice', async () => {
-    const [first, second] = [await runBusSeed(3), await runBusSeed(3)];
+    const [first, second] = [await busScenario.run(3), await busScenario.run(3)];
     assert.equal(first.fingerprint, second.fingerprint);
     assert.deepEqual(first.counts, second.counts);
   });

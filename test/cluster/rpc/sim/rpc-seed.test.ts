@@ -8,8 +8,8 @@ describe('calls under faults', function seeds() {
     const outcomes: Record<string, number> = {};
     for (let seed = 1; seed <= 200; seed += 1) {
       const report = await runRpcSeed(seed, { nodes: 3, calls: 24, faults: 8 });
-      assert.deepEqual(report.violations, [], `seed ${seed}`);
-      for (const [key, count] of Object.entries(report.outcomes)) outcomes[key] = (outcomes[key] ?? 0) + count;
+      assert.deepEqual(report.faults, [], `seed ${seed}`);
+      for (const [key, count] of Object.entries(report.counts)) outcomes[key] = (outcomes[key] ?? 0) + count;
     }
     // The faults must bite, or the run proves nothing.
     for (const key of ['once ok', 'once link-lost', 'once deadline-exceeded', 'echo cancelled', 'count link-lost']) {
