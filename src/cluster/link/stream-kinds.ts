@@ -14,9 +14,9 @@ export const kindBytes: Readonly<Record<StreamKind, number>> = {
 /** The kind byte of hello. Nothing else is accepted before hello has ended. */
 export const helloByte = 0;
 
-/** Returns the kind of a byte, or `undefined` if this build does not know it. */
-export function findKind(byte: number): StreamKind | undefined {
-  return kinds[byte];
+/** Returns the name of the kind of a byte, or `undefined` if this build does not know it. */
+export function findKind(byte: number): string | undefined {
+  return Object.entries(kindBytes).find(([, known]) => known === byte)?.[0];
 }
 
 /** Metadata MIME type of SETUP between nodes: requests begin with a kind byte. */
@@ -25,14 +25,3 @@ export const linkMime = 'application/x.scalebus-link';
 export const compositeMime = 'message/x.rsocket.composite-metadata.v0';
 /** Data MIME type of SETUP between nodes; each kind defines its own format. */
 export const bytesMime = 'application/octet-stream';
-
-const kinds: readonly (StreamKind | undefined)[] = [
-  undefined,
-  'rpc',
-  'bus',
-  'table',
-  'swim',
-  'placement',
-  'mqtt',
-  'registry',
-];

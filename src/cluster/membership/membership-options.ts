@@ -25,8 +25,6 @@ export interface SwimMembershipOptions {
    * @defaultValue false
    */
   readonly hasGuessedSeeds?: boolean;
-  /** For seeds without a port. @defaultValue the port of `address` */
-  readonly seedPort?: number;
   /**
    * How long `start` waits for a seed's answer. A higher value delays the first node of a cluster; with a lower one,
    * a node of a large cluster may start alone for a moment.
@@ -50,8 +48,6 @@ export interface SwimMembershipOptions {
    * @defaultValue none
    */
   readonly metadata?: Uint8Array;
-  /** How long a failed member counts as lost in `partition`. @defaultValue 3600000 */
-  readonly partitionMemoryMs?: number;
   /** Delay of a timer above which the event loop counts as blocked. @defaultValue 50 */
   readonly stallMs?: number;
   /** Clusters with different labels ignore each other. @defaultValue "scalebus" */
@@ -75,6 +71,8 @@ export interface ResolvedSwimMembershipOptions extends Required<
 > {
   readonly epoch: number | undefined;
   readonly swim: SwimOptions;
+  /** For seeds without a port: the port of `address`. */
+  readonly seedPort: number;
 }
 
 /** Fills in defaults and checks the rest. Throws `invalid-options`. */
@@ -91,17 +89,16 @@ export function resolveSwimMembershipOptions(given: SwimMembershipOptions): Reso
     hasGuessedSeeds: false,
     seedRetryMs: 30_000,
     metadata: new Uint8Array(0),
-    partitionMemoryMs: 3_600_000,
     stallMs: 50,
     wireVersions: { min: wireVersionMin, max: wireVersion },
     ...given,
     seeds,
     epoch: given.epoch,
-    seedPort: given.seedPort ?? address.port,
+    seedPort: address.port,
     keys: given.keys ?? [],
     swim: resolveSwimOptions({ ...given.swim, ...(given.label === undefined ? {} : { label: given.label }) }),
   };
-  for (const name of ['joinTimeoutMs', 'joinRetryMs', 'seedRetryMs', 'partitionMemoryMs', 'stallMs'] as const) {
+  for (const name of ['joinTimeoutMs', 'joinRetryMs', 'seedRetryMs', 'stallMs'] as const) {
     if (!(resolved[name] >= 1)) fail(name, resolved[name], '1 or more');
   }
   return resolved;

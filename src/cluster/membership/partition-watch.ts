@@ -12,17 +12,15 @@ import { UserListeners } from './user-listeners.js';
  */
 export class PartitionWatch {
   readonly #clock: Clock;
-  readonly #memoryMs: number;
   readonly #lost = new Map<string, MonotonicMs>();
   readonly #listeners: UserListeners<PartitionState>;
   #reachable = 1;
   #partitioned = false;
   #quorum = true;
 
-  constructor(clock: Clock, logger: Logger, memoryMs: number) {
+  constructor(clock: Clock, logger: Logger) {
     this.#listeners = new UserListeners(logger, 'partition');
     this.#clock = clock;
-    this.#memoryMs = memoryMs;
   }
 
   get state(): PartitionState {
@@ -62,7 +60,7 @@ export class PartitionWatch {
     const now = this.#clock.now();
     let forgot = false;
     for (const [name, at] of this.#lost) {
-      if (now - at < this.#memoryMs) break;
+      if (now - at < memoryMs) break;
       this.#lost.delete(name);
       forgot = true;
     }
@@ -81,6 +79,8 @@ export class PartitionWatch {
   }
 }
 
+/** How long a failed member counts as lost. */
+const memoryMs = 3_600_000;
 const beginShare = 0.5;
 /** Slightly above a quarter, so that exactly a quarter ends the partition. */
 const endShare = 0.2501;

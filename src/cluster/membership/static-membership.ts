@@ -2,7 +2,6 @@ import { findAddress } from '../../core/address.js';
 import { emptyBytes } from '../../core/bytes.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import { isNodeName } from '../../core/ids.js';
 import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../../core/limits.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { type Logger, silentLogger } from '../../core/logger.js';
@@ -44,22 +43,18 @@ export interface StaticMembershipOptions {
   readonly address: string;
   /** All nodes of the cluster. This node may be among them. */
   readonly nodes: readonly StaticNode[];
-  /**
-   * @defaultValue taken from the clock
-   */
+  /** @defaultValue taken from the clock */
   readonly epoch?: number;
   readonly metadata?: Uint8Array;
   /** Cluster keys for the links. Nothing is encrypted here. @defaultValue none */
   readonly keys?: readonly Uint8Array[];
-  /**
-   * After this time without a link, a member counts as failed and its state is dropped. A higher value keeps the
-   * state longer; with a lower one, a short interruption looks like a failure.
-   * @defaultValue 10000
-   */
-  readonly failAfterMs?: number;
-  /** How long a failed member counts as lost in `partition`. @defaultValue 3600000 */
-  readonly partitionMemoryMs?: number;
 }
+
+/**
+ * After this time without a link, a member counts as failed and its state is dropped. With a lower value, a short
+ * interruption would look like a failure.
+ */
+const failAfterMs = 10_000;
 
 /** Epoch of a member that no link has reached yet. Links dial such a member by name and address. */
 export const unknownEpoch = 0;
@@ -81,7 +76,6 @@ export class StaticMembership implements Membership {
   /** The given keys, to change them while the node runs. `undefined` in a cluster without a key. */
   readonly keyRing: KeyRing | undefined;
   readonly #clock: Clock;
-  readonly #failAfterMs: number;
   readonly #notifier: MemberNotifier;
   readonly #digests = new TableDigests();
   readonly #members = new Map<string, Member>();
@@ -92,12 +86,13 @@ export class StaticMembership implements Membership {
   #stopped = false;
 
   constructor(deps: StaticMembershipDeps, options: StaticMembershipOptions) {
-    checkOptions(options);
     const { clock, random } = deps;
-    const { name, address, failAfterMs = 10_000, partitionMemoryMs = 3_600_000, metadata } = options;
+    const { name, address, metadata } = options;
+    if (findAddress(address) === undefined) {
+      throw new ClusterError('invalid-options', `${address} of ${name} is not host:port`);
+    }
     this.#clock = clock;
     this.#random = random.fork('epoch');
-    this.#failAfterMs = failAfterMs;
     this.keyRing = options.keys === undefined || options.keys.length === 0 ? undefined : new KeyRing(options.keys);
     this.#notifier = new MemberNotifier(clock);
     const epoch = options.epoch ?? drawEpoch(clock.wallMs(), 0, this.#random);
@@ -107,7 +102,7 @@ export class StaticMembership implements Membership {
     for (const node of options.nodes) {
       if (node.name !== name) this.#members.set(node.name, newMember(node.name, node.address));
     }
-    const partition = new PartitionWatch(clock, deps.logger ?? silentLogger, partitionMemoryMs);
+    const partition = new PartitionWatch(clock, deps.logger ?? silentLogger);
     this.#notifier.listen((event) => partition.observe(event, this.#members.size));
     this.watch = {
       health: { score: 0, lagMs: 0, deaf: false },
@@ -214,7 +209,7 @@ export class StaticMembership implements Membership {
 
   #suspect(member: Member): void {
     this.#change('suspect', { ...member, status: 'suspect' });
-    const failAt = after(this.#clock.now(), this.#failAfterMs);
+    const failAt = after(this.#clock.now(), failAfterMs);
     this.#failTimers.get(member.name)?.();
     const cancel = this.#clock.setTimer(failAt, () => {
       this.#failTimers.delete(member.name);
@@ -253,17 +248,4 @@ function newMember(name: string, address: string): Member {
     wireMax: wireVersion,
     metadata: undefined,
   };
-}
-
-function checkOptions(options: StaticMembershipOptions): void {
-  const names = new Set<string>();
-  for (const { name, address } of [{ name: options.name, address: options.address }, ...options.nodes]) {
-    const isOwn = name === options.name;
-    if (!isNodeName(name)) throw new ClusterError('invalid-options', `${JSON.stringify(name)} is not a node name`);
-    if (findAddress(address) === undefined) {
-      throw new ClusterError('invalid-options', `${address} of ${name} is not host:port`);
-    }
-    if (names.has(name) && !isOwn) throw new ClusterError('invalid-options', `${name} is listed twice`);
-    names.add(name);
-  }
 }

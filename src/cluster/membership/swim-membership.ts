@@ -235,7 +235,7 @@ export class SwimMembership implements Membership {
   }
 
   #createWatch(): ClusterWatch {
-    const partition = new PartitionWatch(this.#deps.clock, this.#logger, this.#options.partitionMemoryMs);
+    const partition = new PartitionWatch(this.#deps.clock, this.#logger);
     this.#notifier.listen((event) => partition.observe(event, this.#swim.view.liveCount));
     const readHealth = (): ClusterWatch['health'] => {
       const { healthScore, isDeaf } = this.#swim.view;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { ClusterError, type ErrorCode } from '../../core/errors.js';
 import type { DiskSpace, FileEntry, Files, OpenFile } from '../storage/files.js';
 import { lockFolder } from './folder-lock.js';
+import { findSystemCode } from '../transport/transport-errors.js';
 
 /** A data folder on a real disk. */
 export class NodeFiles implements Files {
@@ -152,16 +153,12 @@ async function attempt<T>(path: string, call: () => Promise<T>): Promise<T> {
 }
 
 function codeOf(cause: unknown): ErrorCode {
-  const code = systemCode(cause);
+  const code = findSystemCode(cause);
   if (code === 'ENOENT') return 'not-found';
   return code === 'ENOSPC' || code === 'EDQUOT' ? 'disk-full' : 'disk-failed';
 }
 
 function ignoreMissing(cause: unknown): undefined {
-  if (systemCode(cause) === 'ENOENT') return undefined;
+  if (findSystemCode(cause) === 'ENOENT') return undefined;
   throw cause;
-}
-
-function systemCode(cause: unknown): unknown {
-  return cause instanceof Error ? Reflect.get(cause, 'code') : undefined;
 }

@@ -11,13 +11,14 @@ import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import { bindError, findSystemCode } from './transport-errors.js';
 
+/**
+ * Size of the system's receive buffer, which keeps datagrams while the event loop is blocked. The system may grant less (Linux:
+ * `net.core.rmem_max`). On Linux each small datagram takes about 800 bytes of it.
+ */
+const systemBufferBytes = 1_048_576;
+
 /** Options of UDP sockets. */
 export interface UdpDatagramsOptions {
-  /**
-   * Size of the system's receive buffer, which keeps datagrams while the event loop is blocked. The system may grant less (Linux:
-   * `net.core.rmem_max`). On Linux each small datagram takes about 800 bytes of it. @defaultValue 1 MiB
-   */
-  readonly receiveBufferBytes?: number;
   readonly metrics?: Metrics;
   /** Gets a warning when datagrams cannot be sent, at most once a minute for each reason. @defaultValue none */
   readonly logger?: Logger;
@@ -32,11 +33,9 @@ export interface UdpDatagramsOptions {
  * names. A datagram that cannot be sent is counted and dropped.
  */
 export class UdpDatagrams implements Datagrams {
-  readonly #receiveBufferBytes: number;
   readonly #failures: SendFailures;
 
   constructor(options: UdpDatagramsOptions) {
-    this.#receiveBufferBytes = options.receiveBufferBytes ?? 1_048_576;
     const counter = (options.metrics ?? noMetrics).counter(
       'scalebus_datagram_send_failed_total',
       'Datagrams that the system refused to send, or whose address is none.',
@@ -65,7 +64,7 @@ export class UdpDatagrams implements Datagrams {
       socket.once('error', fail);
       const bound = (): void => {
         socket.off('error', fail);
-        growReceiveBuffer(socket, this.#receiveBufferBytes);
+        growReceiveBuffer(socket, systemBufferBytes);
         resolve(new UdpSocket(socket, { host: local.host, port: socket.address().port }, this.#failures));
       };
       // Exclusive, so that two workers of one Node.js cluster do not share a port by accident.

@@ -99,10 +99,6 @@ export class OutLane implements LaneStreamOwner {
     return this.#window.heldBytes;
   }
 
-  get isAttached(): boolean {
-    return this.#stream !== undefined;
-  }
-
   /** False while many events wait, so that a lossless source should pause. */
   get hasRoom(): boolean {
     const room = this.#window.unsentCount < this.#options.window.eventsMax / 2;
