@@ -1,5 +1,5 @@
 /** What it costs a simulated cluster of ten nodes to learn of very many subscriptions of one of them. */
-import { measureInterest, type InterestForm } from '../../src/cluster/bus/sim/interest-run.js';
+import { measureInterest, type InterestForm } from './interest-run.js';
 import type { Round } from '../harness/lines.js';
 import { type Bench, type Run } from '../harness/run.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createNode, type ClusterNode } from '../../src/index.js';
-import { checkBus } from '../../src/testing/conformance/bus.js';
-import type { BusFixture } from '../../src/testing/conformance/bus-context.js';
+import { checkBus } from '../cluster/bus/conformance/bus.js';
+import type { BusFixture } from '../cluster/bus/conformance/bus-context.js';
 import { realWaiter } from './link/link-waiter.js';
 import { BusProcess } from './bus-client.js';
 import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';

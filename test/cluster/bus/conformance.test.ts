@@ -1,6 +1,6 @@
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
 import { SeededRandom } from '../../../src/core/random.js';
-import { checkBus } from '../../../src/testing/conformance/bus.js';
+import { checkBus } from './conformance/bus.js';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { TestCluster } from './three-nodes.js';

@@ -1,7 +1,7 @@
 import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
-import { checkTables, type TablesFixture } from '../../../src/testing/conformance/tables.js';
+import { checkTables, type TablesFixture } from './tables-conformance.js';
 import { MemoryLinks, type MemoryNode } from '../../../src/testing/memory-links.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { CountedMetrics } from '../../testing/counted-metrics.js';

@@ -1,5 +1,5 @@
 import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
-import { checkFiles } from '../../../src/testing/conformance/files.js';
+import { checkFiles } from './files-conformance.js';
 import { checkLogs } from '../../../src/testing/conformance/log.js';
 import { checkStateStore } from '../../../src/testing/conformance/state-store.js';
 import { makeFolder, openRealFolder, realWaiter } from './real-folder.js';

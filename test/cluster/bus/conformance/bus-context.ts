@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../core/errors.js';
-import type { BusApi, BusEvent, BusSubscription, GroupStrategy, SubscribeOptions } from '../../cluster/bus/api.js';
-import type { Waiter } from './suite.js';
+import { ClusterError } from '../../../../src/core/errors.js';
+import type {
+  BusApi,
+  BusEvent,
+  BusSubscription,
+  GroupStrategy,
+  SubscribeOptions,
+} from '../../../../src/cluster/bus/api.js';
+import type { Waiter } from '../../../../src/testing/conformance/suite.js';
 
 /**
  * Three buses, created for each test: those of three nodes that know each other, the oldest first, or three times the

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { measureInterest } from '../../../../src/cluster/bus/sim/interest-run.js';
+import { measureInterest } from '../../bench/suite/interest-run.js';
 
-describe('testing/interest-run', function interestRun() {
+describe('bench/interest-run', function interestRun() {
   this.timeout(120_000);
 
   it('lets ten nodes know 20,000 device topics within a second and 6 bytes a topic', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../core/errors.js';
-import type { NodeId } from '../../core/ids.js';
-import type { SharedTable, Tables } from '../../cluster/table/api.js';
-import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
+import { ClusterError } from '../../../src/core/errors.js';
+import type { NodeId } from '../../../src/core/ids.js';
+import type { SharedTable, Tables } from '../../../src/cluster/table/api.js';
+import { describeCases, type TestRunner, useFixture, type Waiter } from '../../../src/testing/conformance/suite.js';
 
 /** Two nodes with a link between them, created for each test. */
 export interface TablesFixture extends Waiter {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
+import type { BusEvent, BusSubscription } from '../../../../src/cluster/bus/api.js';
 import { hasCode, sum, type BusCases } from './bus-context.js';
 
 /** What groups must do, wherever their members are. */
