@@ -16,18 +16,32 @@ export interface EnvironmentOptions {
 
 /** CEL with all functions, and no variables yet. Throws `invalid-options` for a function whose name the language does not allow. */
 export function createEnvironment({ arithmetic, functions = {}, acceptsEveryName }: EnvironmentOptions): Environment {
+  const ownNames = Object.keys(functions);
+  const key = JSON.stringify([arithmetic, ownNames.filter((name) => builtInNames.has(name))]);
+  const base = bases.get(key) ?? createBase(arithmetic, ownNames);
+  bases.set(key, base);
+  const environment = base.clone({ unlistedVariablesAreDyn: acceptsEveryName === true });
+  for (const [name, run] of Object.entries(functions)) addFunction(environment, name, run);
+  return environment;
+}
+
+/** A rule needs several environments, and a copy costs much less than the functions. */
+const bases = new Map<string, Environment>();
+
+const nameOf = ([signature]: readonly [string, unknown]): string => signature.replace(/\(.*/, '');
+const builtInNames: ReadonlySet<string> = new Set([...typedFunctions('dyn'), ...dataFunctions].map(nameOf));
+
+function createBase(arithmetic: EnvironmentOptions['arithmetic'], ownNames: readonly string[]): Environment {
+  const isFree = (entry: readonly [string, unknown]): boolean => !ownNames.includes(nameOf(entry));
   const environment = new Environment({
     homogeneousAggregateLiterals: false,
     enableOptionalTypes: true,
-    unlistedVariablesAreDyn: acceptsEveryName === true,
     limits: { maxAstNodes: 2000, maxDepth: 64 },
   });
   // Rules have no == between a double and an integer, but compare a value of unknown type with both.
-  for (const [signature, run] of typedFunctions(arithmetic === 'rules' ? 'dyn' : 'double')) {
-    if (!Object.hasOwn(functions, signature.replace(/\(.*/, ''))) environment.registerFunction(signature, run);
-  }
-  const builtIn = dataFunctions.filter(([name]) => !Object.hasOwn(functions, name));
-  for (const [name, run] of [...builtIn, ...Object.entries(functions)]) addFunction(environment, name, run);
+  const typed = typedFunctions(arithmetic === 'rules' ? 'dyn' : 'double');
+  for (const [signature, run] of typed.filter(isFree)) environment.registerFunction(signature, run);
+  for (const [name, run] of dataFunctions.filter(isFree)) addFunction(environment, name, run);
   for (const [sign, calculate] of Object.entries(mixedOperators)) {
     environment.registerOperator(`double ${sign} int: double`, calculate);
     environment.registerOperator(`int ${sign} double: double`, calculate);

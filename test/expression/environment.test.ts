@@ -41,6 +41,9 @@ describe('the functions of expressions', () => {
   it('give way to a function of the program', () => {
     const functions = { bits: (a: number, b: number, c: number) => a + b + c, merge: (text: string) => `${text}!` };
     assert.deepEqual(inRule('[bits(1, 2, 3), merge("a")]', functions), [6, 'a!']);
+    assert.equal(inRule('bits(6, 1, 2)'), 3);
+    assert.equal(inRule('twice(2)', { twice: (a: number) => 2 * a }), 4);
+    assert.throws(() => inRule('twice(2)'), /no matching overload/);
   });
 
   it('leave rules and profiles their own arithmetic', async () => {

@@ -18,13 +18,13 @@ import type { FeatureHost, KindContext } from '../../host/feature.js';
 const { name: _name, ...ownFields } = ruleFields.shape;
 
 /** What is known about rules without a node. No expression runs, so none needs the time. */
-export const documentKinds: Readonly<Record<string, DocumentKind>> = {
+export const documentKinds = {
   rule: {
     fields: fields(ownFields),
     check: (document: ResourceDocument, extensions: RuleExtensions = {}) =>
       void checkTables(document, compileDocument(document, { wallMs: () => 0 }, extensions)),
   },
-};
+} satisfies Record<string, DocumentKind>;
 
 /** The kinds of resources of rules. */
 export function createKinds(

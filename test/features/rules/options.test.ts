@@ -9,6 +9,7 @@ import { compileRules, type RuleSource } from '../../../src/features/rules/rule-
 import { faultToText } from '../../../src/features/rules/rule-fault.js';
 import type { CompiledRule } from '../../../src/features/rules/rule-reader.js';
 import { builtInSteps } from '../../../src/features/rules/steps/built-in-steps.js';
+import type { ResourceDocument } from '../../../src/host/resource-kind.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { runRuleText } from './cluster-rules.js';
@@ -63,7 +64,7 @@ describe('the fields of a rule', () => {
 
   it('are checked in a resource without a node', async () => {
     const check = async (rest: string): Promise<void> =>
-      documentKinds['rule']?.check({
+      documentKinds.rule.check({
         name: 'r',
         fields: {},
         texts: {},
@@ -144,6 +145,17 @@ describe('a secret in a rule', () => {
       [],
     );
     assert.match(warnings.join(), /^password: .*\$\{HOME\}/);
+  });
+
+  it('comes from the files of its resource, or stays as it was stored', async () => {
+    const warnings: string[] = [];
+    const check = async (rest: string, more: Partial<ResourceDocument>): Promise<void> =>
+      documentKinds.rule.check({ name: 'r', fields: {}, texts: {}, files: new Map(), source: head + rest, ...more });
+    const withFile = (text: string) => ({ files: new Map([['url.txt', { base64: btoa(text) }]]) });
+    await check('http: { url: !file url.txt }', withFile('http://a'));
+    await assert.rejects(check('http: { url: !file url.txt }', withFile('\n')), /url.txt is empty/);
+    await check(mailWith('${HOME}'), { keepsPlaceholders: true, warn: (line) => warnings.push(line) });
+    assert.equal(warnings.length, 1);
   });
 
   it('is the only place for !file, beside a table', () => {

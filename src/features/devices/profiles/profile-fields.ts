@@ -1,4 +1,4 @@
-import { choice, data, duration, fields, list, text } from '../../../config/kinds.js';
+import { choice, count, data, duration, fields, list, text } from '../../../config/kinds.js';
 
 const expression = data({ expected: 'an expression' });
 
@@ -45,7 +45,7 @@ export const profileCommandFields = fields({
   /** How the answer is found. @defaultValue what the topics have */
   reply: choice(['id', 'next', 'none']),
   /** The quality of service of MQTT. */
-  qos: choice([0, 1], { usual: 1 }),
+  qos: count({ least: 0, most: 1, usual: 1 }),
   /** The longest wait for the reply. */
   timeoutMs: duration(),
 });

@@ -151,7 +151,7 @@ function readCommand(
     where: expressions.find(field.part('where')),
     payload: expressions.find(field.part('payload')) ?? (({ input }) => input),
     reply: reply.given === undefined && replies.length < 2 ? (replies[0] ?? 'none') : reply.word([...replies, 'none']),
-    qos,
+    qos: qos === 0 ? 0 : 1,
     timeoutMs,
   };
 }
