@@ -1,18 +1,15 @@
-import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import type { Clock } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
-import { Follower, type FollowedSource, type PartReader } from './follower.js';
+import { Follower, type FollowedSource } from './follower.js';
 import {
-  type Chunk,
   type LocalStreams,
   mergeSources,
   type NodeStreams,
   PendingSource,
   RemoteChunks,
 } from '../../state/streams/api/engine.js';
-import type { EdgeMethods } from './edge-contract.js';
 import { findLog } from './edge-service.js';
 import type { HubPort } from './hub-port.js';
 import type { SourcePaths } from './source-paths.js';
@@ -42,7 +39,7 @@ const hubChunksAhead = 16;
 /** Lets the streams of this node collect from other streams of the cluster and of the hub. What edges have is sent by them. */
 export class Collections {
   readonly #parts: CollectionsParts;
-  readonly #followers = new Map<string, Follower<Chunk>>();
+  readonly #followers = new Map<string, Follower>();
   readonly #unlisten: readonly Unlisten[];
 
   constructor(parts: CollectionsParts) {
@@ -90,20 +87,11 @@ export class Collections {
     });
   }
 
-  #create(collection: Collection): Follower<Chunk> {
+  #create(collection: Collection): Follower {
     const { local, clock, random, logger } = this.#parts;
     const { target, isAtHub } = collection;
-    return new Follower({
-      source: isAtHub ? this.#hubSource(collection) : this.#ownSource(collection),
-      target: {
-        stream: target,
-        position: (log) => local.transferPosition(target, log),
-        store: (log, from, chunk) => local.transfer(target, { log, from, ...chunk }),
-      },
-      clock,
-      random,
-      logger,
-    });
+    const source = isAtHub ? this.#hubSource(collection) : this.#ownSource(collection);
+    return new Follower({ source, target, local, clock, random, logger });
   }
 
   /** Another home may have defined the other half of a circle meanwhile. */
@@ -111,7 +99,7 @@ export class Collections {
     await this.#parts.paths.check(target, this.#parts.local.definitionOf(target));
   }
 
-  #ownSource({ target, stream, topics: patterns }: Collection): FollowedSource<Chunk> {
+  #ownSource({ target, stream, topics: patterns }: Collection): FollowedSource {
     const { streams } = this.#parts;
     return {
       text: stream,
@@ -131,20 +119,20 @@ export class Collections {
     };
   }
 
-  #hubSource({ target, stream, topics }: Collection): FollowedSource<Chunk> {
-    const hub = (): ServiceClient<EdgeMethods> => this.#parts.hub.client;
+  #hubSource({ target, stream, topics }: Collection): FollowedSource {
+    const { hub } = this.#parts;
     return {
       text: `${stream} of the hub`,
       find: async () => {
-        const found = await hub().find({ stream });
+        const found = await hub.client.find({ stream });
         await this.#checkPath(target);
         return found;
       },
-      read: (log, from): PartReader<Chunk> => {
+      read: (log, from) => {
         const request = { stream, log, from, ...(topics === undefined ? {} : { topics }) };
-        return new RemoteChunks(hub().follow(request, { credit: hubChunksAhead }));
+        return new RemoteChunks(hub.client.follow(request, { credit: hubChunksAhead }));
       },
-      stored: (before) => hub().followed({ stream, target, before }),
+      stored: (before) => hub.client.followed({ stream, target, before }),
     };
   }
 }

@@ -3,52 +3,25 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
+import type { OwnStreams, StoredPlan } from './edge-streams.js';
 import type { HubConnection, OfferedStream, WantedStream } from './hub-connection.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
 import { EdgeMetrics } from './edge-metrics.js';
-import { describeLag, type EdgeStream, Upstream } from './upstream.js';
-
-/** The streams of this edge. */
-export interface EdgeStreams {
-  offered(): Promise<readonly OfferedStream[]>;
-  find(name: string): EdgeStream | undefined;
-  /** Streams of which the hub has not said yet whether it collects them. */
-  undecided(): readonly string[];
-  /** The hub has said what it collects of these: the rest of them may be deleted. */
-  answered(offered: readonly OfferedStream[]): void;
-  /** Calls `see` when a stream comes or goes. */
-  listen(see: () => void): Unlisten;
-}
-
-/** A stream that the hub collects, and up to where it has it. */
-export interface SentStreamState {
-  readonly wanted: WantedStream;
-  /** The id of the stream's log. */
-  readonly log: string;
-  readonly position: number;
-}
-
-/** What the agent keeps over restarts. */
-export interface EdgeMemory {
-  load(): readonly SentStreamState[];
-  /** `offered` are the streams that the hub knows of; it does not want those that are not in `states`. */
-  save(states: readonly SentStreamState[], offered: readonly OfferedStream[]): void;
-}
+import { describeLag, Upstream } from './upstream.js';
 
 /** What an agent needs. */
 export interface EdgeAgentParts {
   /** Connects to the first hub that answers. */
   readonly dial: () => Promise<HubConnection>;
-  readonly streams: EdgeStreams;
-  readonly memory: EdgeMemory;
+  readonly streams: OwnStreams;
+  readonly memory: StoredPlan;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Without it, records are sent as they are. */
-  readonly compressor: Compressor | undefined;
+  readonly compressor: Compressor;
 }
 
 /** First and longest pause between two tries to reach a hub. */
@@ -89,11 +62,6 @@ export class EdgeAgent {
     this.#parts = parts;
     this.#metrics = new EdgeMetrics(parts.metrics);
     this.#awaySinceMs = parts.clock.wallMs();
-  }
-
-  /** The hub that this edge is connected with. */
-  get hub(): string | undefined {
-    return this.#hub?.hub;
   }
 
   /** How much of a stream the hub has not stored, for each stream of the hub that collects it. */
@@ -247,18 +215,11 @@ export class EdgeAgent {
   }
 
   #add(wanted: WantedStream, position: number): Upstream | undefined {
-    const { streams, clock, logger, compressor } = this.#parts;
+    const { streams, clock, random, logger, compressor } = this.#parts;
     const stream = streams.find(wanted.stream);
     if (stream === undefined) return undefined;
-    const { count } = this.#metrics;
-    const upstream = new Upstream(wanted, stream, {
-      clock,
-      random: this.#parts.random,
-      logger,
-      position,
-      compressor,
-      count,
-    });
+    const metrics = this.#metrics;
+    const upstream = new Upstream(wanted, stream, { clock, random, logger, position, compressor, metrics });
     this.#upstreams.set(keyOf(wanted), upstream);
     return upstream;
   }

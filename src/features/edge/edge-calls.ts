@@ -1,6 +1,6 @@
 import { call, defineService, oneWay, type MethodDefinition, stream } from '../../cluster/rpc/contract.js';
 import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import type { CallContext } from '../../cluster/rpc/service-types.js';
+import type { CallContext, ServiceClient } from '../../cluster/rpc/service-types.js';
 import { nameEdgeInstance } from '../../cluster/rpc/edge-instance.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
@@ -8,6 +8,7 @@ import type { Logger } from '../../core/logger.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 import { CallLink } from './call-link.js';
 import type { CallMessage } from './call-message.js';
+import type { EdgeMethods } from './edge-contract.js';
 import { viaHeader } from './live-link.js';
 import type { EdgeCall, MadeCalls } from './made-calls.js';
 import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
@@ -111,4 +112,23 @@ function toEdgeCall(edge: string, input: unknown, context: CallContext): EdgeCal
     timeoutMs: context.remainingMs(),
     cancel: cancelOf(context),
   };
+}
+
+const isAny = (): boolean => true;
+
+/** The edge's side of the calls between both, from their start to the end of the connection. The hub decides what crosses. */
+export async function runCalls(
+  client: ServiceClient<EdgeMethods>,
+  parts: Pick<EdgeCallsParts, 'rpc' | 'logger' | 'edge'>,
+  signal: AbortSignal,
+): Promise<void> {
+  const queue = new PushQueue<CallMessage>();
+  try {
+    const received = client.calls(queue, { signal });
+    for await (const message of carryCalls(received, { ...parts, peer: 'hub', isOffered: isAny, isWanted: isAny })) {
+      queue.push(message);
+    }
+  } finally {
+    queue.end();
+  }
 }

@@ -1,9 +1,8 @@
 import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
-import type { OfferedStream, SentPart, WantedStream } from './hub-connection.js';
+import type { EdgeOffer, OfferedStream, SentPart, WantedStream } from './hub-connection.js';
 import type { CallMessage } from './call-message.js';
 import type { LiveMessage, LivePatterns } from './live-link.js';
 import type { FeedingStream } from './source-path.js';
-import type { EdgeOffer } from './source-paths.js';
 
 /** The first message of a hub on a live link: what crosses it, seen from the edge. */
 export interface LiveStart {

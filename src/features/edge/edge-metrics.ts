@@ -1,4 +1,4 @@
-import type { Gauge, MetricLabels, Metrics } from '../../io/metrics/api.js';
+import type { Counter, Gauge, MetricLabels, Metrics } from '../../io/metrics/api.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
 
 const names = {
@@ -12,16 +12,17 @@ export class EdgeMetrics {
   readonly #metrics: Metrics;
   readonly #away: Gauge;
   #shown: ReadonlyMap<string, MetricLabels> = new Map();
-  readonly count: (what: 'sentBytes' | 'lostRecords', amount: number) => void;
+  readonly sentBytes: Counter;
+  readonly lostRecords: Counter;
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
     this.#away = metrics.gauge('scalebus_edge_hub_away_ms', 'how long the hub cannot be reached; 0 while it can');
-    const counters = {
-      sentBytes: metrics.counter('scalebus_edge_sent_bytes_total', 'bytes that the hub has stored, as they were sent'),
-      lostRecords: metrics.counter('scalebus_edge_lost_total', 'records that were lost before the hub had them'),
-    };
-    this.count = (what, amount) => counters[what].add(amount);
+    this.sentBytes = metrics.counter(
+      'scalebus_edge_sent_bytes_total',
+      'bytes that the hub has stored, as they were sent',
+    );
+    this.lostRecords = metrics.counter('scalebus_edge_lost_total', 'records that were lost before the hub had them');
   }
 
   show(awayMs: number, streams: readonly (UpstreamInfo & { readonly stream: string })[]): void {

@@ -1,12 +1,10 @@
-import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { deflate } from '../../io/nodejs/deflate.js';
 import type { OfferedStream, WantedStream } from './hub-connection.js';
 import type { Logger } from '../../core/logger.js';
-import { LiveLink, type LiveMessage, type LivePatterns, type TopicGroups } from './live-link.js';
 import type { Access } from '../../cluster/access/api.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { Metrics } from '../../io/metrics/api.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import {
   checkCollectable,
@@ -15,35 +13,36 @@ import {
   prefixTopics,
   type Transfer,
 } from '../../state/streams/api/engine.js';
-import { type OpenEdgeDevices, takeEdgeStates } from '../devices/api/edge-states.js';
+import { takeEdgeStates } from '../devices/api/edge-states.js';
 import { carryCalls } from './edge-calls.js';
-import type { EdgeMethods, FoundLog, LiveStart } from './edge-contract.js';
-import type { EdgeOffers } from './edge-offers.js';
+import type { EdgeMethods, FoundLog } from './edge-contract.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
+import { serveLive } from './live-channel.js';
 import type { SourcePaths } from './source-paths.js';
 import { storeParts } from './store-parts.js';
+import { createGroupFinder } from './topic-groups.js';
 
 /** Streams that one edge may offer. */
 const offeredMax = 10_000;
 
-/** What a hub serves its edges with. */
-export interface HubParts {
+/** What a hub plans the transfers of an edge with. */
+interface HubParts {
   readonly streams: NodeStreams;
-  readonly bus: BusApi;
-  readonly rpc: RpcManager;
-  readonly access: Access;
-  readonly openDevices: OpenEdgeDevices;
-  readonly offers: EdgeOffers;
   readonly paths: SourcePaths;
   readonly logger: Logger;
-  readonly metrics: Metrics;
-  readonly groupsOf: (topic: string) => TopicGroups;
-  readonly compressor: Compressor | undefined;
+  readonly compressor: Compressor;
 }
 
 /** Serves the edges of this cluster. An edge may write only to streams that collect from it, and read only those that its account may follow. */
-export function edgeHandlers(parts: HubParts): ServiceHandlers<EdgeMethods> {
-  const { streams, access, paths } = parts;
+export function edgeHandlers(
+  host: FeatureHost<{ readonly access: Access }>,
+  streams: NodeStreams,
+  paths: SourcePaths,
+): ServiceHandlers<EdgeMethods> {
+  const { access } = host.options;
+  const { bus, rpc } = host.clusterParts;
+  const { clock, logger, metrics, compressor = deflate } = host.environment;
+  const groupsOf = createGroupFinder(bus, clock);
   const checkFollow = (stream: string, { caller }: CallContext): void => {
     if (access.allows(caller, 'follow', stream)) return;
     const todo = `add it to follow in the account`;
@@ -56,15 +55,14 @@ export function edgeHandlers(parts: HubParts): ServiceHandlers<EdgeMethods> {
   };
   const running = new Map<string, () => void>();
   return {
-    plan: ({ offered }, context) => planFor(parts, offered, context),
-    live: (messages, context) => serveLive(parts, messages, context),
+    plan: ({ offered }, context) => planFor({ streams, paths, logger, compressor }, offered, context),
+    live: (messages, { caller: edge }) => serveLive(messages, { bus, logger, metrics, groupsOf, edge }, access),
     calls: (messages, { caller: edge }) => {
-      const { rpc, logger } = parts;
       const isOffered = (service: string): boolean => access.allows(edge, 'call', service);
       const isWanted = (service: string): boolean => access.allows(edge, 'serve', service);
       return carryCalls(messages, { rpc, logger, edge, peer: edge, isOffered, isWanted, running });
     },
-    devices: takeEdgeStates(access, parts.openDevices),
+    devices: takeEdgeStates(host, access),
     position: ({ stream, log }, context) => {
       check(stream, context);
       return streams.hostOf(stream).transferPosition(stream, log);
@@ -76,7 +74,7 @@ export function edgeHandlers(parts: HubParts): ServiceHandlers<EdgeMethods> {
         return (transfer) =>
           streams.hostOf(stream).transfer(stream, prefix === undefined ? transfer : prefixTopics(transfer, prefix));
       };
-      return storeParts(messages, { open, compressor: parts.compressor });
+      return storeParts(messages, { open, compressor });
     },
     find: ({ stream }, context) => {
       checkFollow(stream, context);
@@ -110,7 +108,7 @@ export async function findLog(streams: NodeStreams, stream: string): Promise<Fou
 
 /** Yields what the cluster collects from an edge, and again whenever that has changed. */
 async function* planFor(
-  { streams, offers, paths, logger, compressor }: HubParts,
+  { streams, paths, logger, compressor }: HubParts,
   offered: readonly OfferedStream[],
   { caller, signal }: CallContext,
 ): AsyncGenerator<readonly WantedStream[], undefined> {
@@ -120,7 +118,8 @@ async function* planFor(
   const unlisten = streams.listen(() => changes.push(true));
   const end = (): void => changes.end();
   signal.addEventListener('abort', end, { once: true });
-  const withdraw = offers.add(caller, offered);
+  const offer = { edge: caller, offered };
+  paths.offers.add(offer);
   // Only what the edge has from here can go in a circle.
   const isFollowing = offered.some(({ from = [] }) => from.length > 0);
   const isSound = async ({ target }: WantedStream): Promise<boolean> => {
@@ -132,7 +131,7 @@ async function* planFor(
       return false;
     }
   };
-  const accepts = compressor === undefined ? [] : [compressor.name];
+  const accepts = [compressor.name];
   try {
     let last = '';
     for (;;) {
@@ -148,48 +147,8 @@ async function* planFor(
       changes.clear();
     }
   } finally {
-    withdraw();
+    paths.offers.delete(offer);
     unlisten();
     signal.removeEventListener('abort', end);
   }
-}
-
-/** Messages that wait for a slow edge. Further events are dropped, because they are of the moment. */
-const waitingMax = 10_000;
-
-/** The hub's side of a live link. The rights of the account say what crosses it. */
-async function* serveLive(
-  { bus, access, logger, metrics, groupsOf }: HubParts,
-  messages: AsyncIterable<LiveMessage>,
-  { caller }: CallContext,
-): AsyncGenerator<LiveMessage | LiveStart, undefined> {
-  const { publish, subscribe, answer, request } = access.rightsOf(caller);
-  const queue = new PushQueue<LiveMessage>();
-  const link = new LiveLink({
-    bus,
-    logger,
-    metrics,
-    groupsOf,
-    prefix: access.prefixOf?.(caller),
-    edge: caller,
-    patterns: { sent: subscribe, asked: answer, accepted: publish, answered: request },
-    send: (message) => queue.push(message),
-    hasRoom: () => queue.size < waitingMax,
-  });
-  const receive = async (): Promise<void> => {
-    for await (const message of messages) link.receive(message);
-  };
-  // The edge has gone: the end of its messages is the end of the link.
-  void receive().then(
-    () => queue.end(),
-    () => queue.end(),
-  );
-  const patterns: LivePatterns = { sent: publish, asked: request, accepted: subscribe, answered: answer };
-  try {
-    yield { kind: 'start', patterns };
-    yield* queue;
-  } finally {
-    link.stop();
-  }
-  return undefined;
 }

@@ -1,35 +1,28 @@
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { Unlisten } from '../../core/listeners.js';
-import type { EdgeMemory, EdgeStreams, SentStreamState } from './edge-agent.js';
-import type { OfferedStream } from './hub-connection.js';
-import type { EdgeReader, EdgeStream } from './upstream.js';
-import {
-  type Chunk,
-  chunkToBytes,
-  type LocalStreams,
-  LogSource,
-  type NodeStreams,
-} from '../../state/streams/api/engine.js';
+import type { OfferedStream, WantedStream } from './hub-connection.js';
+import { SentStream } from './sent-stream.js';
+import type { LocalStreams, NodeStreams } from '../../state/streams/api/engine.js';
 import type { Log, LogHold } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { SourcePaths } from './source-paths.js';
 
-/** What the streams of an edge need. */
-export interface OwnStreamsParts {
-  readonly streams: NodeStreams;
-  readonly local: LocalStreams;
-  readonly holds: FirstHolds;
-  readonly paths: SourcePaths;
+/** A stream that the hub collects, and up to where it has it. */
+export interface SentStreamState {
+  readonly wanted: WantedStream;
+  /** The id of the stream's log. */
+  readonly log: string;
+  readonly position: number;
 }
 
 /** Lets the transfer to a hub read the streams that live on this node. */
-export class OwnStreams implements EdgeStreams {
+export class OwnStreams {
   readonly #streams: NodeStreams;
   readonly #local: LocalStreams;
   readonly #holds: FirstHolds;
   readonly #paths: SourcePaths;
 
-  constructor({ streams, local, holds, paths }: OwnStreamsParts) {
+  constructor(streams: NodeStreams, local: LocalStreams, holds: FirstHolds, paths: SourcePaths) {
     this.#streams = streams;
     this.#local = local;
     this.#holds = holds;
@@ -46,114 +39,24 @@ export class OwnStreams implements EdgeStreams {
     return offered;
   }
 
-  find(name: string): EdgeStream | undefined {
+  find(name: string): SentStream | undefined {
     const definition = this.#local.definitionOf(name);
-    if (definition === undefined) return undefined;
-    const isSynced = (definition.sync ?? 'always') === 'always';
-    return new SentStream({ name, log: this.#local.logOf(name), isSynced, onSent: () => this.#local.sent(name) });
+    return definition && new SentStream(name, definition, this.#local);
   }
 
+  /** Streams of which the hub has not said yet whether it collects them. */
   undecided(): readonly string[] {
     return [...this.#local.names()].filter((name) => this.#holds.has(this.#local.logOf(name).id));
   }
 
+  /** The hub has said what it collects of these: the rest of them may be deleted. */
   answered(offered: readonly OfferedStream[]): void {
     for (const { stream, log } of offered) if (this.#holds.release(log)) this.#local.sent(stream);
   }
 
+  /** Calls `see` when a stream comes or goes. */
   listen(see: () => void): Unlisten {
     return this.#streams.listen(see);
-  }
-}
-
-/** What the transfer of one stream reads. */
-interface SentStreamParts {
-  readonly name: string;
-  readonly log: Log;
-  /** Readers of the log see only records that survive a power failure. */
-  readonly isSynced: boolean;
-  /** The hub has stored more. */
-  readonly onSent: () => void;
-}
-
-/** When a record was appended, by the wall clock. */
-interface SentStreamTime {
-  readonly sequence: number;
-  readonly timeMs: number;
-}
-
-class SentStream implements EdgeStream {
-  readonly log: string;
-  readonly #parts: SentStreamParts;
-  readonly #log: Log;
-  #hold: LogHold | undefined;
-  #known: SentStreamTime | undefined;
-
-  constructor(parts: SentStreamParts) {
-    this.log = parts.log.id;
-    this.#parts = parts;
-    this.#log = parts.log;
-  }
-
-  get first(): number {
-    return this.#log.first;
-  }
-
-  get next(): number {
-    return this.#log.next;
-  }
-
-  bytesFrom(sequence: number): number {
-    return this.#log.bytesFrom(sequence);
-  }
-
-  async timeOf(sequence: number): Promise<number | undefined> {
-    if (this.#known?.sequence !== sequence) this.#known = await findFirstTime(this.#log, sequence);
-    return this.#known?.timeMs;
-  }
-
-  keepFrom(sequence: number | undefined): void {
-    if (sequence === undefined) {
-      this.#hold?.release();
-      this.#hold = undefined;
-    } else if (this.#hold === undefined) this.#hold = this.#log.hold(Math.max(sequence, this.#log.first));
-    else this.#hold.move(sequence);
-    this.#parts.onSent();
-  }
-
-  read(from: number, topics: readonly string[] | undefined): EdgeReader {
-    const start = { kind: 'sequence', sequence: from } as const;
-    const { name, isSynced } = this.#parts;
-    const request = { stream: name, from: start, patterns: topics, untilNow: false, tellsProgress: true };
-    const source = new LogSource(this.#log, request, { syncs: !isSynced });
-    return {
-      next: async () => {
-        const chunk = await source.next();
-        if (chunk === undefined) return undefined;
-        return { bytes: chunkToBytes(chunk), next: chunk.next, lost: countLost(chunk) };
-      },
-      close: () => source.close(),
-    };
-  }
-}
-
-/** Records that a reader does not get because they are not there any more. */
-function countLost({ batches }: Chunk): number {
-  return batches.reduce((sum, batch) => sum + (batch.kind === 'gap' ? batch.next - batch.first : 0), 0);
-}
-
-/** When the first record from a sequence on was appended; `undefined` when there is none yet that can be read. */
-async function findFirstTime(log: Log, sequence: number): Promise<SentStreamTime | undefined> {
-  const reader = log.read(Math.max(sequence, log.first));
-  try {
-    while (reader.position < log.end) {
-      const batches = await reader.next(1);
-      if (batches.length === 0) return undefined;
-      for (const batch of batches) if (batch.kind === 'records') return { sequence, timeMs: batch.timeMs };
-    }
-    return undefined;
-  } finally {
-    reader.close();
   }
 }
 
@@ -186,7 +89,7 @@ export class FirstHolds {
 }
 
 /** Remembers in the node's state what the hub collects. */
-export class StoredPlan implements EdgeMemory {
+export class StoredPlan {
   readonly #table: StateTable;
   /** Ids of the logs that the hub does not collect. */
   #unwanted: readonly string[];
@@ -201,6 +104,7 @@ export class StoredPlan implements EdgeMemory {
     return this.#read('plan').filter(isEntry);
   }
 
+  /** `offered` are the streams that the hub knows of; it does not want those that are not in `states`. */
   save(states: readonly SentStreamState[], offered: readonly OfferedStream[]): void {
     const wanted = new Set(states.map(({ log }) => log));
     const known = offered.length > 0 ? offered.map(({ log }) => log) : this.#unwanted;

@@ -3,45 +3,27 @@ import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
-
-/** A part of a stream. What is in it concerns only its source and its target. */
-interface Part {
-  /** Where the next part begins. */
-  readonly next: number;
-}
+import type { ChunkSource, LocalStreams } from '../../state/streams/api/engine.js';
+import type { FoundLog } from './edge-contract.js';
 
 /** A stream that another one collects. */
-export interface FollowedSource<P extends Part> {
+export interface FollowedSource {
   /** The source as a person reads it in a log line. */
   readonly text: string;
   /** The id of its log, and the sequence that its next record gets. Rejects while its home is away. */
-  find(): Promise<{ readonly log: string; readonly next: number }>;
+  find(): Promise<FoundLog>;
   /** Reads this log from a sequence on: first the past, then what comes. */
-  read(log: string, from: number): PartReader<P>;
+  read(log: string, from: number): ChunkSource;
   /** Everything before this sequence is stored here: the source need not keep it for this target. */
   stored(before: number): Promise<void>;
 }
 
-/** Reads parts at the pace of the caller. */
-export interface PartReader<P extends Part> {
-  /** Resolves with `undefined` when the stream is closed or was removed. */
-  next(): Promise<P | undefined>;
-  close(): void;
-}
-
-/** The stream that collects. */
-export interface FollowingTarget<P extends Part> {
-  readonly stream: string;
-  /** The next sequence of a log that is missing here. */
-  position(log: string): Promise<number>;
-  /** Stores a part, each record once. Resolves with the new position when it is as safe as the stream's own records. */
-  store(log: string, from: number, part: P): Promise<number>;
-}
-
 /** What a follower needs. */
-export interface FollowerParts<P extends Part> {
-  readonly source: FollowedSource<P>;
-  readonly target: FollowingTarget<P>;
+export interface FollowerParts {
+  readonly source: FollowedSource;
+  /** The stream of this node that collects. */
+  readonly target: string;
+  readonly local: LocalStreams;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -50,9 +32,9 @@ export interface FollowerParts<P extends Part> {
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
 
 /** Copies a stream into another one of this node, each record once and in order, for as long as both exist. */
-export class Follower<P extends Part> {
-  readonly #parts: FollowerParts<P>;
-  #reader: PartReader<P> | undefined;
+export class Follower {
+  readonly #parts: FollowerParts;
+  #reader: ChunkSource | undefined;
   #pauses = 0;
   #isRunning = false;
   #isStopped = false;
@@ -62,7 +44,7 @@ export class Follower<P extends Part> {
   #isSaying = false;
   #cancelTimer: CancelTimer = () => undefined;
 
-  constructor(parts: FollowerParts<P>) {
+  constructor(parts: FollowerParts) {
     this.#parts = parts;
   }
 
@@ -87,7 +69,7 @@ export class Follower<P extends Part> {
     } catch (error) {
       if (!this.#isStopped && !this.#hasWarned) {
         const text = 'a stream cannot collect its source now and tries again';
-        logger.warn(text, { stream: target.stream, source: source.text, error });
+        logger.warn(text, { stream: target, source: source.text, error });
       }
       this.#hasWarned = true;
     }
@@ -101,26 +83,22 @@ export class Follower<P extends Part> {
   }
 
   async #copy(): Promise<void> {
-    const { source, target, logger } = this.#parts;
+    const { source, target, local, logger } = this.#parts;
     const { log, next } = await source.find();
-    let from = await target.position(log);
+    let from = await local.transferPosition(target, log);
     if (from > next) {
-      const text = `${source.text} ends at ${next}, and ${target.stream} has it up to ${from}: it lost records`;
+      const text = `${source.text} ends at ${next}, and ${target} has it up to ${from}: it lost records`;
       throw new ClusterError('conflict', text);
     }
     if (from < next || this.#hasWarned) {
-      logger.info('a stream collects its source', {
-        stream: target.stream,
-        source: source.text,
-        behind: next - from,
-      });
+      logger.info('a stream collects its source', { stream: target, source: source.text, behind: next - from });
     }
     this.#hasWarned = false;
     this.#say(from);
     const reader = source.read(log, from);
     this.#reader = reader;
     for (let part = await reader.next(); part !== undefined && !this.#isStopped; part = await reader.next()) {
-      from = await target.store(log, from, part);
+      from = await local.transfer(target, { log, from, ...part });
       this.#pauses = 0;
       this.#say(from);
     }

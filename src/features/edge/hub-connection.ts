@@ -9,6 +9,12 @@ export interface OfferedStream {
   readonly from?: readonly FeedingStream[];
 }
 
+/** What one connected edge has. */
+export interface EdgeOffer {
+  readonly edge: string;
+  readonly offered: readonly OfferedStream[];
+}
+
 /** One stream of an edge that a stream of the hub collects. */
 export interface WantedStream {
   readonly stream: string;

@@ -14,10 +14,6 @@ export class HubPort {
     throw new ClusterError('unavailable', 'this cluster is not connected with a hub now');
   }
 
-  get isOpen(): boolean {
-    return this.#client !== undefined;
-  }
-
   open(client: ServiceClient<EdgeMethods>): void {
     this.#client = client;
     this.#listeners.tell(undefined);

@@ -1,29 +1,34 @@
 import { ClusterError } from '../../core/errors.js';
-import type { OfferedStream } from './hub-connection.js';
-import { type FeedingStream, findFeeding, type FoundFeeding, placeToText, type StreamPlace } from './source-path.js';
+import type { FeatureHost } from '../../host/feature.js';
+import type { NodeStreams } from '../../state/streams/api/engine.js';
+import { edgeOffersContract } from './edge-contract.js';
+import type { HubPort } from './hub-port.js';
+import {
+  type FeedingStream,
+  findFeeding,
+  type FindFeeding,
+  type FoundFeeding,
+  placeToText,
+  type StreamPlace,
+} from './source-path.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
+import type { EdgeOffer } from './hub-connection.js';
 
-/** What one connected edge has. */
-export interface EdgeOffer {
-  readonly edge: string;
-  readonly offered: readonly OfferedStream[];
-}
-
-/** Where the paths of records are looked up. */
-export interface SourcePathsParts {
-  readonly definitionOf: (stream: string) => StreamDefinition | undefined;
-  /** What the edges of this cluster have that are connected now. */
-  readonly offers: () => Promise<readonly EdgeOffer[]>;
-  /** Asks the hub which streams of this cluster reach one of its own. Resolves with none while there is no hub. */
-  readonly askHub: (stream: string) => Promise<readonly FeedingStream[]>;
-}
+/** Time for questions about the paths of records. What does not answer is asked again before records are copied. */
+const pathMs = 3000;
 
 /** Knows which streams feed which others, here, at the edges and at the hub, so that no record travels in a circle. */
 export class SourcePaths {
-  readonly #parts: SourcePathsParts;
+  /** What the edges have that are connected to this node. */
+  readonly offers = new Set<EdgeOffer>();
+  readonly #host: FeatureHost;
+  readonly #hub: HubPort;
+  readonly #streams: () => NodeStreams;
 
-  constructor(parts: SourcePathsParts) {
-    this.#parts = parts;
+  constructor(host: FeatureHost, hub: HubPort, streams: () => NodeStreams) {
+    this.#host = host;
+    this.#hub = hub;
+    this.#streams = streams;
   }
 
   /**
@@ -50,7 +55,7 @@ export class SourcePaths {
 
   /** For the hub: those of its streams whose records reach a stream of this cluster. */
   async fromHub(stream: string): Promise<readonly FeedingStream[]> {
-    if (this.#parts.definitionOf(stream)?.sources === undefined) return [];
+    if (this.#streams().definitionOf(stream)?.sources === undefined) return [];
     const found = await findFeeding({ stream, edge: undefined }, await this.#finder({}), isHub);
     return found.map((one) => ({ stream: one.stream, edge: undefined, through: between(one) }));
   }
@@ -59,16 +64,15 @@ export class SourcePaths {
     readonly stream?: string;
     readonly definition?: StreamDefinition;
     readonly asking?: string;
-  }): Promise<(place: StreamPlace) => readonly FeedingStream[] | Promise<readonly FeedingStream[]>> {
-    const { definitionOf, askHub } = this.#parts;
-    const offers = await this.#parts.offers();
+  }): Promise<FindFeeding> {
+    const offers = await this.#allOffers();
     return ({ stream, edge }) => {
-      if (edge === 'hub') return askHub(stream);
+      if (edge === 'hub') return this.#askHub(stream);
       if (edge !== undefined) {
         const offer = offers.find((one) => one.edge === edge && one.offered.some((its) => its.stream === stream));
         return offer?.offered.find((its) => its.stream === stream)?.from ?? [];
       }
-      const definition = stream === asked.stream ? asked.definition : definitionOf(stream);
+      const definition = stream === asked.stream ? asked.definition : this.#streams().definitionOf(stream);
       return (definition?.sources ?? []).flatMap(({ stream: source, edge: from }): readonly FeedingStream[] => {
         if (from !== '*') return [{ stream: source, edge: from }];
         const edges = new Set(
@@ -78,6 +82,25 @@ export class SourcePaths {
         return Array.from(edges, (name) => ({ stream: source, edge: name }));
       });
     };
+  }
+
+  /** What the edges have that are connected to any node of this cluster. */
+  async #allOffers(): Promise<readonly EdgeOffer[]> {
+    const { rpc } = this.#host.clusterParts;
+    if (rpc.instances(edgeOffersContract).every(({ node }) => node === this.#host.name)) return [...this.offers];
+    const answers = await rpc.callAll(edgeOffersContract, 'list', undefined, { timeoutMs: pathMs });
+    return answers.flatMap((answer) => (answer.kind === 'value' ? answer.value : []));
+  }
+
+  /** Which streams of this cluster reach a stream of the hub. */
+  async #askHub(stream: string): Promise<readonly FeedingStream[]> {
+    try {
+      return await this.#hub.client.feeding({ stream }, { timeoutMs: pathMs });
+    } catch (error) {
+      // There is no hub now, or it does not let this edge follow the stream: then no record comes from there.
+      if (error instanceof ClusterError) return [];
+      throw error;
+    }
   }
 }
 

@@ -3,26 +3,15 @@ import { accountNodeCapability } from '../../cluster/link/hello-acceptor.js';
 import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.js';
 import { resolveLinkOptions } from '../../cluster/link/link-options.js';
 import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
-import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
-import type { Compressor } from '../../io/codec/compressor.js';
-import type { Connections } from '../../io/transport/connections.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { Secrets } from '../../core/secrets.js';
+import type { FeatureHost } from '../../host/feature.js';
 import { EdgeAgent } from './edge-agent.js';
+import { runCalls } from './edge-calls.js';
 import type { HubConnection } from './hub-connection.js';
 import { LiveCarrier } from './live-carrier.js';
-import type { TopicGroups } from './live-link.js';
-import type { SharedTable } from '../../cluster/table/api.js';
+import { runLive } from './live-channel.js';
 import { Pace } from './pace.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { Devices } from '../devices/api.js';
 import { tellHub } from '../devices/api/edge-states.js';
-import { runCalls } from './run-calls.js';
-import { runLive } from './run-live.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import type { Link } from '../../cluster/link/api.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
@@ -34,42 +23,24 @@ import { openLine } from './part-lines.js';
 import type { SourcePaths } from './source-paths.js';
 import type { ResolvedEdgeOptions } from './options.js';
 import { GuestContext } from '../../cluster/rpc/guest-context.js';
-
-/** What a link to a hub takes from the node's machine. */
-export interface EdgeEnvironment {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly secrets: Secrets;
-  readonly connections: Connections;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
-  readonly compressor?: Compressor;
-}
+import { createGroupFinder } from './topic-groups.js';
 
 /** What the edge side of a node needs. */
 export interface EdgeDeps {
-  readonly environment: EdgeEnvironment;
   readonly streams: NodeStreams;
-  readonly bus: BusApi;
-  readonly devices: Devices;
-  readonly rpc: RpcManager;
   readonly plan: StoredPlan | undefined;
   readonly holds: FirstHolds | undefined;
   readonly codec: LaneCodec;
   readonly paths: SourcePaths;
   readonly port: HubPort;
-  /** The name of this node. */
-  readonly node: string;
-  readonly table: SharedTable;
-  readonly groupsOf: (topic: string) => TopicGroups;
 }
 
 /** Time that one address of a hub has to answer. */
 const dialMs = 5000;
 
 /** Begins to keep this node connected with its hub. */
-export function startEdge(options: ResolvedEdgeOptions, deps: EdgeDeps): EdgeAgent {
-  const { environment, streams, plan, holds, paths } = deps;
+export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps: EdgeDeps): EdgeAgent {
+  const { streams, plan, holds, paths } = deps;
   const { local } = streams;
   if (local === undefined || plan === undefined || holds === undefined) {
     throw new ClusterError(
@@ -77,12 +48,12 @@ export function startEdge(options: ResolvedEdgeOptions, deps: EdgeDeps): EdgeAge
       'an edge keeps what its hub misses: give the option data (--data FOLDER)',
     );
   }
-  const { clock, random, logger, metrics, compressor = deflate } = environment;
+  const { clock, random, logger, metrics, compressor = deflate } = host.environment;
   const { bytesPerSecond } = options;
   const pace = bytesPerSecond === undefined ? undefined : new Pace(bytesPerSecond, clock);
   const agent = new EdgeAgent({
-    dial: () => dialHub(options, environment, deps, pace),
-    streams: new OwnStreams({ streams, local, holds, paths }),
+    dial: () => dialHub(host, options, deps, pace),
+    streams: new OwnStreams(streams, local, holds, paths),
     memory: plan,
     clock,
     random: random.fork('edge'),
@@ -95,11 +66,14 @@ export function startEdge(options: ResolvedEdgeOptions, deps: EdgeDeps): EdgeAge
 }
 
 async function dialHub(
+  host: FeatureHost,
   { hub, name, key }: ResolvedEdgeOptions,
-  { clock, random, secrets, connections, logger, metrics }: EdgeEnvironment,
-  { bus, rpc: services, codec, port, node, table, groupsOf, devices }: EdgeDeps,
+  { codec, port }: EdgeDeps,
   pace: Pace | undefined,
 ): Promise<HubConnection> {
+  const { clock, random, secrets, connections, logger, metrics } = host.environment;
+  const { bus, rpc: services, streamTable: table } = host.clusterParts;
+  const node = host.name;
   const self = { name, epoch: clock.wallMs() };
   const links = new GuestLinks(
     { self, clock, secrets, connections, logger, metrics },
@@ -121,11 +95,12 @@ async function dialHub(
   const client = rpc.client(edgeContract);
   let closing: Promise<void> | undefined;
   port.open(client);
+  const groupsOf = createGroupFinder(bus, clock);
+
   const channels = [
     (signal: AbortSignal) => runLive(client, { bus, logger, metrics, groupsOf, edge: name }, signal),
     (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),
-    (signal: AbortSignal) =>
-      tellHub((states) => client.devices(states, { signal }), { rpc: services, devices }, signal),
+    (signal: AbortSignal) => tellHub((states) => client.devices(states, { signal }), host, services, signal),
   ];
   const carrier = new LiveCarrier({ self: node, table, row: `$edge ${name}`, channels, clock, logger });
   const close = async (): Promise<void> => {

@@ -5,40 +5,12 @@ import type { Random } from '../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
+import { type Chunk, chunkToBytes, type LogSource } from '../../state/streams/api/engine.js';
+import type { EdgeMetrics } from './edge-metrics.js';
 import type { HubConnection, PartLine, WantedStream } from './hub-connection.js';
 import { Packer } from './packer.js';
 import { SendWindow } from './send-window.js';
-
-/** A stream of this edge, as the transfer reads it. */
-export interface EdgeStream {
-  readonly log: string;
-  /** The sequence of the oldest record that is still there. */
-  readonly first: number;
-  /** The sequence that the next record gets. */
-  readonly next: number;
-  /** About how many bytes the records from a sequence on take. */
-  bytesFrom(sequence: number): number;
-  /** When the first record from this sequence on was appended, by the wall clock; `undefined` when there is none. */
-  timeOf(sequence: number): Promise<number | undefined>;
-  /** Reads from a sequence on. Resolves with `undefined` when the stream is closed. */
-  read(from: number, topics: readonly string[] | undefined): EdgeReader;
-  /** Keeps the records from this sequence on, whatever the retention says. `undefined`: as the retention says. */
-  keepFrom(sequence: number | undefined): void;
-}
-
-/** Reads a stream of this edge in encoded chunks. */
-export interface EdgeReader {
-  next(): Promise<ReadChunk | undefined>;
-  close(): void;
-}
-
-/** A part of a stream. */
-export interface ReadChunk {
-  readonly bytes: Uint8Array;
-  readonly next: number;
-  /** Records that were deleted or damaged before they could be read. */
-  readonly lost: number;
-}
+import type { SentStream } from './sent-stream.js';
 
 /** What an upstream needs. */
 export interface UpstreamParts {
@@ -47,10 +19,15 @@ export interface UpstreamParts {
   readonly logger: Logger;
   /** The hub has everything before it, as far as this edge remembers. */
   readonly position: number;
-  /** Without it, parts are sent as they are. */
-  readonly compressor: Compressor | undefined;
-  /** Counts what became of the records. */
-  readonly count: (what: 'sentBytes' | 'lostRecords', amount: number) => void;
+  readonly compressor: Compressor;
+  readonly metrics: EdgeMetrics;
+}
+
+/** One try to send a stream over one connection. */
+interface Sending {
+  readonly line: PartLine;
+  readonly window: SendWindow;
+  readonly packer: Packer | undefined;
 }
 
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
@@ -60,7 +37,7 @@ const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
  * The next life of the connection begins with the question again, so nothing is lost and nothing is stored twice.
  */
 export class Upstream {
-  readonly #stream: EdgeStream;
+  readonly #stream: SentStream;
   readonly #parts: UpstreamParts;
   #wanted: WantedStream;
   #position: number;
@@ -70,7 +47,7 @@ export class Upstream {
   #close: () => void = () => undefined;
   #cancelTimer: CancelTimer = () => undefined;
 
-  constructor(wanted: WantedStream, stream: EdgeStream, parts: UpstreamParts) {
+  constructor(wanted: WantedStream, stream: SentStream, parts: UpstreamParts) {
     this.#wanted = wanted;
     this.#stream = stream;
     this.#parts = parts;
@@ -157,31 +134,28 @@ export class Upstream {
     const line = hub.open(this.#wanted, this.#stream.log);
     const reader = this.#stream.read(this.#position, topics);
     const window = new SendWindow();
-    const isPacked = compressor !== undefined && accepts.includes(compressor.name);
-    const packer = isPacked ? new Packer(compressor, clock) : undefined;
+    const packer = accepts.includes(compressor.name) ? new Packer(compressor, clock) : undefined;
     const close = (): void => {
       reader.close();
       window.close();
       line.close();
     };
     this.#close = close;
-    const receiving = this.#receive(line, { window, packer, round }).finally(close);
+    const receiving = this.#receive({ line, window, packer }, round).finally(close);
     try {
-      await Promise.all([receiving, this.#send(line, reader, { window, packer })]);
+      await Promise.all([receiving, this.#send({ line, window, packer }, reader)]);
     } finally {
       close();
     }
   }
 
-  async #send(
-    line: PartLine,
-    reader: EdgeReader,
-    { window, packer }: { readonly window: SendWindow; readonly packer: Packer | undefined },
-  ): Promise<void> {
+  async #send({ line, window, packer }: Sending, reader: LogSource): Promise<void> {
     let from = this.#position;
     for (let chunk = await reader.next(); chunk !== undefined; chunk = await reader.next()) {
-      if (chunk.lost > 0) this.#reportLost(chunk.lost);
-      const part = packer === undefined ? { chunk: chunk.bytes } : await packer.pack(chunk.bytes);
+      const lost = countLost(chunk);
+      if (lost > 0) this.#reportLost(lost);
+      const bytes = chunkToBytes(chunk);
+      const part = packer === undefined ? { chunk: bytes } : await packer.pack(bytes);
       if (window.isEmpty) packer?.begin();
       if (!(await window.enter(chunk.next, part.chunk.length))) return;
       line.send({ from, ...part });
@@ -189,27 +163,20 @@ export class Upstream {
     }
   }
 
-  async #receive(
-    line: PartLine,
-    {
-      window,
-      packer,
-      round,
-    }: { readonly window: SendWindow; readonly packer: Packer | undefined; readonly round: number },
-  ): Promise<void> {
+  async #receive({ line, window, packer }: Sending, round: number): Promise<void> {
     for await (const position of line.positions) {
       if (round !== this.#round) return;
       this.#confirm(position);
       const bytes = window.leave(position);
       packer?.stored(bytes);
-      this.#parts.count('sentBytes', bytes);
+      this.#parts.metrics.sentBytes.add(bytes);
     }
     if (round === this.#round) throw new ClusterError('unavailable', 'the hub ended the transfer');
   }
 
   #reportLost(records: number): void {
     const { stream, target } = this.#wanted;
-    this.#parts.count('lostRecords', records);
+    this.#parts.metrics.lostRecords.add(records);
     const text = 'an edge lost records before its hub had them: the disk or its limit was full, or damaged them';
     this.#parts.logger.error(text, { stream, target, records });
   }
@@ -226,7 +193,7 @@ export class Upstream {
 
 /** Says how much of a stream the hub has not stored. */
 export async function describeLag(
-  stream: EdgeStream,
+  stream: SentStream,
   clock: Clock,
   known: Pick<UpstreamInfo, 'target' | 'position' | 'unknownSinceMs'>,
 ): Promise<UpstreamInfo> {
@@ -239,4 +206,9 @@ export async function describeLag(
     waitingBytes: stream.bytesFrom(position),
     oldestMs: timeMs === undefined ? 0 : Math.max(0, clock.wallMs() - timeMs),
   };
+}
+
+/** Records that a reader does not get because they are not there any more. */
+function countLost({ batches }: Chunk): number {
+  return batches.reduce((sum, batch) => sum + (batch.kind === 'gap' ? batch.next - batch.first : 0), 0);
 }

@@ -1,15 +1,18 @@
 import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import type { CallContext } from '../../../cluster/rpc/service-types.js';
+import type { HostNode } from '../../../host/host-node.js';
 import { onlineTopic } from './device-topic.js';
-import type { DeviceEdge, EdgeDevices } from '../directory/edge-devices.js';
+import type { EdgeDevices } from '../directory/edge-devices.js';
 import type { Access } from '../../../cluster/access/api.js';
-import type { Devices, DeviceStatus } from '../api.js';
+import type { DeviceStatus } from '../api.js';
 import { devicesContract } from '../operations.js';
+import { devicesOf, loadDevices } from './directory.js';
 
 /** The edge's side: sends the states of its devices. An edge without devices never loads the directory. */
 export async function tellHub(
   open: (states: AsyncIterable<DeviceStatus>) => AsyncIterable<true>,
-  { rpc, devices }: { readonly rpc: RpcManager; readonly devices: Devices },
+  node: HostNode,
+  rpc: RpcManager,
   signal: AbortSignal,
 ): Promise<void> {
   await new Promise<void>((resolve) => {
@@ -24,17 +27,14 @@ export async function tellHub(
     check();
   });
   if (signal.aborted) return;
-  const answers = open(devices.watch({ signal }))[Symbol.asyncIterator]();
+  const answers = open(devicesOf(node).watch({ signal }))[Symbol.asyncIterator]();
   while ((await answers.next()).done !== true);
 }
 
-/** Begins to keep the devices of an edge in the directory. */
-export type OpenEdgeDevices = (edge: DeviceEdge) => Promise<EdgeDevices>;
-
 /** The hub's side. An edge may tell the state of a device if it may publish its `online`. The answer only says that the hub listens. */
 export function takeEdgeStates(
+  node: HostNode,
   access: Access,
-  open: OpenEdgeDevices,
 ): (states: AsyncIterable<unknown>, context: CallContext) => AsyncIterable<true> {
   const newest = new Map<string, unknown>();
   return async function* (states, { caller: name }) {
@@ -43,7 +43,7 @@ export function takeEdgeStates(
     try {
       yield true;
       for await (const state of states) {
-        devices ??= await open({
+        devices ??= (await loadDevices(node)).openEdge({
           name,
           prefix: access.prefixOf?.(name) ?? '',
           mayTell: (device) => access.allows(name, 'publish', onlineTopic(device)),

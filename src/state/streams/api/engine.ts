@@ -14,5 +14,5 @@ export { LogSource } from '../reading/log-source.js';
 export { mergeSources } from '../reading/merge-sources.js';
 export { PendingSource } from '../reading/pending-source.js';
 export { RemoteChunks } from '../remote-streams.js';
-export type { NewRecord, Transfer } from '../stream-host.js';
+export type { ChunkSource, NewRecord, Transfer } from '../stream-host.js';
 export { chunksOf } from '../stream-service.js';

@@ -1,0 +1,66 @@
+import type { Access } from '../../cluster/access/api.js';
+import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import { LiveLink, type LiveLinkParts, type LiveMessage, type LivePatterns } from './live-link.js';
+import type { EdgeMethods, LiveStart } from './edge-contract.js';
+import { PushQueue } from '../../core/collections/push-queue.js';
+
+/** Messages that wait for a slow other side. Further events are dropped, because they are of the moment; streams keep what must arrive. */
+const waitingMax = 10_000;
+
+/** What each side of a live link takes from its node. */
+type LiveParts = Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'groupsOf'>;
+
+/** The edge's side of a live link, from its start to its end. */
+export async function runLive(
+  client: ServiceClient<EdgeMethods>,
+  parts: LiveParts,
+  signal: AbortSignal,
+): Promise<void> {
+  const queue = new PushQueue<LiveMessage>();
+  let link: LiveLink | undefined;
+  try {
+    for await (const message of client.live(queue, { signal })) {
+      if (message.kind === 'start') {
+        const { patterns } = message;
+        const hasRoom = (): boolean => queue.size < waitingMax;
+        link = new LiveLink({ ...parts, patterns, send: (one) => queue.push(one), hasRoom });
+      } else link?.receive(message);
+    }
+  } finally {
+    link?.stop();
+    queue.end();
+  }
+}
+
+/** The hub's side of a live link. The rights of the account say what crosses it. */
+export async function* serveLive(
+  messages: AsyncIterable<LiveMessage>,
+  parts: LiveParts,
+  access: Access,
+): AsyncGenerator<LiveMessage | LiveStart, undefined> {
+  const { publish, subscribe, answer, request } = access.rightsOf(parts.edge);
+  const queue = new PushQueue<LiveMessage>();
+  const link = new LiveLink({
+    ...parts,
+    prefix: access.prefixOf?.(parts.edge),
+    patterns: { sent: subscribe, asked: answer, accepted: publish, answered: request },
+    send: (message) => queue.push(message),
+    hasRoom: () => queue.size < waitingMax,
+  });
+  const receive = async (): Promise<void> => {
+    for await (const message of messages) link.receive(message);
+  };
+  // The edge has gone: the end of its messages is the end of the link.
+  void receive().then(
+    () => queue.end(),
+    () => queue.end(),
+  );
+  const patterns: LivePatterns = { sent: publish, asked: request, accepted: subscribe, answered: answer };
+  try {
+    yield { kind: 'start', patterns };
+    yield* queue;
+  } finally {
+    link.stop();
+  }
+  return undefined;
+}
