@@ -3,6 +3,7 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, type CancelTimer } from '../core/clock.js';
 import { errorText, readField, withoutCode } from '../core/errors.js';
+import { createSerializer } from '../core/time/serializer.js';
 import type { ResourceDocument, RunningResource } from './resource-kind.js';
 import type { HostParts } from './host-parts.js';
 import { lockFolder } from '../io/nodejs/folder-lock.js';
@@ -39,7 +40,7 @@ class LockedResource implements RunningResource {
   /** Set while another process has the lock. */
   #waiting: ResourceDocument | undefined;
   #cancelRetry: CancelTimer | undefined;
-  #lastCall: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = createSerializer();
 
   constructor(parts: Parts, options: OneProcessOptions) {
     this.#parts = parts;
@@ -113,11 +114,5 @@ class LockedResource implements RunningResource {
       this.#parts.logger.error('this process could not take a resource over, and tries again', fields);
       this.#retryAfter(retryAfterFailureMs);
     }
-  }
-
-  #inTurn(call: () => Promise<void>): Promise<void> {
-    const result = this.#lastCall.then(call);
-    this.#lastCall = Promise.allSettled([result]);
-    return result;
   }
 }

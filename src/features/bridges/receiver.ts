@@ -3,6 +3,7 @@ import { ClusterError } from '../../core/errors.js';
 import { headersBytesMax, headersMax } from '../../core/limits.js';
 import { utf8Length } from '../../core/text.js';
 import { retryDelayMs } from '../../core/time/backoff.js';
+import { createSerializer } from '../../core/time/serializer.js';
 import { sleep } from '../../core/time/waiting.js';
 import {
   fromHeader,
@@ -39,7 +40,7 @@ export class Receiver {
   readonly #dead: DeadLetters;
   readonly #origin: string;
   readonly #ids = new BoundedMap<string, true>(idsMax);
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = createSerializer();
   #isStopped = false;
 
   constructor(file: BridgeFile, parts: BridgeParts, dead: DeadLetters, origin: string) {
@@ -51,9 +52,7 @@ export class Receiver {
 
   /** Resolves when the server may forget the messages. */
   deliver(batch: readonly ReceivedMessage[]): Promise<void> {
-    const delivered = this.#last.then(() => this.#deliverAll(batch));
-    this.#last = Promise.allSettled([delivered]);
-    return delivered;
+    return this.#inTurn(() => this.#deliverAll(batch));
   }
 
   replay(letters: readonly StreamEvent[]): Promise<void> {

@@ -1,4 +1,5 @@
 import { ClusterError } from '../../core/errors.js';
+import { createSerializer } from '../../core/time/serializer.js';
 import { createYield } from '../../core/time/turns.js';
 import type { Registry } from '../registry/api.js';
 import type {
@@ -41,7 +42,7 @@ const deletionsMax = 100;
 export class ResourceEditor {
   readonly #deps: EditorDeps;
   /** The commits of one node follow each other. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = createSerializer();
 
   constructor(deps: EditorDeps) {
     this.#deps = deps;
@@ -141,9 +142,7 @@ export class ResourceEditor {
   }
 
   async #commit(edit: Edit): Promise<ResourceCommit> {
-    const commit = this.#last.then(() => this.#commitAlone(edit));
-    this.#last = Promise.allSettled([commit]);
-    return commit;
+    return this.#inTurn(() => this.#commitAlone(edit));
   }
 
   async #commitAlone(edit: Edit): Promise<ResourceCommit> {

@@ -1,5 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
+import { createSerializer } from '../../../core/time/serializer.js';
 import type { GatewayStats } from '../gateway/gateway-counters.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceListenerOptions } from './options.js';
@@ -29,7 +30,7 @@ export class RunningListener implements DeviceListener {
   #open: OpenDeviceListener;
   /** `down`: neither the new nor the earlier options could be opened. */
   #state: 'open' | 'down' | 'stopped' = 'open';
-  #lastCall: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = createSerializer();
 
   static async start(node: HostNode, options: DeviceListenerOptions): Promise<RunningListener> {
     return new RunningListener(node, await openDeviceListener(node, planListener(options)));
@@ -97,11 +98,5 @@ export class RunningListener implements DeviceListener {
   async #reopen(plan: ListenerPlan): Promise<void> {
     this.#open = await openDeviceListener(this.#node, plan);
     this.#state = 'open';
-  }
-
-  #inTurn(call: () => Promise<void>): Promise<void> {
-    const result = this.#lastCall.then(call);
-    this.#lastCall = Promise.allSettled([result]);
-    return result;
   }
 }

@@ -41,13 +41,3 @@ export function commitSize({ writes, conditions = [] }: RegistryCommit): number 
   const sizes = [...writes, ...conditions].map((item) => item.path.length + ('value' in item ? item.value.length : 0));
   return sizes.reduce((sum, size) => sum + size + 100, 100);
 }
-
-/** Returns a function that runs tasks one after the other. */
-export function createSerializer(): <T>(task: () => Promise<T>) => Promise<T> {
-  let last: Promise<unknown> = Promise.resolve();
-  return (task) => {
-    const result = last.then(task);
-    last = Promise.allSettled([result]);
-    return result;
-  };
-}

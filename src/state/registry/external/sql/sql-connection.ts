@@ -1,7 +1,8 @@
 import { Socket } from 'node:net';
 import { ClusterError } from '../../../../core/errors.js';
+import { createSerializer } from '../../../../core/time/serializer.js';
 import type { RegistryContext } from '../../api/registry-backend.js';
-import { awaitStore, createSerializer, resultUnknown, unavailable } from '../store-calls.js';
+import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
 import type { SqlQuery } from './dialects.js';
 
 /** One connection to a database, used by one task at a time. After any error, the next task gets a new connection. */

@@ -1,6 +1,7 @@
 import { must } from '../../../../core/assert.js';
 import type { Unlisten } from '../../../../core/listeners.js';
 import { bytesToText } from '../../../../core/text.js';
+import { createSerializer } from '../../../../core/time/serializer.js';
 import { deletionOf, planCommits, sessionsOf } from '../../machine/commit-plan.js';
 import type {
   ChangeFollower,
@@ -15,7 +16,7 @@ import { Batches } from '../batches.js';
 import { Followers } from '../followers.js';
 import type { ZookeeperOptions } from '../../store-options.js';
 import { ServerList } from '../server-list.js';
-import { commitSize, createSerializer, repeatEvery, unavailable } from '../store-calls.js';
+import { commitSize, repeatEvery, unavailable } from '../store-calls.js';
 import type { ZnodeMirror } from './znode-mirror.js';
 import { ZnodeStore } from './znode-store.js';
 import { ZookeeperClient, type ZookeeperClientDeps } from './zookeeper-client.js';
