@@ -1,5 +1,4 @@
 import type { CancelToken } from '../../core/cancel.js';
-import type { Unlisten } from '../../core/listeners.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
 
 /** The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives `invalid-value`. */
@@ -200,22 +199,6 @@ export interface DeviceLogEntry {
 
 /** `parent`: the entry of a child must name its parent. `entry`: only if it has secrets or a parent. */
 export type ChildCheck = 'parent' | 'entry';
-
-/** What the gateways of a node tell the cluster. It publishes `online` and `offline`, and answers the command topics. */
-export interface DeviceHost {
-  /** A gateway starts. It calls the returned function when it stops. */
-  open(): Unlisten;
-  /** Says whether a device may come online; at once if its product accepts every device and there is no `check`. Logs a refusal. Never rejects. */
-  admit(device: DeviceRef, via?: DeviceRef, check?: ChildCheck): DeviceVerdict | Promise<DeviceVerdict>;
-  /** Checks a login with the secrets of a device. Logs a refusal. Never rejects. */
-  login(device: DeviceRef, verify: (secrets: Readonly<Record<string, string>>) => boolean): Promise<DeviceVerdict>;
-  /** The device is online at this node. A second call replaces the port, without `drop`; the earlier handle then does nothing. */
-  attach(device: DeviceRef, port: DevicePort): AttachedDevice;
-  /** The device has said that it is offline. Ends it at the node that has it. */
-  leave(device: DeviceRef): void;
-  /** Adds a line to the log of a known device. */
-  log(device: DeviceRef, kind: DeviceLogEntry['kind'], text: string): void;
-}
 
 /** The answer of the directory to a device that connects. */
 export type DeviceVerdict = 'admitted' | 'bad-credentials' | 'not-authorized' | 'unavailable';

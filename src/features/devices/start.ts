@@ -1,13 +1,16 @@
+import { cancelOf } from '../../cluster/rpc/cancel-of.js';
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
 import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.js';
 import { must } from '../../core/assert.js';
 import { DirectoryWire } from './directory/device-record.js';
+import type { GatewayHost } from './directory/gateway-host.js';
+import { holderContract, Holders } from './directory/holders.js';
 import { NodeDevices } from './directory/node-devices.js';
 import { Pacer } from './directory/pacer.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { checkRunning } from '../../host/running-node.js';
 import { devicesContract } from './operations.js';
 import { devicesHandlers } from './devices-service.js';
-import { createHolders, serveHolder } from './holder-service.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { streams } from '../../state/streams/feature.js';
@@ -43,7 +46,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       slots,
       secrets,
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
-      holders: createHolders(node),
+      holders: new Holders(node),
       history: {
         streams: node.api(streams),
         ofBridge: must(ofBridge, 'bridges that read history'),
@@ -81,4 +84,19 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     metrics.stop();
   };
   return { directory: devices, stop };
+}
+
+/** Lets other nodes reach the devices of this one. */
+function serveHolder(rpc: RpcManager, host: GatewayHost): void {
+  const { held } = host;
+  rpc.register(
+    holderContract,
+    {
+      command: ({ name, order }, context) => host.command(name, order, cancelOf(context)),
+      evict: (eviction) => held.evict(eviction),
+      activity: (name) => held.outbox.activityOf(name),
+      has: (name) => held.find(name) !== undefined,
+    },
+    { id: 'node' },
+  );
 }

@@ -2,11 +2,10 @@ import { createHash } from 'node:crypto';
 import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { DeviceRef } from '../../devices/api/device.js';
-import type { Products } from '../../devices/api/product.js';
+import { type Products, productsOf } from '../../devices/api/node-products.js';
 import { isSameSecret } from './password-hashes.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { devicesOf, loadDevices } from '../../devices/api/directory.js';
-import { productsOf } from '../../devices/api/node-products.js';
 
 const clockErrorMsMax = 300_000;
 

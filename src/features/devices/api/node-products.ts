@@ -1,14 +1,16 @@
 import type { Unlisten } from '../../../core/listeners.js';
-import type { Product, Products } from './product.js';
+import type { Product } from './product.js';
 import { perNode } from '../../../host/host-of.js';
 
 /** The products of a node. The table is empty until a resource or a file adds one, and loads no other code. */
-export const productsOf = perNode('products', (): Products => new ProductTable());
+export const productsOf = perNode('products', () => new Products());
 
-class ProductTable implements Products {
+/** The products that a node knows, from resources and from files. */
+export class Products {
   /** The newest of a name comes first. */
   readonly #versions = new Map<string, readonly Product[]>();
 
+  /** One look-up in a map. A product may be replaced at any time, so do not keep the result. */
   find(name: string): Product | undefined {
     return this.#versions.get(name)?.[0];
   }
@@ -17,6 +19,7 @@ class ProductTable implements Products {
     return [...this.#versions.values()].flatMap((versions) => versions.slice(0, 1));
   }
 
+  /** Adds a product. It hides an earlier one of the same name until the returned function removes it. */
   add(product: Product): Unlisten {
     const { name } = product.model;
     this.#versions.set(name, [product, ...(this.#versions.get(name) ?? [])]);

@@ -1,5 +1,3 @@
-import type { Unlisten } from '../../../core/listeners.js';
-
 /** What a value may be. `time` is milliseconds since 1970 or ISO 8601 text. */
 export interface ValueModel {
   readonly type: 'number' | 'integer' | 'boolean' | 'text' | 'time' | 'object' | 'list' | 'any';
@@ -80,13 +78,4 @@ export interface Product {
   checkEvent(event: string, data: unknown): Checked<unknown>;
   /** A wrong command is always refused. The input of `read` is a list of property names; that of `write` is an object of properties. */
   checkCommand(name: string, input: unknown): Checked<unknown>;
-}
-
-/** The products that a node knows, from resources and from files. */
-export interface Products {
-  /** One look-up in a map. A product may be replaced at any time, so do not keep the result. */
-  find(name: string): Product | undefined;
-  all(): readonly Product[];
-  /** Adds a product. It hides an earlier one of the same name until the returned function removes it. */
-  add(product: Product): Unlisten;
 }

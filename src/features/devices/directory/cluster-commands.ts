@@ -11,7 +11,8 @@ import type { ScopedFilter } from './device-info.js';
 import { checkFilter, listDevices } from './device-lists.js';
 import { nameToRef } from './device-name.js';
 import type { Order } from './device-record.js';
-import type { Holders, Owners } from './directory-calls.js';
+import type { Holders } from './holders.js';
+import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
 

@@ -7,7 +7,7 @@ import { callErrorToOutcome, failure, gatewayErrorToOutcome } from './command-ou
 import { traceCommand } from './command-spans.js';
 import { nameToRef } from './device-name.js';
 import type { Order } from './device-record.js';
-import type { Holders } from './directory-calls.js';
+import type { Holders } from './holders.js';
 import type { DirectoryContext } from './directory-context.js';
 
 /** Brings a command to the node that has its device. It tries another node only if the command surely was not sent. Nothing here rejects. */

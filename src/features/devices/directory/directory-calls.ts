@@ -1,8 +1,8 @@
 import type { Claim } from '../machine/presence.js';
-import type { DeviceCommandOutcome, DeviceEntry, DeviceInfo, DeviceState } from '../api.js';
+import type { DeviceEntry, DeviceInfo, DeviceState } from '../api.js';
 import type { Activity } from './activity.js';
 import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.js';
-import type { DeviceRecord, KeptCommand, Order } from './device-record.js';
+import type { DeviceRecord, KeptCommand } from './device-record.js';
 
 /** What a node has to tell about one device. */
 export interface DeviceNews {
@@ -60,17 +60,4 @@ export interface Owners {
     kind: Kind,
     input: OwnerCalls[Kind][0],
   ): Promise<OwnerCalls[Kind][1]>;
-}
-
-/** The way to the nodes that have devices. The methods reject like a call of a service. */
-export interface Holders {
-  /** `undefined` if the node does not have the device. */
-  command(node: string, name: string, order: Order, signal?: AbortSignal): Promise<DeviceCommandOutcome | undefined>;
-  evict(node: string, eviction: Eviction): Promise<boolean>;
-  /** What the node has not told the owner yet. */
-  activity(node: string, name: string): Promise<Activity>;
-  /** Says whether a node without the directory answers a command topic. */
-  hasOldResponder(topic: string): boolean;
-  /** Asks all nodes, for a short time, which one has a device. Never rejects. */
-  find(name: string): Promise<string | undefined>;
 }

@@ -3,7 +3,7 @@ import type { NodeId } from '../../../core/ids.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Random } from '../../../core/random.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
-import type { Products } from '../api/product.js';
+import type { Products } from '../api/node-products.js';
 import type { Pacer } from './pacer.js';
 
 /** What all parts of the directory on one node share. */

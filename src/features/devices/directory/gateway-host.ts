@@ -11,7 +11,6 @@ import type {
   AttachedDevice,
   ChildCheck,
   DeviceCommandOutcome,
-  DeviceHost,
   DeviceLogEntry,
   DevicePort,
   DeviceVerdict,
@@ -27,8 +26,8 @@ import type { DirectoryContext } from './directory-context.js';
 import { type HeldDevice, HeldDevices } from './held-devices.js';
 import { hasTopic } from '../../../cluster/bus/answers.js';
 
-/** What the gateways of a node use. It has one responder for all their devices. */
-export class GatewayHost implements DeviceHost {
+/** What the gateways of a node tell the cluster. It publishes `online` and `offline`, and has one responder for all command topics. */
+export class GatewayHost {
   readonly held: HeldDevices;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
@@ -43,6 +42,7 @@ export class GatewayHost implements DeviceHost {
     this.#logins = new DeviceLogins(context, owners, this.held);
   }
 
+  /** A gateway starts. It calls the returned function when it stops. */
   open(): Unlisten {
     const { bus } = this.#context;
     if (this.#gateways.size === 0) {
@@ -65,6 +65,7 @@ export class GatewayHost implements DeviceHost {
     };
   }
 
+  /** Says whether a device may come online; at once if its product accepts every device and there is no `check`. Logs a refusal. Never rejects. */
   admit(device: DeviceRef, via?: DeviceRef, check?: ChildCheck): DeviceVerdict | Promise<DeviceVerdict> {
     if (findName(device) === undefined) return 'not-authorized';
     const policy = this.#context.products.find(device.product)?.model;
@@ -74,6 +75,7 @@ export class GatewayHost implements DeviceHost {
       : this.#logins.decide({ device, via, needsParent: check === 'parent' });
   }
 
+  /** Checks a login with the secrets of a device. Logs a refusal. Never rejects. */
   login(device: DeviceRef, verify: (secrets: Readonly<Record<string, string>>) => boolean): Promise<DeviceVerdict> {
     return this.#logins.decide({ device, verify });
   }
@@ -83,16 +85,19 @@ export class GatewayHost implements DeviceHost {
     return this.#logins.decide({ device, lacksProof: true });
   }
 
+  /** The device is online at this node. A second call replaces the port, without `drop`; the earlier handle then does nothing. */
   attach(device: DeviceRef, port: DevicePort): AttachedDevice {
     return this.held.attach(device, port);
   }
 
+  /** The device has said that it is offline. Ends it at the node that has it. */
   leave(device: DeviceRef): void {
     this.#owners.call(refToName(device), 'leave', undefined).catch((error: unknown) => {
       this.#context.logger.warn('a device said that it is offline, but its record is out of reach', { device, error });
     });
   }
 
+  /** Adds a line to the log of a known device. */
   log(device: DeviceRef, kind: DeviceLogEntry['kind'], text: string): void {
     const name = findName(device);
     if (name !== undefined) this.held.log(name, kind, text);

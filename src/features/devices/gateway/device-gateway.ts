@@ -14,9 +14,10 @@ import type {
   Sessions,
   SubscribeOutcome,
 } from '../api/device.js';
-import type { DeviceHost, PortCommand } from '../api.js';
+import type { Products } from '../api/node-products.js';
+import type { GatewayHost } from '../directory/gateway-host.js';
+import type { PortCommand } from '../api.js';
 import type { Startable } from '../../../core/life-cycle.js';
-import type { Products } from '../api/product.js';
 import { DeviceCommands } from './device-commands.js';
 import { type CheckLogin, DeviceInbox, type InboxDeps } from './device-inbox.js';
 import { DevicePublisher } from './device-publisher.js';
@@ -41,7 +42,7 @@ export interface GatewayDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  readonly host: DeviceHost;
+  readonly host: GatewayHost;
   /** Without it no value is checked. */
   readonly products?: Products;
   /** Checks the `login` items of the protocol. Without it every login is accepted. */

@@ -14,8 +14,9 @@ import type {
   SubscribeOutcome,
   TransportMessage,
 } from '../api/device.js';
-import type { ChildCheck, DeviceHost, DeviceVerdict } from '../api.js';
-import type { Products } from '../api/product.js';
+import type { ChildCheck, DeviceVerdict } from '../api.js';
+import type { Products } from '../api/node-products.js';
+import type { GatewayHost } from '../directory/gateway-host.js';
 import type { DeviceCommands } from './device-commands.js';
 import { checkByModel, type DevicePublisher } from './device-publisher.js';
 import type { GatewayCounters } from './gateway-counters.js';
@@ -32,7 +33,7 @@ export interface InboxDeps {
   readonly pause: () => Promise<void>;
   readonly needsLogin: boolean;
   readonly isShared: boolean;
-  readonly host: DeviceHost;
+  readonly host: GatewayHost;
   readonly products: Products | undefined;
   readonly sessions: Sessions;
   readonly devices: OnlineDevices;

@@ -10,12 +10,13 @@ import type {
   SessionEvent,
   Sessions,
 } from '../api/device.js';
-import type { AttachedDevice, DeviceHost, PortCommand } from '../api.js';
+import type { AttachedDevice, PortCommand } from '../api.js';
+import type { GatewayHost } from '../directory/gateway-host.js';
 import type { GatewayCounters } from './gateway-counters.js';
 
 /** What the online devices of a gateway need. */
 export interface OnlineDevicesDeps {
-  readonly host: DeviceHost;
+  readonly host: GatewayHost;
   readonly sessions: Sessions;
   readonly counters: GatewayCounters;
   readonly command: (session: DeviceSession, command: PortCommand) => Promise<unknown>;

@@ -1,0 +1,65 @@
+import { call, defineService } from '../../../cluster/rpc/contract.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import type { HostNode } from '../../../host/host-node.js';
+import type { DeviceCommandOutcome } from '../api.js';
+import type { Activity } from './activity.js';
+import type { Order } from './device-record.js';
+import type { Eviction } from './directory-calls.js';
+
+/** Lets other nodes reach the devices of a node. */
+export const holderContract = defineService('scalebus.device-holder', {
+  version: '1.0.0',
+  methods: {
+    command: call<{ readonly name: string; readonly order: Order }, DeviceCommandOutcome | undefined>(),
+    evict: call<Eviction, boolean>(),
+    activity: call<string, Activity>(),
+    has: call<string, boolean>(),
+  },
+});
+
+/** Time for a node to answer from its memory. */
+const answerMs = 1000;
+
+/** The way to the nodes that have devices. The methods reject like a call of a service. */
+export class Holders {
+  readonly #node: Pick<HostNode, 'rpc' | 'bus'>;
+  readonly #client;
+
+  constructor({ rpc, bus }: HostNode) {
+    this.#node = { rpc, bus };
+    this.#client = rpc.client(holderContract);
+  }
+
+  /** `undefined` if the node does not have the device. */
+  command(node: string, name: string, order: Order, signal?: AbortSignal): Promise<DeviceCommandOutcome | undefined> {
+    // The device's node ends the wait, so that a silent device is not mistaken for a silent node.
+    const timeoutMs = order.timeoutMs + 2 * answerMs;
+    return this.#client.command({ name, order }, withoutUndefined({ node, signal, timeoutMs }));
+  }
+
+  evict(node: string, eviction: Eviction): Promise<boolean> {
+    return this.#client.evict(eviction, { node });
+  }
+
+  /** What the node has not told the owner yet. */
+  activity(node: string, name: string): Promise<Activity> {
+    return this.#client.activity(name, { node, timeoutMs: answerMs });
+  }
+
+  /** Says whether a node without the directory answers a command topic. */
+  hasOldResponder(topic: string): boolean {
+    const holders = new Set(this.#node.rpc.instances(holderContract).map(({ node }) => node));
+    return this.#node.bus.explain(topic).responders.some(({ node }) => !holders.has(node));
+  }
+
+  /** Asks all nodes, for a short time, which one has a device. Never rejects. */
+  find(name: string): Promise<string | undefined> {
+    return new Promise((resolve) => {
+      const asked = this.#node.rpc.instances(holderContract).map(async ({ node }) => {
+        if (await this.#client.has(name, { node, timeoutMs: answerMs })) resolve(node);
+      });
+      // A node that does not answer could not send a command either.
+      void Promise.allSettled(asked).then(() => resolve(undefined));
+    });
+  }
+}
