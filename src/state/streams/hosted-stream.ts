@@ -15,7 +15,6 @@ import type { ChunkSource, ConsumerRequest, NewRecord, ReadRequest, Transfer } f
 import type { Reading } from './limited-series.js';
 import { StreamCounts } from './stream-counts.js';
 import type { StreamHome } from './stream-home.js';
-import type { MeteredStream } from './stream-metrics.js';
 import { StreamRecorder } from './stream-recorder.js';
 
 /** Where events go that a consumer could not handle. */
@@ -30,7 +29,7 @@ const ownerKey = '$owner';
 const reasonLengthMax = 1000;
 
 /** A stream that lives on this node, with its recorder and its consumers. */
-export class HostedStream implements MeteredStream {
+export class HostedStream {
   readonly home: StreamHome;
   readonly #parts: LocalStreamsParts;
   readonly #bury: BuryIn;

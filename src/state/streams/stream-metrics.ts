@@ -1,13 +1,8 @@
 import type { CancelTimer, Clock } from '../../core/clock.js';
 import { every } from '../../core/time/every.js';
 import type { Metrics } from '../../io/metrics/api.js';
-import { LimitedSeries, type Reading } from './limited-series.js';
-
-/** What is read of one stream. */
-export interface MeteredStream {
-  reading(): Reading;
-  consumerReadings(): readonly Reading[];
-}
+import type { HostedStream } from './hosted-stream.js';
+import { LimitedSeries } from './limited-series.js';
 
 /** How old the numbers in the metrics can be. */
 export const streamMetricsPeriodMs = 1000;
@@ -15,12 +10,12 @@ export const streamMetricsPeriodMs = 1000;
 /** Shows the streams and consumers of a node in its metrics. One timer reads them all, so an event costs nothing extra. */
 export class StreamMetrics {
   readonly #clock: Clock;
-  readonly #streams: () => Iterable<MeteredStream>;
+  readonly #streams: () => Iterable<HostedStream>;
   readonly #ofStreams: LimitedSeries;
   readonly #ofConsumers: LimitedSeries;
   #cancelTimer: CancelTimer | undefined;
 
-  constructor(metrics: Metrics, clock: Clock, streams: () => Iterable<MeteredStream>) {
+  constructor(metrics: Metrics, clock: Clock, streams: () => Iterable<HostedStream>) {
     this.#clock = clock;
     this.#streams = streams;
     this.#ofStreams = new LimitedSeries(metrics, {

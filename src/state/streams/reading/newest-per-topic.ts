@@ -14,17 +14,13 @@ export class NewestPerTopic {
   readonly #max: number;
   /** Sequences of the kept records, the oldest first. */
   #kept = new Map<string, number[]>();
+  /** False until the log was read. All records count as kept until then. */
   #isComplete = false;
   #loading: Promise<void> | undefined;
 
   constructor(log: Log, max: number) {
     this.#log = log;
     this.#max = max;
-  }
-
-  /** False until the log was read. All records count as kept until then. */
-  get isComplete(): boolean {
-    return this.#isComplete;
   }
 
   /** Reads the log, unless that was done. */
