@@ -3,12 +3,11 @@ import { after, type CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { endsInTime, sleep } from '../../core/time/waiting.js';
 import type { RegistrySession } from '../../state/registry/api.js';
-import { deleteOldRuns } from './delete-old-runs.js';
 import { abortMs, JobAttempt } from './job-attempt.js';
 import { JobBoard } from './job-board.js';
 import { dueAtMs, findCommit } from './job-commits.js';
 import type { JobContext } from './job-context.js';
-import { findSchedule, putRecord, shards } from './job-records.js';
+import { findEnded, findSchedule, putRecord, scheduledKey, shards } from './job-records.js';
 
 /** The longest sleep. It repeats failed calls, and notices a wall clock that has jumped. */
 const tickMs = 1000;
@@ -186,5 +185,21 @@ export class JobWorker {
 
   #reportUnreadable(path: string): void {
     this.#job.logger.error('a key of a job has an unknown format: upgrade this node, or delete the key', { path });
+  }
+}
+
+const writesMax = 50;
+
+/** Deletes the runs of one shard that ended more than `keepMs` ago. The last run by the schedule stays. */
+async function deleteOldRuns({ registry, paths, clock, settings }: JobContext, shard: number): Promise<void> {
+  const { entries } = await registry.list(paths.shard(shard));
+  const oldestMs = clock.wallMs() - settings.keepMs;
+  const kept = paths.ended(scheduledKey);
+  const old = entries.filter(
+    ({ path, value }) => path !== kept && (findEnded(value)?.endedAtMs ?? Infinity) < oldestMs,
+  );
+  for (let start = 0; start < old.length; start += writesMax) {
+    const conditions = old.slice(start, start + writesMax).map(({ path, revision }) => ({ path, revision }));
+    await registry.commit({ conditions, writes: conditions.map(({ path }) => ({ type: 'delete', path })) });
   }
 }

@@ -1,9 +1,47 @@
 import { ClusterError } from '../../core/errors.js';
 import type { RecordChange } from '../../state/placement/api.js';
-import { ChangeLog, type Entry, sizeOf } from './change-log.js';
-import { Expiries } from './expiries.js';
 import { recordToBytes, type SharedRecord } from './shared-record.js';
 import { type Cursor, type EntryChange, isExpired, type Page } from './shared-wire.js';
+
+const logSizeMax = 4_000_000;
+
+/** An entry on its owner. */
+interface Entry extends EntryChange {
+  /** The sequence of the change that added the key. */
+  readonly position: number;
+}
+
+/** About the memory that an entry takes. */
+function sizeOf({ key, value }: EntryChange): number {
+  return key.length + value.length + 64;
+}
+
+/** The newest changes of a collection, for its followers. */
+class ChangeLog {
+  readonly #changes: Entry[] = [];
+  /** The sequence before the first change in the log. */
+  #start: number;
+  #size = 0;
+
+  constructor(sequence: number) {
+    this.#start = sequence;
+  }
+
+  add(change: Entry): void {
+    this.#changes.push(change);
+    this.#size += sizeOf(change);
+    if (this.#size <= logSizeMax) return;
+    for (const old of this.#changes.splice(0, Math.ceil(this.#changes.length / 4))) {
+      this.#start += 1;
+      this.#size -= sizeOf(old);
+    }
+  }
+
+  /** `undefined` if these changes are no longer known. */
+  findAfter(sequence: number): Entry[] | undefined {
+    return sequence < this.#start ? undefined : this.#changes.slice(sequence - this.#start);
+  }
+}
 
 const collectionSizeMax = 64_000_000;
 const pageSizeMax = 1_000_000;
@@ -115,5 +153,38 @@ export class Collection {
     this.#entries.set(key, entry);
     this.expiries.add(key, expiresAtMs);
     this.#size += sizeOf(entry);
+  }
+}
+
+/** Keys by the second in which they expire. The time 0 means never. */
+class Expiries {
+  readonly #seconds = new Map<number, Set<string>>();
+  /** No key expires before this second. */
+  #first = Infinity;
+
+  get isEmpty(): boolean {
+    return this.#seconds.size === 0;
+  }
+
+  add(key: string, atMs: number): void {
+    if (atMs === 0) return;
+    const second = Math.ceil(atMs / 1000);
+    this.#seconds.set(second, (this.#seconds.get(second) ?? new Set<string>()).add(key));
+    this.#first = Math.min(this.#first, second);
+  }
+
+  delete(key: string, atMs: number): void {
+    const second = Math.ceil(atMs / 1000);
+    const keys = this.#seconds.get(second);
+    if (keys?.delete(key) === true && keys.size === 0) this.#seconds.delete(second);
+  }
+
+  /** The keys whose second is over. The caller deletes each key that it takes. */
+  *due(nowMs: number): Iterable<string> {
+    // The limit keeps a call short after a jump of the clock.
+    for (let steps = 0; this.#first * 1000 <= nowMs && steps < 100_000; steps += 1) {
+      yield* this.#seconds.get(this.#first) ?? [];
+      this.#first = this.isEmpty ? Infinity : this.#first + 1;
+    }
   }
 }

@@ -1,10 +1,9 @@
 import { emptyBytes } from '../../core/bytes.js';
-import type { Clock } from '../../core/clock.js';
+import { after, type Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import { textToBytes } from '../../core/text.js';
 import type { CallResult, PlacedRole } from '../../state/placement/api.js';
 import { Collection, type RecordWrite } from './collection.js';
-import { HeldCalls } from './held-calls.js';
 import { deleteSome, operations } from './changes.js';
 import { findRecord, type SharedRecord } from './shared-record.js';
 import { type Cursor, deletesMax, pageToBytes, pollMs, type SharedRequest } from './shared-wire.js';
@@ -130,5 +129,33 @@ export class OwnedSlot {
     if (collection.expiries.isEmpty) this.#expiring.delete(collection);
     else this.#expiring.add(collection);
     if (collection.entries.size === 0 && !this.#watched.has(collection)) this.#collections.delete(collection.id);
+  }
+}
+
+/** Calls whose answer waits for a change, in the order of their arrival. */
+class HeldCalls {
+  readonly #waiting = new Set<() => void>();
+
+  /** Resolves when it is woken, or after the time. */
+  hold(clock: Clock, durationMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        cancel();
+        this.#waiting.delete(wake);
+        // One answer then has all changes of the turn.
+        clock.afterTurn(resolve);
+      };
+      const cancel = clock.setTimer(after(clock.now(), durationMs), wake);
+      this.#waiting.add(wake);
+    });
+  }
+
+  wakeFirst(): void {
+    const [wake] = this.#waiting;
+    wake?.();
+  }
+
+  wakeAll(): void {
+    for (const wake of this.#waiting) wake();
   }
 }

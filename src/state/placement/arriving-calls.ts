@@ -13,9 +13,8 @@ import {
   type StreamSink,
 } from '../../cluster/link/api.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
-import { findSizeFault, isRefusal } from './call-faults.js';
-import { callId, type CallHead, readCallHead, writeOwner, takeData } from './call-wire.js';
-import { passOnCall } from './pass-on-call.js';
+import { faultToError, findSizeFault, isRefusal } from './call-faults.js';
+import { type CallHead, callId, readCallHead, readOwner, takeData, writeCallHead, writeOwner } from './call-wire.js';
 
 /** What is needed to serve calls of other nodes. */
 export interface ArrivingCallsDeps {
@@ -148,4 +147,31 @@ class RemoteCall implements ArrivedCall, StreamSink {
     const callers = refusedSeries.get(link) ?? new Map<string, number>();
     refusedSeries.set(link, callers.set(this.#life, Math.max(this.#head.series, callers.get(this.#life) ?? 0)));
   }
+}
+
+/** Sends a call to the owner, for a caller without a link to it. Returns what cancels the call. */
+function passOnCall(call: ArrivedCall, head: CallHead, link: Link): (() => void) | undefined {
+  const metadata = writeCallHead(head);
+  const tooLarge = findSizeFault(link, metadata.length + call.body.length, false);
+  if (tooLarge !== undefined) {
+    call.fail(tooLarge, false);
+    return undefined;
+  }
+  const stream = link.open(
+    { kind: 'placement', interaction: 'response', credit: 1, metadata, data: call.body },
+    {
+      ...ignoringSink,
+      onNext: (payload) => {
+        if (payload.metadataLength > 0) call.moved(readOwner(payload));
+        else call.answer(takeData(payload));
+      },
+      onFail: (fault) => {
+        const error = faultToError(fault, link.peer.name);
+        call.fail(error, error.ran !== false);
+      },
+    },
+  );
+  if (typeof stream !== 'string') return () => stream.cancel();
+  call.moved(undefined);
+  return undefined;
 }

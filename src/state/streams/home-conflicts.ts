@@ -1,9 +1,9 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import type { StreamDefinition } from './api.js';
 import { checkSameDefinition } from './definition.js';
 import type { LocalStreams } from './local-streams.js';
-import { moveStream } from './move-stream.js';
 import { isBefore, type StreamDirectory, type StreamPlace } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
@@ -116,4 +116,33 @@ export class HomeConflicts {
     });
     this.#timers.set(name, cancel);
   }
+}
+
+/**
+ * Ends a stream of this node and hands its records to the stream of the same name on another one. They keep their time, and a repetition stores nothing
+ * twice. Consumers go on there: what they did not have begins with the moved records.
+ */
+async function moveStream(name: string, local: LocalStreams, target: StreamHost): Promise<void> {
+  const { log, consumers } = local.retire(name);
+  for (const request of consumers) {
+    try {
+      await target.acknowledge(request, 0);
+    } catch (error) {
+      // The other home has this consumer with other options, and keeps those.
+      if (!(error instanceof ClusterError && error.code === 'incompatible')) throw error;
+    }
+  }
+  await log.stored();
+  let from = await target.transferPosition(name, log.id);
+  const source = local.readRetired(name, from);
+  try {
+    for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
+      await target.transfer(name, { log: log.id, from, ...chunk });
+      from = chunk.next;
+    }
+  } finally {
+    source.close();
+  }
+  if (from < log.next) throw new ClusterError('unavailable', `stream ${name} was closed before all of it had moved`);
+  await local.dropRetired(name);
 }

@@ -1,6 +1,8 @@
-import { after, type Clock } from '../../../core/clock.js';
+import { after, type Clock, type MonotonicMs } from '../../../core/clock.js';
+import { hashText } from '../../../core/hash.js';
 import { LimitedLog } from '../../../core/limited-log.js';
 import type { Logger } from '../../../core/logger.js';
+import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import type { ConnectAttempt } from '../../devices/api/device.js';
 import {
   badCredentials,
@@ -14,7 +16,6 @@ import { askAccess, askExchange } from '../ask-access.js';
 import type { AskStep } from '../auth-exchange.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import { DenyList } from './deny-list.js';
-import { ReconnectDelays } from './reconnect-delays.js';
 import type { ClientNames } from './topic-rules.js';
 
 /** What the access control of a broker needs. */
@@ -102,3 +103,33 @@ export class ClientGate {
 
 const admitted: BrokerAdmission = { kind: 'admitted' };
 const banned: BrokerAdmission = { kind: 'refused', reason: 'banned' };
+
+/** Slows down clients that connect in a loop. A client is its id together with its host, so nobody can slow down a client from elsewhere. */
+class ReconnectDelays {
+  readonly #perMinuteMax: number;
+  /** Attempts of this minute. The key is a hash, because client ids can be long. */
+  readonly #counts = new Map<number, number>();
+  #since = Number.NEGATIVE_INFINITY;
+
+  /** 0 slows nobody down. */
+  constructor(perMinuteMax: number) {
+    this.#perMinuteMax = perMinuteMax;
+  }
+
+  /** Counts an attempt. Returns how many milliseconds it has to wait. */
+  take(clientId: string, remote: string, now: MonotonicMs): number {
+    if (this.#perMinuteMax === 0) return 0;
+    if (now - this.#since >= 60_000 || this.#counts.size >= clientsMax) {
+      this.#since = now;
+      this.#counts.clear();
+    }
+    const key = hashText(clientId, hashText(remote.slice(0, remote.lastIndexOf(':')))) >>> 2;
+    const count = (this.#counts.get(key) ?? 0) + 1;
+    this.#counts.set(key, count);
+    return count <= this.#perMinuteMax ? 0 : retryDelayMs(delays, count - this.#perMinuteMax - 1);
+  }
+}
+
+const clientsMax = 200_000;
+/** The longest is shorter than the time that common clients wait for CONNACK. */
+const delays: Backoff = { backoffMs: 100, backoffMaxMs: 3000 };

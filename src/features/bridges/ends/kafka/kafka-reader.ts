@@ -1,9 +1,8 @@
-import type { Broker, ConnectionPool, Consumer, fetchV12, KafkaRecord } from '@platformatic/kafka';
+import type { Broker, ConnectionPool, Consumer, fetchV12, KafkaRecord, RecordsBatch } from '@platformatic/kafka';
 import { ClusterError } from '../../../../core/errors.js';
 import { sleep } from '../../../../core/time/waiting.js';
 import type { ReceivedMessage } from '../../api/bridge.js';
 import { groupBy } from '../outcome.js';
-import { committedBatches } from './committed-batches.js';
 import { destroyOnCancel, explain, type KafkaClient } from './kafka-client.js';
 
 /** How records are read. */
@@ -232,4 +231,23 @@ function toMessage({ key, value, headers }: KafkaRecord, route: number, topic: s
     headers: Object.fromEntries(headers.map(([name, text]) => [String(name ?? ''), String(text ?? '')])),
     ...(key === null ? {} : { key: key.toString() }),
   };
+}
+
+const transactionalFlag = 0x10;
+const controlFlag = 0x20;
+
+/** The batches of a fetch without the markers of transactions and without aborted transactions. */
+function committedBatches({ records = [], abortedTransactions }: fetchV12.FetchResponsePartition): RecordsBatch[] {
+  const ahead = abortedTransactions.toSorted((one, other) => Number(other.firstOffset - one.firstOffset));
+  const aborting = new Set<bigint>();
+  return records.filter(({ attributes, producerId, firstOffset, lastOffsetDelta }) => {
+    const lastOffset = firstOffset + BigInt(lastOffsetDelta);
+    for (let next = ahead.at(-1); next !== undefined && next.firstOffset <= lastOffset; next = ahead.at(-1)) {
+      aborting.add(next.producerId);
+      ahead.pop();
+    }
+    if ((attributes & controlFlag) === 0) return (attributes & transactionalFlag) === 0 || !aborting.has(producerId);
+    aborting.delete(producerId);
+    return false;
+  });
 }

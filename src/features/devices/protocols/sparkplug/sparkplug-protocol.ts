@@ -1,6 +1,8 @@
 import { isRecord } from '../../../../config/faults.js';
-import { ClusterError } from '../../../../core/errors.js';
-import { describeGiven } from '../../../../core/option-checks.js';
+import { ClusterError, readField } from '../../../../core/errors.js';
+import { describeGiven, optionError } from '../../../../core/option-checks.js';
+import { textToBytes } from '../../../../core/text.js';
+import { filtersOverlap } from '../../../../io/mqtt/machine/topic-filter.js';
 import type {
   Decoded,
   DecodedItem,
@@ -14,9 +16,8 @@ import type {
   HostState,
   TransportMessage,
 } from '../../api/device.js';
-import { isName, payloadFault } from '../payloads.js';
+import { findJsonBody, isName, payloadFault } from '../payloads.js';
 import { Birth, writeMetric } from './birth.js';
-import { createHostState } from './host-state.js';
 import { dataTypes, findMetricName, payloadFields, readMetricValue } from './metric-values.js';
 import { openPayload, readInParts, runSteps, type Steps } from './payload-parts.js';
 import { type WireInteger, type WireMessage, writeField } from './protobuf.js';
@@ -222,4 +223,18 @@ function reserve(all: Edges, bytes: number): void {
     throw new ClusterError('overloaded', 'the births of this connection take more than 64 MiB');
   }
   all.bytes += bytes;
+}
+
+/** The STATE message of Sparkplug 3.0, for edge nodes that have this id as their primary host. Throws `invalid-options`. */
+function createHostState(hostId: string): HostState {
+  if (!/^[^/+#\p{Cc}]{1,128}$/u.test(hostId)) {
+    throw optionError('protocol', 'give a host id without /, + and #, as in sparkplug:plant', hostId);
+  }
+  const topic = `spBv1.0/STATE/${hostId}`;
+  return {
+    topic,
+    isInFilter: (filter) => filtersOverlap(filter, topic),
+    write: (online, sinceMs) => textToBytes(JSON.stringify({ online, timestamp: Math.floor(sinceMs) })),
+    saysOffline: (payload) => readField(findJsonBody(payload), 'online') === false,
+  };
 }
