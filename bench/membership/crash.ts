@@ -2,7 +2,7 @@
 import { SeededRandom } from '../../src/core/random.js';
 import { lifeguard, ours, type Configuration } from './configurations.js';
 import { Lab, type LabNode } from './lab.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import { quantile, type Teller } from './tell.js';
 
 type Death = 'silent' | 'refused';

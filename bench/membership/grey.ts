@@ -4,7 +4,7 @@
  */
 import { shuffle, SeededRandom } from '../../src/core/random.js';
 import { Lab, type LabNode } from './lab.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import type { Teller } from './tell.js';
 
 /** Both faults. */

@@ -1,6 +1,6 @@
 /** Splits 100 nodes into halves for ten minutes or a day, and measures the time until they agree again. */
 import { Lab } from './lab.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import { quantile, type Teller } from './tell.js';
 
 /** Splits of several lengths. */

@@ -1,6 +1,6 @@
 /** The cost of an idle cluster: datagrams, bytes, processor time, and memory for each member. */
 import { Lab } from './lab.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import type { Teller } from './tell.js';
 
 /** Sweeps sizes. */

@@ -3,7 +3,7 @@
  * member.
  */
 import { Crew } from './crew.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import { quantile, type Teller } from './tell.js';
 
 /** Kills one after the other, and lets each come back before the next. */

@@ -1,7 +1,7 @@
 /** Every datagram is lost with the same probability. No node dies, so no node may be removed. */
 import { lifeguard, ours } from './configurations.js';
 import { Lab } from './lab.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import type { Teller } from './tell.js';
 
 /** Sweeps loss. */

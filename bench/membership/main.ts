@@ -1,6 +1,7 @@
 /** `npm run bench -- membership <name> [--json] [--full] [--seeds N] [--nodes N]`: the protocol's targets, simulated; `stalls`, `kills` and `upkeep` with processes. */
 import { Command } from 'commander';
 import { crash } from './crash.js';
+import type { Extent } from './extent.js';
 import { grey } from './grey.js';
 import { heal } from './heal.js';
 import { idle } from './idle.js';
@@ -16,16 +17,6 @@ import { stall } from './stall.js';
 import { stalls } from './stalls.js';
 import { Teller } from './tell.js';
 import { upkeep } from './upkeep.js';
-
-/** How much is run. */
-export interface Extent {
-  readonly full: boolean;
-  readonly smoke: boolean;
-  /** Overrides how many seeds each case takes. */
-  readonly seeds: number | undefined;
-  /** The one size that `join` and `crash` run, instead of all. */
-  readonly nodes: number | undefined;
-}
 
 const experiments: Readonly<Record<string, (tell: Teller, extent: Extent) => void | Promise<void>>> = {
   interval,

@@ -1,6 +1,6 @@
 /** One of 1,000 nodes changes 64 KiB of metadata. Measures the time until all nodes have it. */
 import { Lab } from './lab.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import { messageCostMs } from './message-cost.js';
 import { quantile, type Teller } from './tell.js';
 

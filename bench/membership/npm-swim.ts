@@ -3,7 +3,7 @@ import { type ChildProcess, fork, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import type { Teller } from './tell.js';
 
 /** What a process is started with. */

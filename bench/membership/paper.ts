@@ -1,7 +1,7 @@
 /** Tables IV to VII of the Lifeguard paper beside ours: false positives, latency and load under blocked agents. */
 import { type AnomalyResult, blockedCounts, durationsMs, intervalsMs, type Point, runPoint } from './anomaly.js';
 import { type Configuration, lifeguard, ours, paperConfigurations } from './configurations.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import { measureMessageCostUs, messageCostMs } from './message-cost.js';
 import { quantile, type Teller } from './tell.js';
 

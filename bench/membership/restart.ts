@@ -1,7 +1,7 @@
 /** Kills each of 1,000 nodes in turn, and restarts it at the same address without memory. */
 import { addressOf, Lab, type LabNode } from './lab.js';
 import { begin } from './join.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import { quantile, type Teller } from './tell.js';
 
 /** A rolling restart. */

@@ -3,7 +3,7 @@
  * a stall of five seconds.
  */
 import { SimMembers } from '../../src/cluster/membership/sim/sim-members.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import { quantile, type Teller } from './tell.js';
 
 /** One node is blocked for ever. In other runs it is blocked for five seconds. */

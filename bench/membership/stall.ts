@@ -2,7 +2,7 @@
 import { SeededRandom } from '../../src/core/random.js';
 import { SimMembers } from '../../src/cluster/membership/sim/sim-members.js';
 import { quantile, type Teller } from './tell.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 
 /** Stalls of one and of several nodes at once. */
 export async function stall(tell: Teller, extent: Extent): Promise<void> {

@@ -11,7 +11,7 @@ import { resolveSwimOptions } from '../../src/cluster/membership/machine/swim-op
 import { PacketWriter } from '../../src/cluster/membership/machine/packet.js';
 import { SwimMachine } from '../../src/cluster/membership/machine/swim.js';
 import { Crew } from './crew.js';
-import type { Extent } from './main.js';
+import type { Extent } from './extent.js';
 import { quantile, type Teller } from './tell.js';
 
 /** Whole nodes in processes with nothing to do, then one machine with a view of a thousand. */

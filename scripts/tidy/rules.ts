@@ -64,7 +64,8 @@ export const packageRule: FileRule = ({ path, uses }) =>
 
 /** No file imports itself through others, type imports included. */
 export function cycleRule(sources: readonly Source[]): readonly string[] {
-  const imports = new Map(sources.map((source) => [source.path, importedPaths(source)]));
+  // An import does not say whether its file is a `.tsx`.
+  const imports = new Map(sources.map((source) => [source.path.replace(/\.tsx$/, '.ts'), importedPaths(source)]));
   const done = new Set<string>();
   const wrong: string[] = [];
   const follow = (path: string, trail: readonly string[]): void => {
@@ -74,7 +75,7 @@ export function cycleRule(sources: readonly Source[]): readonly string[] {
     for (const next of imports.get(path) ?? []) follow(next, [...trail, path]);
     done.add(path);
   };
-  for (const { path } of sources) follow(path, []);
+  for (const path of imports.keys()) follow(path, []);
   return wrong;
 }
 

@@ -24,7 +24,7 @@ export interface Source {
 
 /** Parses a file; `path` is from the top of the checkout. */
 export function parseSource(path: string, text: string): Source {
-  const ast = ts.createSourceFile(path, text, ts.ScriptTarget.ES2023, true, ts.ScriptKind.TS);
+  const ast = ts.createSourceFile(path, text, ts.ScriptTarget.ES2023, true);
   const uses: ModuleUse[] = [];
   visit(ast, (node) => {
     const use = moduleUseOf(node);

@@ -7,7 +7,7 @@ export type WallMs = number & { readonly __unit: 'WallMs' };
 /** Cancels one timer. Calling it twice, or after the timer fired, does nothing. */
 export type CancelTimer = () => void;
 
-/** The only source of time. `runtime/` has Node's clock, `testing/` a simulated one. */
+/** The only source of time. `io/nodejs/` has Node's clock, `testing/` a simulated one. */
 export interface Clock {
   now(): MonotonicMs;
   wallMs(): WallMs;

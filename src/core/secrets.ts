@@ -1,5 +1,5 @@
 /**
- * Unpredictable random bytes, and keyed hashes. The simulator provides a seeded implementation, `runtime/` the real
+ * Unpredictable random bytes, and keyed hashes. The simulator provides a seeded implementation, `io/nodejs/` the real
  * one.
  */
 export interface Secrets {

@@ -109,7 +109,7 @@ export async function startParts(
 }
 
 /**
- * Stops the parts of a node in the order of docs/architecture.md, Stopping: withdraw and wait until peers know it; refuse new work; finish
+ * Stops the parts of a node in the order of docs/internals/node.md, Stopping: withdraw and wait until peers know it; refuse new work; finish
  * running work until `drainMs`; send the final sequence numbers; leave the membership; close. Every step has its own deadline, so a stalled
  * peer cannot block it. A step that fails is logged, the next steps still run, and the error is thrown at the end. Later calls of the program
  * fail with `reason`.

@@ -1,6 +1,6 @@
 /**
  * The links of a node: one for each pair of members. Either side dials; a lost link is dialed again. The rules are in
- * `docs/architecture.md` (Links, Stopping), `tie-break.ts` (both sides dial at once) and `hello-message.ts`.
+ * `docs/internals/node.md` (Links, Stopping), `tie-break.ts` (both sides dial at once) and `hello-message.ts`.
  */
 import { after, type Clock } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
