@@ -5,7 +5,6 @@ import type { ReadText } from './field-kinds.js';
 import type { Fields } from './fields.js';
 import type { SecretKeeper } from './secret-keeper.js';
 import { mark, type ServerAddress } from './server-address.js';
-import { resolveSecret } from '../../../config/secret-text.js';
 
 /** A server of a bridge file. Its `url` has `${NAME}` for each variable. */
 export interface ServerEntry extends Pick<BridgeServer, 'url' | 'scheme'> {
@@ -66,8 +65,14 @@ function toServer(address: ServerAddress, own: Login, common: Login, secrets: Se
 
 /** Returns what reads a part of an address. The values of its variables are then hidden in all reports. */
 function fillVariables(text: string, secrets: SecretKeeper): ReadText {
-  const parts = text.split(mark).map((name, at) => (at % 2 === 0 ? name : ({ source: 'env', name } as const)));
-  return () => resolveSecret(parts, async (source, name) => secrets.keep(await secrets.source(source, name)()));
+  const pieces = text.split(mark);
+  const fill = async (piece: string, at: number): Promise<string> => {
+    if (at % 2 === 0) return piece;
+    const value = secrets.keep(await secrets.source('env', piece)());
+    // A password with `&` must stay one parameter.
+    return /\?.*=$/.test(pieces.slice(0, at).join('')) ? encodeURIComponent(value) : value;
+  };
+  return async () => (await Promise.all(pieces.map(fill))).join('');
 }
 
 async function readTls(tls: Login['tls']): Promise<BridgeTls | undefined> {

@@ -7,6 +7,7 @@ import type { ResourceDocument } from '../../../host/resource-kind.js';
 import { importCode } from '../../../state/resources/api/resource-code.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import { assert } from '../../../core/assert.js';
+import { findSpelling } from '../../../config/similar-names.js';
 
 /** What the option `resources` of a node says to the documents of listeners. */
 export interface ListenerResources {
@@ -20,8 +21,10 @@ export async function protocolOfDocument(
   clock: Clock,
   codeKey: string | undefined,
 ): Promise<DeviceProtocol | undefined> {
-  const typed = document.texts['protocol'];
-  if (typed === undefined) return undefined;
+  const key = findSpelling('protocol', Object.keys(document.texts));
+  if (key === undefined) return undefined;
+  if (key !== 'protocol') throw new ClusterError('invalid-options', `${key}: write this field as protocol`);
+  const typed = document.texts[key];
   if (typeof typed !== 'string' || !isModuleName(typed)) {
     return (await import('../products/open-protocols.js')).openProtocolField(document, clock);
   }

@@ -49,8 +49,8 @@ export function runListener(
 }
 
 /** On a shared port, such a device would move to another process with each request, away from its commands. */
-function lacksConnections({ fields }: ResourceDocument): boolean {
-  return /^(?:udp|coap|https?):/.test(String(fields['listen']));
+function lacksConnections(document: ResourceDocument): boolean {
+  return /^(?:udp|coap|https?):/.test(readFields(document).listen ?? '');
 }
 
 /** Of the nodes that would connect to the same peer, all but one stay paused. */
