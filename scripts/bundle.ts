@@ -3,12 +3,13 @@
  * 250 small files cost a process 100 ms and more before its first line runs; see decision 0008.
  * The code is not minified, and a comment names the source of each part. So stack traces need no source maps, which would double the package.
  */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type BuildOptions, type Metafile, type Plugin, type PluginBuild } from 'esbuild';
 import { buildPage } from './build-page.js';
+import { buildSchemas } from './described-fields.js';
 
 const checkout = resolve(import.meta.dirname, '..');
 const [folder = 'dist'] = process.argv.slice(2);
@@ -54,6 +55,20 @@ const builtPage: Plugin = {
   setup: (bundler) => bundler.onLoad({ filter: /packed-page\.ts$/ }, () => ({ contents: pageCode })),
 };
 
+/** The schemas have the doc comments of the source. Editors read them as files, and `scalebus schema` prints them. */
+const schemas = await buildSchemas();
+mkdirSync(join(outdir, 'schemas'), { recursive: true });
+for (const [type, schema] of Object.entries(schemas)) {
+  writeFileSync(join(outdir, 'schemas', `${type}.json`), JSON.stringify(schema));
+}
+const builtSchemas: Plugin = {
+  name: 'schemas',
+  setup: (bundler) =>
+    bundler.onLoad({ filter: /packed-schemas\.ts$/ }, () => ({
+      contents: `export const readPackedSchemas = async () => JSON.parse(${JSON.stringify(JSON.stringify(schemas))});`,
+    })),
+};
+
 rmSync(join(outdir, 'chunks'), { recursive: true, force: true });
 const options = {
   absWorkingDir: checkout,
@@ -64,7 +79,7 @@ const options = {
   bundle: true,
   splitting: true,
   packages: 'external',
-  plugins: [builtPage, ownValibot, throughOneFile],
+  plugins: [builtPage, builtSchemas, ownValibot, throughOneFile],
   format: 'esm',
   platform: 'node',
   target: 'node20.19',
@@ -74,7 +89,7 @@ const options = {
 const draft = await build({ ...options, write: false });
 const { metafile } = await build({
   ...options,
-  plugins: [builtPage, ownValibot, throughOneFile, keepCoreTogether(draft.metafile)],
+  plugins: [builtPage, builtSchemas, ownValibot, throughOneFile, keepCoreTogether(draft.metafile)],
   // The added imports only decide about the chunks.
   logOverride: { 'ignored-bare-import': 'silent' },
 });

@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { compileFunction } from 'node:vm';
 import { build, type Plugin } from 'esbuild';
 import ts from 'typescript';
+import type { createSchemas } from '../src/cli/file-schemas.js';
 
 const checkout = resolve(import.meta.dirname, '..');
 
@@ -22,6 +23,7 @@ export async function loadDescribed(files: readonly string[]): Promise<readonly 
     packages: 'external',
     plugins: [keepComments],
     format: 'cjs',
+    supported: { 'dynamic-import': false },
     platform: 'node',
     define: { 'import.meta.url': JSON.stringify(pathToFileURL(entry).href) },
     logLevel: 'warning',
@@ -31,13 +33,15 @@ export async function loadDescribed(files: readonly string[]): Promise<readonly 
   return module.exports;
 }
 
+/** The JSON Schemas of all files, with descriptions. */
+export async function buildSchemas(): ReturnType<typeof createSchemas> {
+  const [module] = await loadDescribed(['src/cli/file-schemas.ts']);
+  return (module as { readonly createSchemas: typeof createSchemas }).createSchemas();
+}
+
 const keepComments: Plugin = {
   name: 'comments',
   setup(bundler) {
-    // Declarations load their drivers late, and nothing here calls them.
-    bundler.onResolve({ filter: /^\./ }, ({ kind, path }) =>
-      kind === 'dynamic-import' ? { path, external: true } : undefined,
-    );
     bundler.onLoad({ filter: /\.ts$/ }, ({ path }) => {
       const text = readFileSync(path, 'utf8');
       return text.includes('/kinds.js') ? { contents: wrapProperties(path, text), loader: 'ts' } : undefined;

@@ -97,7 +97,7 @@ export const mayNameBuffer: RegExp =
 
 /** Files that load modules of users, whose names are known at run time only. */
 export const loadsModules: RegExp =
-  /^src\/(host\/commands\/import-module|console\/packed-page|state\/resources\/api\/resource-code)\.ts$/;
+  /^src\/(host\/commands\/import-module|cli\/packed-schemas|console\/packed-page|state\/resources\/api\/resource-code)\.ts$/;
 
 /** Files that may read the real clock and real randomness. */
 export const realTime: readonly RegExp[] = [

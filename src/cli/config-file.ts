@@ -38,7 +38,16 @@ export function readConfigFile(
     }
   }
   const { value, typed } = document.values((name) => files.get(name));
-  const how = { from: 'file', withoutDefaults: true, hidesTexts: true, typed, variables, toPath, readFile } as const;
+  const how = {
+    from: 'file',
+    withoutDefaults: true,
+    hidesTexts: true,
+    refusesGrouping: true,
+    typed,
+    variables,
+    toPath,
+    readFile,
+  } as const;
   if (!isRecord(value)) {
     throw refusal(file, [{ ...document.placeOf([]), message: 'expected keys and values such as "name: gateway"' }]);
   }

@@ -4,6 +4,7 @@ import { isRecord } from '../config/faults.js';
 import type { Resolved, Shape, Variables } from '../config/field.js';
 import { fields } from '../config/kinds.js';
 import { read } from '../config/read.js';
+import { standIn } from '../config/read-leaf.js';
 import { findSettings, type Flags, readSetting } from '../config/settings.js';
 import type { ConsoleOptions } from '../console/console-options.js';
 import { findAddress, isLoopbackHost } from '../core/address.js';
@@ -12,7 +13,8 @@ import { withoutUndefined } from '../core/option-checks.js';
 import type { MqttBrokerOptions } from '../features/broker/options.js';
 import type { GuestOptions } from '../node/guests/connect-guest.js';
 import { nodeFields } from '../node/options/node-fields.js';
-import type { NodeOptions } from '../node/options/node-options.js';
+import { createOptionSources } from '../node/node-environment.js';
+import { type NodeOptions, resolveNodeOptions } from '../node/options/node-options.js';
 import { commandFields, configFields, flagFields } from './config-fields.js';
 import { readConfigFile } from './config-file.js';
 import { resolveMqttConfig } from './mqtt-config.js';
@@ -39,12 +41,29 @@ type Values = Readonly<Record<string, unknown>>;
  * `insecure-address` and names the flag, variable or key that is wrong.
  */
 export function resolveNodeConfig(flags: Flags, env: Variables): NodeConfig {
+  return resolveConfig(flags, env, env);
+}
+
+/** Checks a config file as if no flag and no variable were given, and returns its warnings. Its secrets are not resolved. */
+export function checkNodeConfig(config: string): readonly string[] {
+  const { node, warnings } = resolveConfig({ config }, {}, undefined);
+  // The key is often a variable of the node, which is not known here.
+  const isOpen =
+    node.host !== undefined &&
+    !isLoopbackHost(node.host) &&
+    (node.key ?? node.tls) === undefined &&
+    node.insecure !== true;
+  resolveNodeOptions({ key: standIn, ...node }, createOptionSources());
+  return isOpen ? [...warnings, `config file ${config} has no key, so the node needs SCALEBUS_KEY`] : warnings;
+}
+
+function resolveConfig(flags: Flags, env: Variables, variables: Variables | undefined): NodeConfig {
   const switches = read(flagFields, merge({}, readSettings(flagFields.shape, flags, env)));
   const outer = readSettings(configFields.shape, flags, env);
   const warnings: string[] = [];
   const { config } = switches;
   const reading = {
-    variables: env,
+    variables,
     replaced: new Set(outer.map(({ key }) => key)),
     warn: (line: string) => warnings.push(line),
   };
@@ -52,7 +71,10 @@ export function resolveNodeConfig(flags: Flags, env: Variables): NodeConfig {
   if (written['listen'] !== undefined && (written['host'] ?? written['port']) !== undefined) {
     throw new ClusterError('invalid-options', `config file ${config}: give listen, or host and port, not both`);
   }
-  const values = merge(written, [...readShortKeys(written, config), ...outer]);
+  const given = merge(written, [...readShortKeys(written, config), ...outer]);
+  // In a check, the key of an edge counts as given: it is often a variable of the node.
+  const lacksKey = variables === undefined && readField(given['edge'], 'key') === undefined;
+  const values = lacksKey ? withValue(given, ['edge', 'key'], standIn) : given;
   const command = read(commandFields, { ...values, mqttBroker: undefined }, { allowsUnknown: true });
   const node = toNodeOptions(values, command, switches);
   const from = outer.find(({ key }) => key === 'mqtt')?.from ?? `config file ${config}: mqtt`;

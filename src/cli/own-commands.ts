@@ -5,6 +5,7 @@ import { CommandFailure, exitCodes } from '../host/commands/exit-code.js';
 import { anyText, flag, json, toggle } from '../host/operations/inputs.js';
 import type { Entry } from '../host/operations/operation.js';
 import { createRegistryCommands } from '../state/registry/commands/registry-commands.js';
+import { fileCommands } from './file-commands.js';
 import { loadExtensions } from './load-extensions.js';
 import { withRegistry } from './open-registry.js';
 import { showTop } from './top-command.js';
@@ -32,6 +33,7 @@ export const ownCommands: readonly Entry[] = [
       if (!(await examine(flags, terminal, flags.json))) throw new CommandFailure(exitCodes.failed);
     },
   }),
+  ...fileCommands,
   ...createRegistryCommands(withRegistry),
   createTryCommand(async (modules, products) => {
     const { steps, functions } = await loadExtensions(modules);

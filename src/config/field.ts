@@ -154,6 +154,8 @@ export interface ReadOptions {
   readonly allowsEmpty?: boolean;
   /** Errors do not show a text that stands in place of a switch, a list or a group. It may be a secret in the wrong line. */
   readonly hidesTexts?: boolean;
+  /** Refuses a number such as `20.000`, which is twenty thousand in many countries. Stored documents may have one, so it is no default. */
+  readonly refusesGrouping?: boolean;
   /** Completes a relative path. @defaultValue it stays as it is */
   readonly toPath?: (path: string) => string;
   /** The variables that secrets may name. @defaultValue their names are checked, and a stand-in takes the place of the value */

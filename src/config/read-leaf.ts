@@ -18,6 +18,12 @@ export function readLeaf(field: Field, form: LeafForm, reading: Reading): unknow
   if (form.kind === 'code' && options.from === 'file') {
     return report(reading, 'only a program can give this, not a file', 'type');
   }
+  if (isGrouped(form, reading)) {
+    return report(
+      reading,
+      `${findTyped(reading)} may mean thousands; write it without the dot, or with fewer decimals`,
+    );
+  }
   const isSecret = form.kind === 'secret' || (form.kind === 'path' && form.isSecret);
   const value = isSecret ? readSecret(field, form, reading) : fromText(form, reading);
   if (isSecret && typeof value !== 'string') return value;
@@ -27,6 +33,11 @@ export function readLeaf(field: Field, form: LeafForm, reading: Reading): unknow
   }
   if (!isSecret) return reportExpected(field, reading, 'type');
   return report(reading, `give ${expectedOf(field)}, not ${String(value).length} characters`);
+}
+
+function isGrouped({ kind }: LeafForm, reading: Reading): boolean {
+  const isNumber = ['count', 'number', 'duration', 'size'].includes(kind);
+  return isNumber && reading.options.refusesGrouping === true && /^[1-9]\d{0,2}\.\d{3}$/.test(findTyped(reading) ?? '');
 }
 
 function completePath(given: string, { toPath }: ReadOptions): string {

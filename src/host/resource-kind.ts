@@ -56,6 +56,6 @@ export interface ResourceKind {
 export interface DocumentKind {
   /** All fields except `kind`, `name`, `nodes` and `needs`. */
   readonly fields: Field;
-  /** Throws if the document is wrong. It runs no code of the document and reads no variable. */
-  check(document: ResourceDocument): void | Promise<void>;
+  /** Throws if the document is wrong. It runs no code of the document and reads no variable. `resources` is that option of a node. */
+  check(document: ResourceDocument, resources?: object): void | Promise<void>;
 }

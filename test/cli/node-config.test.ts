@@ -285,6 +285,7 @@ describe('node configuration', () => {
     ['trace: true\ntelemetry: { sdk: false }', /trace and telemetry.sdk are the same/],
     ['name: a\n---\nkind: rule', /node\.yaml:3:1: a config file has one document/],
     ['key: !file none', /node\.yaml:1:\d+: ENOENT/],
+    ['rpc: { servedMax: 20.000 }', /servedMax: 20\.000 may mean thousands/],
     ['- name', /expected keys and values such as "name: gateway"/],
     ['name: [', /node\.yaml:1:\d+: /],
     ['name: a\nname: b', /node\.yaml:2:1: Map keys must be unique/],

@@ -1,0 +1,117 @@
+import { readFile } from 'node:fs/promises';
+import { findDoubts } from '../config/doubtful-texts.js';
+import { formOf } from '../config/field.js';
+import { isRecord } from '../config/faults.js';
+import { findField } from '../config/read.js';
+import { decodeTextFile } from '../config/text-file.js';
+import { parseYaml } from '../config/yaml.js';
+import { ClusterError, errorText, readField, withoutCode } from '../core/errors.js';
+import { loadDeviceProtocol } from '../features/devices/products/load-protocol.js';
+import { readProductFiles } from '../features/devices/products/product-files.js';
+import { checkRules } from '../features/rules/node-rules.js';
+import { createNode } from '../node/create-node.js';
+import { locateError, openDocument } from '../state/resources/api/open-document.js';
+import { readResourceFiles } from '../state/resources/api/resource-files.js';
+import { placeFaults, readSources } from '../state/resources/read-sources.js';
+import { kindOf } from '../state/resources/stored-resource.js';
+import { type FileType, loadDocumentKinds, plainFiles } from './file-schemas.js';
+import type { NodeExtensions } from './load-extensions.js';
+import { checkNodeConfig } from './node-config.js';
+
+/** What the check of one file has found. */
+export interface FileReport {
+  readonly file: string;
+  /** Missing if the file could not be read, or its fields fit no type. */
+  readonly type?: FileType;
+  /** One line for each mistake. */
+  readonly faults: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+/** Checks a file as the node would that reads it. It starts nothing, and runs no code that the file names. */
+export async function checkFile(
+  file: string,
+  given: FileType | undefined,
+  extensions: NodeExtensions,
+): Promise<FileReport> {
+  let type = given;
+  try {
+    type ??= await findType(file);
+    const warnings = (await checks[type](file, extensions)) ?? [];
+    return { file, type, faults: [], warnings: [...warnings, ...findDoubts({ file, text: await readText(file) })] };
+  } catch (error) {
+    if (!(error instanceof ClusterError)) throw error;
+    const lines = withoutCode(error.message)
+      .replace(/^nothing was changed:\n/, '')
+      .split('\n');
+    const faults = lines.map((line) => (line.includes(file) || line.startsWith(' ') ? line : `${file}: ${line}`));
+    return { file, ...(type === undefined ? {} : { type }), faults, warnings: [] };
+  }
+}
+
+/** Each throws for a mistake, and may return warnings. */
+const checks: Readonly<
+  Record<FileType, (file: string, extensions: NodeExtensions) => Promise<readonly string[] | void>>
+> = {
+  config: (file) => Promise.resolve(checkNodeConfig(file)),
+  resources: checkResources,
+  // The node is never started. It only gives the rules a clock.
+  rule: (file, { steps, functions }) => checkRules(createNode({ logger: false }), [file], { steps, functions }),
+  product: async (file) => void (await readProductFiles([file])),
+  profile: async (file) => void (await loadDeviceProtocol({ file, text: await readText(file) })),
+};
+
+async function checkResources(file: string, extensions: NodeExtensions): Promise<void> {
+  const kinds = await loadDocumentKinds();
+  const { drafts, faults } = await readSources(await readResourceFiles([file], undefined), () => '');
+  for (const draft of drafts.values()) {
+    const document = openDocument(draft.resource);
+    try {
+      const kind = kinds.get(kindOf(draft.resource.id));
+      if (kind === undefined) throw new Error(`kind: give one of ${[...kinds.keys()].join(', ')}`);
+      await kind.check(document, extensions);
+    } catch (error) {
+      faults.push(...placeFaults(draft, locateError(document.source, error)));
+    }
+  }
+  if (faults.length === 0) return;
+  const lines = faults.map(({ file: name, line, column, message }) => `${name}:${line}:${column}: ${message}`);
+  throw new ClusterError('invalid-options', lines.join('\n'));
+}
+
+/** The type that knows most of the names at the top of the first document. */
+async function findType(file: string): Promise<FileType> {
+  const documents = [...parseYaml(await readText(file), { merge: true })];
+  const [fault] = documents.flatMap((document) => document.findFault() ?? []);
+  if (fault !== undefined) {
+    throw new ClusterError('invalid-options', `${file}:${fault.line}:${fault.column}: ${fault.message}`);
+  }
+  const first = documents.find(({ isEmpty }) => !isEmpty)?.values().value;
+  const keys = isRecord(first) ? Object.keys(first) : [];
+  // A product file may take its name from the file, which a resource may not.
+  if (keys.includes('kind')) {
+    return readField(first, 'kind') === 'product' && !keys.includes('name') ? 'product' : 'resources';
+  }
+  const types = ['config', 'rule', 'product', 'profile'] as const;
+  const scores = types.map((type) => {
+    const form = formOf(plainFiles[type]);
+    return keys.filter((key) => form.kind === 'group' && findField(form.shape, key, { from: 'file' }) !== undefined)
+      .length;
+  });
+  const [best, ...others] = types.filter((_, index) => scores[index] === Math.max(...scores));
+  if (best !== undefined && others.length === 0) return best;
+  const why = first === undefined ? 'it is empty' : 'its fields do not show what it is for; say it with --as';
+  throw new ClusterError('invalid-options', why);
+}
+
+async function readText(file: string): Promise<string> {
+  const bytes = await readFile(file).catch((cause: unknown) => {
+    throw new ClusterError('invalid-options', `${file} cannot be read: ${errorText(cause)}`, { cause });
+  });
+  const read = decodeTextFile(bytes);
+  if (read.kind === 'text') return read.text;
+  throw new ClusterError(
+    'invalid-options',
+    `${file}:${read.line}:${read.column}: expected ${read.expected}, found ${read.found}`,
+  );
+}

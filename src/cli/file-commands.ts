@@ -1,0 +1,55 @@
+import { choice, fields, list, path } from '../config/kinds.js';
+import { ClusterError } from '../core/errors.js';
+import { defineLocalCommand } from '../host/commands/command.js';
+import { CommandFailure, exitCodes } from '../host/commands/exit-code.js';
+import { json } from '../host/operations/inputs.js';
+import { loadExtensions } from './load-extensions.js';
+
+const fileTypes = ['config', 'resources', 'rule', 'product', 'profile'] as const;
+
+/** `scalebus schema` and `scalebus check`. */
+export const fileCommands = [
+  defineLocalCommand({
+    usage: 'schema [type]',
+    summary: `print the JSON Schema of a file for editors: ${fileTypes.join(', ')}; without a type, all of them`,
+    noAddress: 'It needs no node.',
+    run: async ({ terminal }, { type }) => {
+      if (type !== undefined && !fileTypes.some((known) => known === type)) {
+        throw new ClusterError('invalid-options', `there is no schema ${type}; give one of ${fileTypes.join(', ')}`);
+      }
+      const schemas = await (await import('./packed-schemas.js')).readPackedSchemas();
+      for (const line of JSON.stringify(type === undefined ? schemas : schemas[type], undefined, 2).split('\n')) {
+        terminal.line(line);
+      }
+    },
+  }),
+  defineLocalCommand({
+    usage: 'check <files...>',
+    summary: 'check config files, resources, rules, products and profiles without a node',
+    flags: fields({
+      as: choice(fileTypes, { flag: '--as <TYPE>', about: 'what the files are; by default their fields show it' }),
+      load: list(path(), {
+        usual: [],
+        flag: '--load <FILE>',
+        about: 'module with steps and functions of rules; can be repeated',
+      }),
+      json,
+    }),
+    noAddress: 'It needs no node.',
+    run: async ({ print }, { files, as, load }) => {
+      const { checkFile } = await import('./check-files.js');
+      const extensions = await loadExtensions(load);
+      let isWrong = false;
+      for (const file of files) {
+        const report = await checkFile(file, as, extensions);
+        const { type, faults, warnings } = report;
+        isWrong ||= faults.length > 0;
+        print(
+          report,
+          faults.length > 0 ? faults : [...warnings.map((line) => `warning: ${line}`), `${file}: ok (${type})`],
+        );
+      }
+      if (isWrong) throw new CommandFailure(exitCodes.usage);
+    },
+  }),
+];

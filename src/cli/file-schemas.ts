@@ -1,0 +1,66 @@
+/** The files that people write, with their declarations. */
+import type { Field } from '../config/field.js';
+import { fieldToSchema, type JsonSchema, selectedBy } from '../config/json-schema.js';
+import { choice, either, fields, list, map, name, text } from '../config/kinds.js';
+import type { DocumentKind } from '../host/resource-kind.js';
+import { features } from '../node/features.js';
+import { productFields } from '../features/devices/products/product-fields.js';
+import { profileFields } from '../features/devices/profiles/profile-fields.js';
+import { ruleFields } from '../features/rules/options.js';
+import { configFileFields } from './config-fields.js';
+
+/** The files that are no resources. */
+export const plainFiles = {
+  config: configFileFields,
+  rule: ruleFields,
+  product: fields({
+    /** With this field the file can also be applied as a resource. */
+    kind: choice(['product']),
+    ...productFields.shape,
+  }),
+  profile: profileFields,
+};
+
+/** What a file is for. */
+export type FileType = 'resources' | keyof typeof plainFiles;
+
+/** The kinds of resources of all features. */
+export async function loadDocumentKinds(): Promise<ReadonlyMap<string, DocumentKind>> {
+  const modules = await Promise.all(features.map(async ({ documents }) => documents?.()));
+  return new Map(modules.flatMap((module) => Object.entries(module?.documentKinds ?? {})));
+}
+
+/** The JSON Schema of each type of file. The fields have their doc comments only while the build runs this. */
+export async function createSchemas(): Promise<Readonly<Record<string, JsonSchema>>> {
+  const plain = Object.entries(plainFiles).map(
+    ([type, field]) => [type, fieldToSchema(field, { isFile: true })] as const,
+  );
+  const all = [...plain, ['resources', resourcesToSchema(await loadDocumentKinds())] as const];
+  const $schema = 'http://json-schema.org/draft-07/schema#';
+  return Object.fromEntries(
+    all.map(([type, schema]) => [type, { $schema, title: `scalebus ${type} file`, ...schema }]),
+  );
+}
+
+function resourcesToSchema(kinds: ReadonlyMap<string, DocumentKind>): JsonSchema {
+  const common = fields({
+    /** What the document describes. */
+    kind: choice([...kinds.keys()], { required: true }),
+    /** The name of the resource: up to 100 letters, digits, `.`, `_`, `@` or `-`. */
+    name: name({ required: true }),
+    /** The nodes that run it: names, such as `[a, b]`, or tags, such as `{ zone: north }`. @defaultValue all nodes */
+    nodes: either([list(text(), { single: true }), map(text())]),
+    /** Resources that must start first, such as `[stream/readings]`. */
+    needs: list(text(), { single: true }),
+  });
+  const given = Object.fromEntries(Object.keys(common.shape).map((key) => [key, { $ref: `#/properties/${key}` }]));
+  const allOf = [...kinds].map(([kind, { fields: own }], index) =>
+    selectedBy('kind', kind, withProperties(own, `#/allOf/${index}/else`, given)),
+  );
+  return { ...fieldToSchema(common, { isFile: true }), additionalProperties: true, allOf };
+}
+
+function withProperties(field: Field, pointer: string, given: JsonSchema): JsonSchema {
+  const schema = fieldToSchema(field, { isFile: true, pointer });
+  return { ...schema, properties: Object.assign({}, schema['properties'], given) };
+}

@@ -1,0 +1,143 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Ajv, type ValidateFunction } from 'ajv';
+import { createProgram } from '../../src/cli/commands.js';
+import { parseYaml } from '../../src/config/yaml.js';
+import { must } from '../../src/core/assert.js';
+import { readYamlFiles } from '../compatibility/read-yaml.js';
+import { findAllBlocks } from '../docs/snippets.js';
+import { KeptTerminal } from './cli-fixture.js';
+
+async function run(...args: string[]): Promise<{ readonly code: number; readonly text: string }> {
+  const terminal = new KeptTerminal();
+  const code = await createProgram(terminal).run(args);
+  return { code, text: [...terminal.lines, ...terminal.notes].join('\n') };
+}
+
+describe('scalebus check', function suite() {
+  this.timeout(60_000);
+  let folder = '';
+  before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-check-'))));
+  after(() => rmSync(folder, { recursive: true }));
+
+  async function check(files: Readonly<Record<string, string>>, ...flags: string[]): ReturnType<typeof run> {
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+    const { code, text } = await run('check', ...Object.keys(files).map((name) => join(folder, name)), ...flags);
+    return { code, text: text.replaceAll(`${folder}/`, '') };
+  }
+
+  it('knows each type of file by its fields, and needs no variable', async () => {
+    const config = must(
+      findAllBlocks('docs/reference/dialect.md').find(({ info }) => info === 'yaml config'),
+      'an example',
+    );
+    const { code, text } = await check({
+      'node.yaml': `${config.text}\nhub: [127.0.0.1:1]\n`,
+      'plant.yaml': [
+        'kind: stream\nname: s\ntopics: [/a]\nretention: { age: 30d }',
+        'kind: account\nname: a\nkey: ${ACCOUNT_A}',
+        'kind: rule\nname: r\nfrom: /a\nto: /b',
+      ].join('\n---\n'),
+      'cool.yaml': 'name: cool\nfrom: /a\nto: /b',
+      'boiler.yaml': 'properties: { temperature: number }',
+    });
+    assert.deepEqual(text.split('\n'), [
+      'node.yaml: ok (config)',
+      'plant.yaml: ok (resources)',
+      'cool.yaml: ok (rule)',
+      'boiler.yaml: ok (product)',
+    ]);
+    assert.equal(code, 0);
+  });
+
+  it('names file, line and column of the mistakes of all files', async () => {
+    const { code, text } = await check({
+      'node.yaml': 'label: a\ndrain: 5\nseeds: [x]',
+      'plant.yaml': 'kind: stream\nname: s\ntopics: [/a]\nretention: { age: soon }\n---\nkind: strem\nname: t',
+      'cool.yaml': 'name: cool\nfrom: /a\nwhere: value >\nto: /b',
+    });
+    assert.equal(code, 2);
+    for (const line of [
+      /node\.yaml:2:8: drain:/,
+      /node\.yaml:3:9: seeds/,
+      /plant\.yaml:4:\d+: retention\.age/,
+      /plant\.yaml:6:1: kind/,
+      /cool\.yaml:3:/,
+    ]) {
+      assert.match(text, line);
+    }
+  });
+
+  it('finds what only the options together show', async () => {
+    assert.match((await check({ 'a.yaml': 'registry: { session: 3s, heartbeat: 2s }' })).text, /^a\.yaml: .*heartbeat/);
+    assert.match(
+      (await check({ 'a.yaml': 'listen: 0.0.0.0:7700' })).text,
+      /^warning: .*needs SCALEBUS_KEY\na\.yaml: ok/,
+    );
+  });
+
+  it('asks if the fields do not show the type', async () => {
+    assert.match((await check({ 'a.yaml': 'name: a' })).text, /^a\.yaml: .*--as/);
+    assert.deepEqual(await check({ 'a.yaml': 'name: a' }, '--as', 'config'), { code: 0, text: 'a.yaml: ok (config)' });
+    assert.deepEqual(await check({ 'a.yaml': '' }), { code: 2, text: 'a.yaml: it is empty' });
+  });
+
+  it('takes the steps of a module', async () => {
+    const module = join(folder, 'steps.mjs');
+    writeFileSync(module, 'export const functions = { twice: (value) => value * 2 };');
+    const rule = 'name: r\nfrom: /a\nwhere: twice(value) > 1\nto: /b';
+    const files = { 'rule.yaml': rule, 'plant.yaml': `kind: rule\n${rule}` };
+    assert.equal((await check(files)).code, 2);
+    assert.deepEqual(await check(files, '--load', module), {
+      code: 0,
+      text: 'rule.yaml: ok (rule)\nplant.yaml: ok (resources)',
+    });
+  });
+});
+
+describe('scalebus schema @slow', function suite() {
+  this.timeout(60_000);
+  let text = '';
+  const checks = new Map<string, ValidateFunction>();
+  before(async () => {
+    ({ text } = await run('schema'));
+    for (const [type, schema] of Object.entries(JSON.parse(text) as Record<string, object>)) {
+      checks.set(type, new Ajv({ strict: false }).compile(schema));
+    }
+  });
+
+  it('has the doc comments as descriptions', () => {
+    assert.ok(/"description": "Time that `stop\(\)` gives running calls/.test(text));
+    assert.ok(/"description": "Parts into which/.test(text));
+  });
+
+  it('takes the files that users of the last release have written', () => {
+    const refused = readYamlFiles().flatMap(({ reader, name, text: yaml }) => {
+      const holds = checks.get(reader === 'resource' ? 'resources' : reader);
+      const documents = [...parseYaml(yaml, { merge: true })].filter(({ isEmpty }) => !isEmpty);
+      return documents.flatMap((one) =>
+        holds?.(one.values().value) === false ? [`${reader} ${name} ${JSON.stringify(holds.errors?.[0])}`] : [],
+      );
+    });
+    // The schema has two spellings of each name, while the reader also ignores letter case.
+    assert.deepEqual(
+      refused.filter((line) => !line.includes('"Connect_Timeout"')),
+      [],
+    );
+  });
+
+  it('refuses unknown fields and wrong values', () => {
+    const [config, resources] = [must(checks.get('config'), 'config'), must(checks.get('resources'), 'resources')];
+    assert.ok(config({ drain: '5s', mqtt_broker: { slots: 64 } }));
+    assert.ok(!config({ mqttBroker: { slots: 0 } }));
+    assert.ok(resources({ kind: 'stream', name: 's', topics: ['/a'] }));
+    assert.ok(!resources({ kind: 'stream', name: 's', topicz: ['/a'] }));
+    assert.ok(!resources({ kind: 'strem', name: 's' }));
+  });
+
+  it('refuses an unknown type', async () => {
+    assert.equal((await run('schema', 'node')).code, 2);
+  });
+});
