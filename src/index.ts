@@ -391,6 +391,7 @@ export type { StateChange, StateStore, StateTable } from './io/storage/state-sto
 export type { NodeStorage } from './io/storage/api.js';
 export type { Counter, Gauge, Histogram, Metrics } from './io/metrics/api.js';
 export type {
+  RuleExtensions,
   RuleContext,
   RuleCounters,
   RuleField,
@@ -418,7 +419,6 @@ export type {
   ObjectView,
 } from './features/objects/api.js';
 export { defineRuleStep } from './features/rules/define-rule-step.js';
-export type { RuleExtensions } from './features/rules/rule-compiler.js';
 export type { Cipher, Secrets } from './core/secrets.js';
 export type { ConnectionHandlers, DialOptions, PeerCertificate } from './io/transport/connections.js';
 export type {

@@ -84,7 +84,11 @@ export class ExpressionCompiler {
     };
   }
 
-  /** The parts of a correct expression. */
+  /**
+   * The parts of a correct expression.
+   *
+   * @internal The types of cel-js must not reach the declarations of the package: a project with `module: node16` cannot read them.
+   */
   parse(text: string): ASTNode {
     return this.#environment.parse(repairSpaces(text)).ast;
   }

@@ -1,7 +1,7 @@
 import type { CancelToken } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
 import type { BusApi } from '../../cluster/bus/api.js';
-import type { RuleMessage, RuleValue } from '../../expression/api.js';
+import type { RuleFunctions, RuleMessage, RuleValue } from '../../expression/api.js';
 import type { RuleServices } from './api/rule-services.js';
 
 export type { RuleFunctions, RuleMessage, RuleValue } from '../../expression/api.js';
@@ -159,4 +159,12 @@ export interface RuleCounters {
   reset: number;
   /** Events that were dropped while the rule was paused. */
   paused: number;
+}
+
+/** What a program adds to the language of rules. */
+export interface RuleExtensions {
+  /** Steps by the name of their field. */
+  readonly steps?: RuleSteps;
+  /** Functions for expressions. */
+  readonly functions?: RuleFunctions;
 }

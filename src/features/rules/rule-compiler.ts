@@ -1,6 +1,6 @@
 import type { WallClock } from '../../expression/api.js';
 import { ClusterError } from '../../core/errors.js';
-import type { RuleFunctions, RuleSteps } from './api.js';
+import type { RuleExtensions, RuleSteps } from './api.js';
 import type { FindModel } from './check/model-check.js';
 import type { RuleFault } from './rule-fault.js';
 import { RuleFile, type RuleSource } from './rule-file.js';
@@ -11,14 +11,6 @@ export type { RuleSource } from './rule-file.js';
 
 /** The fields that a rule has as a resource. */
 export const resourceFields: readonly string[] = ['kind', 'nodes', 'needs'];
-
-/** What a program adds to the language of rules. */
-export interface RuleExtensions {
-  /** Steps by the name of their field. */
-  readonly steps?: RuleSteps;
-  /** Functions for expressions. */
-  readonly functions?: RuleFunctions;
-}
 
 /** All names that rules can use. */
 export interface RuleLanguage extends RuleExtensions {

@@ -1,4 +1,4 @@
-import type { RuleExtensions } from '../rule-compiler.js';
+import type { RuleExtensions } from '../api.js';
 import type { CompiledRule } from '../rule-reader.js';
 import { RuleRunner } from '../rule-runner.js';
 import type { RuleRunnerOptions, RuleStats } from '../runner-options.js';
