@@ -133,7 +133,7 @@ export class Crew {
     const isSource = import.meta.url.endsWith('.ts');
     const script = fileURLToPath(new URL(isSource ? 'crew-member.ts' : 'crew-member.js', import.meta.url));
     const child = fork(script, [JSON.stringify({ name, port, seeds, ...about } satisfies CrewSpec)], {
-      execArgv: isSource ? ['--import', 'tsx'] : [],
+      execArgv: isSource ? ['--import', new URL('../../scripts/typescript.js', import.meta.url).href] : [],
     });
     this.#views.set(name, new Map());
     return new Promise((resolve, reject) => {

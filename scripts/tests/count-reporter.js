@@ -10,6 +10,8 @@ class CountReporter extends Mocha.reporters.Dot {
   constructor(runner, options) {
     super(runner, options);
     runner.once(Mocha.Runner.constants.EVENT_RUN_END, () => {
+      // A failed test may leave a process behind. The gate would then wait until its limit.
+      if (this.stats.failures > 0) setTimeout(() => process.exit(1), 5000).unref();
       const path = process.env.TEST_COUNTS;
       if (path === undefined) return;
       const { passes, failures, pending } = this.stats;
