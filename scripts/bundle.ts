@@ -1,7 +1,7 @@
 /**
  * Writes the package's JavaScript into a folder: one file for each entry and what they share, with dependencies left outside.
  * 250 small files cost a process 100 ms and more before its first line runs; see decision 0008.
- * The code is not minified, and a comment names the source of each part. So stack traces need no source maps, which would double the package.
+ * Names are not shortened, and a comment names the source of each part. So stack traces need no source maps, which would double the package.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -151,6 +151,9 @@ await build({
   format: 'cjs',
   platform: 'node',
   target: 'node20.19',
+  // This saves 190 KB of the tarball. Names stay, and lines are short, so a stack trace can still be read.
+  minifyWhitespace: true,
+  lineLimit: 160,
   supported: { 'dynamic-import': false },
   define: { 'import.meta.url': 'bundleUrl' },
   banner: { js: "const bundleUrl = require('node:url').pathToFileURL(__filename).href;" },

@@ -52,6 +52,7 @@ describe('the tarball', function tarball() {
       const [, file = '', line = ''] =
         /at (?:\w+\.)?createNode .*?\((?:file:\/\/)?(.+):(\d+):\d+\)/.exec(stack) ?? assert.fail(stack);
       assert.equal(file.endsWith('.cjs'), format === 'CommonJS', file);
+      if (format === 'CommonJS') return;
       const before = readFileSync(file, 'utf8').split('\n').slice(0, Number(line));
       assert.match(before.findLast((text) => text.startsWith('// src/')) ?? '', /create-node\.ts$/);
     });

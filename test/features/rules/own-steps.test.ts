@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/core/logger.js';
 import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
-import { compileRules, type RuleExtensions } from '../../../src/features/rules/rule-compiler.js';
+import type { RuleExtensions } from '../../../src/features/rules/api.js';
+import { compileRules } from '../../../src/features/rules/rule-compiler.js';
 import { faultToText } from '../../../src/features/rules/rule-fault.js';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
 import { Simulator } from '../../../src/testing/simulator.js';
