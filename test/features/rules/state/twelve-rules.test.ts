@@ -60,9 +60,11 @@ describe('the rules of the guide', () => {
 
     if (!rule.includes('each:')) continue;
     it(`${title}: repeats an output with its id when the owner is killed during the action`, async () => {
-      const [first, ...later] = await runInCluster(example, effects[0], 'during');
-      const again = later.find(({ id }) => id === first?.id);
-      assert.ok(again?.id !== undefined && again.source !== first?.source);
+      const { heard, killed } = await runInCluster(example, effects[0], 'during');
+      // An output of another key may come first, from an owner that lives on.
+      const first = heard.find(({ source }) => source === killed);
+      const again = heard.find(({ id, source }) => id === first?.id && source !== killed);
+      assert.ok(again?.id !== undefined);
       assert.deepEqual(again.value, first?.value);
     }).timeout(60_000);
   }
@@ -72,8 +74,8 @@ async function runInCluster(
   { rule, table, rows }: (typeof examples)[number],
   fatal: Row | undefined,
   when: string,
-): Promise<Heard[]> {
-  const cluster = new SimCluster(1, ['a', 'b', 'c', 'desk']);
+): Promise<{ heard: Heard[]; killed: string }> {
+  const cluster = new SimCluster(Number(process.env['SCALEBUS_TEST_SEED'] ?? 1), ['a', 'b', 'c', 'desk']);
   const nodes = await cluster.startAll();
   const time = new SkippingTime(cluster);
   const compiled = textToRules(rule, cluster.simulator);
@@ -90,7 +92,8 @@ async function runInCluster(
   const heard = listen(bus, time.wrap(cluster.simulator));
   const placement = await cluster.node('a').parts.placement();
   const key = /\/(\w+) /.exec(rows[0]?.event ?? '')?.[1] ?? '';
-  const kill = (): void => cluster.kill(placement.explain(compiled[0]?.role?.name ?? '', key).owner ?? 'a', 'reset');
+  const killed = placement.explain(compiled[0]?.role?.name ?? '', key).owner ?? 'a';
+  const kill = (): void => cluster.kill(killed, 'reset');
   for (const row of rows) {
     if (row === fatal && when === 'before') {
       // An event that is sent to a dead node is lost, so the publisher gets a moment to notice.
@@ -100,7 +103,7 @@ async function runInCluster(
     await time.passUntil(row.atMs);
     void send(bus, row);
     if (row !== fatal || when === 'before') continue;
-    await cluster.until(() => heard.length > 0);
+    await cluster.until(() => heard.some(({ source }) => source === killed));
     kill();
     await cluster.pass(50);
   }
@@ -110,7 +113,7 @@ async function runInCluster(
     rows,
     1500,
   );
-  return heard;
+  return { heard, killed };
 }
 
 function listen(bus: BusApi, clock: Clock): Heard[] {
