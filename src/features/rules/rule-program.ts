@@ -80,18 +80,18 @@ function link(
   filters: readonly RuleBranch['node'][],
   actions: (message: RuleMessage) => Promise<void> | undefined,
 ): RuleBranch {
-  const last: RuleBranch = { node: { kind: 'actions', handle: actions }, next: [] };
-  return filters.reduceRight((next, node) => ({ node, next: [next] }), last);
+  const last: RuleBranch = { node: { kind: 'actions', handle: actions }, next: undefined };
+  return filters.reduceRight((next, node) => ({ node, next }), last);
 }
 
-/** A running step with the steps that get what it hands on. */
+/** A running step with the step that gets what it hands on. */
 interface RuleBranch {
   readonly node: RuleNode;
-  readonly next: readonly RuleBranch[];
+  readonly next: RuleBranch | undefined;
 }
 
 /**
- * Runs a message through a step and all steps behind it. A step that fails ends its branch and is reported; the branches beside it go on.
+ * Runs a message through a step and all steps behind it. A step that fails is reported, and its message goes no further.
  * Returns a promise only if a step does, so that a rule without commands needs none.
  */
 function runBranch(
@@ -101,10 +101,8 @@ function runBranch(
 ): Promise<void> | undefined {
   const waits: Promise<void>[] = [];
   const onOutput = (output: RuleMessage): void => {
-    for (const next of branch.next) {
-      const wait = runBranch(next, output, fail);
-      if (wait !== undefined) waits.push(wait);
-    }
+    const wait = branch.next && runBranch(branch.next, output, fail);
+    if (wait !== undefined) waits.push(wait);
   };
   let own: void | Promise<void> = undefined;
   try {
