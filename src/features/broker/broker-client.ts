@@ -1,5 +1,5 @@
 import { assert } from '../../core/assert.js';
-import { after, type CancelTimer, type MonotonicMs } from '../../core/clock.js';
+import { after, type CancelTimer } from '../../core/clock.js';
 import { RateLimit } from '../../core/time/rate-limit.js';
 import type { Delivery } from './machine/delivery.js';
 import type { AcknowledgePacket, ConnectPacket, Properties, ReasonPacket } from '../../io/mqtt/machine/packets.js';
@@ -35,7 +35,6 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   readonly user: string | undefined;
   readonly remote: string;
   readonly level: number;
-  readonly connectedAt: MonotonicMs;
   readonly #deps: BrokerClientDeps;
   readonly #aliases: OutgoingAliases | undefined;
   readonly #device: DeviceView | undefined;
@@ -56,7 +55,6 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.user = connect.user;
     this.remote = connection.remote;
     this.level = connect.level;
-    this.connectedAt = context.clock.now();
     this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax) : undefined;
     this.#device = context.devices && new DeviceView(this, rights, context.devices);
     const { packetsPerSecondMax: packets = context.limits.packetsPerSecondMax } = rights;

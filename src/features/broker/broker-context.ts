@@ -1,4 +1,4 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
 import type { LimitedLog } from '../../core/limited-log.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import type { Properties } from '../../io/mqtt/machine/packets.js';
@@ -44,7 +44,6 @@ export interface ClientFacts {
 export interface ConnectedClient extends ClientFacts {
   /** The kind of its listener, such as `wss`. */
   readonly scheme: string;
-  readonly connectedAt: MonotonicMs;
   /** Disconnects the client. MQTT 5 clients get the reason code, the text and the properties. */
   close(code: number, why: string, properties?: Properties): void;
 }

@@ -96,7 +96,6 @@ async function dialHub(
   let closing: Promise<void> | undefined;
   port.open(client);
   const groupsOf = createGroupFinder(bus, clock);
-
   const channels = [
     (signal: AbortSignal) => runLive(client, { bus, logger, metrics, groupsOf, edge: name }, signal),
     (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),

@@ -65,7 +65,7 @@ export class NodeStreams implements Streams {
       clock,
       logger,
       hasCopies,
-      hostOf: (stream) => this.#hostOf(stream),
+      hostOf: (stream) => this.hostOf(stream),
     };
   }
 
@@ -103,7 +103,7 @@ export class NodeStreams implements Streams {
     const wanted = checkDefinition(definition);
     const stream = await this.open(name);
     await this.#checkSources(name, wanted);
-    await this.#hostOf(name).update(name, wanted);
+    await this.hostOf(name).update(name, wanted);
     return stream;
   }
 
@@ -128,11 +128,6 @@ export class NodeStreams implements Streams {
   /** Calls `see` when a stream comes, goes or moves. */
   listen(see: () => void): Unlisten {
     return this.#parts.directory.listen(see);
-  }
-
-  /** Where a stream lives. Throws `not-found` or `unavailable`. */
-  hostOf(name: string): StreamHost {
-    return this.#hostOf(name);
   }
 
   /** The streams that live on this node; `undefined` without a data folder. */
@@ -176,7 +171,7 @@ export class NodeStreams implements Streams {
 
   async remove(name: string): Promise<void> {
     await this.#forgetRemoved(name);
-    await this.#hostOf(name).remove(name);
+    await this.hostOf(name).remove(name);
     this.#parts.directory.forget(name);
     this.#streams.delete(name);
   }
@@ -234,14 +229,15 @@ export class NodeStreams implements Streams {
     const place = this.#parts.directory.find(name);
     const away = { name, home: place?.home ?? '', available: false, definition: place?.definition ?? {} };
     try {
-      return await this.#hostOf(name).info(name);
+      return await this.hostOf(name).info(name);
     } catch (error) {
       if (error instanceof ClusterError) return away;
       throw error;
     }
   }
 
-  #hostOf(name: string): StreamHost {
+  /** Where a stream lives. Throws `not-found` or `unavailable`. */
+  hostOf(name: string): StreamHost {
     const { self, local, directory, findHost } = this.#parts;
     if (local?.definitionOf(name) !== undefined) return local;
     if (this.#isStopped) throw new ClusterError('stopped', `node ${self} was stopped`);

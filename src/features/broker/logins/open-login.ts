@@ -1,8 +1,8 @@
+import type { Devices } from '../../devices/api.js';
 import { badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
 import { accountToRights } from '../access/account-rights.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import type { Access } from '../../../cluster/access/api.js';
-import { createDeviceLogin } from './broker-login.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
 import { createHttpLogin } from './http-login.js';
 import type { ResolvedLogin } from './login-options.js';
@@ -54,5 +54,18 @@ async function openPasswordFile(path: string, { files, revoke }: LoginDeps): Pro
     const isRight = (await findPasswordCheck(hash)?.(password)) === true;
     // The file may have changed during the check.
     return isRight && hashes.get(user) === hash ? { kind: 'admitted' } : badCredentials;
+  };
+}
+
+/** The broker login `devices`: the user is `product/id`, and may use only the topics below that name. */
+function createDeviceLogin(devices: Devices): BrokerAuthenticate {
+  return async (attempt) => {
+    const { user = '' } = attempt;
+    if (!/^[^/+#$]+\/[^/+#]+$/.test(user)) return nextLogin;
+    const admission = await devices.authenticate(attempt);
+    const isOwn = (topic: string): boolean => topic.startsWith(`${user}/`);
+    return admission.kind === 'refused'
+      ? admission
+      : { ...admission, mayPublish: isOwn, maySubscribe: isOwn, mayRead: isOwn };
   };
 }

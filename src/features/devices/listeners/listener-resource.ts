@@ -1,5 +1,6 @@
 import { ClusterError, readField } from '../../../core/errors.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
+import { createSerializer } from '../../../core/time/serializer.js';
 import type { ResourceDocument, RunningResource } from '../../../host/resource-kind.js';
 import { isSupervised } from '../../../io/transport/socket-listening.js';
 import type { HostNode } from '../../../host/host-node.js';
@@ -61,19 +62,16 @@ async function runOnNode(
 ): Promise<RunningResource> {
   let options = await documentToOptions(node, resources, first, process.env);
   let candidacy: Candidacy | undefined;
-  let lastChange: Promise<unknown> = Promise.resolve();
+  const inTurn = createSerializer();
   const forThisNode = (given: DeviceListenerOptions): DeviceListenerOptions =>
     isForOneNode(given) && candidacy?.isChosen !== true ? { ...given, paused: true } : given;
   const listener = await RunningListener.start(node, forThisNode(options));
-  const change = (next?: DeviceListenerOptions): Promise<void> => {
-    const result = lastChange.then(async () => {
+  const change = (next?: DeviceListenerOptions): Promise<void> =>
+    inTurn(async () => {
       await listener.update(forThisNode(next ?? options));
       options = next ?? options;
       return takePart();
     });
-    lastChange = Promise.allSettled([result]);
-    return result;
-  };
   const takePart = (): void => {
     if (isForOneNode(options)) candidacy ??= new Candidacy(node, `listener-${first.name}`, change);
   };

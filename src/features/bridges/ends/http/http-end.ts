@@ -1,3 +1,4 @@
+import { createHash, createHmac } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { ClusterError } from '../../../../core/errors.js';
@@ -7,7 +8,6 @@ import { type Item, Outcome, type Refusal } from '../outcome.js';
 import { type HttpAnswer, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
 import { createInfluxFormat } from './influx-format.js';
-import { signWebhook } from './webhook-signature.js';
 import { take } from '../../file/fields.js';
 import { httpFields } from '../options.js';
 
@@ -185,4 +185,13 @@ function describe({ status, text }: HttpAnswer): string {
           .replaceAll(/[\s\p{Cc}]+/gu, ' ')
           .trim();
   return detail === '' ? `status ${status}` : `status ${status}: ${detail}`;
+}
+
+/** The headers that sign a body by the Standard Webhooks specification. The same messages always have the same `webhook-id`. */
+function signWebhook(body: Uint8Array, ids: readonly string[], secret: string, nowMs: number): Record<string, string> {
+  const id = `msg_${createHash('sha256').update(JSON.stringify(ids)).digest('hex').slice(0, 32)}`;
+  const timestamp = String(Math.floor(nowMs / 1000));
+  const key = secret.startsWith('whsec_') ? Buffer.from(secret.slice('whsec_'.length), 'base64') : secret;
+  const signature = createHmac('sha256', key).update(`${id}.${timestamp}.`).update(body).digest('base64');
+  return { 'webhook-id': id, 'webhook-timestamp': timestamp, 'webhook-signature': `v1,${signature}` };
 }
