@@ -61,12 +61,13 @@ mkdirSync(join(outdir, 'schemas'), { recursive: true });
 for (const [type, schema] of Object.entries(schemas)) {
   writeFileSync(join(outdir, 'schemas', `${type}.json`), JSON.stringify(schema));
 }
+// The code reads those files, so that the package has each schema once. It is in the folder `chunks`.
+const schemasCode = `import { readFileSync } from 'node:fs';
+const read = (type) => JSON.parse(readFileSync(new URL('../schemas/' + type + '.json', import.meta.url), 'utf8'));
+export const readPackedSchemas = async () => Object.fromEntries(${JSON.stringify(Object.keys(schemas))}.map((type) => [type, read(type)]));`;
 const builtSchemas: Plugin = {
   name: 'schemas',
-  setup: (bundler) =>
-    bundler.onLoad({ filter: /packed-schemas\.ts$/ }, () => ({
-      contents: `export const readPackedSchemas = async () => JSON.parse(${JSON.stringify(JSON.stringify(schemas))});`,
-    })),
+  setup: (bundler) => bundler.onLoad({ filter: /packed-schemas\.ts$/ }, () => ({ contents: schemasCode })),
 };
 
 rmSync(join(outdir, 'chunks'), { recursive: true, force: true });

@@ -28,6 +28,7 @@ describe('the tarball', function tarball() {
     const manifest = readFileSync(join(rootFolder, 'package.json'), 'utf8');
     const entries = Array.from(manifest.matchAll(/"(?:\.\/)?(dist\/[^"]+)"/g), ([, path = '']) => path);
     assert.ok(entries.includes('dist/testing/index.d.cts') && entries.includes('dist/cli/main.js'));
+    assert.ok(entries.includes('dist/schemas/config.json') && entries.includes('dist/schemas/resources.json'));
     const others = ['docs/guide', 'docs/reference', 'deploy'].flatMap((name) =>
       readdirSync(join(rootFolder, name), { recursive: true, encoding: 'utf8' })
         .filter((path) => /(?:\.(?:md|yaml|json|service)|Dockerfile)$/.test(path))

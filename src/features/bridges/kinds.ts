@@ -1,3 +1,4 @@
+import type { RuleFunctions } from '../../expression/api.js';
 import type { BridgeFile, BridgeSource } from './file/read-bridge.js';
 import { ClusterError } from '../../core/errors.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
@@ -47,14 +48,18 @@ async function readDocument(
   );
 }
 
-async function readAlone(source: BridgeSource): Promise<BridgeFile> {
+async function readAlone(source: BridgeSource, functions: RuleFunctions): Promise<BridgeFile> {
   const { readBridge } = await import('./file/read-bridge.js');
   const { bridgeEnds } = await import('./bridge-ends.js');
   const { createFileTools } = await import('./file-tools.js');
-  return readBridge(source, new Map(Object.entries(bridgeEnds)), createFileTools(new NodeClock(), {}, true));
+  return readBridge(source, new Map(Object.entries(bridgeEnds)), createFileTools(new NodeClock(), functions, true));
 }
 
 /** What is known about the kind `bridge` without a node. It knows only the built-in ends, and needs their client libraries. */
 export const documentKinds: Record<string, DocumentKind> = {
-  bridge: { fields: bridgeResource, check: async (document) => void (await readDocument(document, readAlone)) },
+  bridge: {
+    fields: bridgeResource,
+    check: async (document, { functions = {} }: { readonly functions?: RuleFunctions } = {}) =>
+      void (await readDocument(document, (source) => readAlone(source, functions))),
+  },
 };
