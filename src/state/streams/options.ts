@@ -75,9 +75,6 @@ export interface StreamSettings extends Given<typeof streamFields> {}
 /** Where reading begins. */
 export type StreamStart = 'start' | 'new' | { readonly sequence: number } | { readonly time: Date | number };
 
-/** The pauses and attempts of a consumer. */
-export const consumerRetry = retry({ attempts: 10, backoff: '1s', backoffMax: '5m' });
-
 /** The options of a consumer. */
 export const consumerFields = fields({
   /** Where a new consumer begins. @defaultValue 'start' */
@@ -87,7 +84,7 @@ export const consumerFields = fields({
   /** An event that is not acknowledged within this time is delivered again. */
   ackWaitMs: duration({ usual: '30s', least: 100, most: '1d' }),
   /** How often an event is delivered before it goes to the dead-letter stream, and the pauses between. */
-  retry: consumerRetry,
+  retry: retry({ attempts: 10, backoff: '1s', backoffMax: '5m' }),
   /** Name of the dead-letter stream. @defaultValue the stream's name, `.dead.` and the consumer's name */
   deadLetter: text(streamName),
   /** Events that may be with handlers at the same time, over all members. */
