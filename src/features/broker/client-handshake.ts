@@ -65,6 +65,10 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse(connect, fault, 'its client id or its will is not valid');
       return;
     }
+    if (connect.clientId === '' && !this.#context.limits.assignClientIds) {
+      this.#refuse(connect, codes.clientIdInvalid, 'it has no client id, and assignClientIds is false');
+      return;
+    }
     const { remote, certificate } = this.#connection;
     // Rights can name the client id, so it is drawn first.
     this.#clientId = connect.clientId === '' ? this.#context.drawClientId() : connect.clientId;

@@ -25,6 +25,8 @@ import { loginField } from './logins/login-options.js';
 export const brokerLimits = fields({
   /** Sessions that this node owns, with those whose client is away. Further clients are refused. */
   sessionsMax: count({ usual: 100_000 }),
+  /** Gives an id to a client that connects without one. With `false` such a client is refused, so that every session has a name that people know. */
+  assignClientIds: boolean({ usual: true }),
   /** Longest time that a session is kept without its client. */
   sessionExpiryMaxMs: duration({ usual: '7d', least: 0 }),
   /** Subscriptions of a session. */
