@@ -40,6 +40,7 @@ export const answerSchemas: Readonly<Record<string, object>> = {
   "/api/objects/{type}": {"$ref":"#/components/schemas/ObjectInfo"},
   "/api/objects/{type}/{method}": {},
   "/api/overview": {"$ref":"#/components/schemas/ClusterSampleData"},
+  "/api/products": {"type":"array","items":{"$ref":"#/components/schemas/ProductModel"}},
   "/api/products/check": {"type":"array","items":{"$ref":"#/components/schemas/ProductModel"}},
   "/api/profiles": {"type":"object","additionalProperties":{"type":"string"}},
   "/api/publish": {"$ref":"#/components/schemas/Receipt"},

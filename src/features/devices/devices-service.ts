@@ -1,12 +1,16 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
+import type { Products } from './api/node-products.js';
 import { matches } from './directory/device-info.js';
 import { checkFilter } from './directory/device-lists.js';
 import type { NodeDevices } from './directory/node-devices.js';
 import type { AboutDevice, devicesContract } from './operations.js';
 
 /** Serves `node.devices`. A call with a scope reaches only the devices in it. */
-export function devicesHandlers(devices: NodeDevices): ServiceHandlers<typeof devicesContract.methods> {
+export function devicesHandlers(
+  devices: NodeDevices,
+  products: Products,
+): ServiceHandlers<typeof devicesContract.methods> {
   const allowed = async ({ device, scope }: AboutDevice): Promise<string> => {
     checkFilter({ scope });
     if (scope === undefined || matches({ scope }, await devices.get(device))) return device;
@@ -30,5 +34,10 @@ export function devicesHandlers(devices: NodeDevices): ServiceHandlers<typeof de
     put: async (input) => devices.put(await allowed(input), input.entry),
     remove: async (input) => devices.remove(await allowed(input)),
     kick: async (input) => devices.kick(await allowed(input)),
+    products: () =>
+      products
+        .all()
+        .map(({ model }) => model)
+        .toSorted((left, right) => left.name.localeCompare(right.name)),
   };
 }

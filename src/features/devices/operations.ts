@@ -39,6 +39,7 @@ import type {
   DeviceStatus,
   DeviceValues,
 } from './api.js';
+import type { ProductModel } from './api/product.js';
 import { infoToLines, outcomeToText, statusToLine, toPrintable } from './commands/device-lines.js';
 import { protocolOperations } from './commands/protocol-commands.js';
 
@@ -351,6 +352,22 @@ export const operations = [
     },
   }),
   ...protocolOperations,
+  defineOperation({
+    ...view,
+    summary: 'list the products, with their models',
+    wire: defineWire(service, 'products', call<void, readonly ProductModel[]>(idempotent)),
+    http: 'GET /api/products',
+    cli: {
+      usage: 'product ls',
+      empty: 'the node has no product; add one with scalebus apply',
+      lines: ({ name, title = '', properties = {}, events = {}, commands = {} }) => {
+        const counts = Object.entries({ properties, events, commands }).map(
+          ([part, own]) => `${part} ${Object.keys(own).length}`,
+        );
+        return toPrintable([name, ...counts, title].join('  ').trimEnd());
+      },
+    },
+  }),
 ];
 
 /** The service of every node that has a gateway or uses `node.devices`. */

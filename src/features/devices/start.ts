@@ -67,7 +67,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     if (members.has(link.peer.name)) devices.onMembersChanged();
   });
   serveHolder(rpc, devices.host);
-  rpc.register(devicesContract, devicesHandlers(devices), { id: 'node' });
+  rpc.register(devicesContract, devicesHandlers(devices, productsOf(node)), { id: 'node' });
   const metrics = new CounterMetrics(parts, () => [
     { name: 'scalebus_devices_events_total', help: 'What the device directory did, by event', labels: {}, events },
     {
