@@ -3,6 +3,11 @@ export function timeToText(timeMs: number): string {
   return new Date(timeMs).toISOString();
 }
 
+/** A time in milliseconds since 1970, for libraries that want a `Date`. */
+export function timeToDate(timeMs: number): Date {
+  return new Date(timeMs);
+}
+
 /** Reads a date; `undefined` for any other text. */
 export function textToTime(text: string): number | undefined {
   const timeMs = Date.parse(text);

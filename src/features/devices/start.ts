@@ -51,7 +51,6 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
         streams: node.api(streams),
         ofBridge: must(ofBridge, 'bridges that read history'),
         prefixOf: (edge) => parts.access.prefixOf?.(edge),
-        parseDate: Date.parse,
       },
     },
   );

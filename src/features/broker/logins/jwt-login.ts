@@ -8,6 +8,7 @@ import type { JwtLogin } from './login-options.js';
 import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import { isPem } from '../../../io/tls/tls-options.js';
 import { type LoginDeps, watchLoginTls } from './login-deps.js';
+import { timeToDate } from '../../../core/date-text.js';
 
 /** Admits clients whose password is a valid token. A token of another key is left to the next login, so that keys can be changed. */
 export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
@@ -20,7 +21,7 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
     if (!/^[\w-]+\.[\w-]+\.[\w-]+$/.test(token)) return nextLogin;
     let claims: JWTPayload;
     try {
-      claims = (await jwtVerify(token, key, { ...checks, currentDate: new Date(clock.wallMs()) })).payload;
+      claims = (await jwtVerify(token, key, { ...checks, currentDate: timeToDate(clock.wallMs()) })).payload;
     } catch (error) {
       if (error instanceof errors.JWTExpired) return badCredentials;
       // Only a server of keys can fail for another reason than the token.

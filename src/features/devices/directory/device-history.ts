@@ -1,4 +1,5 @@
 import { findDurationMs } from '../../../config/units.js';
+import { textToTime } from '../../../core/date-text.js';
 import { reportTopic } from '../api/device-topic.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { checkOptionNames, optionError } from '../../../core/option-checks.js';
@@ -13,7 +14,6 @@ export interface HistorySources {
   /** What stands before the topics of an edge. */
   readonly prefixOf: (edge: string) => string | undefined;
   /** Reads an ISO text; NaN if it is none. It depends on the time zone of the machine. */
-  readonly parseDate: (text: string) => number;
   /** Reads the database that a bridge writes. Throws `not-found`. */
   readonly ofBridge: (bridge: string) => ReadDeviceHistory;
 }
@@ -30,8 +30,8 @@ export async function readHistory(
 ): Promise<readonly DevicePoint[]> {
   checkOptionNames(options, names, 'history');
   const { from, to, every, stream, bridge } = options;
-  const toMs = toTime(sources, 'to', to ?? nowMs + 1, nowMs);
-  const fromMs = toTime(sources, 'from', from ?? toMs - 3_600_000, nowMs);
+  const toMs = toTime('to', to ?? nowMs + 1, nowMs);
+  const fromMs = toTime('from', from ?? toMs - 3_600_000, nowMs);
   if (fromMs > toMs) throw optionError('from', 'give a time before the option to', from);
   const everyMs = every === undefined ? undefined : toDurationMs('every', every);
   const prefix = edge === undefined ? '' : (sources.prefixOf(edge) ?? '');
@@ -106,10 +106,10 @@ function toDurationMs(option: string, given: number | string): number {
   throw optionError(option, 'give a duration, such as 30s, 5m, 2h or 7d', given);
 }
 
-function toTime(sources: HistorySources, option: string, given: Date | number | string, nowMs: number): number {
+function toTime(option: string, given: Date | number | string, nowMs: number): number {
   const agoMs = typeof given === 'string' ? findDurationMs(given.replace(/^-/, '')) : undefined;
   if (agoMs !== undefined) return nowMs - agoMs;
-  const timeMs = typeof given === 'string' && /^\d{4}-/.test(given) ? sources.parseDate(given) : Number(given);
+  const timeMs = typeof given === 'string' && /^\d{4}-/.test(given) ? (textToTime(given) ?? Number.NaN) : Number(given);
   if (Number.isFinite(timeMs)) return timeMs;
   throw optionError(option, 'give a time such as 2026-01-31T08:00Z, or a duration before now such as 2h', given);
 }
