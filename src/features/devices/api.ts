@@ -1,5 +1,6 @@
 import type { CancelToken } from '../../core/cancel.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
+import type { Duration } from '../../config/units.js';
 
 /** The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives `invalid-value`. */
 export interface Devices {
@@ -114,13 +115,17 @@ export interface DevicePage {
 
 /** How a command is sent. */
 export interface DeviceCommandOptions {
-  /** Longest wait for the device, from when the command is sent. @defaultValue 10000 */
+  /** Longest wait for the device, from when the command is sent. @defaultValue 10s */
+  readonly timeout?: Duration;
+  /** The same in milliseconds. */
   readonly timeoutMs?: number;
   /** `sent` returns when the device has acknowledged the message. @defaultValue 'replied' */
   readonly wait?: 'replied' | 'sent';
   /** `keep` sends the command when the device returns. It replaces a kept command of the same name. @defaultValue 'fail' */
   readonly ifOffline?: 'fail' | 'keep';
-  /** How long a command is kept; up to 30 days. @defaultValue 3600000 */
+  /** How long a command is kept; up to 30 days. @defaultValue 1h */
+  readonly keep?: Duration;
+  /** The same in milliseconds. */
   readonly keepMs?: number;
   readonly signal?: AbortSignal;
 }

@@ -9,6 +9,7 @@ import type {
   StreamSettings,
   StreamStart,
 } from './options.js';
+import type { Duration } from '../../config/units.js';
 
 export type { ConsumerOptions, StreamSettings } from './options.js';
 
@@ -169,8 +170,8 @@ export interface Delivery extends StreamEvent {
   readonly attempt: number;
   /** Acknowledges the event. Resolves when the stream's home has stored that. */
   done(): Promise<void>;
-  /** Delivers the event again after this time. Without it, the pauses of the consumer apply. */
-  later(delayMs?: number): Promise<void>;
+  /** Delivers the event again after this time, such as `'30s'`; a number is milliseconds. Without it, the pauses of the consumer apply. */
+  later(delay?: Duration | number): Promise<void>;
   /** Gives up: the event goes to the dead-letter stream. */
   never(reason?: string): Promise<void>;
   /** Starts `ackWait` again. */

@@ -89,14 +89,19 @@ describe('a consumer', () => {
     await stopAll(cluster);
   });
 
-  it('refuses a delay that is no number', async () => {
+  it('refuses a delay that is no time, and takes one with a unit', async () => {
     const [cluster, jobs] = await startHome(48);
     await cluster.settle(jobs.append(1), 10_000);
     const events = jobs.consumer('worker')[Symbol.asyncIterator]();
     const { value: event } = await cluster.settle(events.next(), 10_000);
     assert.ok(event !== undefined);
     await assert.rejects(cluster.settle(event.later(Number.NaN), 10_000), { code: 'invalid-options' });
-    await cluster.settle(event.done(), 10_000);
+    await assert.rejects(cluster.settle(event.later('soon' as never), 10_000), { code: 'invalid-options' });
+    const beforeMs = cluster.simulator.now();
+    await cluster.settle(event.later('7s'), 10_000);
+    const { value: again } = await cluster.settle(events.next(), 10_000);
+    assert.ok(again !== undefined && cluster.simulator.now() - beforeMs >= 7000);
+    await cluster.settle(again.done(), 10_000);
     await events.return?.();
     await stopAll(cluster);
   });

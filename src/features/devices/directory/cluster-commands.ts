@@ -15,6 +15,7 @@ import type { Holders } from './holders.js';
 import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
+import { findGivenMs } from '../../../config/given-time.js';
 
 /** A command with checked options. */
 export interface CommandPlan {
@@ -27,13 +28,23 @@ export interface CommandPlan {
 /** How a command ended for one of many devices. */
 export type NamedOutcome = DeviceCommandOutcome & { readonly device: string };
 
-const optionNames: ReadonlySet<string> = new Set(['timeoutMs', 'wait', 'ifOffline', 'keepMs', 'signal']);
+const optionNames: ReadonlySet<string> = new Set([
+  'timeout',
+  'timeoutMs',
+  'wait',
+  'ifOffline',
+  'keep',
+  'keepMs',
+  'signal',
+]);
 const commandsAtOnce = 128;
 
 /** Throws `invalid-options` or `invalid-value`. */
 export function planCommand(name: string, input: unknown, options: DeviceCommandOptions = {}): CommandPlan {
   checkOptionNames(options, optionNames, 'a command');
-  const { timeoutMs = 10_000, wait: until = 'replied', ifOffline = 'fail', keepMs = 3_600_000, signal } = options;
+  const { wait: until = 'replied', ifOffline = 'fail', signal } = options;
+  const timeoutMs = findGivenMs('timeout', options.timeout, options.timeoutMs) ?? 10_000;
+  const keepMs = findGivenMs('keep', options.keep, options.keepMs) ?? 3_600_000;
   if (typeof name !== 'string' || name === '' || name.length > 128) {
     throw optionError('name', 'give the name of a command, of 1 to 128 characters', name);
   }

@@ -1,6 +1,8 @@
 import type { Delivery, StreamEvent } from '../api.js';
 import { checkInteger } from '../../../core/option-checks.js';
 import type { MemberSession } from './member-session.js';
+import type { Duration } from '../../../config/units.js';
+import { findGivenMs } from '../../../config/given-time.js';
 
 /** Longest pause that a program may ask for: 24 days, the longest of a timer. */
 const laterMsMax = 2_000_000_000;
@@ -39,8 +41,9 @@ export class ConsumedEvent implements Delivery {
     return this.#session.settle({ kind: 'done', sequence: this.sequence });
   }
 
-  async later(delayMs?: number): Promise<void> {
+  async later(delay?: Duration | number): Promise<void> {
     const { sequence } = this;
+    const delayMs = typeof delay === 'string' ? findGivenMs('the delay', delay, undefined) : delay;
     if (delayMs !== undefined) checkInteger('delayMs', delayMs, 0, laterMsMax);
     await this.#session.settle(
       delayMs === undefined ? { kind: 'later', sequence } : { kind: 'later', sequence, delayMs },

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.js';
 import { ClusterError, mayHaveRun } from '../../../../src/core/errors.js';
+import { planCommand } from '../../../../src/features/devices/directory/cluster-commands.js';
 
 describe('commands from any node', () => {
   it('give the answer or the true reason', async () => {
@@ -17,6 +18,12 @@ describe('commands from any node', () => {
     assert.deepEqual(ends, ['replied', 'refused', 'invalid', 'no-answer', 'unknown-answer', 'offline']);
     await assert.rejects(devices.command('b1', 'fan'), /product\/id/);
     await assert.rejects(devices.command('p/a', 'fan', 1, { ifOffline: 'kep' as never }), { code: 'invalid-options' });
+  });
+
+  it('take their times with units', () => {
+    const { order, keepMs } = planCommand('fan', 1, { timeout: '2s', ifOffline: 'keep', keep: '3h' });
+    assert.deepEqual([order.timeoutMs, keepMs], [2000, 10_800_000]);
+    assert.throws(() => planCommand('fan', 1, { timeout: '2s', timeoutMs: 5 }), { code: 'invalid-options' });
   });
 
   it('still work on their topics, and a node that hangs does not hide what the device said', async () => {
