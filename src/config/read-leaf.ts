@@ -58,7 +58,7 @@ function fromText(form: LeafForm, reading: Reading): unknown {
   const { value, options } = reading;
   const isCode = (options.from ?? 'code') === 'code';
   if (form.kind === 'duration') return toMs(form, reading, isCode);
-  if (form.kind === 'size' && typeof value === 'string' && !(isCode && /\d$/.test(value))) return findSizeBytes(value);
+  if (form.kind === 'size' && typeof value === 'string' && !(isCode && /\d$/.test(value))) return toBytes(value);
   const text = isCode ? undefined : findTyped(reading);
   if (text === undefined || form.kind === 'data' || form.kind === 'code') return value;
   if (form.kind === 'boolean') return switches.get(text.trim().toLowerCase());
@@ -75,6 +75,11 @@ const switches: ReadonlyMap<string, boolean> = new Map([
   ['false', false],
   ['0', false],
 ]);
+
+/** A number of bytes may have an exponent, such as `1e9`. */
+function toBytes(text: string): number | undefined {
+  return /\de/i.test(text) ? findNumber(text) : findSizeBytes(text);
+}
 
 function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: Reading, isCode: boolean): unknown {
   const bare = form.bare ?? (needsUnit === true ? 'refused' : 'ms');

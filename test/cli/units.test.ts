@@ -18,7 +18,11 @@ describe('times and sizes in flags', () => {
       'input.definition.retention.ageMs',
       { '90': 90_000, '1.5': 1500, '30d': 2_592_000_000 },
     ],
-    ['stream define s --max-bytes', 'input.definition.retention.bytes', { '90': 90, '64KiB': 65_536, '1GB': 2 ** 30 }],
+    [
+      'stream define s --max-bytes',
+      'input.definition.retention.bytes',
+      { '90': 90, '1e9': 1e9, '64KiB': 65_536, '1GB': 2 ** 30 },
+    ],
     ['device command p/d stop --keep', 'input.keepMs', { '90': 90, '2h': 7_200_000 }],
     ['bench --to n2 --duration', 'input.durationMs', { '90': 90, '5s': 5000 }],
     ['bench --to n2 --bytes', 'input.bytes', { '90': 90, '1KiB': 1024 }],
