@@ -90,10 +90,13 @@ function addCommand(parser: Parser, command: Command, context: CommandContext): 
   });
 }
 
+const bareUnits = { ms: '; a bare number counts milliseconds', s: '; a bare number counts seconds', refused: '' };
+
 function toOption(field: Field): Option {
-  const { flag: spelling = '', about, usual, required = false } = field.traits;
+  const { flag: spelling = '', about = '', usual, required = false } = field.traits;
   const form = formOf(field);
-  const option = new Option(spelling, about).makeOptionMandatory(required);
+  const unit = form.kind === 'duration' ? bareUnits[form.bare ?? 'ms'] : '';
+  const option = new Option(spelling, about + unit).makeOptionMandatory(required);
   // The flag takes one word each time, so the next word is never read as another value.
   if (form.kind === 'list') {
     return option.argParser((word, before: readonly string[] | undefined) => [...(before ?? []), word]);

@@ -46,6 +46,14 @@ describe('times and sizes in flags', () => {
     });
   }
 
+  it('have the unit of a bare number in the help', async () => {
+    const { run, terminal } = makeCommandLine();
+    await run('stream', 'define', '--help');
+    const help = terminal.lines.join(' ').replaceAll(/\s+/g, ' ');
+    assert.match(help, /--timeout <TIME> [^<]*; a bare number counts milliseconds/);
+    assert.match(help, /--max-age <TIME> [^<]*; a bare number counts seconds/);
+  });
+
   it('are refused with the name of the flag, before anything is tried', async () => {
     for (const line of [
       'members --timeout 5x',
