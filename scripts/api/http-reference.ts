@@ -39,7 +39,7 @@ export async function createHttpReference(page: string): Promise<string> {
 ${rows.join('')}
 ## Only on the command line
 
-These commands load code, write files or connect to any address that they are given. So they need the key of the cluster or a shell.
+These commands need no node, or they load code, write files or connect to any address that they are given. That needs a shell or the key of the cluster.
 Over HTTP, only resources and rules can name other servers, and [their rights](../guide/console.md#who-may-use-it) are for administrators.
 
 | command | why it has no address |

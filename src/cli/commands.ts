@@ -21,7 +21,7 @@ Exit codes: 0 done; 1 failed; 2 wrong use, nothing was tried; 3 nothing serves o
 4 timeout, the work may have been done; 5 the node cannot be reached, or its address or name is taken;
 130 interrupted before the end.
 
-All commands except "node" connect to a running node: --node HOST:PORT, or SCALEBUS_NODE, or the first
+Commands with the flag --node connect to a running node: --node HOST:PORT, or SCALEBUS_NODE, or the first
 node that answers on ports 7700 to 7715 of this machine.`;
 
 /** Creates the command line for a terminal. */

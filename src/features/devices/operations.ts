@@ -171,8 +171,13 @@ export const operations = [
     },
   }),
   defineOperation({ ...viewOne, summary: 'show the state of a device', wire: get, http: 'GET /api/devices/get' }),
-  defineOperation({ ...viewOne, summary: 'show its latest values', wire: read, http: 'GET /api/devices/read' }),
-  defineOperation({ ...viewOne, summary: 'show what happened to it', wire: log, http: 'GET /api/devices/log' }),
+  defineOperation({
+    ...viewOne,
+    summary: 'show the latest values of a device',
+    wire: read,
+    http: 'GET /api/devices/read',
+  }),
+  defineOperation({ ...viewOne, summary: 'show what happened to a device', wire: log, http: 'GET /api/devices/log' }),
   defineCommand({
     usage: 'device info <device>',
     summary: 'show state, entry, latest values and log of product/id',
