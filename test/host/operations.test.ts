@@ -27,8 +27,15 @@ describe('a declared operation', () => {
     const rule = { action: 'lamps/{room}', subject: ['lamp', 'more', ['on', 'on', 'off']] } as const;
     const input = { room: 'hall', lamp: 'l1', on: false, password: 'hidden' };
     assert.deepEqual([findAction(rule, input), findSubject(rule, input, undefined)], ['lamps/hall', 'l1 off']);
-    assert.equal(findSubject(rule, ['l1', { text: 'hidden' }], undefined), 'l1');
+    assert.equal(findSubject({ ...rule, isBare: true }, ['l1', { text: 'hidden' }], undefined), 'l1');
     assert.equal(findSubject({ action: 'backup', subject: ['at'] }, 'an id', undefined, 'n1'), 'n1');
+  });
+
+  it('shows the audit log no text that stands in place of an object', () => {
+    const rule = { action: 'lamps/put', subject: ['lamp'] } as const;
+    for (const input of ['{"lamp":"l1","password":"hidden"', ['hidden']]) {
+      assert.equal(findSubject(rule, input, undefined), '');
+    }
   });
 });
 

@@ -15,7 +15,7 @@ const one = {
   input: fields({ name: required('the bridge') }),
   send: ({ name }: { readonly name: string }) => name,
 };
-const change = { ...one, right: ['manage', 'bridges'], audit: ['name'] } as const;
+const change = { ...one, right: ['manage', 'bridges'], audit: ['name'], recorded: { isBare: true } } as const;
 
 /** What people and tools can ask about bridges. */
 export const operations = [

@@ -44,6 +44,7 @@ const changeClient = {
   input: fields({ clientId: required('the id of the client') }),
   send: ({ clientId }: { readonly clientId: string }) => clientId,
   audit: ['clientId'],
+  recorded: { isBare: true },
   commands: ['client kick'],
 } as const;
 const kinds = 'what the value is: client, user, address, client-pattern or user-pattern';
@@ -180,6 +181,7 @@ export const operations = [
     wire: removeRetained,
     http: 'POST /api/retained/remove',
     audit: ['filter'],
+    recorded: { isBare: true },
     answer: ({ filter }, request) => sumRemoved(follow(request.node.rpc, removeRetained, filter, listOptions(request))),
     commands: ['retained rm'],
   }),

@@ -14,13 +14,16 @@ export interface AuditRule {
   readonly isFrequent?: true;
   /** The answer is a commit of resources, which says best what has changed. */
   readonly isCommit?: true;
+  /** The method takes a name, or a list of names, in place of an object. For other methods a text is a mistake, and may hold a password. */
+  readonly isBare?: true;
 }
 
-/** Says what an operation changes. An input that is a bare text, or a list of texts, is its own subject. */
-export function findSubject({ subject, isCommit }: AuditRule, input: unknown, answer: unknown, at?: string): string {
+/** Says what an operation changes. */
+export function findSubject(rule: AuditRule, input: unknown, answer: unknown, at?: string): string {
+  const { subject, isCommit, isBare } = rule;
   if (isCommit === true && answer !== undefined) return commitToSubject(answer);
-  const isBare = !subject.includes('at') && (typeof input !== 'object' || Array.isArray(input));
-  const values = isBare ? [input] : subject.map((field) => (field === 'at' ? at : readSubject(input, field)));
+  const isSubject = isBare === true && (typeof input !== 'object' || Array.isArray(input));
+  const values = isSubject ? [input] : subject.map((field) => (field === 'at' ? at : readSubject(input, field)));
   return values
     .flat()
     .filter((value) => typeof value === 'string')

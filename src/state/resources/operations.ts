@@ -131,6 +131,7 @@ export const operations = [
     wire: remove,
     http: 'POST /api/resources/delete',
     audit: ['ids'],
+    recorded: { isCommit: true, isBare: true },
     answer: ({ ids }, request) => commit(request, remove, ids),
     cli: {
       usage: 'delete [resource...]',

@@ -37,6 +37,9 @@ describe('the audit log and the command line', function audit() {
     await run('apply', '-f', file);
     const commands = {
       'device put pump/1 --secret password=private': 'devices/put pump/1: done',
+      // A mistake in the JSON makes a text of the input.
+      'call scalebus.devices put {"device":"pump/1","entry":{"secrets":{"password":"private"}}':
+        'devices/put : invalid-value',
       'device ls': undefined,
       'pub /a private': undefined,
       'device command pump/* stop private': 'devices/command-all {"product":"pump","labels":{}} stop: done',
@@ -45,6 +48,9 @@ describe('the audit log and the command line', function audit() {
       'stream define log': 'streams/log/define : done',
       'stream append log private': 'streams/log/append : done',
       'client deny c1': 'clients/deny client c1: done',
+      'client kick c1': 'clients/kick c1: done',
+      'client kick c1 --end-session': 'clients/end-session c1: done',
+      'delete rule/none': 'resources/delete rule/none: not-found',
       'retained rm a/#': 'retained/remove a/#: done',
       'retained rm a/#/b': 'retained/remove a/#/b: invalid-topic',
       'rule pause none': 'rules/pause none paused: not-found',
