@@ -99,9 +99,16 @@ function partOf(whole: unknown, step: string | number): unknown {
     : undefined;
 }
 
-function readGroup(field: Field, shape: Shape, reading: Reading, tag?: string): unknown {
+/** A program may give an instance of a class, whose methods and getters are not its own fields. */
+function withInherited(value: Readonly<Record<string, unknown>>, shape: Shape): Readonly<Record<string, unknown>> {
+  const names = Object.keys(shape).filter((name) => name in value && !Object.hasOwn(value, name) && !(name in {}));
+  return names.length === 0 ? value : { ...Object.fromEntries(names.map((name) => [name, value[name]])), ...value };
+}
+
+function readGroup(field: Field, shape: Shape, given: Reading, tag?: string): unknown {
+  if (!isRecord(given.value)) return reportExpected(field, given, 'type');
+  const reading = { ...given, value: withInherited(given.value, shape) };
   const { value, options, faults } = reading;
-  if (!isRecord(value)) return reportExpected(field, reading, 'type');
   const result: Record<string, unknown> = {};
   const givenAs = new Map<string, string>();
   for (const key of Object.keys(value)) {

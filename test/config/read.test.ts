@@ -98,6 +98,18 @@ describe('declared options in code', () => {
     assert.throws(() => read(sample, { drain: 5 }), /with a unit/);
   });
 
+  it('reads and checks fields that an object inherits, but none of Object.prototype', () => {
+    const group = fields({ slots: count({ usual: 1 }), waitMs: duration(), constructor: text() });
+    class Settings {
+      get slots(): number {
+        return 3;
+      }
+    }
+    assert.deepEqual(read(group, new Settings()), { slots: 3 });
+    assert.deepEqual(read(group, Object.create({ waitMs: 5 })), { slots: 1, waitMs: 5 });
+    assert.throws(() => read(group, Object.create({ slots: 'many' })), /slots/);
+  });
+
   it('takes a secret as it is', () => {
     assert.equal(read(sample, { key: '${NAME}' }).key, '${NAME}');
   });

@@ -1,15 +1,21 @@
 import type { Given, Resolved } from '../../config/field.js';
-import { boolean, callback, choice, code, count, either, fields, size } from '../../config/kinds.js';
+import { boolean, callback, choice, code, converted, count, either, fields, size } from '../../config/kinds.js';
 import { readField } from '../../core/errors.js';
 import type { Codec } from '../../io/codec/api.js';
+import { withoutUndefined } from '../../core/option-checks.js';
 import type { BusHooks } from './hooks.js';
 
 /** `BusHooks` has the comments, because programs implement it. */
-const hooks = fields({
+const hookFields = fields({
   onPublish: callback<NonNullable<BusHooks['onPublish']>>(),
   onDeliver: callback<NonNullable<BusHooks['onDeliver']>>(),
   allow: callback<NonNullable<BusHooks['allow']>>(),
 });
+
+/** Reading copies the hooks, and a method needs the object that it came from. */
+const hooks = converted(hookFields, ({ onPublish, onDeliver, allow }, { value }): BusHooks =>
+  withoutUndefined({ onPublish: onPublish?.bind(value), onDeliver: onDeliver?.bind(value), allow: allow?.bind(value) }),
+);
 
 /** The options of every bus. */
 export const eventBusFields = fields({

@@ -30,6 +30,19 @@ describe('a bus without a node', () => {
     assert.throws(() => bus.publish('/secret', 1), { code: 'unauthorized' });
   });
 
+  it('takes hooks that are methods of a class', () => {
+    class Guard {
+      readonly #secret = '/secret';
+
+      allow({ topic }: { topic: string }): boolean {
+        return topic !== this.#secret;
+      }
+    }
+    const bus = createLocalBus({ hooks: new Guard() });
+    assert.equal(bus.publish('/open', 1).dropped, 0);
+    assert.throws(() => bus.publish('/secret', 1), { code: 'unauthorized' });
+  });
+
   const wrong: readonly (readonly [options: unknown, message: RegExp])[] = [
     [
       { checkvalues: true },
