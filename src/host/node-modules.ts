@@ -1,6 +1,6 @@
-import { after, type Clock } from '../core/clock.js';
-import { ClusterError } from '../core/errors.js';
+import type { Clock } from '../core/clock.js';
 import type { Unlisten } from '../core/listeners.js';
+import { within } from '../core/time/waiting.js';
 import type { StopSteps } from './stop-steps.js';
 
 /** Longest wait for one module, so that a module that never ends does not keep its node from stopping. */
@@ -42,11 +42,6 @@ export class NodeModules {
 
   /** Rejects with `deadline-exceeded` after `moduleStopMsMax`. */
   stopInTime({ name, stop }: NodeModule): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const cancel = this.#clock.setTimer(after(this.#clock.now(), moduleStopMsMax), () => {
-        reject(new ClusterError('deadline-exceeded', `${name} did not stop within ${moduleStopMsMax} ms`));
-      });
-      Promise.resolve().then(stop).finally(cancel).then(resolve, reject);
-    });
+    return within(this.#clock, moduleStopMsMax, Promise.resolve().then(stop), `${name} did not stop`);
   }
 }
