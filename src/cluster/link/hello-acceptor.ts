@@ -1,4 +1,4 @@
-import { ignoringSink } from './ignoring-sink.js';
+import { ignoringSink } from './machine/ignoring-sink.js';
 import { isNodeName } from '../../core/ids.js';
 import { emptyBytes } from '../../core/bytes.js';
 import { textToBytes } from '../../core/text.js';

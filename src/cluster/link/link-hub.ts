@@ -1,4 +1,4 @@
-import { ignoringSink } from './ignoring-sink.js';
+import { ignoringSink } from './machine/ignoring-sink.js';
 import { assert } from '../../core/assert.js';
 import type { Clock } from '../../core/clock.js';
 import { hashText } from '../../core/hash.js';

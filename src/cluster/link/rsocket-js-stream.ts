@@ -1,4 +1,4 @@
-import { ignoringSink } from './ignoring-sink.js';
+import { ignoringSink } from './machine/ignoring-sink.js';
 import { assert } from '../../core/assert.js';
 import { emptyBytes } from '../../core/bytes.js';
 import { PayloadView } from '../../core/payload-view.js';

@@ -1,4 +1,4 @@
-import { ignoringSink } from '../link/ignoring-sink.js';
+import { ignoringSink } from '../link/machine/ignoring-sink.js';
 import { emptyBytes } from '../../core/bytes.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } from '../link/api.js';

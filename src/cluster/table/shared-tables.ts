@@ -1,4 +1,4 @@
-import { ignoringSink } from '../link/ignoring-sink.js';
+import { ignoringSink } from '../link/machine/ignoring-sink.js';
 import { assert } from '../../core/assert.js';
 import { ByteReader, emptyBytes } from '../../core/bytes.js';
 import { after, type Clock } from '../../core/clock.js';

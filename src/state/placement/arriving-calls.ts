@@ -3,7 +3,7 @@ import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { type ErrorOrigin, writeErrorBody } from '../../core/error-body.js';
 import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
-import { ignoringSink } from '../../cluster/link/ignoring-sink.js';
+import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';
 import {
   type IncomingStream,
   type Link,

@@ -5,7 +5,7 @@ import { nodeNameBytesMax } from '../../core/limits.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import type { NodeMessage, SlotMessage } from './machine/placement-messages.js';
 import { placementWireVersion, writeNodeMessage, writeRole, writeSlotMessage } from './machine/placement-wire.js';
-import { ignoringSink } from '../../cluster/link/ignoring-sink.js';
+import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';
 import {
   type IncomingStream,
   type Link,

@@ -4,7 +4,7 @@ import { mergeMap } from 'rxjs/internal/operators/mergeMap';
 import { emptyBytes } from '../../core/bytes.js';
 import type { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
-import { ignoringSink } from '../../cluster/link/ignoring-sink.js';
+import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';
 import { type Links, type StreamAcceptor, streamErrorCodes } from '../../cluster/link/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import type { Registry, RegistryState } from './api.js';

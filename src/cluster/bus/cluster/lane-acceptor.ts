@@ -1,4 +1,4 @@
-import { ignoringSink } from '../../link/ignoring-sink.js';
+import { ignoringSink } from '../../link/machine/ignoring-sink.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Clock } from '../../../core/clock.js';

@@ -1,4 +1,4 @@
-import { ignoringSink } from '../../link/ignoring-sink.js';
+import { ignoringSink } from '../../link/machine/ignoring-sink.js';
 import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
 import type { Clock } from '../../../core/clock.js';
 import { after } from '../../../core/clock.js';

@@ -13,7 +13,7 @@
  *
  * Difference from `Stream.cancel`: when the responder of a channel cancels, its sink still hears about the other direction.
  */
-import { ignoringSink } from '../ignoring-sink.js';
+import { ignoringSink } from './ignoring-sink.js';
 import { assert } from '../../../core/assert.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import type { PayloadView } from '../../../core/payload-view.js';

@@ -1,4 +1,4 @@
-import { ignoringSink } from '../../link/ignoring-sink.js';
+import { ignoringSink } from '../../link/machine/ignoring-sink.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';

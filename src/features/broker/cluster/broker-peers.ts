@@ -4,7 +4,7 @@ import type { Unlisten } from '../../../core/listeners.js';
 import type { PeerReply, PeerRequest } from '../machine/slot/commands.js';
 import { decode, encode } from '../machine/slot/layout.js';
 import { replyLayout, requestLayout } from '../machine/slot/peer-wire.js';
-import { ignoringSink } from '../../../cluster/link/ignoring-sink.js';
+import { ignoringSink } from '../../../cluster/link/machine/ignoring-sink.js';
 import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } from '../../../cluster/link/api.js';
 
 /** The part of the links that a broker uses. */

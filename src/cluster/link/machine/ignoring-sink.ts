@@ -1,4 +1,4 @@
-import type { StreamSink } from './api.js';
+import type { StreamSink } from '../api.js';
 
 /** Ignores everything: for streams that were refused, or whose answers are not needed. */
 export const ignoringSink: StreamSink = {
