@@ -7,6 +7,7 @@ import {
   isScalar,
   isSeq,
   LineCounter,
+  type Node,
   type ParsedNode,
   Parser,
   type ScalarTag,
@@ -168,12 +169,19 @@ function toFault(error: YAMLError | undefined): Fault | undefined {
 /** YAML reads `*secret`, `&secret` and `!secret` as marks without a value. A node must not start without its key because of that. */
 function findLostValue(tree: Document<ParsedNode>): Fault | undefined {
   const offsets: (number | undefined)[] = [];
+  // `resolve` of an alias would search the document again each time.
+  const anchors = new Map<string, Node>();
   visit(tree, {
+    Collection(_key, node) {
+      if (node.anchor !== undefined) anchors.set(node.anchor, node);
+    },
     Alias(_key, node, parents) {
-      const target = node.resolve(tree);
+      const target = anchors.get(node.source);
       if (target === undefined || parents.includes(target)) offsets.push(node.range?.[0]);
     },
-    Scalar(_key, { type, source, tag, anchor, range }) {
+    Scalar(_key, node) {
+      const { type, source, tag, anchor, range } = node;
+      if (anchor !== undefined) anchors.set(anchor, node);
       if (type === 'PLAIN' && source === '' && (tag ?? anchor) !== undefined) offsets.push(range?.[0]);
     },
   });

@@ -65,6 +65,13 @@ describe('the reader of YAML', () => {
     );
   });
 
+  it('checks many aliases in one pass, each against the last anchor before it', () => {
+    assert.equal(parseOne(`a: &a 1\nb: [${'*a, '.repeat(15_000)}]`).findFault(), undefined);
+    assert.equal(parseOne('a: &a [&a 1, *a]').findFault(), undefined);
+    assert.equal(parseOne('a: &a [*a]').findFault()?.column, 8);
+    assert.equal(parseOne('a: *a\nb: &a 1').findFault()?.line, 1);
+  });
+
   it('says that a placeholder in braces needs quotes', () => {
     assert.match(parseOne('users: { anna: ${PASSWORD} }').findFault()?.message ?? '', /needs quotes/);
   });
