@@ -50,6 +50,16 @@ describe('the fields of a rule', () => {
     assert.deepEqual(stages.at(-1), { id: 'everyMs', kind: 'every', line: 3, text: '5s' });
   });
 
+  it('draw no secret, however its field is spelt', () => {
+    const steps = [
+      "http: { url: 'https://a', tls: { passphrase: hunter2 } }",
+      "notify: { text: a, mail: { server: 'smtp://a:25', pass_word: hunter2, from: a@b, to: a@b } }",
+    ];
+    const drawing = JSON.stringify(describeFlow(head + steps.join('\n'), builtInSteps));
+    assert.match(drawing, /smtp:/);
+    assert.doesNotMatch(drawing, /hunter2/);
+  });
+
   it('keep the shape that stored state has', () => {
     const texts = [
       'each: device\nalarm: { raise: value > 1, for: 30s }',

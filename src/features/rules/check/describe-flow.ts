@@ -1,4 +1,5 @@
 import { isMap, isSeq, type ParsedNode } from 'yaml';
+import { simplify } from '../../../config/similar-names.js';
 import { parseYaml } from '../../../config/yaml.js';
 import type { RuleSteps } from '../api.js';
 import { flowFields } from '../flow/flow-reader.js';
@@ -64,7 +65,7 @@ function toText(node: ParsedNode): string {
   if (isSeq(node)) return `[${node.items.map((item) => toText(item)).join(', ')}]`;
   if (!isMap(node)) return textOf(node).replace(/^(https?:\/\/[^/?]+).+/is, '$1/…');
   const fields = pairsOf(node).map(
-    ([name, value]) => `${name}: ${/^(password|headers)$/i.test(name) ? '…' : toText(value)}`,
+    ([name, value]) => `${name}: ${/^(?:password|headers|tls)$/.test(simplify(name)) ? '…' : toText(value)}`,
   );
   return `{ ${fields.join(', ')} }`;
 }
