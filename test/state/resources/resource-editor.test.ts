@@ -106,6 +106,12 @@ describe('commands for resources', function () {
     ]);
   });
 
+  it('hide a secret in every spelling of its field', async () => {
+    const plant = await Plant.of({ a: {} });
+    await plant.commit(config('c', '{ pass_phrase: hunter2, Pass-Word: hunter2 }'));
+    assert.deepEqual(await texts(plant), [config('c', '{ pass_phrase: !hidden secret, Pass-Word: !hidden secret }')]);
+  });
+
   it('keep resources running if the registry has a newer format or damage', async () => {
     const plant = await Plant.of({ a: {} });
     await plant.apply('{ kind: role, name: r }');

@@ -2,6 +2,7 @@ import { isCollection, isPair, isScalar, visit } from 'yaml';
 import { must } from '../../../core/assert.js';
 import { base64ToBytes } from '../../../core/base64.js';
 import { errorText, readField, withoutCode } from '../../../core/errors.js';
+import { simplify } from '../../../config/similar-names.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import type { ResourceDocument, ResourceFile } from '../../../host/resource-kind.js';
@@ -108,7 +109,9 @@ export function showResource(resource: StoredResource): string {
   const { id, sourceWithVariables } = resource;
   const source = sourceOf(resource);
   // The key of a rule is an expression.
-  if (id.startsWith('rule/') || !/key|pass|secret|token|authorization|credentials|@|=/i.test(source)) return source;
+  if (id.startsWith('rule/') || !/key|pass|secret|token|authorization|credentials|@|=/.test(simplify(source))) {
+    return source;
+  }
   let text = '';
   let done = 0;
   visit(parseOne(source).tree, {
@@ -116,7 +119,7 @@ export function showResource(resource: StoredResource): string {
       if (place === 'key' || value.tag === '!file' || !value.range) return;
       // The name of a variable is no secret.
       if (sourceWithVariables !== undefined && /^\$\{\w+\}$/.test(value.source ?? '')) return;
-      const names = path.flatMap((node) => (isPair(node) ? [String(node.key)] : [])).join('.');
+      const names = path.flatMap((node) => (isPair(node) ? [simplify(String(node.key))] : [])).join('.');
       // The key of a forward is an expression too.
       const hasSecretName = secretName.test(names) && names !== 'forwards.key';
       if (!hasSecretName && ![urlWithPassword, urlWithToken].some((url) => url.test(value.source ?? ''))) return;
