@@ -17,6 +17,7 @@ import {
   secret,
   text,
 } from '../config/kinds.js';
+import { findFileName } from '../config/read-leaf.js';
 import { splitList } from '../config/read.js';
 import { toFileShape } from '../config/settings.js';
 import { textToBytes } from '../core/text.js';
@@ -108,7 +109,10 @@ export const commandFields = fields({
   mqttBroker: mqttBrokerFields,
   /** What the devices of the broker speak: names such as `tasmota`, or files of profiles and modules. */
   devices: list(
-    converted(text(), (given, { options }) => (/[./\\]/.test(given) ? (options.toPath?.(given) ?? given) : given)),
+    converted(text(), (content, reading) => {
+      const given = findFileName(reading) ?? content;
+      return /[./\\]/.test(given) ? (reading.options.toPath?.(given) ?? given) : given;
+    }),
     {
       flag: '--devices <PROTOCOL>',
       variable: 'SCALEBUS_DEVICES',

@@ -39,6 +39,8 @@ export interface Traits<In = unknown> {
   readonly aliases?: readonly string[];
   /** The field is only read for old files and programs. Errors and the reference do not offer it. */
   readonly isOld?: boolean;
+  /** For a group that has always taken this from programs: fields that are `null` count as not given, or unknown fields are dropped. */
+  readonly forgives?: 'null' | 'unknown';
   /** Rewrites the value before it is read, for an old form of it. */
   readonly prepare?: (value: unknown) => unknown;
   /** What errors ask for, in place of the words of the kind: `a topic, such as /a/b`. */

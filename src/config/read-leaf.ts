@@ -59,7 +59,7 @@ function fromText(form: LeafForm, reading: Reading): unknown {
   const isCode = (options.from ?? 'code') === 'code';
   if (form.kind === 'duration') return toMs(form, reading, isCode);
   if (form.kind === 'size' && typeof value === 'string' && !(isCode && /\d$/.test(value))) return toBytes(value);
-  const text = isCode ? undefined : findTyped(reading);
+  const text = isCode ? undefined : findText(form, reading);
   if (text === undefined || form.kind === 'data' || form.kind === 'code') return value;
   if (form.kind === 'boolean') return switches.get(text.trim().toLowerCase());
   if (form.kind === 'choice') {
@@ -87,6 +87,17 @@ function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: Readi
   if (typeof amount === 'string') return findDurationMs(amount);
   if (typeof amount !== 'number' || amount === 0 || bare === 'ms') return amount;
   return bare === 's' ? Math.round(amount * 1000) : undefined;
+}
+
+/** The content of a file is no path, and an error that quotes it as one could show passwords. */
+function findText(form: LeafForm, reading: Reading): string | undefined {
+  return (form.kind === 'path' && !form.takesPem ? findFileName(reading) : undefined) ?? findTyped(reading);
+}
+
+/** The name of the file, if the value came by `!file`. */
+export function findFileName({ value, typed }: Reading): string | undefined {
+  const isContent = typeof value === 'string' || ArrayBuffer.isView(value);
+  return isContent && typeof typed === 'string' && typed !== value ? typed : undefined;
 }
 
 /** A scalar as it was typed. */
@@ -122,14 +133,14 @@ function readSecret(field: Field, form: LeafForm, reading: Reading): string | La
 }
 
 function findParts(reading: Reading, isLate: boolean): LateSecret | undefined {
-  const { value, typed, options } = reading;
+  const { value, options } = reading;
   const { from = 'code' } = options;
   if (isRecord(value)) return from === 'file' || isLate ? findNamed(value, reading) : undefined;
   const text = from === 'code' ? value : findTyped(reading);
   if (typeof text !== 'string') return undefined;
   if (from !== 'file') return [text];
-  // It came by `!file`. The line break at the end of a file is not part of the secret.
-  if (typeof typed === 'string' && typed !== text) return [withoutLineEnd(text)];
+  // The line break at the end of a file is not part of the secret.
+  if (findFileName(reading) !== undefined) return [withoutLineEnd(text)];
   if (options.keepsPlaceholders !== true) return splitSecret(text);
   const warning = findPlaceholderWarning(text);
   if (warning !== undefined) options.warn?.(`${reading.path.join('.')}: ${warning}`);

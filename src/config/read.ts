@@ -89,7 +89,7 @@ function readMap(field: Field, item: Field, reading: Reading): unknown {
 }
 
 /** The reading of a field or an item of a value. */
-export function stepInto({ value, typed, path, options, faults }: Reading, step: string | number): Reading {
+function stepInto({ value, typed, path, options, faults }: Reading, step: string | number): Reading {
   return { value: partOf(value, step), typed: partOf(typed, step), path: [...path, step], options, faults };
 }
 
@@ -99,36 +99,51 @@ function partOf(whole: unknown, step: string | number): unknown {
     : undefined;
 }
 
-/** A program may give an instance of a class, whose methods and getters are not its own fields. */
-function withInherited(value: Readonly<Record<string, unknown>>, shape: Shape): Readonly<Record<string, unknown>> {
-  const names = Object.keys(shape).filter((name) => name in value && !Object.hasOwn(value, name) && !(name in {}));
-  return names.length === 0 ? value : { ...Object.fromEntries(names.map((name) => [name, value[name]])), ...value };
-}
-
-function readGroup(field: Field, shape: Shape, given: Reading, tag?: string): unknown {
-  if (!isRecord(given.value)) return reportExpected(field, given, 'type');
-  const reading = { ...given, value: withInherited(given.value, shape) };
-  const { value, options, faults } = reading;
+function readGroup(field: Field, shape: Shape, reading: Reading, tag?: string): unknown {
+  const { options, faults } = reading;
+  if (!isRecord(reading.value)) return reportExpected(field, reading, 'type');
+  const isCode = (options.from ?? 'code') === 'code';
+  const forgives = isCode ? field.traits.forgives : undefined;
+  const value = isCode ? withInherited(reading.value, shape) : reading.value;
   const result: Record<string, unknown> = {};
   const givenAs = new Map<string, string>();
   for (const key of Object.keys(value)) {
     if (key === tag) continue;
     const spelling = findField(shape, key, options);
     if (spelling === undefined) {
-      if (options.allowsUnknown !== true) faults.push(unknownFault(shape, key, reading));
+      if (options.allowsUnknown !== true && forgives !== 'unknown') faults.push(unknownFault(shape, key, reading));
       continue;
     }
-    const part = { ...stepInto(reading, key), needsUnit: spelling.needsUnit };
-    if (part.value === undefined || (part.value === null && options.allowsEmpty === true)) continue;
+    const part = { ...stepInto({ ...reading, value }, key), needsUnit: spelling.needsUnit };
+    const allowsEmpty = options.allowsEmpty === true || forgives === 'null';
+    if (part.value === undefined || (part.value === null && allowsEmpty)) continue;
     const first = givenAs.get(spelling.name);
     givenAs.set(spelling.name, key);
     if (first === undefined) result[spelling.name] = readValue(spelling.field, part);
     else report(part, `${first} is the same field; give only one of them`, 'name');
   }
-  // The order of the result is that of the declaration, so equal definitions give equal texts.
+  return withMissing(shape, result, reading);
+}
+
+/** A program may give an instance of a class. Its getters and methods count, or a hook that forbids something would be lost without a word. */
+function withInherited(given: object, shape: Shape): object {
+  const inherited: Record<string, unknown> = {};
+  let holder = Reflect.getPrototypeOf(given);
+  for (; holder !== null && holder !== Object.prototype; holder = Reflect.getPrototypeOf(holder)) {
+    for (const key of Object.getOwnPropertyNames(holder)) {
+      if (key === 'constructor' || findField(shape, key, {}) === undefined) continue;
+      const part: unknown = Reflect.get(given, key);
+      inherited[key] = typeof part === 'function' ? part.bind(given) : part;
+    }
+  }
+  return Object.keys(inherited).length === 0 ? given : { ...inherited, ...given };
+}
+
+/** The order of the result is that of the declaration, so equal definitions give equal texts. */
+function withMissing(shape: Shape, given: Readonly<Record<string, unknown>>, group: Reading): unknown {
   const entries = Object.entries(shape).map(([name, part]): [string, unknown] => [
     name,
-    givenAs.has(name) ? result[name] : readMissing(part, name, reading),
+    Object.hasOwn(given, name) ? given[name] : readMissing(part, name, group),
   ]);
   return Object.fromEntries(entries.filter(([, item]) => item !== undefined));
 }
@@ -216,7 +231,8 @@ function readUnion(field: Field, { tag, groups }: Form & { kind: 'union' }, read
   const { value } = reading;
   if (!isRecord(value)) return reportExpected(field, reading, 'type');
   const key = findSpelling(tag, Object.keys(value)) ?? tag;
-  const word = readValue({ form: { kind: 'choice', words: Object.keys(groups) }, traits: {} }, stepInto(reading, key));
+  const given = { ...stepInto(reading, key), value: value[key] };
+  const word = readValue({ form: { kind: 'choice', words: Object.keys(groups) }, traits: {} }, given);
   const group = typeof word === 'string' ? groups[word] : undefined;
   return group === undefined ? undefined : Object.assign({ [tag]: word }, readGroup(group, group.shape, reading, key));
 }

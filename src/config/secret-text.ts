@@ -12,9 +12,11 @@ export type LateSecret = readonly SecretPart[];
  * `${…}` with anything but a name in it, so that no form of another tool becomes the secret.
  */
 export function splitSecret(text: string): LateSecret {
-  return text.split(/(\$\$\{|\$\{[^}]*\})/).flatMap((piece, index): SecretPart[] => {
+  return text.split(/(\$\$\{|\$\{[^}]*\}?)/).flatMap((piece, index): SecretPart[] => {
     if (index % 2 === 0) return piece === '' ? [] : [piece];
     if (piece === '$${') return ['${'];
+    // Without a closing brace it is the rest of the text. A search for one from each `${` would take quadratic time.
+    if (!piece.endsWith('}')) return [piece.replaceAll('$${', '${')];
     const name = piece.slice(2, -1);
     if (variableName.test(name)) return [{ source: 'env', name }];
     const [, first] = /^\s*([A-Z_][A-Z\d_]*)[\s:?-]/.exec(name) ?? [];

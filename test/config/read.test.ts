@@ -114,6 +114,11 @@ describe('declared options in code', () => {
     assert.equal(read(sample, { key: '${NAME}' }).key, '${NAME}');
   });
 
+  it('reads an inherited field in each of its spellings, unless the object has its own', () => {
+    const inherited = read(sample, Object.assign(Object.create({ slots: 2, drain: '1s' }), { slots: 3 }));
+    assert.deepEqual([inherited.slots, inherited.drainMs], [3, 1000]);
+  });
+
   it('drops unknown fields if it is asked to', () => {
     assert.deepEqual(read(sample, { later: 1, slots: 2 }, { allowsUnknown: true, withoutDefaults: true }), {
       slots: 2,
@@ -189,6 +194,16 @@ describe('declared options in files', () => {
   it('resolves a late secret at its use', async () => {
     const { token = [] } = readText('token: Bearer ${T}');
     assert.equal(await resolveSecret(token, (source, name) => Promise.resolve(`${source} ${name}`)), 'Bearer env T');
+  });
+
+  it('takes the name of a file, and not its content, as a path', () => {
+    assert.equal(readText('aclFile: !file acl.txt').aclFile, 'acl.txt');
+  });
+
+  it('reads a long text in one pass', () => {
+    const unclosed = '${a'.repeat(500_000);
+    assert.ok(read(sample, { key: `${unclosed}$\${` }, { from: 'file' }).key === `${unclosed}\${`);
+    assert.throws(() => read(sample, { slots: '://'.repeat(500_000) }), /slots: give a whole number/);
   });
 
   it('shows no secret in an error', () => {

@@ -13,7 +13,6 @@ import { createMqttGateway, readMqttGateway, toMqttAddress } from './mqtt-gatewa
 import { type ListenerResources, protocolOfDocument, readWithoutCode } from '../devices/api/document-protocol.js';
 import { importCode } from '../../state/resources/api/resource-code.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { isRecord } from '../../config/faults.js';
 import type { Group, Variables } from '../../config/field.js';
 import { readDocument } from '../../config/read.js';
 import { mqttBrokerResource, mqttGatewayResource } from './options.js';
@@ -67,18 +66,7 @@ export function createBrokerKind(node: HostNode, resources: ListenerResources): 
 }
 
 function readFields(group: Group, document: ResourceDocument, variables: Variables | undefined): Options {
-  const fields = withFileNames(document.fields, document.texts);
-  return readDocument(group, { ...document, fields }, { variablePrefix: 'BROKER_', variables });
-}
-
-/** An attached ACL or password file counts by its name, because the broker reads it itself. */
-function withFileNames(value: unknown, typed: unknown): unknown {
-  const step = (part: unknown, key: string): unknown =>
-    /^(?:acl[_-]?)?file$/i.test(key) ? readField(typed, key) : withFileNames(part, readField(typed, key));
-  if (Array.isArray(value)) return value.map((item: unknown, index) => step(item, String(index)));
-  return isRecord(value)
-    ? Object.fromEntries(Object.entries(value).map(([key, part]) => [key, step(part, key)]))
-    : value;
+  return readDocument(group, document, { variablePrefix: 'BROKER_', variables });
 }
 
 /** The options, with the exports of the modules that they name. */
