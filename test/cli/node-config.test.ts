@@ -320,6 +320,21 @@ describe('node configuration', () => {
     assert.deepEqual(mqtt?.listen, ['10.0.0.1:1883', 'ws://10.0.0.1']);
   });
 
+  it('takes !file before a path as that path', () => {
+    const file = join(folder, 'named.txt');
+    writeFileSync(file, 'anna:hash\n');
+    const config = write('mqtt: 127.0.0.1:1883\nmqttPasswords: !file named.txt\ndevices: [!file named.txt]');
+    const { mqtt, devices } = resolveNodeConfig({ config }, {});
+    assert.deepEqual([mqtt?.logins, devices], [[{ kind: 'password-file', file }], [file]]);
+  });
+
+  it('takes an empty user and password of a registry', () => {
+    const config = write('registry:\n  etcd:\n    servers: a:1\n    username:\n    password:\n');
+    assert.deepEqual(resolveNodeConfig({ config }, {}).node.registry, {
+      etcd: { servers: 'a:1', username: '', password: '' },
+    });
+  });
+
   it('names the flag or variable that is wrong', () => {
     assert.throws(() => resolveNodeConfig({ mqtt: 'x' }, {}), /--mqtt is "x"; expected HOST:PORT/);
     assert.throws(() => resolveNodeConfig({}, { SCALEBUS_LISTEN: 'x' }), /SCALEBUS_LISTEN: give host:port.+ not 'x'/);

@@ -55,48 +55,51 @@ const breakerFields = fields(
 );
 
 /** The option `rpc` of a node. */
-export const rpcFields = fields({
-  /**
-   * Time until a call without a timeout of its own fails with `deadline-exceeded`. With a larger value callers wait longer for a handler that
-   * never answers.
-   */
-  timeoutMs: duration({ usual: '10s', hasFractions: true }),
-  /** How the instance for a call is chosen. */
-  select: either(
-    [
-      choice(strategies.filter((name) => name !== 'rendezvous')),
-      choice(['rendezvous'], { isOld: true }),
-      callback<Exclude<Select, string>>(),
-    ],
-    { usual: 'local-first' },
-  ),
-  /** Sends the stack traces of handlers to callers, RSocket clients included. @defaultValue `exposeStacks` of the node */
-  exposeStacks: boolean(),
-  /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. */
-  tracing: boolean({ usual: true }),
-  /**
-   * Lets calls inside a handler inherit its deadline and depth, and `current()` return the handler's call. On Node 20 this makes every promise
-   * of the process a little slower. `lazy` therefore begins when the program makes the node's first client or first calls `current()`. Use
-   * `true` when that happens inside a handler, after an `await`. With `false` a handler passes on `context.remainingMs()` itself.
-   */
-  inheritance: choice([true, false, 'lazy'], { usual: 'lazy' }),
-  /** Most calls that this node serves at the same time. More are refused as `overloaded`. */
-  servedMax: number({ ...fromOne, usual: 65_536 }),
-  /** Most unanswered calls of this node to one method of one instance. More go to other instances, or fail as `overloaded`. */
-  inFlightMax: number({ ...fromOne, usual: 16_384 }),
-  /** Longest chain of calls in which each is made by the handler of the one before. It ends endless loops. */
-  depthMax: number({ ...fromOne, usual: 64 }),
-  /** Items that the caller of a channel may send before the handler has read them. */
-  inputCredit: number({ ...fromOne, usual: 64 }),
-  /** When calls to a failing instance stop for a while. */
-  breaker: breakerFields,
-  /** How failed calls are repeated. */
-  retry: callRetryField,
-  /** Functions that run around each handler; the first is the outermost. */
-  serverInterceptors: list(callback<ServerInterceptor>(), { usual: [], expected: 'a list of functions' }),
-  /** Functions that run around each call that this node makes; the first is the outermost. */
-  clientInterceptors: list(callback<ClientInterceptor>(), { usual: [], expected: 'a list of functions' }),
-});
+export const rpcFields = fields(
+  {
+    /**
+     * Time until a call without a timeout of its own fails with `deadline-exceeded`. With a larger value callers wait longer for a handler that
+     * never answers.
+     */
+    timeoutMs: duration({ usual: '10s', hasFractions: true }),
+    /** How the instance for a call is chosen. */
+    select: either(
+      [
+        choice(strategies.filter((name) => name !== 'rendezvous')),
+        choice(['rendezvous'], { isOld: true }),
+        callback<Exclude<Select, string>>(),
+      ],
+      { usual: 'local-first' },
+    ),
+    /** Sends the stack traces of handlers to callers, RSocket clients included. @defaultValue `exposeStacks` of the node */
+    exposeStacks: boolean(),
+    /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. */
+    tracing: boolean({ usual: true }),
+    /**
+     * Lets calls inside a handler inherit its deadline and depth, and `current()` return the handler's call. On Node 20 this makes every promise
+     * of the process a little slower. `lazy` therefore begins when the program makes the node's first client or first calls `current()`. Use
+     * `true` when that happens inside a handler, after an `await`. With `false` a handler passes on `context.remainingMs()` itself.
+     */
+    inheritance: choice([true, false, 'lazy'], { usual: 'lazy' }),
+    /** Most calls that this node serves at the same time. More are refused as `overloaded`. */
+    servedMax: number({ ...fromOne, usual: 65_536 }),
+    /** Most unanswered calls of this node to one method of one instance. More go to other instances, or fail as `overloaded`. */
+    inFlightMax: number({ ...fromOne, usual: 16_384 }),
+    /** Longest chain of calls in which each is made by the handler of the one before. It ends endless loops. */
+    depthMax: number({ ...fromOne, usual: 64 }),
+    /** Items that the caller of a channel may send before the handler has read them. */
+    inputCredit: number({ ...fromOne, usual: 64 }),
+    /** When calls to a failing instance stop for a while. */
+    breaker: breakerFields,
+    /** How failed calls are repeated. */
+    retry: callRetryField,
+    /** Functions that run around each handler; the first is the outermost. */
+    serverInterceptors: list(callback<ServerInterceptor>(), { usual: [], expected: 'a list of functions' }),
+    /** Functions that run around each call that this node makes; the first is the outermost. */
+    clientInterceptors: list(callback<ClientInterceptor>(), { usual: [], expected: 'a list of functions' }),
+  },
+  { forgives: 'null' },
+);
 
 /** Options for the calls of a node. */
 export interface RpcOptions extends Given<typeof rpcFields> {}

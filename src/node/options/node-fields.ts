@@ -45,12 +45,15 @@ const seed = textThat(
   'host:port, [ipv6]:port, dns:name:port, srv:name, env:NAME or file:path',
   (given) => /^(?:dns|srv|file|env):/.test(given) || findAddress(given) !== undefined,
 );
-const staticNode = fields({
-  /** The name of the node. */
-  name: having(nodeName, { required: true }),
-  /** Its address as `host:port`. */
-  address: address({ required: true }),
-});
+const staticNode = fields(
+  {
+    /** The name of the node. */
+    name: having(nodeName, { required: true }),
+    /** Its address as `host:port`. */
+    address: address({ required: true }),
+  },
+  { forgives: 'unknown' },
+);
 
 /** TLS on links. The common name or an alternative name of the certificate MUST be the name of the node. */
 export const linkTlsFields = fields({

@@ -1,16 +1,38 @@
 import type { Resolved } from '../../config/field.js';
 import { isRecord } from '../../config/faults.js';
-import { choice, code, duration, either, fields, list, secret, size, text } from '../../config/kinds.js';
+import { choice, code, duration, either, fields, having, list, secret, size, text } from '../../config/kinds.js';
+import { isBytes } from '../../core/data.js';
+import { bytesToText } from '../../core/text.js';
 import { clientTls } from '../../io/tls/tls-fields.js';
+import { isPem, pemFields } from '../../io/tls/tls-options.js';
+
+/** A config file may have nothing after the colon. */
+const orEmpty = (given: unknown): unknown => given ?? '';
 
 const login = {
   /** The user name at the server. */
-  username: text({ least: 0 }),
+  username: text({ least: 0, prepare: orEmpty }),
   /** The password of `username`. A number counts as its digits. */
-  password: either([secret({ least: 0 }), code<number>('a number', Number.isSafeInteger)], { expected: 'a text' }),
+  password: either([secret({ least: 0 }), code<number>('a number', Number.isSafeInteger)], {
+    expected: 'a text',
+    prepare: orEmpty,
+  }),
   /** Certificates for TLS. @defaultValue as the address says */
-  tls: clientTls,
+  tls: having(clientTls, { prepare: withPemTexts }),
 };
+
+/** Programs give what `node:tls` takes: bytes, a list of authorities, or an empty text for none. */
+function withPemTexts(tls: unknown): unknown {
+  if (!isRecord(tls)) return tls;
+  const changed = pemFields.flatMap((name): [string, string | undefined][] => {
+    const given = tls[name];
+    if (given === '') return [[name, undefined]];
+    const parts = [given].flat().map((part: unknown) => (isBytes(part) ? bytesToText(part) : part));
+    const arePems = parts.length > 0 && parts.every((part) => typeof part === 'string' && isPem(part));
+    return arePems && typeof given !== 'string' ? [[name, parts.join('\n')]] : [];
+  });
+  return changed.length === 0 ? tls : { ...tls, ...Object.fromEntries(changed) };
+}
 
 const etcdFields = fields({
   /** `host:port` of each server, as a list or with commas. A path at the end, as in `a:2181,b:2181/apps`, comes before the namespace. */

@@ -37,6 +37,19 @@ describe('node options', () => {
     assert.equal(resolve({ profile: wan(), key, joinTimeoutMs: 5 }).joinTimeoutMs, 5);
   });
 
+  it('take what programs without types have always given', () => {
+    const loose = (options: object): ReturnType<typeof resolve> => resolve(options);
+    assert.equal(loose({ rpc: { timeoutMs: null, select: null } }).rpc.timeoutMs, 10_000);
+    assert.deepEqual(loose({ nodes: [{ name: 'a', address: 'a:1', zone: 'north' }] }).nodes, [
+      { name: 'a', address: 'a:1' },
+    ]);
+    const tls = { ca: [Buffer.from(pem.ca), pem.ca], cert: Buffer.from(pem.cert), key: '' };
+    assert.deepEqual(loose({ registry: { etcd: { servers: 'a:1', tls } } }).registry.etcd?.tls, {
+      ca: `${pem.ca}\n${pem.ca}`,
+      cert: pem.cert,
+    });
+  });
+
   it('ignore undefined, as in key: process.env.KEY', () => {
     const names = Object.keys(nodeFields.shape);
     assert.ok(names.length > 20);
