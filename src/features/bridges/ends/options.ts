@@ -12,7 +12,7 @@ import {
   map,
   size,
 } from '../../../config/kinds.js';
-import { anyText, bridgeSecret, expression, orEmpty, template, texts } from '../file/field-kinds.js';
+import { anyText, bridgeSecret, expression, orEmpty, signingSecret, template, texts } from '../file/field-kinds.js';
 
 const shortText = converted(anyText, (text) => {
   if (utf8Length(text) <= 65_000) return text;
@@ -140,7 +140,7 @@ export const httpFields = fields({
   /** HTTP: headers of each request. Each value is a secret. */
   headers: map(orEmpty(bridgeSecret)),
   /** HTTP: signs each request, as Standard Webhooks describes. */
-  secret: bridgeSecret,
+  secret: signingSecret,
   /** HTTP: how the body is compressed. */
   compression: choice(['none', 'gzip'], { usual: 'none' }),
   /** HTTP: a path that answers GET while the server works. */

@@ -3,6 +3,7 @@ import { must } from '../../../core/assert.js';
 import { isRecord } from '../../../config/faults.js';
 import type { Field, Reading, ReadOptions } from '../../../config/field.js';
 import { converted, either, lateSecret, lazy, list, map, text } from '../../../config/kinds.js';
+import { findFileName } from '../../../config/read-leaf.js';
 import { type LateSecret, resolveSecret } from '../../../config/secret-text.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import type { SecretKeeper } from './secret-keeper.js';
@@ -83,6 +84,14 @@ export const lateText = converted(lateSecret({ expected }), (parts, reading) =>
 export const bridgeSecret = converted(lateText, (read, reading): ReadText => {
   const { secrets } = toolsOf(reading);
   return async () => secrets.keep(await read());
+});
+
+/** A key that signs. Receivers check with the whole attached file, also with the line break at its end. */
+export const signingSecret = converted(bridgeSecret, (read, reading): ReadText => {
+  if (findFileName(reading) === undefined) return read;
+  const whole = String(reading.value);
+  // Reading it hides it in reports.
+  return () => read().then(() => whole);
 });
 
 /** The path of a file of the node, which is read at each connect. */
