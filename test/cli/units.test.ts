@@ -33,6 +33,16 @@ describe('times and sizes in flags', () => {
     });
   }
 
+  it('drain takes --wait 0 only with --force, because it would skip the check of the copies', async () => {
+    const ask = async (...flags: string[]): Promise<readonly [boolean, string]> => {
+      const { run, guest, terminal } = makeCommandLine();
+      await run('drain', 'n2', '--wait', '0', ...flags);
+      return [guest.asked.length > 0, terminal.notes.join()];
+    };
+    assert.match((await ask()).join(), /^false,.*give a time above 0, or --force/);
+    assert.equal((await ask('--force'))[0], true);
+  });
+
   for (const [line, path, fromNowMs] of [
     ['client deny c --for 90', 'input.untilMs', 90_000],
     ['client deny c --for 500ms', 'input.untilMs', 500],

@@ -54,11 +54,18 @@ export const operations = [
     usage: 'drain <name>',
     summary: 'move the work of a node to the others, then stop it',
     flags: fields({
-      waitMs: flag('--wait <TIME>', 'time to wait until all data has a complete copy', duration({ usual: '5m' })),
+      waitMs: flag(
+        '--wait <TIME>',
+        'time to wait until all data has a complete copy',
+        duration({ usual: '5m', least: 0 }),
+      ),
       force: flag('--force', 'do not wait for copies', toggle),
     }),
-    run: async (work, { name, waitMs, force }) =>
-      (await import('./commands/drain-node.js')).drainNode(work, name, force ? 0 : waitMs),
+    run: async (work, { name, waitMs, force }) => {
+      // To the node, 0 means that it skips the check of the copies.
+      if (waitMs === 0 && !force) throw new ClusterError('invalid-options', '--wait: give a time above 0, or --force');
+      await (await import('./commands/drain-node.js')).drainNode(work, name, force ? 0 : waitMs);
+    },
   }),
   defineOperation({
     summary: 'hold the writes of a node, and list its files',
