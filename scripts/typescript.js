@@ -9,6 +9,7 @@ process.setSourceMapsEnabled(true);
 register('./typescript-hooks.js', import.meta.url);
 
 // Mocha loads a test file by `require()`, and awaits what it gets.
+// oxlint-disable-next-line typescript/no-deprecated -- Node.js 20 has no other hook for `require()`.
 createRequire(import.meta.url).extensions['.ts'] = (module, path) => {
   module.exports = import(pathToFileURL(path).href);
 };

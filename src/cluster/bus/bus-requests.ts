@@ -13,7 +13,7 @@ import { noHeaders, SharedEvent } from './event.js';
 import { assertAllowed, type BusHooks } from './hooks.js';
 import { OpenRequest, type RequestTarget } from './open-request.js';
 import { type AnswerSink, type AnswerSource, noAnswers, type BusRequest } from './answers.js';
-import type { Outlet, RouteMember } from './outlet.js';
+import type { Outlet, RemoteResponder, RouteMember } from './outlet.js';
 import { checkRequestManyOptions, checkRequestOptions } from './publish-options.js';
 import type { Responder } from './responder.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
@@ -175,10 +175,7 @@ export class BusRequests {
       if (outlet === undefined || (responder.plain === 0 && groups.length === 0)) continue;
       const timeoutMs = options.timeoutMs ?? 10_000;
       const request = { topic, value: evaluated, headers, timeoutMs, groups, plain: responder.plain > 0, key };
-      const target: RequestTarget = { node: responder.node, ask: (sink) => outlet.ask(responder, request, sink) };
-      const question: RequestTarget['ask'] = (sink) =>
-        outlet.ask(responder, { ...request, value: null, headers: noHeaders, isQuestion: true }, sink);
-      targets.push(responder.isUnsure && groups.length === 0 ? { ...target, question } : target);
+      targets.push(toTarget(outlet, responder, request));
     }
     return targets;
   }
@@ -244,6 +241,13 @@ interface LocalAsk {
   readonly plain: boolean;
   readonly groups: readonly string[];
   readonly key: string;
+}
+
+function toTarget(outlet: Outlet, responder: RemoteResponder, request: BusRequest): RequestTarget {
+  const target: RequestTarget = { node: responder.node, ask: (sink) => outlet.ask(responder, request, sink) };
+  if (!responder.isUnsure || request.groups.length > 0) return target;
+  const question = { ...request, value: null, headers: noHeaders, isQuestion: true };
+  return { ...target, question: (sink) => outlet.ask(responder, question, sink) };
 }
 
 function has({ options }: Responder, topic: string): boolean {

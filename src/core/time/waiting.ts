@@ -27,7 +27,9 @@ export function within<Value>(
 ): Promise<Value> {
   return new Promise((resolve, reject) => {
     const cancel = clock.setTimer(after(clock.now(), timeoutMs), () =>
-      reject(typeof late === 'string' ? new ClusterError('deadline-exceeded', `${late} within ${timeoutMs} ms`) : late()),
+      reject(
+        typeof late === 'string' ? new ClusterError('deadline-exceeded', `${late} within ${timeoutMs} ms`) : late(),
+      ),
     );
     work.finally(cancel).then(resolve, reject);
   });

@@ -58,13 +58,13 @@ async function readSource(
 ): Promise<void> {
   for (const document of parseYaml(text.replaceAll('\r\n', '\n'))) {
     await pause?.();
-    const { contents, errors, warnings } = document.tree;
+    const { contents } = document.tree;
     const fault = document.findFault();
     if (fault !== undefined) {
       const last = faults.at(-1);
       // Each document with a mistake finds the first tab of the file.
       if (last?.file === file && last.line === fault.line) return;
-      faults.push({ file, ...fault, message: fault.message + (hints[(errors[0] ?? warnings[0])?.code ?? ''] ?? '') });
+      faults.push({ file, ...fault, message: fault.message + hintOf(document) });
       continue;
     }
     if (contents === null || document.isEmpty) continue;
@@ -85,6 +85,10 @@ const hints: Readonly<Record<string, string>> = {
   DUPLICATE_KEY: '; put a line with --- between two documents',
   TAG_RESOLVE_FAILED: '; in place of !hidden, write the value',
 };
+
+function hintOf({ tree: { errors, warnings } }: YamlDocument): string {
+  return hints[(errors[0] ?? warnings[0])?.code ?? ''] ?? '';
+}
 
 function toResource(
   document: YamlDocument,

@@ -96,7 +96,7 @@ describe('a consumer', () => {
     const { value: event } = await cluster.settle(events.next(), 10_000);
     assert.ok(event !== undefined);
     await assert.rejects(cluster.settle(event.later(Number.NaN), 10_000), { code: 'invalid-options' });
-    await assert.rejects(cluster.settle(event.later('soon' as never), 10_000), { code: 'invalid-options' });
+    await assert.rejects(cluster.settle(event.later('soon'), 10_000), { code: 'invalid-options' });
     const beforeMs = cluster.simulator.now();
     await cluster.settle(event.later('7s'), 10_000);
     const { value: again } = await cluster.settle(events.next(), 10_000);

@@ -236,6 +236,10 @@ export class InterestWriter {
     if (set !== undefined) return writeHashes(Array.from(set.keys(), (hash) => hash >>> 0));
     const row = findInterestKey(key);
     if (row?.kind === 'lane' || row?.kind === 'member') return this.#laneValueOf(row.lane);
+    return this.#patternValueOf(key, row);
+  }
+
+  #patternValueOf(key: string, row: InterestKey | undefined): Uint8Array | undefined {
     const groups = this.#findGroups(key, row);
     const isExact = row?.kind === 'events' && !this.#isHashed && this.#exact.has(row.pattern);
     const isPlain = isExact || this.#plain.has(key);

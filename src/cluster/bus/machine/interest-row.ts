@@ -114,8 +114,12 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
   if (!reader.ok) return undefined;
   const isMarked = (): boolean => reader.remaining > 0 && (reader.u8() & 1) === 1;
   const isUnsure = isMarked();
-  const marked = read.map((group) => (isMarked() && group !== undefined ? { ...group, hasOldName: true } : group));
-  return { plain, groups: marked.filter((group) => group !== undefined), ...(isUnsure && { isUnsure }) };
+  const groups: GroupInterest[] = [];
+  for (const group of read) {
+    const hasOldName = isMarked();
+    if (group !== undefined) groups.push(hasOldName ? { ...group, hasOldName } : group);
+  }
+  return isUnsure ? { plain, groups, isUnsure } : { plain, groups };
 }
 
 /** Writes the value of a `lane` or `member` row. */

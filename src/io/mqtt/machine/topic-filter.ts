@@ -33,9 +33,11 @@ function isFilter(filter: string): boolean {
 
 /** Whether a filter is not empty and has its wildcards where MQTT allows them (4.7.1). It checks no limits. */
 export function isWellFormedFilter(filter: string): boolean {
-  const isAllowed = (level: string, index: number, levels: readonly string[]): boolean =>
-    level === '+' || (level === '#' ? index === levels.length - 1 : !/[+#]/.test(level));
-  return filter !== '' && filter.split('/').every(isAllowed);
+  return filter !== '' && filter.split('/').every(isWellFormedLevel);
+}
+
+function isWellFormedLevel(level: string, index: number, levels: readonly string[]): boolean {
+  return level === '+' || (level === '#' ? index === levels.length - 1 : !/[+#]/.test(level));
 }
 
 /** Finds what is wrong with the topic of a message. `violation`: MQTT forbids it (3.3.2.1). `beyond-limits`: it is too long here. */

@@ -18,6 +18,7 @@ interface Row {
 
 type Heard = Pick<BusEvent, 'topic' | 'value' | 'source'> & { readonly atMs: number; readonly id: string | undefined };
 
+const seed = Number(process.env['SCALEBUS_TEST_SEED'] ?? 1);
 const midnightMs = Date.parse('2026-01-05T00:00:00Z');
 const examples = readFileSync('docs/guide/rules.md', 'utf8')
   .split(/^##+ /m)
@@ -75,7 +76,7 @@ async function runInCluster(
   fatal: Row | undefined,
   when: string,
 ): Promise<{ heard: Heard[]; killed: string }> {
-  const cluster = new SimCluster(Number(process.env['SCALEBUS_TEST_SEED'] ?? 1), ['a', 'b', 'c', 'desk']);
+  const cluster = new SimCluster(seed, ['a', 'b', 'c', 'desk']);
   const nodes = await cluster.startAll();
   const time = new SkippingTime(cluster);
   const compiled = textToRules(rule, cluster.simulator);
