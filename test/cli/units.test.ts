@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../src/core/errors.js';
+import { ClusterError, readField } from '../../src/core/errors.js';
 import { makeCommandLine } from './cli-fixture.js';
 
 /** What a command sends: the input of its last call, or the options of that call. */
@@ -36,6 +36,7 @@ describe('times and sizes in flags', () => {
   it('drain takes --wait 0 only with --force, because it would skip the check of the copies', async () => {
     const ask = async (...flags: string[]): Promise<readonly [boolean, string]> => {
       const { run, guest, terminal } = makeCommandLine();
+      guest.error = new ClusterError('unavailable', 'the first question ends the command');
       await run('drain', 'n2', '--wait', '0', ...flags);
       return [guest.asked.length > 0, terminal.notes.join()];
     };
