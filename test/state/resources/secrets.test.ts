@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
+import { setTimeout } from 'node:timers/promises';
 import { must } from '../../../src/core/assert.js';
 import { openDocument } from '../../../src/state/resources/api/open-document.js';
 import { readSources } from '../../../src/state/resources/read-sources.js';
@@ -9,13 +10,18 @@ import { Plant } from './plant.js';
 const secret = 'the real long secret 1234';
 const account = (key: string): string => `kind: account\nname: e\nkey: ${key}\n`;
 
+/** Some checks load their code. Simulated time must not run ahead meanwhile, or their deadline passes. */
+async function commitInRealTime(plant: Plant, text: string): Promise<void> {
+  const commit = plant.resources.apply([{ file: 'plant.yaml', text }]);
+  const ended = Promise.allSettled([commit]).then(() => true);
+  while (!(await Promise.race([ended, setTimeout(1, false)]))) await plant.pass(1);
+  await commit;
+}
+
 describe('secrets of resources', function () {
   this.timeout(120_000);
-  before(async () => {
+  before(() => {
     process.env['ACCOUNT_OF_TEST'] = secret;
-    // Simulated time would run on while a check loads these.
-    await import('../../../src/features/devices/listeners/listener-resource.js');
-    await import('../../../src/features/bridges/ends/http/http-end.js');
   });
   after(() => void Reflect.deleteProperty(process.env, 'ACCOUNT_OF_TEST'));
 
@@ -62,7 +68,7 @@ describe('secrets of resources', function () {
     it(`cannot be another variable of the node: ${JSON.stringify(text)}`, async () => {
       const plant = await Plant.of({ a: {} });
       await assert.rejects(
-        plant.commit(text),
+        commitInRealTime(plant, text),
         /plant\.yaml:\d+:\d+: .* begin with [A-Z]+_, not OTHER_SECRET_OF_THE_NODE/,
       );
     });
