@@ -19,7 +19,7 @@ const documented: readonly (readonly [string, string, string])[] = [
   ['src/features/broker/mqtt-broker.ts', 'MqttBroker', 'docs/reference/mqtt-broker.md'],
   ['src/features/broker/access.ts', 'BrokerRights', 'docs/reference/mqtt-broker.md'],
   ['src/features/devices/api/gateway.ts', 'NodeGateway', 'docs/reference/devices.md'],
-  ['src/features/rules/rule-compiler.ts', 'RuleExtensions', 'docs/reference/devices.md'],
+  ['src/features/rules/api.ts', 'RuleExtensions', 'docs/reference/devices.md'],
   ['src/features/rules/node-rules.ts', 'NodeRules', 'docs/reference/devices.md'],
   ['src/cluster/rpc/service-types.ts', 'CallOptions', 'docs/reference/rpc.md'],
   ['src/cluster/rpc/service-types.ts', 'StreamOptions', 'docs/reference/rpc.md'],
