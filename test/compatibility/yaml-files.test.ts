@@ -10,7 +10,7 @@ describe(`today reads the YAML files of ${recordedRelease}`, function yamlFiles(
   this.timeout(180_000);
 
   for (const reader of ['config', 'registry', 'resource', 'rule', 'product', 'profile']) {
-    it(`${reader} files, whole and damaged`, async () => {
+    it(`${reader} files, whole and damaged @slow`, async () => {
       const recorded = new Map([...readFacts('yaml-results.txt')].filter(([name]) => name.startsWith(`${reader} `)));
       assert.ok(recorded.size > 10);
       const files = readYamlFiles().filter((file) => file.reader === reader);

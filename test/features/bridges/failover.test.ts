@@ -51,7 +51,7 @@ describe('the failover of a bridge', function () {
     assert.deepEqual(lab.texts.map(Number), lab.published);
   });
 
-  it('pauses longer and longer, and drains the backlog of a day without a new message', async () => {
+  it('pauses longer and longer, and drains the backlog of a day without a new message @slow', async () => {
     const lab = await new BridgeLab().open({ backoff_max: '1h' });
     const { cluster, arrivals, targets } = lab;
     for (const target of targets) target.set('refuses');

@@ -36,7 +36,7 @@ describe('MQTT messages in a cluster', function routes() {
     assert.deepEqual(client.payloads, ['0', '', '2']);
   });
 
-  it('need one pattern on the bus for 100,000 filters', () => {
+  it('need one pattern on the bus for 100,000 filters @slow', () => {
     const interest = new Interest({ bus: createLocalBus(), clock: new Simulator({ seed: 1 }) }, () => undefined);
     for (const id of numbers(100_000)) interest.add(`car/${id}/command`);
     assert.deepEqual(interest.patterns, ['/mqtt/car/**']);

@@ -24,7 +24,7 @@ function read(metrics: ProcessMetrics, name: string): number {
 }
 
 describe('the transfer from an edge to its hub', () => {
-  it('has many parts on a long way at once', async () => {
+  it('has many parts on a long way at once @slow', async () => {
     const pair = new EdgePair(61);
     await pair.startEdge();
     await pair.define('edge', 'readings', { sync: 'never' });

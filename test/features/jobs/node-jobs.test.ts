@@ -159,7 +159,7 @@ describe('a job whose node fails', () => {
     assert.deepEqual([state, node], ['done', 'a']);
   });
 
-  it('keeps its guarantees under random faults', async () => {
+  it('keeps its guarantees under random faults @slow', async () => {
     for (let seed = 1; seed <= 20; seed += 1) {
       assert.deepEqual((await jobScenario.run(seed)).faults, [], `seed ${seed}`);
     }

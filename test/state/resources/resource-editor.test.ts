@@ -60,7 +60,7 @@ describe('commands for resources', function () {
     await assert.rejects(plant.settle(plant.resources.rollback(9)), /the history has 0 to 5/);
   });
 
-  it('lose nothing when nodes commit at the same time, and keep the history small', async () => {
+  it('lose nothing when nodes commit at the same time, and keep the history small @slow', async () => {
     const plant = await Plant.of({ a: {}, b: {}, c: {} });
     const all = Array.from({ length: 240 }, (_, index) => config(`c${index}`, index));
     const commits = all.map((text, index) =>
@@ -136,7 +136,7 @@ describe('commands for resources', function () {
     );
   });
 
-  it('give documents or faults for any text, and store what they have read', async () => {
+  it('give documents or faults for any text, and store what they have read @slow', async () => {
     const pieces = [
       '\n',
       '\r\n',

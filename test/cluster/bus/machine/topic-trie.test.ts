@@ -9,7 +9,7 @@ interface Wanted {
 }
 
 describe('protocol/bus/topic-trie', () => {
-  it('answers exactly as the textbook matcher on a million random pairs', function () {
+  it('answers exactly as the textbook matcher on a million random pairs @slow', function () {
     this.timeout(60_000);
     const random = new SeededRandom(11);
     let pairs = 0;

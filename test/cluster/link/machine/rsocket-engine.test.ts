@@ -157,7 +157,7 @@ describe('rsocket engine', () => {
     assert.deepEqual(sink.heard, ['cancel', 'next still', 'complete']);
   });
 
-  it('fragments 15 MiB both ways and lets short calls pass', () => {
+  it('fragments 15 MiB both ways and lets short calls pass @slow', () => {
     const pair = new EnginePair();
     const long = pattern(15 * 1024 * 1024);
     const order: string[] = [];

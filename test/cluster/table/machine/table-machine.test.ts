@@ -82,7 +82,7 @@ describe('table machine', () => {
     assert.ok(pair.changes.includes('removed old'));
   });
 
-  it('carries 100,000 rows in chunks within credit', function carries() {
+  it('carries 100,000 rows in chunks within credit @slow', function carries() {
     this.timeout(10_000);
     const pair = new Pair();
     const value = textToBytes('value of some thirty-two bytes..');

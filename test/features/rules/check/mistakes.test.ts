@@ -69,7 +69,7 @@ describe('mistakes in rules', () => {
     }
   });
 
-  it('never crash the reader', () => {
+  it('never crash the reader @slow', () => {
     const whole = linesOf(['name', 'from', 'where', 'command', 'http', 'notify', 'steps', 'retry', 'onFailure']);
     const piece = fc.constantFrom(
       '',

@@ -19,7 +19,7 @@ describe('the scenario placement', function scenario() {
     assert.deepEqual((await placementScenario.run(8555)).faults, []);
   });
 
-  it('fails no call in a rolling restart after a cut link has recovered', async () => {
+  it('fails no call in a rolling restart after a cut link has recovered @slow', async () => {
     assert.deepEqual((await placementScenario.run(7904)).faults, []);
   });
 

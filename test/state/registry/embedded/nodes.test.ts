@@ -122,7 +122,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     assert.equal((await cluster.settle(registry.children('/k'))).length, 10);
   });
 
-  it('ends a watch from a compacted revision, and gives other watches a new snapshot', async () => {
+  it('ends a watch from a compacted revision, and gives other watches a new snapshot @slow', async () => {
     const { cluster } = await startVoters(1);
     const writer = cluster.node('v0').registry;
     const { registry } = await cluster.settle(cluster.start('client'));

@@ -88,7 +88,7 @@ describe('protocol/registry/replicated-state', function replicatedState() {
     assert.equal(run(state, toCommand(put, 2)), 'forgotten');
   });
 
-  it('takes only deletions and ephemeral keys when it is full', () => {
+  it('takes only deletions and ephemeral keys when it is full @slow', () => {
     const state = new ReplicatedState();
     const value = '温'.repeat(349_525);
     for (let id = 0; id < 128; id += 1) run(state, toCommand({ ...put, path: `/${id}`, value }, id));
