@@ -30,7 +30,7 @@ describe('scalebus check', function suite() {
 
   it('knows each type of file by its fields, and needs no variable', async () => {
     const config = must(
-      findAllBlocks('docs/reference/dialect.md').find(({ info }) => info === 'yaml config'),
+      findAllBlocks('docs/reference/dialect.md').find(({ info }) => info === 'yaml'),
       'an example',
     );
     const { code, text } = await check({

@@ -43,7 +43,7 @@ describe('bus/confirm', () => {
   });
 
   it('chooses another member when the window of the winner is full, and waits for it', async () => {
-    const cluster = new TestCluster(1, { windowEventsMax: 4 });
+    const cluster = new TestCluster(1, { windowEventsMax: 64 });
     await cluster.add('a', 'b', 'c');
     const got: string[] = [];
     for (const name of ['b', 'c']) {
@@ -53,7 +53,7 @@ describe('bus/confirm', () => {
       await cluster.sim.settle(member.ready({ scope: 'cluster' }), 1000);
     }
     cluster.hub.congest('a', 'b', true);
-    for (let count = 0; count < 8; count += 1) cluster.bus('a').publish('/job', count);
+    for (let count = 0; count < 128; count += 1) cluster.bus('a').publish('/job', count);
     const report = await cluster.sim.settle(cluster.bus('a').publishConfirmed('/job', 9, { level: 'handled' }), 5000);
     assert.deepEqual([report.confirmed, report.missing, got], [['c'], [{ node: 'b', why: 'dropped' }], ['c']]);
     await cluster.stop();
