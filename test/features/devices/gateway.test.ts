@@ -62,7 +62,10 @@ describe('a gateway on a node', () => {
   it('needs a component', async () => {
     const { node } = await running();
     for (const options of [{}, { component: {} }, { component: 'mqtt' }]) {
-      assert.throws(() => createGateway(node, options as never), /option component: (it is missing; )?give a network component/);
+      assert.throws(
+        () => createGateway(node, options as never),
+        /option component: (it is missing; )?give a network component/,
+      );
     }
   });
 });
