@@ -29,11 +29,14 @@ function describe(field: Field, { value, typed, options }: Reading): string {
   if (value === null && options.from === 'file') return 'nothing';
   if (typeof value === 'object' || value === undefined || value === '') return describeGiven(value);
   // A secret may also stand in the wrong field: in a URL, or as the content of a file.
-  const isRisky =
-    typeof value === 'string' &&
-    (value.includes('\n') || (value.includes('://') && /[@?]/.test(value)) || (typed ?? value) !== value);
+  const isRisky = typeof value === 'string' && (mayHoldSecret(value) || (typed ?? value) !== value);
   const isHidden = options.hidesTexts === true && ['boolean', 'list', 'map', 'group'].includes(formOf(field).kind);
   return isRisky || isHidden || holdsSecret(field) ? `a value of type ${typeof value}` : describeGiven(value);
+}
+
+/** Whether a text has several lines, as a key has, or is a URL with a login or a query. */
+export function mayHoldSecret(text: string): boolean {
+  return text.includes('\n') || (text.includes('://') && /[@?]/.test(text));
 }
 
 /** What a field takes, as errors and the reference say it. */

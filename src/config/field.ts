@@ -41,6 +41,10 @@ export interface Traits<In = unknown> {
   readonly isOld?: boolean;
   /** For a group that has always taken this from programs: fields that are `null` count as not given, or unknown fields are dropped. */
   readonly forgives?: 'null' | 'unknown';
+  /** For a field that has always taken `null`, also in files. It counts as not given. */
+  readonly takesNull?: boolean;
+  /** For a secret that is a URL: a variable after `=` in its query is escaped, so that it stays one parameter. */
+  readonly isUrl?: boolean;
   /** Rewrites the value before it is read, for an old form of it. */
   readonly prepare?: (value: unknown) => unknown;
   /** What errors ask for, in place of the words of the kind: `a topic, such as /a/b`. */

@@ -25,7 +25,7 @@ export function readLeaf(field: Field, form: LeafForm, reading: Reading): unknow
     );
   }
   const isSecret = form.kind === 'secret' || (form.kind === 'path' && form.isSecret);
-  const value = isSecret ? readSecret(field, form, reading) : fromText(form, reading);
+  const value = isSecret ? readSecret(field, form, reading) : fromText(form, withoutRadix(form, reading));
   if (isSecret && typeof value !== 'string') return value;
   if (is(schemaOf(form), value)) {
     if (!isSecret) warnOfPlaceholder(value, reading);
@@ -35,9 +35,14 @@ export function readLeaf(field: Field, form: LeafForm, reading: Reading): unknow
   return report(reading, `give ${expectedOf(field)}, not ${String(value).length} characters`);
 }
 
+const numberKinds: ReadonlySet<string> = new Set(['count', 'number', 'duration', 'size']);
+
 function isGrouped({ kind }: LeafForm, reading: Reading): boolean {
-  const isNumber = ['count', 'number', 'duration', 'size'].includes(kind);
-  return isNumber && reading.options.refusesGrouping === true && /^[1-9]\d{0,2}\.\d{3}$/.test(findTyped(reading) ?? '');
+  return (
+    numberKinds.has(kind) &&
+    reading.options.refusesGrouping === true &&
+    /^[1-9]\d{0,2}\.\d{3}$/.test(findTyped(reading) ?? '')
+  );
 }
 
 function completePath(given: string, { toPath }: ReadOptions): string {
@@ -51,6 +56,13 @@ function warnOfPlaceholder(value: unknown, { path, options: { warn, variablePref
   if (placeholder !== undefined) {
     warn(`${pathToText(path)}: ${placeholder} stays a text, because only secrets take variables`);
   }
+}
+
+/** A flag may have a number such as `0x10`. In a file, YAML reads it. */
+function withoutRadix({ kind }: LeafForm, reading: Reading): Reading {
+  const { value, options } = reading;
+  if (options.from !== 'text' || typeof value !== 'string' || !numberKinds.has(kind)) return reading;
+  return /^0(?:x[\da-f]+|o[0-7]+|b[01]+)$/i.test(value.trim()) ? { ...reading, value: Number(value) } : reading;
 }
 
 /** The value in the type of its field, if it is written in another one. */
@@ -126,7 +138,7 @@ function readSecret(field: Field, form: LeafForm, reading: Reading): string | La
       if (typeof part === 'string' || part.source === 'file') continue;
       checkVariablePrefix(part.name, options.variablePrefix ?? '');
     }
-    return isLate ? parts : parts.map((part) => resolvePart(part, options)).join('');
+    return isLate ? parts : joinParts(field, parts, options);
   } catch (error) {
     return report(reading, withoutCode(errorText(error)));
   }
@@ -159,6 +171,16 @@ function findNamed(value: Readonly<Record<string, unknown>>, reading: Reading): 
   const wrong = { ...reading, path: [...reading.path, other ?? key] };
   report(wrong, 'give a text, { env: NAME } or { file: PATH }', other === undefined ? 'value' : 'name');
   return [];
+}
+
+function joinParts({ traits }: Field, parts: LateSecret, options: ReadOptions): string {
+  let text = '';
+  for (const part of parts) {
+    const isParameter = traits.isUrl === true && typeof part !== 'string' && text.endsWith('=') && text.includes('?');
+    const value = resolvePart(part, options);
+    text += isParameter ? encodeURIComponent(value) : value;
+  }
+  return text;
 }
 
 function resolvePart(part: SecretPart, { variables, readFile }: ReadOptions): string {

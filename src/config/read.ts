@@ -115,7 +115,7 @@ function readGroup(field: Field, shape: Shape, reading: Reading, tag?: string): 
       continue;
     }
     const part = { ...stepInto({ ...reading, value }, key), needsUnit: spelling.needsUnit };
-    const allowsEmpty = options.allowsEmpty === true || forgives === 'null';
+    const allowsEmpty = [options.allowsEmpty, forgives === 'null', spelling.field.traits.takesNull].includes(true);
     if (part.value === undefined || (part.value === null && allowsEmpty)) continue;
     const first = givenAs.get(spelling.name);
     givenAs.set(spelling.name, key);

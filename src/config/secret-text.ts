@@ -9,14 +9,18 @@ export type LateSecret = readonly SecretPart[];
 
 /**
  * Divides the text of a secret in a file at its placeholders: `postgres://app:${PASSWORD}@db/shop`. `$${` stands for `${`. It throws for
- * `${…}` with anything but a name in it, so that no form of another tool becomes the secret.
+ * `${…}` with anything but a name in it, so that no form of another tool becomes the secret, and for `${NAME` at the end.
  */
 export function splitSecret(text: string): LateSecret {
   return text.split(/(\$\$\{|\$\{[^}]*\}?)/).flatMap((piece, index): SecretPart[] => {
     if (index % 2 === 0) return piece === '' ? [] : [piece];
     if (piece === '$${') return ['${'];
     // Without a closing brace it is the rest of the text. A search for one from each `${` would take quadratic time.
-    if (!piece.endsWith('}')) return [piece.replaceAll('$${', '${')];
+    if (!piece.endsWith('}')) {
+      if (!unclosed.test(piece)) return [piece.replaceAll('$${', '${')];
+      // The name may be the end of a password, so the error does not show it.
+      throw new Error('close the placeholder, as in ${NAME}; if ${ is part of the secret, write $${');
+    }
     const name = piece.slice(2, -1);
     if (variableName.test(name)) return [{ source: 'env', name }];
     const [, first] = /^\s*([A-Z_][A-Z\d_]*)[\s:?-]/.exec(name) ?? [];
@@ -26,6 +30,13 @@ export function splitSecret(text: string): LateSecret {
 }
 
 const variableName = /^[A-Za-z_]\w*$/;
+const unclosed = /(?<!\$)\$\{[A-Za-z_]\w*$/;
+
+/** Whether `splitSecret` takes a text as it is written. */
+export function isPlainSecret(text: string): boolean {
+  const start = text.indexOf('${');
+  return start < 0 || !(text.includes('}', start) || text.includes('$${') || unclosed.test(text));
+}
 
 /** The warning for a secret that was stored with a placeholder in it, before placeholders were resolved; else `undefined`. */
 export function findPlaceholderWarning(text: string): string | undefined {

@@ -1,6 +1,13 @@
+import { readField } from '../core/errors.js';
+
 /** The known name that differs only in letter case, `_` and `-`. */
 export function findSpelling(given: string, known: readonly string[]): string | undefined {
   return known.includes(given) ? given : known.find((name) => simplify(name) === simplify(given));
+}
+
+/** A field of an object, in any spelling of its name. */
+export function readSpelt(fields: unknown, name: string): unknown {
+  return readField(fields, findSpelling(name, Object.keys(fields ?? {})) ?? name);
 }
 
 /** The given name in quotes, with the known name that a person probably meant. */

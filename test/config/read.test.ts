@@ -185,6 +185,23 @@ describe('declared options in files', () => {
     assert.throws(() => readText('token: ${B}', { variablePrefix: 'RULE_' }), /begin with RULE_, not B/);
   });
 
+  it('refuses a placeholder that is not closed, unless it is stored', () => {
+    for (const key of ['${BC', 'abc${B_2', 'a${!${B']) {
+      assert.throws(() => readText(`key: ${key}`), /key: close the placeholder/, key);
+      assert.equal(readText(`key: ${key}`, { keepsPlaceholders: true }).key, key);
+    }
+    assert.deepEqual(
+      ['ab$${B', 'ab${B!', 'a${!$${B'].map((key) => readText(`key: ${key}`).key),
+      ['ab${B', 'ab${B!', 'a${!${B'],
+    );
+  });
+
+  it('reads a hexadecimal number in a flag', () => {
+    const given = { slots: '0x10', age: '0X10', packetBytesMax: '0x1e0', queueMax: '0b11', label: '0x10' };
+    const { slots, age, packetBytesMax, queueMax, label } = read(sample, given, { from: 'text' });
+    assert.deepEqual([slots, age, packetBytesMax, queueMax, label], [16, 16_000, 480, 3, '0x10']);
+  });
+
   it('keeps the placeholder of a stored document, and warns', () => {
     const warnings: string[] = [];
     assert.equal(readText('key: ${B}', { keepsPlaceholders: true, warn: (line) => warnings.push(line) }).key, '${B}');

@@ -22,7 +22,7 @@ export const eventBusFields = fields({
   /** Functions that see, change or forbid events: `onPublish`, `onDeliver` and `allow`. */
   hooks,
   /** Refuses values that cannot be sent to other nodes, even when nobody there subscribed. */
-  checkValues: boolean({ usual: false }),
+  checkValues: boolean({ usual: false, takesNull: true }),
 });
 
 /** Limits of the bus for each other node. */

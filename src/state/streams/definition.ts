@@ -92,5 +92,7 @@ function findFileBytes(bytes: number | undefined, eventsPerTopic: number | undef
 
 /** A value as a message shows it. */
 export function textOf(value: unknown): string {
-  return value === undefined ? 'not set' : JSON.stringify(value);
+  if (value === undefined) return 'not set';
+  // Earlier versions have stored `topics: null` for a source with all topics.
+  return JSON.stringify(value, (name, part: unknown) => (name === 'topics' ? (part ?? undefined) : part));
 }

@@ -1,6 +1,18 @@
 import { parsePattern } from '../../core/topic.js';
 import type { Given } from '../../config/field.js';
-import { boolean, choice, code, converted, count, duration, fields, list, size, text } from '../../config/kinds.js';
+import {
+  boolean,
+  choice,
+  code,
+  converted,
+  count,
+  duration,
+  fields,
+  having,
+  list,
+  size,
+  text,
+} from '../../config/kinds.js';
 import { retry } from '../../config/retry-field.js';
 
 /** The names of streams and consumers. */
@@ -22,7 +34,7 @@ export const sourceFields = fields({
    */
   edge: text({ pattern: /^(?:\*|\w[\w.-]{0,99})$/, expected: `${streamName.expected}, or *` }),
   /** Only events on these patterns. @defaultValue all */
-  topics: patterns,
+  topics: having(patterns, { takesNull: true }),
 });
 
 /** Limits of a stream. */

@@ -34,15 +34,15 @@ const delimiter = converted(textOrBytes, (given, { value }) => {
 
 const lengthFields = fields({
   /** Bytes before the field. @defaultValue 0 */
-  at: count({ least: 0, most: 1024 }),
+  at: count({ least: 0, most: 1024, takesNull: true }),
   /** The size of a binary field. */
   bytes: count({ most: 4 }),
   /** The size of a field that is decimal text. */
   digits: count({ most: 10 }),
   /** The lowest byte comes first. @defaultValue false */
-  littleEndian: boolean(),
+  littleEndian: boolean({ takesNull: true }),
   /** Positive for a checksum that the length leaves out; negative if the length counts the header. @defaultValue 0 */
-  adds: count({ least: -1034, most: 65_536 }),
+  adds: count({ least: -1034, most: 65_536, takesNull: true }),
 });
 
 const length = converted(lengthFields, (given) => {
@@ -60,7 +60,7 @@ const framingFields = fields({
   /** Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end the connection. */
   measure: callback<NonNullable<Framing['measure']>>(),
   /** A larger frame ends the connection. @defaultValue `messageMax` of the listener */
-  max: size({ most: deviceFrameBytesMax }),
+  max: size({ most: deviceFrameBytesMax, takesNull: true }),
 });
 
 /** How a stream of bytes is cut into frames. */

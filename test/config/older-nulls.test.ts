@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { busFields } from '../../src/cluster/bus/options.js';
+import { read } from '../../src/config/read.js';
+import { framingField } from '../../src/features/devices/network/framing/framing-field.js';
+import { checkDefinition, checkSameDefinition } from '../../src/state/streams/definition.js';
+
+describe('null in the options of a program', () => {
+  it('counts as not given where earlier versions took it', () => {
+    assert.equal(read(busFields, { checkValues: null }).checkValues, false);
+    const length = { bytes: 2, at: null, adds: null, littleEndian: null };
+    assert.deepEqual(read(framingField, { length, max: null }), { length: { bytes: 2 } });
+    assert.throws(() => read(framingField, { size: null }), /size: give/);
+  });
+
+  it('gives the stream that an earlier version has stored', () => {
+    const text = '{ "sources": [{ "stream": "a", "topics": null }] }';
+    const defined = checkDefinition(JSON.parse(text));
+    assert.deepEqual(defined, { sources: [{ stream: 'a' }] });
+    assert.doesNotThrow(() => checkSameDefinition('s', JSON.parse(text), defined));
+  });
+});
