@@ -15,6 +15,7 @@ import { importCode } from '../../state/resources/api/resource-code.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { Group, Variables } from '../../config/field.js';
 import { readDocument } from '../../config/read.js';
+import { readSpelt } from '../../config/similar-names.js';
 import { mqttBrokerResource, mqttGatewayResource } from './options.js';
 
 type Options = Record<string, unknown>;
@@ -104,8 +105,8 @@ async function openBroker(node: HostNode, given: Options, { fields, texts, files
   try {
     const logins: Options[] = Array.isArray(given['logins']) ? [...given['logins']] : [];
     for (const [index, login] of logins.entries()) {
-      const [content, typed] = [fields, texts].map(({ logins: all }) =>
-        readField(readField(all, `${index}`), 'secret'),
+      const [content, typed] = [fields, texts].map((all) =>
+        readSpelt(readField(readSpelt(all, 'logins'), `${index}`), 'secret'),
       );
       // Tokens are signed with the whole file, also with the line break at its end.
       logins[index] = files.has(String(typed)) ? { ...login, secret: content } : await withPath(login, 'file');

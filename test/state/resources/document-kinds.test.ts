@@ -33,4 +33,18 @@ describe('a document without a node', () => {
       await assert.rejects(check(kind, wrong), message);
     });
   }
+
+  it('has its field authenticate in every spelling', async () => {
+    await check('listener', "listen: 'http://0.0.0.0:1', Authenticate: directory");
+    await assert.rejects(check('listener', "listen: 'http://127.0.0.1:1', Authenticate: nobody"), /authenticate/i);
+    for (const kind of ['mqtt-broker', 'mqtt-gateway']) {
+      await check(kind, "listen: '0.0.0.0:1883', Authenticate: !file own.js");
+    }
+  });
+
+  it('may have null where earlier versions took it', async () => {
+    await check('stream', 'sources: [{ stream: a, topics: null }]');
+    const frame = '{ max: null, length: { bytes: 2, at: null, adds: null, littleEndian: null } }';
+    await check('listener', `listen: 'tcp://127.0.0.1:1', frame: ${frame}`);
+  });
 });

@@ -7,7 +7,7 @@ import type { ResourceDocument } from '../../../host/resource-kind.js';
 import { importCode } from '../../../state/resources/api/resource-code.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import { assert } from '../../../core/assert.js';
-import { findSpelling } from '../../../config/similar-names.js';
+import { findSpelling, readSpelt } from '../../../config/similar-names.js';
 
 /** What the option `resources` of a node says to the documents of listeners. */
 export interface ListenerResources {
@@ -38,7 +38,8 @@ export async function protocolOfDocument(
  * out, and a hook in a module becomes one that must not be called.
  */
 export async function readWithoutCode(document: ResourceDocument): Promise<Record<string, unknown>> {
-  const { protocol, authenticate } = document.texts;
+  const { protocol } = document.texts;
+  const authenticate = readSpelt(document.texts, 'authenticate');
   const isModule = typeof protocol === 'string' && isModuleName(protocol) && document.files.has(protocol);
   return {
     protocol: isModule ? undefined : await protocolOfDocument(document, new NodeClock(), undefined),

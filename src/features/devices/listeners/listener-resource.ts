@@ -13,6 +13,7 @@ import { planListener } from './listener-plan.js';
 import { RunningListener } from './running-listener.js';
 import type { Resolved, Variables } from '../../../config/field.js';
 import { readDocument } from '../../../config/read.js';
+import { readSpelt } from '../../../config/similar-names.js';
 
 /** Rejects if the document is wrong. */
 export async function checkListener(
@@ -102,13 +103,13 @@ async function documentToOptions(
   options['protocol'] =
     (await protocolOfDocument(document, node.parts.clock, codeKey)) ??
     (given.registers === undefined ? resources.protocol : undefined);
-  if (files.has(String(texts['authenticate']))) {
+  if (files.has(String(readSpelt(texts, 'authenticate')))) {
     options['authenticate'] = readField(await importCode(document, 'authenticate', codeKey), 'authenticate');
     if (options['authenticate'] === undefined) {
       throw new ClusterError('invalid-options', 'authenticate: the module must export it');
     }
   }
   // White space at the end of a file is no part of the password.
-  if (files.has(String(texts['password']))) options['password'] = given.password?.trimEnd();
+  if (files.has(String(readSpelt(texts, 'password')))) options['password'] = given.password?.trimEnd();
   return Object.fromEntries(Object.entries(withoutUndefined(options)));
 }
