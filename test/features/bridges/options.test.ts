@@ -38,6 +38,18 @@ describe('the fields of a bridge', () => {
     assert.equal(hook.servers[0]?.label, 'http://t0/hooks/${BRIDGE_OF_TEST}');
   });
 
+  it('refuse an empty variable in a placeholder, and take it from { env }', async () => {
+    process.env['BRIDGE_OF_TEST'] = '';
+    try {
+      for (const login of ['server: tcp://t0\npassword: ${BRIDGE_OF_TEST}', 'server: tcp://me:${BRIDGE_OF_TEST}@t0']) {
+        await assert.rejects(open(await read(login)), /the variable BRIDGE_OF_TEST is empty on this node/);
+      }
+      assert.equal((await open(await read('server: tcp://t0\npassword: { env: BRIDGE_OF_TEST }'))).password, '');
+    } finally {
+      process.env['BRIDGE_OF_TEST'] = secret;
+    }
+  });
+
   it('refuse a variable in place of the host', async () => {
     for (const server of ['${BRIDGE_OF_TEST}', 'tcp://${BRIDGE_OF_TEST}', '{ env: BRIDGE_OF_TEST }']) {
       await assert.rejects(read(`server: ${server}`), /server: write the scheme and the host; BRIDGE_OF_TEST can/);

@@ -68,17 +68,18 @@ export const template = converted(anyText, (given, reading): OfEvent<string> =>
 export const topicTemplate = converted(anyText, (given, reading) => toolsOf(reading).language.topic(given));
 
 /** Throws at once if the bridge may not read one of the variables or files. */
-function toReader(parts: LateSecret, secrets: SecretKeeper): ReadText {
+function toReader(parts: LateSecret, reading: Reading): ReadText {
+  const { secrets } = toolsOf(reading);
   for (const part of parts) if (typeof part !== 'string') secrets.source(part.source, part.name);
-  return () => resolveSecret(parts, (source, name) => secrets.source(source, name)());
+  // `{ env: NAME }` has always taken an empty variable.
+  if (isRecord(reading.value)) return () => resolveSecret(parts, (source, name) => secrets.source(source, name)());
+  return () => resolveSecret(parts, (_source, name) => secrets.readPlaceholder(name));
 }
 
 const expected = 'a text, { env: NAME } or { file: PATH }';
 
 /** Like `bridgeSecret`, for a value that reports may show. */
-export const lateText = converted(lateSecret({ expected }), (parts, reading) =>
-  toReader(parts, toolsOf(reading).secrets),
-);
+export const lateText = converted(lateSecret({ expected }), toReader);
 
 /** A secret that is read at each connect, and then hidden in all reports. */
 export const bridgeSecret = converted(lateText, (read, reading): ReadText => {

@@ -68,7 +68,7 @@ function fillVariables(text: string, secrets: SecretKeeper): ReadText {
   const pieces = text.split(mark);
   const fill = async (piece: string, at: number): Promise<string> => {
     if (at % 2 === 0) return piece;
-    const value = secrets.keep(await secrets.source('env', piece)());
+    const value = secrets.keep(await secrets.readPlaceholder(piece));
     // A password with `&` must stay one parameter.
     return /\?.*=$/.test(pieces.slice(0, at).join('')) ? encodeURIComponent(value) : value;
   };

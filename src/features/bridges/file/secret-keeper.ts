@@ -15,6 +15,13 @@ export class SecretKeeper {
     this.source = source;
   }
 
+  /** The value of `${name}`. Shells and CI systems write a variable that is not set as an empty one. */
+  async readPlaceholder(name: string): Promise<string> {
+    const value = await this.source('env', name)();
+    if (value === '') throw new Error(`the variable ${name} is empty on this node`);
+    return value;
+  }
+
   keep(secret: string): string {
     if (secret !== '') this.#known.set(secret, true);
     return secret;
