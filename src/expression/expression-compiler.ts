@@ -59,6 +59,11 @@ export class ExpressionCompiler {
     return new ExpressionCompiler({ ...this.#scope, variables: [...variables, ...names] }, this.#report, this.used);
   }
 
+  /** The same compiler, which reports its mistakes elsewhere. */
+  withReport(report: ReportFault): ExpressionCompiler {
+    return new ExpressionCompiler(this.#scope, report, this.used);
+  }
+
   /** Returns the expression. If it is wrong, reports where and why, and returns `undefined`. */
   compile(given: PlacedText): RuleValue | undefined {
     const placed = { ...given, text: repairSpaces(given.text) };

@@ -144,6 +144,33 @@ describe('a secret in a rule', () => {
     assert.match(faultsOf(mailWith('${RULE_A:-x}')).join(), /with nothing else in the braces/);
   });
 
+  it('is in no error, also where it stands in the wrong place', () => {
+    for (const step of [
+      "notify: { text: a, mail: 'smtp://u:hunter2@m' }",
+      'notify: https://chat.test/hunter2',
+      "http: 'https://u:hunter2@a'",
+      "http: { url: 'http://a', headers: 'authorization: hunter2' }",
+      "http: { url: 'http://a', headers: { authorization:hunter2 } }",
+      "http: { url: 'http://a', headers: { a: b,hunter2! } }",
+      "http: { url: 'http://a', headers: { a: 'Bearer {hunter2 x}' } }",
+      "http: { url: 'http://a', headers: { a: 'b{hunter2}' } }",
+      "http: { url: 'http://a', tls: hunter2 }",
+      "http: { url: 'http://a', tls: { passphrase:hunter2 } }",
+      "http: { url: 'http://a', tls: { passphrase: a,hunter2 } }",
+      "http: { url: 'http://a', method: 'https://u:hunter2@a' }",
+      "notify: { text: a, mail: { server: 'smtp://m', from: 'smtp://u:hunter2@m', to: c@d } }",
+      "steps: ['https://u:hunter2@a']",
+    ]) {
+      const faults = faultsOf(step).join();
+      assert.match(faults, /^r:3:\d+: expected/, step);
+      assert.doesNotMatch(faults, /hunter2/, step);
+    }
+  });
+
+  it('is no placeholder that is not closed', () => {
+    assert.match(faultsOf(mailWith('${RULE_A')).join(), /close the placeholder/);
+  });
+
   it('does not let an expression into the host', () => {
     assert.match(faultsOf("http: { url: '${RULE_URL}{device}' }").join(), /a host without/);
   });

@@ -18,6 +18,7 @@ import { toLoggable } from '../../../io/nodejs/json-logger.js';
 import { productsOf } from '../../devices/api/node-products.js';
 import { actionServicesOf } from './action-services.js';
 import type { RuleInfo, RuleRow } from './rule-answers.js';
+import { showRule } from '../../../state/resources/api/open-document.js';
 import { valueToText } from './value-text.js';
 import { watchRule } from './watch-rule.js';
 
@@ -78,7 +79,7 @@ export class ServedRules {
   }
 
   async info(name: string, key: string | undefined): Promise<RuleInfo> {
-    const { text } = this.#compiled(name);
+    const text = showRule(this.#compiled(name).text);
     const state = key === undefined ? undefined : await this.#find(name).runner.describeKey(name, key);
     return {
       ...this.#row(name),

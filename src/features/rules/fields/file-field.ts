@@ -4,13 +4,14 @@ import {
   type Field,
   type FieldFault,
   type Group,
+  holdsSecret,
   type Resolved,
   type Shape,
   unitNameOf,
 } from '../../../config/field.js';
 import { choice, count, duration, fields } from '../../../config/kinds.js';
 import { readValue } from '../../../config/read.js';
-import { findSpelling, suggestName } from '../../../config/similar-names.js';
+import { findMeant, findSpelling, suggestName } from '../../../config/similar-names.js';
 import { durationToText } from '../../../config/units.js';
 import type { YamlDocument } from '../../../config/yaml.js';
 import { matchesSegments, type TopicPattern, topicToSegments } from '../../../core/topic.js';
@@ -101,14 +102,15 @@ export class FileField implements RuleField {
       return short === undefined || findSpelling(short, names) !== undefined ? name : short;
     });
     const found = new Map<string, FileField>();
-    if (!isMap(node)) this.refuse(expectedOf(group), describe(node));
+    if (!isMap(node)) this.refuse(expectedOf(group), describe(node, holdsSecret(group)));
     for (const { key, value } of isMap(node) ? node.items : []) {
       const given = isScalar(key) ? String(key.value) : '';
       const spelling = findSpelling(given, [...names, ...shown]);
       const index = [...names, ...shown].indexOf(spelling ?? '') % names.length;
       const [name, short = ''] = [names[index], shown[index]];
       const place = scope.document.placeAt(key.range[0]);
-      if (name === undefined) scope.report(place, `one of ${shown.join(', ')}`, suggestName(given, shown));
+      const isRisky = name === undefined && value === null && holdsSecret(group);
+      if (name === undefined) scope.report(place, `one of ${shown.join(', ')}`, describeName(given, shown, isRisky));
       else if (found.has(name)) scope.report(place, `the field ${short} once`, `${given} as well`);
       else if (value !== null) found.set(name, this.#child(value, short, spelling !== name));
     }
@@ -183,9 +185,9 @@ export class FileField implements RuleField {
     return this.read(choice(words, { expected: `one of ${words.join(', ')}` }));
   }
 
-  entries(what: string): readonly (readonly [string, FileField])[] {
+  entries(what: string, areSecret = false): readonly (readonly [string, FileField])[] {
     const { node } = this;
-    if (!isMap(node)) this.refuse(what, describe(node));
+    if (!isMap(node)) this.refuse(what, describe(node, areSecret));
     return (isMap(node) ? node.items : []).map(({ key, value }) => {
       const name = isScalar(key) ? String(key.value) : '';
       return [name, new FileField(this.scope, { node: value ?? undefined, offset: (value ?? key).range[0], name })];
@@ -307,6 +309,13 @@ export interface Compiled {
 
 function isCompiled(form: object): form is Compiled {
   return 'compile' in form;
+}
+
+/** YAML makes a name of a value after a colon without a space, and after a comma. That value may be a secret. */
+function describeName(given: string, known: readonly string[], mayBeSecret: boolean): string {
+  if (given.includes(':')) return 'a colon without a space after it';
+  const isHidden = mayBeSecret && findMeant(given, known) === undefined;
+  return isHidden ? 'an unknown name without a value; put a text with a comma in quotes' : suggestName(given, known);
 }
 
 function describeTimes({ least, most }: { readonly least: number; readonly most: number }): string {

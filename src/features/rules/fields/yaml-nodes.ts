@@ -1,4 +1,5 @@
 import { isAlias, isMap, isScalar, isSeq, type ParsedNode, Scalar } from 'yaml';
+import { mayHoldSecret } from '../../../config/faults.js';
 import { findSpelling } from '../../../config/similar-names.js';
 import type { YamlDocument } from '../../../config/yaml.js';
 import type { TextPlace } from '../../../expression/api.js';
@@ -56,13 +57,14 @@ export function placeOfTag(document: YamlDocument, node: ParsedNode): TextPlace 
   return document.placeAt(document.text.lastIndexOf('!', node.range[0]));
 }
 
-/** A node as an error message shows it. */
-export function describe(node: ParsedNode | null | undefined): string {
+/** A node as an error message shows it. With `isSecret`, it shows only the type. */
+export function describe(node: ParsedNode | null | undefined, isSecret = false): string {
   if (node === null || node === undefined) return 'nothing';
   if (isMap(node)) return node.items[0]?.value === null ? 'a map; a text that begins with { needs quotes' : 'a map';
   if (isSeq(node)) return 'a list';
   if (isAlias(node)) return 'an alias; rules take none';
   const { value, source } = node;
   if (value === null || value === '') return 'nothing';
-  return typeof value === 'string' ? JSON.stringify(value) : `${typeof value} ${source}`;
+  if (typeof value !== 'string') return isSecret ? `a ${typeof value}` : `${typeof value} ${source}`;
+  return isSecret || mayHoldSecret(value) ? 'a text' : JSON.stringify(value);
 }

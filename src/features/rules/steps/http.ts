@@ -41,11 +41,24 @@ export function readHttpTarget(
   fields: Pick<FileMap<Shape>, 'optional' | 'required'>,
   urlName: string,
 ): Omit<HttpTarget, 'method' | 'timeoutMs'> {
-  const headers = (fields.optional('headers')?.entries('a map of headers') ?? []).map(([name, field]) => {
-    if (!/^[\w.-]+$/.test(name)) field.refuse('a header name of letters, digits and -', JSON.stringify(name));
+  const headers = (fields.optional('headers')?.entries('a map of headers', true) ?? []).map(([name, given]) => {
+    const field = hideParts(given);
+    if (!/^[\w.-]+$/.test(name)) field.refuse('a header name of letters, digits and -', 'another name');
     return [name.toLowerCase(), field.read(headerField)] as const;
   });
   return { url: readUrl(fields.required(urlName)), headers, tls: readStepTls(fields.optional('tls')) };
+}
+
+/** A secret in a header may have braces, which begin an expression, or a comma, after which YAML reads a name. No error shows these parts. */
+function hideParts(field: FileField): FileField {
+  const { report, expressions } = field.scope;
+  if (field.node === undefined) {
+    const found = 'a name alone; put a text with a comma in quotes';
+    return field.with({ report: (place) => report(place, 'a header with its text', found) });
+  }
+  const expected = `an expression with one of ${expressions.names.join(', ')}`;
+  const found = 'something else in the braces; give a secret with braces as ${NAME} or !file';
+  return field.with({ expressions: expressions.withReport((place) => report(place, expected, found)) });
 }
 
 /** Rejects with `unavailable` for a status that may pass, and with `rejected` for other statuses outside 200 to 299. */

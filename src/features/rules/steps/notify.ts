@@ -4,6 +4,7 @@ import { toJson } from '../../../core/plain-json.js';
 import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.js';
 import type { FileField, FileMap } from '../fields/file-field.js';
 import { secretMark } from '../fields/read-secret.js';
+import { describe } from '../fields/yaml-nodes.js';
 import { addressField, mailFields, notifyFields } from '../options.js';
 import { readHttpTarget, sendRequest } from './http.js';
 import { RepeatLimit } from './repeat-limit.js';
@@ -101,7 +102,7 @@ const oneAddress = /^[^\s@,;:<>"()]+@[^\s@,;:<>"()]+$/;
 function readAddress(field: FileField): RuleValue<string> {
   const what = expectedOf(addressField);
   const text = field.literal(what);
-  if (text !== '' && !text.includes('{') && !oneAddress.test(text)) field.refuse(what, JSON.stringify(text));
+  if (text !== '' && !text.includes('{') && !oneAddress.test(text)) field.refuse(what, describe(field.node));
   const addressOf = field.read(addressField);
   return (message) => {
     const address = addressOf(message);

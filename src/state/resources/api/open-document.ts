@@ -108,21 +108,35 @@ function findNamed(node: unknown, message: string, isRoot = false): Mention | un
 export function showResource(resource: StoredResource): string {
   const { id, sourceWithVariables } = resource;
   const source = sourceOf(resource);
-  // The key of a rule is an expression.
-  if (id.startsWith('rule/') || !/key|pass|secret|token|authorization|credentials|@|=/.test(simplify(source))) {
-    return source;
-  }
+  if (id.startsWith('rule/')) return showRule(source);
+  if (!/key|pass|secret|token|authorization|credentials|@|=/.test(simplify(source))) return source;
+  return hideValues(source, (names, text) => {
+    if (sourceWithVariables !== undefined && onlyVariable.test(text)) return false;
+    // The key of a forward is an expression.
+    return (
+      (secretName.test(names) && names !== 'forwards.key') || urlWithPassword.test(text) || urlWithToken.test(text)
+    );
+  });
+}
+
+/** The YAML of a rule for people, without the key and the passphrase of `tls`. Its other fields with the name `key` are expressions. */
+export function showRule(source: string): string {
+  if (!simplify(source).includes('tls')) return source;
+  return hideValues(
+    source,
+    (names, text) => /(?:^|\.)tls\.(?:key|passphrase)$/.test(names) && !onlyVariable.test(text),
+  );
+}
+
+/** `isSecret` gets the names of the fields above a value, with dots between them. */
+function hideValues(source: string, isSecret: (names: string, text: string) => boolean): string {
   let text = '';
   let done = 0;
   visit(parseOne(source).tree, {
     Scalar: (place, value, path) => {
       if (place === 'key' || value.tag === '!file' || !value.range) return;
-      // The name of a variable is no secret.
-      if (sourceWithVariables !== undefined && /^\$\{\w+\}$/.test(value.source ?? '')) return;
       const names = path.flatMap((node) => (isPair(node) ? [simplify(String(node.key))] : [])).join('.');
-      // The key of a forward is an expression too.
-      const hasSecretName = secretName.test(names) && names !== 'forwards.key';
-      if (!hasSecretName && ![urlWithPassword, urlWithToken].some((url) => url.test(value.source ?? ''))) return;
+      if (!isSecret(names, value.source ?? '')) return;
       const [start, end] = value.range;
       text += `${source.slice(done, start)}!hidden secret${source[end - 1] === '\n' ? '\n' : ''}`;
       done = end;
@@ -131,6 +145,8 @@ export function showResource(resource: StoredResource): string {
   return text + source.slice(done);
 }
 
+/** The name of a variable is no secret. */
+const onlyVariable = /^\$\{\w+\}$/;
 const secretName = /(?:key|password|passwordHash|passphrase|secret|token|authorization|credentials)$/i;
 const urlWithToken = /^nats:\/\/[^/]*@|^https?:\/\/[^?]*[?&](?:sig|code)=/i;
 const urlWithPassword = /^[\w:+-]{1,30}\/\/(?:[^/:]*:[^@]*@|.*[?&](?:p|[\w-]{0,30}(?:key|password|secret|token))=)/i;

@@ -59,6 +59,14 @@ describe('the service for rules', () => {
     await assert.rejects(cluster.settle(rules.info({ name: 'none' })), { code: 'not-found' });
   });
 
+  it('hides the key and the passphrase of tls in the text of a rule', async () => {
+    const text = "name: keyed\nfrom: /none\nhttp: { url: 'https://a.test', tls: { passphrase: hunter2 } }\n";
+    await cluster.settle(runRuleText(cluster.node('c'), text));
+    await cluster.pass(500);
+    const shown = await cluster.settle(rules.info({ name: 'keyed' }));
+    assert.deepEqual(shown.text, text.replace('hunter2', '!hidden secret'));
+  });
+
   it('pauses a rule, also on a node that starts it later', async () => {
     await cluster.settle(rules.pause({ name: 'hot', paused: true }));
     await cluster.settle(cluster.stop('a'));
