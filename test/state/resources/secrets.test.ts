@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
+import { read } from '../../../src/config/read.js';
 import { must } from '../../../src/core/assert.js';
-import { openDocument } from '../../../src/state/resources/api/open-document.js';
+import { httpLoginFields, jwtLoginFields } from '../../../src/features/broker/logins/login-options.js';
+import { openDocument, showResource } from '../../../src/state/resources/api/open-document.js';
 import { readSources } from '../../../src/state/resources/read-sources.js';
 import { headPath, ResourceLog } from '../../../src/state/resources/resource-log.js';
 import { Plant } from './plant.js';
@@ -58,6 +60,8 @@ describe('secrets of resources', function () {
     account(foreign),
     broker(`{ kind: jwt, secret: ${foreign} }`),
     broker(`{ kind: http, url: 'http://127.0.0.1:1', headers: { authorization: ${foreign} } }`),
+    broker('{ kind: http, url: "http://127.0.0.1:1/?k=${OTHER_SECRET_OF_THE_NODE}" }'),
+    broker(`{ kind: jwt, jwksUrl: ${foreign} }`),
     broker('{ kind: sql, query: q, database: "postgres://app:${OTHER_SECRET_OF_THE_NODE}@db/a" }'),
     `kind: mqtt-broker\nname: b\nlisten: mqtts://127.0.0.1:0\ntls: { cert: c, key: k, passphrase: ${foreign} }`,
     `kind: listener\nname: l\nconnect: mqtt://127.0.0.1\npassword: ${foreign}`,
@@ -73,6 +77,27 @@ describe('secrets of resources', function () {
       );
     });
   }
+
+  it('stand in the address of a login, unless an older version has stored it', () => {
+    const url = 'http://127.0.0.1:1/${BROKER_A}?k=${BROKER_B}';
+    const options = { from: 'file', variables: { BROKER_A: 'a/b', BROKER_B: 'c&d' } } as const;
+    assert.equal(read(httpLoginFields, { url }, options).url, 'http://127.0.0.1:1/a/b?k=c%26d');
+    assert.equal(read(jwtLoginFields, { jwksUrl: url }, options).jwksUrl, 'http://127.0.0.1:1/a/b?k=c%26d');
+    assert.equal(read(httpLoginFields, { url }, { ...options, keepsPlaceholders: true }).url, url);
+    assert.throws(() => read(httpLoginFields, { url: '${BROKER_A}' }, options), /url: give a URL with http/);
+    assert.doesNotThrow(() => read(httpLoginFields, { url: '${BROKER_A}' }, { from: 'file' }));
+  });
+
+  it('are hidden in the tls of a rule, whose other keys are expressions', async () => {
+    const rule = (key: string, passphrase: string): string =>
+      `kind: rule\nname: r\nkey: device\nsteps:\n  - http:\n      TLS:\n        key: ${key}\n        pass_phrase: ${passphrase}\n`;
+    const show = async (text: string): Promise<string> => {
+      const { drafts } = await readSources([{ file: 'f', text }], () => '');
+      return showResource(must(drafts.get('rule/r'), 'a rule').resource);
+    };
+    assert.equal(await show(rule('|\n          a\n          b', 'c')), rule('!hidden secret', '!hidden secret'));
+    assert.equal(await show(rule('${RULE_A}', '{ env: RULE_B }')), rule('${RULE_A}', '{ env: RULE_B }'));
+  });
 
   it('make a resource fail on a node that lacks the variable', async () => {
     const plant = await Plant.of({ a: {} });

@@ -14,11 +14,15 @@ import {
   text,
   union,
 } from '../../../config/kinds.js';
+import { standIn } from '../../../config/read-leaf.js';
 import { database } from '../../../io/sql/database-field.js';
 import { clientTls } from '../../../io/tls/tls-fields.js';
 import type { BrokerAuthenticate } from '../access.js';
 
-const httpUrl = converted(text(), (url) => {
+/** It is a secret, because its path or query may have a token. */
+const httpUrl = converted(secret({ isUrl: true }), (url) => {
+  // When a file is only checked, a variable may stand for any part of the address.
+  if (url.includes(standIn)) return url;
   if (/^https?:\/\/[^@/]+(?:\/|$)/.test(url) && URL.canParse(url)) return url;
   throw new Error('give a URL with http:// or https://, without a password');
 });
