@@ -89,8 +89,14 @@ function withGuest(work: NodeWork, guest: GuestNode): object {
     pause,
     nodesOf,
     require: locate,
-    ask: async ({ service, name }: Wire, input: unknown, options?: AskOptions) =>
-      guest.invoke(service.name, name, input, { timeoutMs: work.timeoutMs, ...(await locate(service)), ...options }),
+    ask: async (wire: Wire, input: unknown, options?: AskOptions) => {
+      const { service, name } = wire;
+      const usual = await locate(service);
+      const able = await wire.findAble?.(input, () => guest.instances(service.name));
+      const node = able?.find((one) => one === usual.node) ?? able?.[0];
+      const place = node === undefined ? usual : { node };
+      return guest.invoke(service.name, name, input, { timeoutMs: work.timeoutMs, ...place, ...options });
+    },
     async *follow({ service, name }: Wire, input: unknown) {
       yield* guest.invokeStream(service.name, name, input, await locate(service));
     },

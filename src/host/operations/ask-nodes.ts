@@ -37,7 +37,9 @@ export function ask<W extends Wire>(
 ): Promise<WireOutput<W>>;
 export async function ask(rpc: RpcApi, wire: Wire, input: unknown, options: InvokeOptions): Promise<unknown> {
   requireService(rpc, wire.service);
-  return rpc.invoke(wire.service.name, wire.name, input, options);
+  const { name } = wire.service;
+  const [node] = (wire.findAble && (await wire.findAble(input, async () => rpc.instances(name)))) ?? [];
+  return rpc.invoke(name, wire.name, input, node === undefined ? options : { ...options, node: options.node ?? node });
 }
 
 /** Reads a method with many items. */

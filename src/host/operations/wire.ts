@@ -1,3 +1,4 @@
+import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import type { MethodInput, MethodOutput } from '../../cluster/rpc/rpc-manager.js';
 import {
   type AnyMethod,
@@ -20,6 +21,11 @@ export interface Wire<Method extends AnyMethod = AnyMethod, Name extends string 
   readonly service: BuiltInService<Of>;
   readonly name: Name;
   readonly method: Method;
+  /** For an input that only some nodes understand: those of the instances that do. It gives `undefined` for other inputs, and throws if none does. */
+  findAble?(
+    input: unknown,
+    instances: () => Promise<readonly ServiceInstance[]>,
+  ): Promise<readonly string[] | undefined>;
 }
 
 /** What a method takes. */

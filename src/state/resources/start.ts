@@ -14,6 +14,7 @@ import { checkRunning } from '../../host/running-node.js';
 import type { RunningResources } from './node-resources.js';
 import { collectReports, reportHere, type ReportSources } from './node-reports.js';
 import { resourceContract } from './operations.js';
+import { variablesTag } from './api/resource-changes.js';
 import { readResourceFiles } from './api/resource-files.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { registry as registryFeature } from '../registry/feature.js';
@@ -115,7 +116,7 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
       report: (query) => reportHere(sources, query),
       check: (resources) => checkHere(checker, resources),
     },
-    { id: 'node' },
+    { id: 'node', tags: { [variablesTag]: 'yes' } },
   );
 }
 

@@ -1,0 +1,45 @@
+import { isRecord } from '../../../config/faults.js';
+import { isPlainSecret } from '../../../config/secret-text.js';
+import { simplify } from '../../../config/similar-names.js';
+import type { ResourceSource } from '../api.js';
+import { readSources } from '../read-sources.js';
+import { kindOf } from '../stored-resource.js';
+import { openDocument } from './open-document.js';
+
+/**
+ * The fields whose text older nodes take as the secret itself, by kind. The list is that of those versions, so it does not grow. Other secrets of
+ * rules are templates, in which older nodes refuse an unknown name.
+ */
+const olderSecrets: ReadonlyMap<string, RegExp> = new Map([
+  ['account', /^key$/],
+  ['listener', /^(?:password|tls\.(?:key|passphrase))$/],
+  ['mqtt-broker', /^logins\.(?:secret|database|url|jwksurl|headers\..*)$|(?:^|\.)tls\.(?:key|passphrase)$/],
+  ['mqtt-gateway', /^tls\.(?:key|passphrase)$/],
+  ['bridge', /^(?:(?:backup|hybrid)?servers?|username|password|secret|credentials|headers|tls|ssl)(?:\.|$)/],
+  ['rule', /(?:^|\.)mail\.(?:server|user|password)$/],
+]);
+
+/** Names the first secret that an older node would read in another way than this version, with its place; else `undefined`. */
+export async function findVariableSecret(sources: readonly ResourceSource[]): Promise<string | undefined> {
+  // The node reports the mistakes of the files.
+  const { drafts } = await readSources(sources, () => '');
+  for (const { resource, file, line } of drafts.values()) {
+    const kind = kindOf(resource.id);
+    const secrets = olderSecrets.get(kind);
+    if (secrets === undefined) continue;
+    for (const [path, text] of textsOf(openDocument(resource).texts, [])) {
+      const names = path.map(simplify).join('.');
+      const isVariable = secrets.test(names) && !isPlainSecret(text);
+      const isNewForm = kind === 'rule' ? text.includes('${RULE_') : /^logins\.headers\..*\.env$/.test(names);
+      if (isVariable || isNewForm) return `${file}:${line}: ${path.join('.')} of ${resource.id}`;
+    }
+  }
+  return undefined;
+}
+
+/** Each text with the names of the fields above it. */
+function* textsOf(value: unknown, path: readonly string[]): Generator<readonly [readonly string[], string]> {
+  if (typeof value === 'string') yield [path, value];
+  else if (Array.isArray(value)) for (const item of value) yield* textsOf(item, path);
+  else if (isRecord(value)) for (const [name, part] of Object.entries(value)) yield* textsOf(part, [...path, name]);
+}
