@@ -1,7 +1,7 @@
 import { toJsonSchema } from '@valibot/to-json-schema';
 import { type Field, type Form, formOf, isData, type LeafForm, type Shape, unitNameOf } from './field.js';
 import { schemaOf } from './leaf-schema.js';
-import { toCamelCase } from './similar-names.js';
+import { bothCases } from './similar-names.js';
 import { durationToText, sizeToText } from './units.js';
 
 /** A JSON Schema of draft 7, which editors know best. */
@@ -28,7 +28,7 @@ export function fieldToSchema(field: Field, { isFile, pointer = '#', outer = new
     ...(description === '' ? {} : { description }),
     ...(known === undefined ? formToSchema(form, place) : { $ref: known }),
     ...(usual === undefined ? {} : { default: usual }),
-    ...(field.traits.isOld === true ? { deprecated: true, doNotSuggest: true } : {}),
+    ...(field.traits.isOld === true ? { deprecated: true } : {}),
   };
 }
 
@@ -81,19 +81,24 @@ function formToSchema(form: ReturnType<typeof formOf>, place: Place): JsonSchema
 /** A schema that holds only for objects whose field `tag` is `word`. It stands under `else`. */
 export function selectedBy(tag: string, word: string, schema: JsonSchema): JsonSchema {
   // An object with `then` would count as a promise.
-  return { if: { not: { required: [tag], properties: { [tag]: { const: word } } } }, else: schema };
+  return { if: { not: { type: 'object', required: [tag], properties: { [tag]: { const: word } } } }, else: schema };
 }
 
 function groupToSchema(shape: Shape, place: Place, given: JsonSchema = {}): JsonSchema {
   const properties: Record<string, unknown> = { ...given };
+  // Editors accept the names in a pattern, but do not offer them.
+  const patternProperties: Record<string, unknown> = {};
   const needed: (readonly string[])[] = [];
   for (const [name, field] of Object.entries(shape).filter(([, part]) => isData(part))) {
     const first = place.isFile ? (unitNameOf(shape, name, field) ?? name) : name;
     const spellings = place.isFile ? [first, name, ...(field.traits.aliases ?? [])].flatMap(bothCases) : [name];
     const pointer = `${place.pointer}/properties/${first}`;
-    // Editors accept the other spellings, but do not offer them.
-    for (const other of spellings) properties[other] = { $ref: pointer, doNotSuggest: true };
-    properties[first] = fieldToSchema(field, { ...place, pointer });
+    const shown = first === name ? field : underUnitName(field);
+    properties[first] = fieldToSchema(shown, { ...place, pointer });
+    for (const other of spellings.filter((spelling) => spelling !== first)) {
+      const takesNumber = shown !== field && !bothCases(first).includes(other);
+      patternProperties[`^${other}$`] = takesNumber ? formToSchema(formOf(field), place) : { $ref: pointer };
+    }
     if (field.traits.required === true) needed.push([...new Set(spellings)]);
   }
   const required = needed.filter((names) => names.length === 1).flat();
@@ -101,24 +106,28 @@ function groupToSchema(shape: Shape, place: Place, given: JsonSchema = {}): Json
   return {
     type: 'object',
     properties,
+    ...(Object.keys(patternProperties).length === 0 ? {} : { patternProperties }),
     ...(required.length === 0 ? {} : { required }),
     ...(allOf.length === 0 ? {} : { allOf }),
     additionalProperties: false,
   };
 }
 
-function requiring(name: string): JsonSchema {
-  return { required: [name] };
+/** Only the name with `Ms` says what a bare number means. */
+function underUnitName(field: Field): Field {
+  const form = formOf(field);
+  return form.kind === 'duration' && form.bare === undefined ? { ...field, form: { ...form, bare: 'refused' } } : field;
 }
 
-function bothCases(name: string): readonly string[] {
-  return [toCamelCase(name), name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)];
+function requiring(name: string): JsonSchema {
+  // A strict validator wants a definition of each name that is required.
+  return { properties: { [name]: {} }, required: [name] };
 }
 
 const numberText = String.raw`^\d+(\.\d+)?`;
 const namedSecret = ['env', 'file'].map((source) => ({
   type: 'object',
-  properties: { [source]: { type: 'string' } },
+  properties: { [source]: { anyOf: [{ type: 'string' }, { type: 'number' }] } },
   required: [source],
   additionalProperties: false,
 }));
@@ -131,6 +140,10 @@ function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
   if (form.kind === 'choice') return { enum: form.words };
   const own = Object.entries(toJsonSchema(schemaOf(form), { errorMode: 'ignore' }));
   const schema = Object.fromEntries(own.filter(([name, value]) => name !== '$schema' && isLimit(value)));
+  if (form.kind === 'duration' && form.bare === 'refused' && isFile) {
+    const withUnit = { type: 'string', pattern: `${numberText} ?[A-Za-z]+$` };
+    return form.least > 0 ? withUnit : { anyOf: [withUnit, { enum: [0, '0'] }] };
+  }
   if (form.kind === 'duration') {
     const bare = form.bare === 's' ? { type: 'number', minimum: 0 } : schema;
     return { anyOf: [{ type: 'string', pattern: `${numberText} ?[A-Za-z]*$` }, bare] };
@@ -141,7 +154,8 @@ function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
   if (!isFile) return schema;
   // A placeholder may be shorter than the secret must be.
   if (form.kind === 'secret' || (form.kind === 'path' && form.isSecret)) {
-    return { anyOf: [{ type: ['string', 'number'] }, ...namedSecret] };
+    return { anyOf: [{ type: 'string' }, { type: 'number' }, ...namedSecret] };
   }
-  return form.kind === 'text' || form.kind === 'name' ? { ...schema, type: ['string', 'number', 'boolean'] } : schema;
+  const isText = form.kind === 'text' || form.kind === 'name';
+  return isText ? { anyOf: [schema, { type: 'number' }, { type: 'boolean' }] } : schema;
 }

@@ -15,9 +15,6 @@ import { findDurationMs, findSizeBytes } from './units.js';
 /** Reads a value that has no parts. After a mistake it returns `undefined`. */
 export function readLeaf(field: Field, form: LeafForm, reading: Reading): unknown {
   const { options } = reading;
-  if (form.kind === 'code' && options.from === 'file') {
-    return report(reading, 'only a program can give this, not a file', 'type');
-  }
   if (isGrouped(form, reading)) {
     return report(
       reading,
@@ -163,7 +160,8 @@ function findParts(reading: Reading, isLate: boolean): LateSecret | undefined {
 function findNamed(value: Readonly<Record<string, unknown>>, reading: Reading): LateSecret | undefined {
   const key = Object.keys(value).find((one) => /^(?:env|file)$/i.test(one));
   if (key === undefined) return undefined;
-  const name = value[key];
+  const typed = isRecord(reading.typed) ? reading.typed[key] : undefined;
+  const name = reading.options.from === 'file' ? findTyped({ ...reading, value: value[key], typed }) : value[key];
   const other = Object.keys(value).find((one) => one !== key);
   if (other === undefined && typeof name === 'string' && name !== '') {
     return [{ source: /^env$/i.test(key) ? 'env' : 'file', name }];

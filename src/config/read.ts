@@ -67,6 +67,9 @@ export function readValue(field: Field, reading: Reading): unknown {
 
 function readForm(field: Field, reading: Reading): unknown {
   const { form } = field;
+  if (reading.options.from === 'file' && (form.kind === 'code' || form.kind === 'either') && !isData(field)) {
+    return report(reading, 'only a program can give this, not a file', 'type');
+  }
   if (form.kind === 'lazy') return readValue(form.get(), reading);
   if (form.kind === 'group') return readGroup(field, form.shape, reading);
   if (form.kind === 'list') return readList(field, form, reading);

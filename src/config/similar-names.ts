@@ -37,6 +37,11 @@ function isTypo(given: string, name: string): boolean {
   return left.slice(1) === right.slice(1) || left.slice(1) === right || left === right.slice(1) || swapped === right;
 }
 
+/** A name in camelCase and in snake_case. */
+export function bothCases(name: string): readonly string[] {
+  return [toCamelCase(name), name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)];
+}
+
 /** `ackTimeout` for `ack_timeout` and `ack-timeout`. */
 export function toCamelCase(name: string): string {
   return name.replaceAll(/[_-]([a-z\d])/g, (_, next: string) => next.toUpperCase());

@@ -163,6 +163,12 @@ describe('declared options in files', () => {
     ]);
   });
 
+  it('takes digits as the name of the file of a secret', () => {
+    for (const name of ['90', '0123', '1e3', 'true']) {
+      assert.deepEqual(readText(`token: { file: ${name} }`), { token: [{ source: 'file', name }] });
+    }
+  });
+
   it('resolves every form of a secret', () => {
     const variables = { A: 'value of a' };
     const keyOf = (yaml: string): unknown => readText(`key: ${yaml}`, { variables }).key;
@@ -235,7 +241,7 @@ describe('declared options in files', () => {
 });
 
 describe('the JSON Schema of declared options', () => {
-  const compile = (field: Field) => new Ajv({ strict: false }).compile(fieldToSchema(field, { isFile: true }));
+  const compile = (field: Field) => new Ajv({ strict: true }).compile(fieldToSchema(field, { isFile: true }));
 
   it('takes both spellings, units and secrets, and nothing else', () => {
     const holds = compile(sample);
@@ -249,6 +255,23 @@ describe('the JSON Schema of declared options', () => {
       wrong.filter((value) => holds(value)),
       [],
     );
+  });
+
+  it('takes a bare number for a time only where the reader does', () => {
+    const times = fields({
+      drainMs: duration({ least: 0 }),
+      late: duration({ bare: 'refused' }),
+      age: sample.shape.age,
+    });
+    const holds = compile(times);
+    for (const value of [{ drain: 0 }, { drain: '2 min' }, { drainMs: 30 }, { drain_ms: '30' }, { age: 30 }]) {
+      assert.ok(holds(value), JSON.stringify(value));
+      assert.doesNotThrow(() => read(times, value, { from: 'file' }));
+    }
+    for (const value of [{ drain: 30 }, { drain: '30' }, { late: 30 }]) {
+      assert.ok(!holds(value), JSON.stringify(value));
+      assert.throws(() => read(times, value, { from: 'file' }), /with a unit/);
+    }
   });
 
   it('describes a field that contains itself', () => {
