@@ -1,13 +1,14 @@
 import { formOf, type ResolvedShape, type Shape, unitNameOf } from '../config/field.js';
 import { fields } from '../config/kinds.js';
 import { read } from '../config/read.js';
+import { bothCases } from '../config/similar-names.js';
 import { findDataFault } from '../core/data.js';
 import { ClusterError, errorText, withoutCode } from '../core/errors.js';
 import { bytesToText } from '../core/text.js';
 import type { ConsoleRequest } from './http-message.js';
 
 /** Reads what follows the question mark. Empty and unknown parameters do not count. Throws `invalid-options`. */
-export function readQuery<S extends Shape>(shape: S, { query }: ConsoleRequest): ResolvedShape<S> {
+export function readQuery<S extends Shape>(shape: S, { query }: Pick<ConsoleRequest, 'query'>): ResolvedShape<S> {
   const given = Object.entries(shape).flatMap(([name, field]) =>
     spellingsOf(shape, name)
       .filter((key) => (query.get(key) ?? '') !== '')
@@ -17,7 +18,7 @@ export function readQuery<S extends Shape>(shape: S, { query }: ConsoleRequest):
 }
 
 /** Reads a body that is an object with only these fields. Throws `invalid-options` or `invalid-value`. */
-export function readBody<S extends Shape>(shape: S, request: ConsoleRequest): ResolvedShape<S> {
+export function readBody<S extends Shape>(shape: S, request: Pick<ConsoleRequest, 'body'>): ResolvedShape<S> {
   const value = readJson(request) ?? {};
   const names = Object.keys(shape);
   if (typeof value !== 'object' || Array.isArray(value)) {
@@ -28,10 +29,10 @@ export function readBody<S extends Shape>(shape: S, request: ConsoleRequest): Re
   throw new ClusterError('invalid-value', `the body has the field ${unknown}; possible are ${names.join(', ')}`);
 }
 
-/** `timeoutMs` is also read as `timeout`. */
+/** `timeoutMs` is also read as `timeout` and `timeout_ms`. */
 function spellingsOf(shape: Shape, name: string): readonly string[] {
   const withUnit = shape[name] && unitNameOf(shape, name, shape[name]);
-  return withUnit === undefined ? [name] : [name, withUnit];
+  return [name, ...bothCases(name), ...(withUnit === undefined ? [] : bothCases(withUnit))];
 }
 
 function readFields<S extends Shape>(shape: S, given: object, from: 'code' | 'text'): ResolvedShape<S> {
@@ -51,7 +52,7 @@ function readFields<S extends Shape>(shape: S, given: object, from: 'code' | 'te
 }
 
 /** The body as a value; nothing at all is `undefined`. */
-export function readJson({ body }: ConsoleRequest): unknown {
+export function readJson({ body }: Pick<ConsoleRequest, 'body'>): unknown {
   const value = parseJson(body);
   const fault = findDataFault(value);
   if (fault === undefined) return value;
