@@ -40,6 +40,7 @@ import { resourceFields } from './resource-options.js';
 import { telemetryFields } from '../telemetry/telemetry-options.js';
 import { tagsField } from './node-tags.js';
 
+const awakeUsMax = 10_000;
 const nodeName = textThat('1 to 63 letters, digits, ".", "_" or "-", beginning with a letter or digit', isNodeName);
 const seed = textThat(
   'host:port, [ipv6]:port, dns:name:port, srv:name, env:NAME or file:path',
@@ -236,10 +237,12 @@ export const nodeFields = fields({
   /** The number of other nodes above which this node prints a warning. It has a link to each of them, which takes memory (about 100 KiB) and time. */
   linksMax: count({ usual: 200, most: 10_000 }),
   /**
-   * Time in microseconds that the process stays awake after it sent something over a link. Where few calls run at once, 500 gives several times
-   * more calls. The process then uses up to one core, so do not set it where all cores are busy.
+   * Time that the process stays awake after it sent something over a link, in `us` or `ms`, up to `10ms`. Where few calls run at once, `500us`
+   * gives several times more calls. The process then uses up to one core, so do not set it where all cores are busy. @defaultValue `0us`
    */
-  awakeMaxUs: count({ usual: 0, least: 0, most: 10_000 }),
+  awakeMax: textThat('a time from 0us to 10ms, such as 500us', (given) => toMicroseconds(given) <= awakeUsMax),
+  /** The same as a number of microseconds. @defaultValue `0` */
+  awakeMaxUs: count({ least: 0, most: awakeUsMax }),
   /** Time that `stop()` gives running calls and handlers to finish. It must be shorter than the time after which your process manager kills. */
   drainMs: duration({ usual: '5s', least: 0, most: '10m' }),
   /**
@@ -270,6 +273,12 @@ export const nodeFields = fields({
   /** Gets all counters. `ProcessMetrics` keeps them in memory. @defaultValue the node keeps them, see `node.metricsText()` */
   metrics: withMethods<Metrics>('metrics: counter, gauge and histogram', ['counter', 'gauge', 'histogram']),
 });
+
+/** The microseconds of a time such as `500us` or `0.5ms`; `NaN` for another text. */
+export function toMicroseconds(time: string): number {
+  const [, amount, unit] = /^(\d+(?:\.\d+)?) ?(us|ms)$/.exec(time === '0' ? '0us' : time) ?? [];
+  return Math.round(Number(amount) * (unit === 'ms' ? 1000 : 1));
+}
 
 function textThat(expected: string, holds: (given: string) => boolean): Field<string, string, 'optional'> {
   return converted(text({ least: 0 }), (given) => {

@@ -9,7 +9,7 @@ import { isLoopbackHost } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
 import { type ResolvedEdgeOptions, resolveEdge } from '../../features/edge/options.js';
 import { type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.js';
-import { type linkTlsFields, nodeFields } from './node-fields.js';
+import { type linkTlsFields, nodeFields, toMicroseconds } from './node-fields.js';
 
 /** Options of `createNode`. All are optional: two processes on one machine find each other without any. */
 export interface NodeOptions extends Given<typeof nodeFields> {}
@@ -25,7 +25,7 @@ export type EngineName = ReadOptions['engine'];
 /** The options after all checks, with all defaults. */
 export interface ResolvedNodeOptions extends Omit<
   ReadOptions,
-  'accounts' | 'roles' | 'edge' | 'port' | 'registry' | 'rpc'
+  'accounts' | 'roles' | 'edge' | 'port' | 'registry' | 'rpc' | 'awakeMax'
 > {
   readonly name: string;
   readonly profile: Profile;
@@ -33,6 +33,7 @@ export interface ResolvedNodeOptions extends Omit<
   readonly ports: readonly number[];
   readonly seeds: readonly string[];
   readonly joinTimeoutMs: number;
+  readonly awakeMaxUs: number;
   readonly key?: Uint8Array;
   readonly acceptedKeys: readonly Uint8Array[];
   readonly access: LiveAccess;
@@ -51,12 +52,23 @@ export interface OptionSources extends KeySources {
 export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): ResolvedNodeOptions {
   const given = read(nodeFields, asked, { of: 'createNode' });
   checkTogether(given);
-  const { accounts, roles, port, key, edge, profile = local(), name = sources.defaultName(), ...options } = given;
+  const {
+    accounts,
+    roles,
+    port,
+    key,
+    edge,
+    awakeMax,
+    profile = local(),
+    name = sources.defaultName(),
+    ...options
+  } = given;
   const { host = profile.host, tls, insecure, exposeStacks, acceptedKeys = [] } = options;
   checkExposure(host, key !== undefined || tls?.mutual === true || insecure);
   return {
     seeds: profile.seeds,
     joinTimeoutMs: joinTimeoutsMs[profile.kind],
+    awakeMaxUs: toMicroseconds(awakeMax ?? '0us'),
     ...options,
     name,
     profile,
@@ -73,7 +85,11 @@ export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): 
 
 const joinTimeoutsMs: Readonly<Record<Profile['kind'], number>> = { local: 300, lan: 3000, wan: 10_000 };
 
-function checkTogether({ data, storage, nodes, seeds, joinRequired, key, acceptedKeys = [] }: ReadOptions): void {
+function checkTogether(given: ReadOptions): void {
+  const { data, storage, nodes, seeds, joinRequired, key, acceptedKeys = [] } = given;
+  if (given.awakeMax !== undefined && given.awakeMaxUs !== undefined) {
+    throw new ClusterError('invalid-options', 'option awakeMax: give only one of awakeMax and awakeMaxUs');
+  }
   if (data !== undefined && storage !== undefined) {
     throw new ClusterError('invalid-options', 'data and storage are two places for the same: give one of them');
   }

@@ -29,6 +29,11 @@ describe('node options', () => {
     );
   });
 
+  it('take the time to stay awake with a unit', () => {
+    const given = [{ awakeMax: '500us' }, { awakeMax: '0.5ms' }, { awakeMaxUs: 500 }];
+    for (const options of given) assert.equal(resolve(options).awakeMaxUs, 500);
+  });
+
   it('use only a given port, and the join timeout of the profile', () => {
     assert.deepEqual(resolve({ port: 0 }).ports, [0]);
     assert.deepEqual(resolve({ port: 65_535 }).ports, [65_535]);
@@ -239,6 +244,8 @@ function wrongOptions(): (readonly [string, NodeOptions, string])[] {
     ['rpc.breaker.openMs', { rpc: { breaker: { openMs: -1 } } }, 'give a time'],
     ['rpc.retry.attemptsMax', { rpc: { retry: { attemptsMax: 0 } } }, 'give a number of at least 1'],
     ...[0, 10_001].map((linksMax) => ['linksMax', { linksMax }, 'give a whole number from 1'] as const),
+    ...['500', '11ms', '1s'].map((awakeMax) => ['awakeMax', { awakeMax }, 'give a time'] as const),
+    ['awakeMax', { awakeMax: '1ms', awakeMaxUs: 5 }, 'give only one'],
     ...[-1, 0.5, 10_001].map((awakeMaxUs) => ['awakeMaxUs', { awakeMaxUs }, 'give a whole number from 0'] as const),
     ...[-1, 600_001].map((drainMs) => ['drainMs', { drainMs }, 'give a time from 0ms to 10m'] as const),
   ];
