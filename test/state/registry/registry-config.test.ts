@@ -10,7 +10,9 @@ async function read(content: string | Uint8Array): Promise<RegistryOptions> {
   const file = join(folder, 'application.yaml');
   writeFileSync(file, content);
   writeFileSync(join(folder, 'pass'), '${A}\n');
-  return readRegistryConfig(file, { ZK: 'a:2181,b:2181' }).finally(() => rmSync(folder, { recursive: true }));
+  return readRegistryConfig(file, { ZK: 'a:2181,b:2181', EMPTY: '' }).finally(() =>
+    rmSync(folder, { recursive: true }),
+  );
 }
 
 describe('the registry block of an application.yaml', () => {
@@ -48,11 +50,21 @@ describe('the registry block of an application.yaml', () => {
   });
 
   it('takes each form of a secret', async () => {
-    const forms = { '${ZK}': 'a:2181,b:2181', '{ env: ZK }': 'a:2181,b:2181', '$${ZK}': '${ZK}', '!file pass': '${A}' };
+    const forms = { '${ZK}': 'a:2181,b:2181', '{ env: ZK }': 'a:2181,b:2181', '!file pass': '${A}' };
     for (const [form, password] of Object.entries(forms)) {
       const options = await read(`registry:\n  mysql:\n    url: mysql://db/shop\n    password: ${form}`);
       assert.equal(options.mysql?.password, password);
     }
+  });
+
+  it('reads the placeholders of a password as Spring does', async () => {
+    const forms = { 'a$${ZK}': 'a$a:2181,b:2181', '${UNSET:b}': 'b', '${EMPTY}': '', 'a${b c}': 'a${b c}' };
+    for (const [form, password] of Object.entries(forms)) {
+      const options = await read(`registry:\n  mysql:\n    url: mysql://db/shop\n    password: ${form}`);
+      assert.equal(options.mysql?.password, password);
+    }
+    const { mysql } = await read('registry:\n  mysql:\n    url: mysql://db/shop\n    username: ${UNSET:-a}');
+    assert.equal(mysql?.username, '-a');
   });
 
   it('says what is wrong, without a secret', async () => {
@@ -61,6 +73,8 @@ describe('the registry block of an application.yaml', () => {
       'needs a block': 'server: { port: 1 }',
       'several profiles': `${mysql}---\n${mysql}`,
       'variable PASS': `${mysql}    password: \${PASS}`,
+      'password: .*PASS:default': `${mysql}    password: \${PASS:-secret}`,
+      'url: .*PASS:default': 'registry:\n  mysql:\n    url: mysql://app:${PASS:-secret}@db/shop',
       tls: `${mysql}  type: mysql\n  tls: { key: secret }`,
       pasword: `${mysql}    pasword: secret`,
       'line 4': `${mysql}    password: *secret`,

@@ -28,6 +28,8 @@ const springNames: ReadonlyMap<string, string> = new Map(
 const javaNames = new Set(['driverclassname', 'retrypolicy', 'blockuntilconnected']);
 /** Spring has these in the block of a store. */
 const sharedTimes = ['sessionMs', 'heartbeatMs', 'timeoutMs'];
+const secretNames = new Set(['password', 'url', 'key', 'passphrase']);
+const placeholder = /\$\{([\w.-]+)(?::([^}]*))?\}/g;
 const knownNames = [...Object.keys(registryFields.shape), 'pollMs'];
 
 /** Reads the block `registry` of an application's YAML file. `readFile` returns the text of a file that it names. Errors never show a secret. */
@@ -93,11 +95,11 @@ function toValue(name: string, value: unknown, variables: Variables): unknown {
   if (Array.isArray(value)) return value.map((item) => toValue(name, item, variables));
   if (isRecord(value)) return toValues(value, variables);
   if (typeof value === 'function') return String(value()).trimEnd();
-  const text = String(value).replaceAll(/\$\$\{|\$\{([^}]*)\}/g, (_all, inside?: string) => {
-    if (inside === undefined) return '${';
-    const [, variable, fallback] = /^([\w.-]+)(?::(.*))?$/s.exec(inside) ?? [];
-    if (variable === undefined) {
-      throw refusal(`${name}: write a variable as \${NAME}, and the two signs themselves as $\${`);
+  const text = String(value).replaceAll(placeholder, (_all, variable: string, fallback?: string) => {
+    if (fallback?.startsWith('-') === true && secretNames.has(simplify(name))) {
+      throw refusal(
+        `${name}: write \${${variable}:default} without the - of a shell, which would be part of the default`,
+      );
     }
     const found = variables[variable] ?? fallback;
     if (found === undefined) throw refusal(`${name} needs the environment variable ${variable}`);
