@@ -1,14 +1,18 @@
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { findDoubts } from '../config/doubtful-texts.js';
 import { formOf } from '../config/field.js';
 import { isRecord } from '../config/faults.js';
 import { findField } from '../config/read.js';
+import { standIn } from '../config/read-leaf.js';
 import { decodeTextFile } from '../config/text-file.js';
 import { parseYaml } from '../config/yaml.js';
 import { ClusterError, errorText, readField, withoutCode } from '../core/errors.js';
+import { isModuleName } from '../features/devices/api/document-protocol.js';
 import { loadDeviceProtocol } from '../features/devices/products/load-protocol.js';
 import { readProductFiles } from '../features/devices/products/product-files.js';
 import { checkRules } from '../features/rules/node-rules.js';
+import { isPem, pemFields } from '../io/tls/tls-options.js';
 import { createNode } from '../node/create-node.js';
 import { locateError, openDocument } from '../state/resources/api/open-document.js';
 import { readResourceFiles } from '../state/resources/api/resource-files.js';
@@ -16,7 +20,7 @@ import { placeFaults, readSources } from '../state/resources/read-sources.js';
 import { kindOf } from '../state/resources/stored-resource.js';
 import { type FileType, loadDocumentKinds, plainFiles } from './file-schemas.js';
 import type { NodeExtensions } from './load-extensions.js';
-import { checkNodeConfig } from './node-config.js';
+import { checkNodeConfig, type NodeConfig } from './node-config.js';
 
 /** What the check of one file has found. */
 export interface FileReport {
@@ -53,13 +57,54 @@ export async function checkFile(
 const checks: Readonly<
   Record<FileType, (file: string, extensions: NodeExtensions) => Promise<readonly string[] | void>>
 > = {
-  config: (file) => Promise.resolve(checkNodeConfig(file)),
+  config: checkConfig,
   resources: checkResources,
-  // The node is never started. It only gives the rules a clock.
-  rule: (file, { steps, functions }) => checkRules(createNode({ logger: false }), [file], { steps, functions }),
+  rule: (file, extensions) => checkRuleFiles([file], extensions),
   product: async (file) => void (await readProductFiles([file])),
   profile: async (file) => void (await loadDeviceProtocol({ file, text: await readText(file) })),
 };
+
+function checkRuleFiles(files: readonly string[], { steps, functions }: NodeExtensions): Promise<void> {
+  // The node is never started. It only gives the rules a clock.
+  return checkRules(createNode({ logger: false }), files, { steps, functions });
+}
+
+async function checkConfig(file: string, extensions: NodeExtensions): Promise<readonly string[]> {
+  const config = checkNodeConfig(file);
+  const { rules, load, products = [], devices = [] } = config;
+  const profiles = devices.filter((name) => !isModuleName(name));
+  for (const named of [...load, ...devices.filter(isModuleName), ...rules]) {
+    if (!existsSync(named)) throw new ClusterError('invalid-options', `there is no file ${named}`);
+  }
+  if (products.length > 0) await readProductFiles(products);
+  if (profiles.length > 0) await loadDeviceProtocol(profiles);
+  const isLoaded = load.length === 0 || Object.keys({ ...extensions.steps, ...extensions.functions }).length > 0;
+  if (isLoaded) await checkRuleFiles(rules, extensions);
+  const unchecked = isLoaded || rules.length === 0 ? [] : ['its rules are not checked; give its modules with --load'];
+  const missing = findMissingFiles(config).map((field) => `${field} names a file that is not on this machine`);
+  return [...config.warnings, ...[...unchecked, ...missing].map((line) => `config file ${file}: ${line}`)];
+}
+
+/** The fields whose files may be only on the machine of the node. It returns no path, because a damaged key looks like one. */
+function findMissingFiles({ node, http, mqtt, registryConfig }: NodeConfig): readonly string[] {
+  const named = {
+    tls: pemsOf(node.tls),
+    'httpCert or httpKey': pemsOf(http?.tls),
+    'mqttBroker.tls': pemsOf(mqtt?.tls),
+    'mqttPasswords or a login': [mqtt?.logins].flat().map((login) => readField(login, 'file')),
+    'mqttAcl or aclFile': [mqtt?.aclFile],
+    registryConfig: [registryConfig],
+  };
+  return Object.entries(named).flatMap(([field, paths]) => (paths.some(isMissing) ? [field] : []));
+}
+
+function pemsOf(tls: unknown): readonly unknown[] {
+  return pemFields.map((name) => readField(tls, name));
+}
+
+function isMissing(path: unknown): boolean {
+  return typeof path === 'string' && !isPem(path) && !path.includes(standIn) && !existsSync(path);
+}
 
 async function checkResources(file: string, extensions: NodeExtensions): Promise<void> {
   const kinds = await loadDocumentKinds();
@@ -98,7 +143,9 @@ async function findType(file: string): Promise<FileType> {
     return keys.filter((key) => form.kind === 'group' && findField(form.shape, key, { from: 'file' }) !== undefined)
       .length;
   });
-  const [best, ...others] = types.filter((_, index) => scores[index] === Math.max(...scores));
+  const likely = types.filter((_, index) => scores[index] === Math.max(...scores));
+  // A rule always has a name.
+  const [best, ...others] = likely.filter((type) => type !== 'rule' || likely.length === 1 || keys.includes('name'));
   if (best !== undefined && others.length === 0) return best;
   const why = first === undefined ? 'it is empty' : 'its fields do not show what it is for; say it with --as';
   throw new ClusterError('invalid-options', why);

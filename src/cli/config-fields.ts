@@ -18,12 +18,11 @@ import {
   text,
 } from '../config/kinds.js';
 import { findFileName } from '../config/read-leaf.js';
-import { splitList } from '../config/read.js';
 import { toFileShape } from '../config/settings.js';
 import { textToBytes } from '../core/text.js';
 import { mqttBrokerFields } from '../features/broker/options.js';
 import { nodeFields } from '../node/options/node-fields.js';
-import { registryFields, voterList } from '../state/registry/options.js';
+import { registryFields, writtenVoters } from '../state/registry/options.js';
 import { withoutOtherStores } from '../state/registry/store-options.js';
 
 /** The options of the command itself. */
@@ -137,12 +136,7 @@ export const commandFields = fields({
 });
 
 const self = converted(choice(['self', true]), () => 'self' as const);
-const voters = either(
-  [self, having(voterList, { prepare: (given) => (typeof given === 'string' ? splitList(given) : given) })],
-  {
-    expected: 'true, or a list such as [a:7700, b:7700, c:7700]',
-  },
-);
+const voters = either([self, writtenVoters], { expected: 'true, or a list such as [a:7700, b:7700, c:7700]' });
 
 /** What only flags and variables say. */
 export const flagFields = fields({

@@ -21,6 +21,9 @@ export function resolveMqttConfig(
   { from, written, insecure }: MqttSources,
 ): MqttBrokerOptions | undefined {
   if (mqtt === undefined && written === undefined) {
+    if (devices !== undefined) {
+      throw new ClusterError('invalid-options', '--devices needs a broker: give --mqtt HOST:PORT');
+    }
     if ((passwords ?? aclFile) === undefined) return undefined;
     throw new ClusterError('invalid-options', 'a password file or ACL file needs a broker: give --mqtt HOST:PORT');
   }

@@ -126,9 +126,8 @@ async function startModules(
   for (const url of broker.urls) say('mqtt', { address: url.replace('mqtt://', '') });
 }
 
-async function withDevices(extensions: NodeExtensions, { devices, mqtt }: NodeConfig): Promise<NodeExtensions> {
+async function withDevices(extensions: NodeExtensions, { devices }: NodeConfig): Promise<NodeExtensions> {
   if (devices === undefined) return extensions;
-  if (mqtt === undefined) throw new ClusterError('invalid-options', '--devices needs a broker: give --mqtt HOST:PORT');
   return { ...extensions, protocol: await loadProtocols([extensions.protocol ?? [], devices].flat()) };
 }
 

@@ -44,9 +44,10 @@ export function resolveNodeConfig(flags: Flags, env: Variables): NodeConfig {
   return resolveConfig(flags, env, env);
 }
 
-/** Checks a config file as if no flag and no variable were given, and returns its warnings. Its secrets are not resolved. */
-export function checkNodeConfig(config: string): readonly string[] {
-  const { node, warnings } = resolveConfig({ config }, {}, undefined);
+/** Checks a config file as if no flag and no variable were given, and returns what it says. Its secrets are not resolved. */
+export function checkNodeConfig(config: string): NodeConfig {
+  const resolved = resolveConfig({ config }, {}, undefined);
+  const { node, warnings } = resolved;
   // The key is often a variable of the node, which is not known here.
   const isOpen =
     node.host !== undefined &&
@@ -54,7 +55,8 @@ export function checkNodeConfig(config: string): readonly string[] {
     (node.key ?? node.tls) === undefined &&
     node.insecure !== true;
   resolveNodeOptions({ key: standIn, ...node }, createOptionSources());
-  return isOpen ? [...warnings, `config file ${config} has no key, so the node needs SCALEBUS_KEY`] : warnings;
+  const lacks = isOpen ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`] : [];
+  return { ...resolved, warnings: [...warnings, ...lacks] };
 }
 
 function resolveConfig(flags: Flags, env: Variables, variables: Variables | undefined): NodeConfig {

@@ -78,6 +78,51 @@ describe('scalebus check', function suite() {
     );
   });
 
+  it('refuses a number of slots that the broker refuses', async () => {
+    assert.match((await check({ 'a.yaml': 'mqttBroker: { slots: 100 }' })).text, /a\.yaml:1:22: .*power of two/);
+  });
+
+  it('says that only a program can give a logger', async () => {
+    assert.match((await check({ 'a.yaml': 'logger: false' })).text, /logger: only a program can give this/);
+  });
+
+  it('checks the files that a config file names', async () => {
+    writeFileSync(join(folder, 'wrong.yaml'), 'name: w\nfrom: /a\nwhere: thrice(value) > 1\nto: /b');
+    const cases = {
+      'rules: [nope.yaml]': /nope\.yaml/,
+      'rules: [wrong.yaml]': /wrong\.yaml:3:/,
+      'products: [wrong.yaml]': /wrong\.yaml:\d/,
+      'mqtt: 127.0.0.1:1883\ndevices: [wrong.yaml]': /wrong\.yaml:\d/,
+      'mqtt: 127.0.0.1:1883\ndevices: [nope.mjs]': /nope\.mjs/,
+      'devices: [tasmota]': /needs a broker/,
+      'load: [nope.mjs]': /nope\.mjs/,
+    };
+    for (const [yaml, fault] of Object.entries(cases)) {
+      const { code, text } = await check({ 'a.yaml': yaml }, '--as', 'config');
+      assert.match(text, fault);
+      assert.equal(code, 2, yaml);
+    }
+  });
+
+  it('warns of what it cannot check here, and runs no module of a config file', async () => {
+    writeFileSync(join(folder, 'own.mjs'), 'throw new Error("it ran");');
+    writeFileSync(join(folder, 'own.yaml'), 'name: w\nfrom: /a\nwhere: thrice(value) > 1\nto: /b');
+    const { code, text } = await check({
+      'a.yaml': 'load: [own.mjs]\nrules: [own.yaml]\nmqtt: 127.0.0.1:1883\ndevices: [own.mjs, tasmota]\nmqttAcl: acl',
+    });
+    assert.match(text, /^warning: .*--load.*\nwarning: .*acl.*\na\.yaml: ok \(config\)$/);
+    assert.equal(code, 0);
+  });
+
+  it('knows a config file that has only a key', async () => {
+    assert.deepEqual(await check({ 'a.yaml': 'key: ${KEY}' }), { code: 0, text: 'a.yaml: ok (config)' });
+  });
+
+  it('takes a bridge whose password is in a file with a name of digits', async () => {
+    const bridge = 'kind: bridge\nname: b\nserver: http://127.0.0.1:1/\nforwards: [/a]\npassword: { file: 90 }';
+    assert.deepEqual(await check({ 'a.yaml': bridge }), { code: 0, text: 'a.yaml: ok (resources)' });
+  });
+
   it('asks if the fields do not show the type', async () => {
     assert.match((await check({ 'a.yaml': 'name: a' })).text, /^a\.yaml: .*--as/);
     assert.deepEqual(await check({ 'a.yaml': 'name: a' }, '--as', 'config'), { code: 0, text: 'a.yaml: ok (config)' });
@@ -88,7 +133,9 @@ describe('scalebus check', function suite() {
     const module = join(folder, 'steps.mjs');
     writeFileSync(module, 'export const functions = { twice: (value) => value * 2 };');
     const rule = 'name: r\nfrom: /a\nwhere: twice(value) > 1\nto: /b';
-    const files = { 'rule.yaml': rule, 'plant.yaml': `kind: rule\n${rule}` };
+    const forward = "{ from: /a, where: 'twice(value) > 1' }";
+    const bridge = `kind: bridge\nname: b\nserver: http://127.0.0.1:1/\nforwards: [${forward}]`;
+    const files = { 'rule.yaml': rule, 'plant.yaml': `kind: rule\n${rule}\n---\n${bridge}` };
     assert.equal((await check(files)).code, 2);
     assert.deepEqual(await check(files, '--load', module), {
       code: 0,
@@ -104,7 +151,7 @@ describe('scalebus schema @slow', function suite() {
   before(async () => {
     ({ text } = await run('schema'));
     for (const [type, schema] of Object.entries(JSON.parse(text) as Record<string, object>)) {
-      checks.set(type, new Ajv({ strict: false }).compile(schema));
+      checks.set(type, new Ajv({ strict: true }).compile(schema));
     }
   });
 
@@ -132,6 +179,8 @@ describe('scalebus schema @slow', function suite() {
     const [config, resources] = [must(checks.get('config'), 'config'), must(checks.get('resources'), 'resources')];
     assert.ok(config({ drain: '5s', mqtt_broker: { slots: 64 } }));
     assert.ok(!config({ mqttBroker: { slots: 0 } }));
+    assert.ok(!config({ drain: 30 }));
+    assert.ok(config({ registry: '127.0.0.1:1' }) && config({ registry: { voters: 'a:1,b:1,c:1' } }));
     assert.ok(resources({ kind: 'stream', name: 's', topics: ['/a'] }));
     assert.ok(!resources({ kind: 'stream', name: 's', topicz: ['/a'] }));
     assert.ok(!resources({ kind: 'strem', name: 's' }));

@@ -6,6 +6,7 @@ import {
   callback,
   choice,
   code,
+  converted,
   count,
   duration,
   either,
@@ -62,7 +63,10 @@ export const brokerLimits = fields({
   /** Nodes that keep each session and each retained message. The same on every node. */
   sessionCopies: choice([1, 2], { usual: 2 }),
   /** Parts into which sessions and retained messages are divided: a power of two, the same on every node and for ever. */
-  slots: count({ usual: 256, most: 16_384 }),
+  slots: converted(count({ usual: 256, most: 16_384 }), (slots) => {
+    if ((slots & (slots - 1)) === 0) return slots;
+    throw new Error(`give a power of two, such as 64 or 256, not ${slots}`);
+  }),
   /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
   sharedStrategy: choice(['round-robin', ...groupStrategies], { usual: 'round-robin' }),
   /** What the acknowledgement of a message waits for. `handled`: also for programs, streams and bridges that take it. */

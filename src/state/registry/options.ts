@@ -19,12 +19,19 @@ import type { RegistryProvider } from './api/registry-backend.js';
 import { findStore } from './find-store.js';
 import { storeFields, withoutOtherStores } from './store-options.js';
 
+const voter = address({ expected: 'each voter as host:port' });
+
 /** The addresses of the voters, in one spelling and sorted. */
-export const voterList = converted(list(address({ expected: 'each voter as host:port' })), (voters) => {
-  const addresses = voters.flatMap((voter) => findAddress(voter) ?? []).map(addressToText);
+const voterList = converted(list(voter), sortVoters);
+
+/** The same in a config file or a flag, where they may also be one text with commas. */
+export const writtenVoters = converted(list(voter, { single: 'commas' }), sortVoters);
+
+function sortVoters(voters: readonly string[]): readonly string[] {
+  const addresses = voters.flatMap((one) => findAddress(one) ?? []).map(addressToText);
   if ([0, 1, 3, 5].includes(voters.length) && new Set(addresses).size === voters.length) return addresses.toSorted();
   throw new Error(`give 1, 3 or 5 different addresses, not '${voters.join(',')}'`);
-});
+}
 
 const provider = withMethods<RegistryProvider>('a back end with connect', ['connect']);
 
