@@ -58,7 +58,13 @@ describe('the registry block of an application.yaml', () => {
   });
 
   it('reads the placeholders of a password as Spring does', async () => {
-    const forms = { 'a$${ZK}': 'a$a:2181,b:2181', '${UNSET:b}': 'b', '${EMPTY}': '', 'a${b c}': 'a${b c}' };
+    const forms = {
+      'a$${ZK}': 'a$a:2181,b:2181',
+      '${UNSET:b}': 'b',
+      '${ZK:-b}': 'a:2181,b:2181',
+      '${EMPTY}': '',
+      'a${b c}': 'a${b c}',
+    };
     for (const [form, password] of Object.entries(forms)) {
       const options = await read(`registry:\n  mysql:\n    url: mysql://db/shop\n    password: ${form}`);
       assert.equal(options.mysql?.password, password);

@@ -96,7 +96,7 @@ function toValue(name: string, value: unknown, variables: Variables): unknown {
   if (isRecord(value)) return toValues(value, variables);
   if (typeof value === 'function') return String(value()).trimEnd();
   const text = String(value).replaceAll(placeholder, (_all, variable: string, fallback?: string) => {
-    if (fallback?.startsWith('-') === true && secretNames.has(simplify(name))) {
+    if (variables[variable] === undefined && fallback?.startsWith('-') === true && secretNames.has(simplify(name))) {
       throw refusal(
         `${name}: write \${${variable}:default} without the - of a shell, which would be part of the default`,
       );
