@@ -101,8 +101,7 @@ function toOption(field: Field): Option {
   if (form.kind === 'list') {
     return option.argParser((word, before: readonly string[] | undefined) => [...(before ?? []), word]);
   }
-  // Only for the help: the field checks the word.
-  if (form.kind === 'choice') option.argChoices = form.words.map(String);
+  if (form.kind === 'choice') option.choices(form.words.map(String));
   return typeof usual === 'string' || typeof usual === 'number' ? option.default(String(usual)) : option;
 }
 
