@@ -4,6 +4,7 @@ import mqtt from 'mqtt';
 import { call, type ClusterNode, createMqttBroker, defineService } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
 import { type Client, Consoles } from './console-fixture.js';
+import { loadProducts } from '../../../src/features/devices/products/load-products.js';
 
 interface Operation {
   readonly responses: { readonly 200: { readonly content: Record<string, { readonly schema: object }> } };
@@ -116,6 +117,8 @@ describe('the OpenAPI document', function document() {
     await check('clients/denied', undefined, /r1/);
     await check('clients/allow', { by: 'client', value: 'r1' });
     await check('profiles', undefined, /tasmota/);
+    await loadProducts(node, [{ file: 'lamp.yaml', text: 'name: lamp\nproperties: { lit: boolean }' }]);
+    await check('products', undefined, /lamp.*lit/);
     await check('products/check', { name: 'boiler', text: 'properties: { heat: number }' }, /boiler.*heat/);
   }
 
