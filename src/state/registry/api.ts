@@ -8,6 +8,7 @@ import type {
   RegistryListing,
 } from './api/registry-backend.js';
 import type { ProcessFacts } from '../../core/process-facts.js';
+import type { Duration } from '../../config/units.js';
 
 /**
  * `connecting`: no session yet. `suspended`: the registry does not answer, but the session is still valid. `lost`: the session has ended, with
@@ -58,7 +59,9 @@ export interface RegistrySession {
 export interface LockOptions {
   /** Ends the wait with `cancelled`. It has no effect on a lock that is held. */
   readonly signal?: AbortSignal;
-  /** Ends the wait with `deadline-exceeded`. 0 tries once. @defaultValue no limit: the wait also outlasts a lost connection */
+  /** Ends the wait with `deadline-exceeded`. `'0s'` tries once. @defaultValue no limit: the wait also outlasts a lost connection */
+  readonly wait?: Duration;
+  /** The same in milliseconds. */
   readonly waitMs?: number;
 }
 

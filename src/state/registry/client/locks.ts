@@ -15,8 +15,9 @@ import { QueuePlace } from './queue-place.js';
 import { repeat, retryMs } from './waiting.js';
 import { nameToPath } from '../api/registry-checks.js';
 import { applyEvent, watchPath } from './watch-path.js';
+import { findGivenMs } from '../../../config/given-time.js';
 
-const optionNames = new Set(['signal', 'waitMs']);
+const optionNames = new Set(['signal', 'wait', 'waitMs']);
 
 interface LockRequest {
   readonly name: string;
@@ -40,7 +41,8 @@ export class Locks {
   async acquire(root: string, name: string, value: string, options: LockOptions): Promise<RegistryLock> {
     const { clock, stopped } = this.#context;
     checkOptionNames(options, optionNames, 'a lock');
-    const { signal, waitMs = Infinity } = options;
+    const { signal } = options;
+    const waitMs = findGivenMs('option wait', options.wait, options.waitMs) ?? Infinity;
     if (signal !== undefined && readField(signal, 'aborted') === undefined) {
       throw optionError('option signal', 'give an AbortSignal', signal);
     }

@@ -37,6 +37,7 @@ describe('registry/client/registry-client', () => {
     await assert.rejects(settle(client.lock('job', { waitMs: 0 })), { code: 'link-lost' });
     await settle(backend.commit(late[0] ?? assert.fail()));
     assert.ok((await settle(client.lock('job', { waitMs: 0 }))).isHeld);
+    await assert.rejects(settle(client.lock('job', { wait: '0.2s' })), /not granted within 200 ms/);
   });
 
   it('finishes a release after a short outage, and keeps a waiter over a long one', async () => {
