@@ -239,8 +239,9 @@ async function faultOfScalebus(args: readonly string[]): Promise<string | undefi
   await program.run(isNode ? [...args, '--config', '/no/such/file.yaml'] : args);
   const told = terminal.notes.join('\n');
   // These need no node, and only read a file of the reader.
-  if (/^(protocol|product|check|schema)$/.test(args[0] ?? '') && /^$|ENOENT|Cannot find module/.test(told))
+  if (/^(protocol|product|check|schema)$/.test(args[0] ?? '') && /^$|ENOENT|Cannot find module/.test(told)) {
     return undefined;
+  }
   const readsFile = isNode || args[1] === 'try' || args[0] === 'registry';
   return told.includes(reached) || (readsFile && told.includes('ENOENT')) ? undefined : told;
 }
