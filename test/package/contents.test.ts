@@ -28,14 +28,14 @@ describe('the tarball', function tarball() {
     const manifest = readFileSync(join(rootFolder, 'package.json'), 'utf8');
     const entries = Array.from(manifest.matchAll(/"(?:\.\/)?(dist\/[^"]+)"/g), ([, path = '']) => path);
     assert.ok(entries.includes('dist/testing/index.d.cts') && entries.includes('dist/cli/main.js'));
-    assert.ok(entries.includes('dist/schemas/config.json') && entries.includes('dist/schemas/resources.json'));
+    const schemas = ['config', 'resources', 'rule', 'product', 'profile'].map((type) => `dist/schemas/${type}.json`);
     const others = ['docs/guide', 'docs/reference', 'deploy'].flatMap((name) =>
       readdirSync(join(rootFolder, name), { recursive: true, encoding: 'utf8' })
         .filter((path) => /(?:\.(?:md|yaml|json|service)|Dockerfile)$/.test(path))
         .map((path) => `${name}/${path}`),
     );
     assert.deepEqual(
-      [...entries, ...others].filter((path) => !files.includes(path)),
+      [...entries, ...schemas, ...others].filter((path) => !files.includes(path)),
       [],
     );
   });
