@@ -4,16 +4,14 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlink
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { findObstacle, type Release, todayFolder, unpackRelease } from './history.js';
+import { skipBecause } from '../servers/needs.js';
 
 const cache = join(todayFolder, 'node_modules/.cache/scalebus');
 
 /** Skips the tests of a suite, and says why, if the release is not in this clone. */
 export function needRelease(context: Mocha.Context, release: Release): void {
   const obstacle = findObstacle(release);
-  if (obstacle === undefined) return;
-  // oxlint-disable-next-line no-console -- the reason belongs to the report
-  console.log(`    skipped: ${obstacle}`);
-  context.skip();
+  if (obstacle !== undefined) skipBecause(context, obstacle);
 }
 
 /**
