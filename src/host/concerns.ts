@@ -1,0 +1,57 @@
+import { BoundedMap } from '../core/collections/bounded-map.js';
+import { perNode } from './host-of.js';
+
+/** Something about stored data that an operator must know. */
+export interface Concern {
+  /** `stopped`: work does not go on. `lost`: data was given up. `at-risk`: one more failure can lose data. */
+  readonly kind: 'stopped' | 'lost' | 'at-risk';
+  /** What it is about, such as `consumer billing of stream orders`. */
+  readonly subject: string;
+  /** What happened. */
+  readonly message: string;
+  /** What the operator can do. */
+  readonly remedy: string;
+}
+
+/** A concern as a node lists it. */
+export interface RaisedConcern extends Concern {
+  /** When it was first raised, in milliseconds since 1970. */
+  readonly sinceMs: number;
+}
+
+const concernsMax = 200;
+const charactersMax = 500;
+
+/** The open concerns of a node. A log line scrolls away, but these stay until their cause has ended or the node stops. */
+export class Concerns {
+  readonly #clock: { wallMs(): number };
+  /** Each kind has its own limit, so that many risks do not push out one loss. */
+  readonly #open: Readonly<Record<Concern['kind'], BoundedMap<string, RaisedConcern>>> = {
+    stopped: new BoundedMap(concernsMax),
+    lost: new BoundedMap(concernsMax),
+    'at-risk': new BoundedMap(concernsMax),
+  };
+
+  constructor(clock: { wallMs(): number }) {
+    this.#clock = clock;
+  }
+
+  /** Replaces an earlier concern of the same kind and subject. The returned function clears this one, but not one that has replaced it. */
+  raise({ kind, subject, message, remedy }: Concern): () => void {
+    const open = this.#open[kind];
+    const sinceMs = open.get(subject)?.sinceMs ?? this.#clock.wallMs();
+    const raised = { kind, subject, message: message.slice(0, charactersMax), remedy, sinceMs };
+    open.set(subject, raised);
+    return () => {
+      if (open.get(subject) === raised) open.delete(subject);
+    };
+  }
+
+  /** The newest 200 of each kind; what has stopped comes first. */
+  list(): readonly RaisedConcern[] {
+    return Object.values(this.#open).flatMap((open) => Array.from(open, ([, concern]) => concern));
+  }
+}
+
+/** The concerns of a node, for `scalebus status` and the console. */
+export const concernsOf = perNode('concerns', (host) => new Concerns(host.parts.clock));

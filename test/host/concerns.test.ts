@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { type Concern, Concerns } from '../../src/host/concerns.js';
+
+function about(subject: string, kind: Concern['kind'] = 'stopped', message = 'its disk is full'): Concern {
+  return { kind, subject, message, remedy: 'make room' };
+}
+
+describe('the concerns of a node', () => {
+  it('stay until they are cleared', () => {
+    const concerns = new Concerns({ wallMs: () => 7 });
+    const clear = concerns.raise(about('stream a'));
+    assert.deepEqual(concerns.list(), [{ ...about('stream a'), sinceMs: 7 }]);
+    clear();
+    assert.deepEqual(concerns.list(), []);
+  });
+
+  it('keep their first time when they are raised again, and only the last one clears them', () => {
+    let nowMs = 1;
+    const concerns = new Concerns({ wallMs: () => nowMs });
+    const clearFirst = concerns.raise(about('stream a'));
+    nowMs = 2;
+    concerns.raise(about('stream a', 'stopped', 'its disk has failed'));
+    clearFirst();
+    assert.deepEqual(concerns.list(), [{ ...about('stream a', 'stopped', 'its disk has failed'), sinceMs: 1 }]);
+  });
+
+  it('are limited for each kind, so that risks do not push out a loss', () => {
+    const concerns = new Concerns({ wallMs: () => 0 });
+    concerns.raise(about('stream a', 'lost'));
+    for (let index = 0; index < 2000; index++) concerns.raise(about(`stream ${index}`, 'at-risk'));
+    assert.equal(concerns.list().length, 201);
+    assert.equal(concerns.list()[0]?.kind, 'lost');
+  });
+});
