@@ -5,6 +5,14 @@
  * For values that together fit into memory: the one on the log takes 1 GiB of keys and values.
  */
 export interface StateStore {
+  /**
+   * Optional. True when an opening found that stored changes may be missing: any key may be absent, have an older value, or be back after its
+   * deletion. An incomplete end counts too, although a power failure leaves one without losing anything that was synced. It stays true over
+   * restarts until `markRepaired`.
+   */
+  readonly isDamaged?: boolean;
+  /** Optional. Ends `isDamaged`. It is a change like any other: it throws like `write`, and is never stored without the changes before it. */
+  markRepaired?(): void;
   /** The table of this name, the same object each time. Names are 1 to 200 bytes of UTF-8; a table without keys costs nothing. */
   table(name: string): StateTable;
   /** Names of the tables that have keys. */

@@ -2,9 +2,11 @@ import { ByteWriter } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
 import { RecordCursor } from '../machine/record-cursor.js';
+import type { SequenceRange } from '../machine/recovery.js';
 import { readChanges, writeChange } from '../machine/state-change.js';
 import type { Log, LogBatch } from '../log.js';
 import type { StateChange, StateStore, StateTable } from '../state-store.js';
+import { type DamageNote, encodeDamageNote, isNoted, noteKey, noteTable, readDamageNote } from './damage-note.js';
 import { MemoryTable, type TableOwner } from './memory-table.js';
 import { UnstoredChanges } from './unstored-changes.js';
 import { ValueMemory } from './value-memory.js';
@@ -37,9 +39,24 @@ export class LogStateStore implements StateStore, TableOwner {
   static async open(log: Log, logger: Logger): Promise<LogStateStore> {
     const store = new LogStateStore(log, logger);
     const reader = log.read(log.first);
-    while (reader.position < log.end) store.#replay(await reader.next(readBytes));
+    const gaps: SequenceRange[] = [];
+    while (reader.position < log.end) gaps.push(...store.#replay(await reader.next(readBytes)));
     reader.close();
+    const note = store.#note;
+    if (log.loss !== undefined || gaps.some((gap) => !isNoted(note, gap))) await store.#noteDamage(gaps);
     return store;
+  }
+
+  get isDamaged(): boolean {
+    return !this.#note.isRepaired;
+  }
+
+  get #note(): DamageNote {
+    return readDamageNote(this.#tables.get(noteTable)?.get(noteKey));
+  }
+
+  markRepaired(): void {
+    if (this.isDamaged) this.change(noteTable, noteKey, encodeDamageNote({ ...this.#note, isRepaired: true }));
   }
 
   table(name: string): StateTable {
@@ -47,7 +64,7 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   *tables(): Iterable<string> {
-    for (const [name, { size }] of this.#tables) if (size > 0) yield name;
+    for (const [name, { size }] of this.#tables) if (size > 0 && name !== noteTable) yield name;
   }
 
   write(changes: readonly StateChange[]): void {
@@ -142,12 +159,26 @@ export class LogStateStore implements StateStore, TableOwner {
     return table;
   }
 
-  #replay(batches: readonly LogBatch[]): void {
+  /** Returns the records that cannot be read. */
+  #replay(batches: readonly LogBatch[]): readonly SequenceRange[] {
+    const gaps: SequenceRange[] = batches.filter((batch) => batch.kind === 'gap' && batch.reason === 'damaged');
     eachRecord(batches, (sequence, bytes) => {
       if (!readChanges(bytes, (table, key, value) => this.#set(table, key, value, sequence))) {
         this.#logger.error('a record of the state log is malformed', { sequence });
+        gaps.push({ first: sequence, next: sequence + 1 });
       }
     });
+    return gaps;
+  }
+
+  /** The note counts as a change that the log gave up, so no later change reaches the disk without it. */
+  async #noteDamage(gaps: readonly SequenceRange[]): Promise<void> {
+    this.#apply(noteTable, noteKey, encodeDamageNote({ isRepaired: false, gaps }), this.#log.next);
+    try {
+      await this.stored();
+    } catch (cause) {
+      this.#logger.error('the damage of the state log could not be noted yet', { cause });
+    }
   }
 
   /** Begins to clean the log when it has grown enough since the last look. */

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync, writeFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { textToBytes } from '../../../src/core/text.js';
+import type { DataFolder } from '../../../src/io/storage/data-folder.js';
+import { openRealFolder } from './real-folder.js';
+
+describe('a state store with a damaged log', () => {
+  let path: string;
+
+  beforeEach(async () => {
+    path = mkdtempSync(join(tmpdir(), 'scalebus-state-'));
+    await use(async ({ state }) => {
+      for (const key of ['first', 'second', 'third']) {
+        state.table('a').put(key, textToBytes('value'));
+        await state.stored();
+      }
+    });
+  });
+
+  afterEach(() => rmSync(path, { recursive: true }));
+
+  async function use<T>(work: (folder: DataFolder) => T | Promise<T>): Promise<T> {
+    const folder = await openRealFolder(path);
+    try {
+      return await work(folder);
+    } finally {
+      await folder.close();
+    }
+  }
+
+  const isDamaged = (): Promise<boolean> => use(({ state }) => state.isDamaged);
+
+  function spoil(key: string, change: (bytes: Buffer, at: number) => Buffer): void {
+    const folder = join(path, 'logs', '%24state');
+    for (const name of readdirSync(folder)) {
+      const bytes = readFileSync(join(folder, name));
+      if (bytes.includes(key)) writeFileSync(join(folder, name), change(bytes, bytes.indexOf(key)));
+    }
+  }
+
+  it('is not damaged while the log is whole', async () => {
+    assert.equal(await isDamaged(), false);
+  });
+
+  for (const [fault, change] of [
+    ['a wrong byte', overwrite],
+    ['a lost end', (bytes: Buffer, at: number) => bytes.subarray(0, at)],
+  ] as const) {
+    it(`is damaged after ${fault}, over restarts, until it is repaired`, async () => {
+      spoil('second', change);
+      assert.deepEqual([await isDamaged(), await isDamaged()], [true, true]);
+      await use(({ state }) => state.markRepaired());
+      assert.deepEqual(await use(({ state }) => [state.isDamaged, ...state.tables()]), [false, 'a']);
+    });
+  }
+
+  it('notices new damage in front of repaired damage', async () => {
+    spoil('second', overwrite);
+    await use(({ state }) => state.markRepaired());
+    spoil('first', overwrite);
+    assert.equal(await isDamaged(), true);
+  });
+
+  it('stays damaged when cleaning has deleted the damaged file', async () => {
+    spoil('second', overwrite);
+    const [damaged] = readdirSync(join(path, 'logs', '%24state'));
+    await use(async ({ state }) => {
+      while (readdirSync(join(path, 'logs', '%24state')).some((name) => name === damaged)) {
+        state.table('a').put('large', new Uint8Array(0x10_0000));
+        await state.stored();
+      }
+    });
+    assert.equal(await isDamaged(), true);
+  });
+});
+
+function overwrite(bytes: Buffer, at: number): Buffer {
+  return bytes.fill(0, at, at + 1);
+}
