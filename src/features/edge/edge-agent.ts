@@ -49,6 +49,7 @@ export class EdgeAgent {
   #planning: AbortController | undefined;
   #tries = 0;
   #isStopped = false;
+  #isSaveFailing = false;
   #cancelDial: CancelTimer = () => undefined;
   #cancelSave: CancelTimer = () => undefined;
   #cancelShow: CancelTimer = () => undefined;
@@ -255,11 +256,18 @@ export class EdgeAgent {
     if (!this.#isStopped) this.#showLater();
   }
 
+  /** What the disk does not take now is stored in a later period. */
   #save(): void {
-    this.#parts.memory.save(
-      Array.from(this.#upstreams.values(), ({ wanted, log, position }) => ({ wanted, log, position })),
-      this.#answered,
-    );
+    const { memory, logger } = this.#parts;
+    const states = Array.from(this.#upstreams.values(), ({ wanted, log, position }) => ({ wanted, log, position }));
+    try {
+      memory.save(states, this.#answered);
+      this.#isSaveFailing = false;
+    } catch (error) {
+      const text = 'an edge cannot store how far its hub is; it goes on sending and tries again';
+      if (!this.#isSaveFailing) logger.warn(text, { error });
+      this.#isSaveFailing = true;
+    }
   }
 }
 

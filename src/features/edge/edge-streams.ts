@@ -104,16 +104,16 @@ export class StoredPlan {
     return this.#read('plan').filter(isEntry);
   }
 
-  /** `offered` are the streams that the hub knows of; it does not want those that are not in `states`. */
+  /** `offered` are the streams that the hub knows of; it does not want those that are not in `states`. Throws like `StateTable.put`. */
   save(states: readonly SentStreamState[], offered: readonly OfferedStream[]): void {
     const wanted = new Set(states.map(({ log }) => log));
     const known = offered.length > 0 ? offered.map(({ log }) => log) : this.#unwanted;
     this.#unwanted = known.filter((log) => !wanted.has(log));
     const [plan, unwanted] = [JSON.stringify(states), JSON.stringify(this.#unwanted)];
     if (plan + unwanted === this.#last) return;
-    this.#last = plan + unwanted;
     this.#table.put('plan', textToBytes(plan));
     this.#table.put('unwanted', textToBytes(unwanted));
+    this.#last = plan + unwanted;
   }
 
   /** The first record of a log that the hub may still need; `undefined` when it needs none. */

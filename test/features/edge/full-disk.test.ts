@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict';
+import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import { EdgePair } from './edge-pair.js';
+
+/** An edge whose position has changed since it was stored, when its disk becomes full. */
+async function fillDisk(seed: number): Promise<EdgePair> {
+  const pair = new EdgePair(seed);
+  await pair.start();
+  await pair.define('hub', 'all', { sources: [{ edge: '*', stream: 'readings' }] });
+  await pair.define('edge', 'readings', { whenFull: 'refuse' });
+  await pair.cluster.pass(3000);
+  pair.cluster.kill('hub', 'reset');
+  await pair.append('edge', 'readings', [1, 2]);
+  const { faults, names } = pair.cluster.disk('edge');
+  faults.totalBytes = names.usedBytes;
+  await pair.cluster.pass(10_000);
+  await assert.rejects(pair.append('edge', 'readings', ['refused']), { code: 'disk-full' });
+  await pair.startHub();
+  return pair;
+}
+
+describe('an edge with a full disk', () => {
+  it('sends what it has, and records again when there is room', async () => {
+    const pair = await fillDisk(71);
+    await pair.cluster.pass(150_000);
+    assert.deepEqual(await pair.values('hub', 'all'), [1, 2]);
+    pair.cluster.disk('edge').faults.totalBytes = soundDisk().totalBytes;
+    await pair.cluster.pass(15_000);
+    await pair.append('edge', 'readings', [3]);
+    await pair.cluster.pass(3000);
+    assert.deepEqual(await pair.values('hub', 'all'), [1, 2, 3]);
+    await pair.stop();
+  });
+
+  it('stores its position when there is room', async () => {
+    const pair = await fillDisk(72);
+    await pair.cluster.pass(30_000);
+    pair.cluster.disk('edge').faults.totalBytes = soundDisk().totalBytes;
+    await pair.cluster.pass(30_000);
+    for (const name of ['hub', 'edge']) pair.cluster.kill(name, 'reset');
+    await pair.startEdge();
+    assert.equal((await pair.info('edge', 'readings')).upstream?.[0]?.waiting, 0);
+    await pair.stop();
+  });
+});
