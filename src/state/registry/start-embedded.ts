@@ -12,6 +12,7 @@ import type { Secrets } from '../../core/secrets.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
 import type { RegistryHostOptions, Voters } from './node-registry.js';
+import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 
 /** The embedded registry on a running node. */
@@ -41,6 +42,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
       address: parts.address,
       clock,
       logger,
+      concerns: concernsOf(host),
       storage,
       firstVoters,
       acceptDamage,
@@ -94,7 +96,12 @@ class VoterRows {
   }
 
   announce({ group, voters }: VoterStatus): void {
-    if (voters.length === 0) return;
+    if (voters.length === 0) {
+      // The disk was too full for the beginning of a registry. Its row would prevent the next attempt.
+      if (this.#group !== '') this.#table.remove(this.#group);
+      this.#group = '';
+      return;
+    }
     this.#group = group;
     this.#table.set(group, textToBytes(voters.join(' ')));
     this.#checkGroups();

@@ -22,6 +22,8 @@ interface Contact {
   readonly address: string;
   readonly channel: Channel;
   status?: VoterStatus;
+  /** Why this voter does not vote. */
+  fault?: string | undefined;
   /** When the status was last asked for. */
   askedAt: number;
   /** Since when a question has been without any answer. */
@@ -63,6 +65,11 @@ export class LeaderFinder {
 
   get addresses(): readonly string[] {
     return [...new Set([...(this.#newest?.voters ?? []), ...this.#deps.voters()])];
+  }
+
+  /** What the voters that run but do not vote say about the cause. */
+  get faults(): readonly string[] {
+    return [...this.#contacts.values()].flatMap(({ fault }) => fault ?? []);
   }
 
   get isSearching(): boolean {
@@ -146,6 +153,7 @@ export class LeaderFinder {
     for (const answer of answers ?? []) {
       if (this.#contacts.get(contact.address) !== contact) return;
       if (answer.type === 'status') this.#onStatus(contact, answer.status);
+      else if (answer.type === 'error' && answer.id === 0) contact.fault = answer.message;
       else this.#listener.answered(answer);
     }
     if (contact === this.#leader) this.#troubleSince = undefined;
@@ -156,6 +164,7 @@ export class LeaderFinder {
     const oldTerm = old?.status?.term ?? -1;
     const leads = status.role === 'leader';
     contact.status = status;
+    contact.fault = undefined;
     if (leads || status.index > this.index) this.#newest = status;
     if (contact === old) {
       if (!leads || status.term !== oldTerm) this.#drop(contact, status.isolatedMs);

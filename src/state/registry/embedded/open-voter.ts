@@ -30,7 +30,11 @@ export async function openVoter(deps: VoterDeps): Promise<OpenedVoter> {
     const generation = mark.generation + 1;
     // A crash may have ended an earlier attempt.
     if ((await storage.logs.list()).includes(logName(generation))) await storage.logs.remove(logName(generation));
-    return begin(data, new LogDisk(await openLog(storage, generation, 'refuse'), storage.state, generation));
+    const disk = new LogDisk(await openLog(storage, generation, 'refuse'), storage.state, generation);
+    return begin(data, disk).catch(async (failure: unknown) => {
+      await Promise.allSettled([disk.close()]);
+      throw failure;
+    });
   }
 }
 

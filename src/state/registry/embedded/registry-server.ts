@@ -8,9 +8,10 @@ import { Caller } from './caller.js';
 import { type Channel, type ChannelListener, openLocalChannel } from './channel.js';
 import { openVoter } from './open-voter.js';
 import type { VoterDeps } from './voter-deps.js';
-import { readMark } from './voter-disk.js';
+import { probeDisk, readMark } from './voter-disk.js';
 import { VoterDriver } from './voter-driver.js';
 
+const reopenMs = 1000;
 const foundingMs = 200;
 /** It is normal that the other voters start a little later. */
 const foundingQuietMs = 10_000;
@@ -29,6 +30,9 @@ export class RegistryServer {
   #voter: VoterDriver | undefined;
   #opening: Promise<VoterDriver> | undefined;
   #cancelFounding: CancelTimer | undefined;
+  #cancelReopening: CancelTimer | undefined;
+  /** Why the voter does not vote at present. */
+  #fault: { readonly reason: ClusterError; readonly clear: () => void } | undefined;
   #isStopped = false;
 
   readonly dial: VoterDeps['dial'];
@@ -84,6 +88,7 @@ export class RegistryServer {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancelFounding?.();
+    this.#cancelReopening?.();
     await Promise.allSettled([this.#opening]);
     try {
       await this.#voter?.stop();
@@ -141,12 +146,15 @@ export class RegistryServer {
 
   #sendStatus(caller: Caller): void {
     caller.answer({ type: 'status', id: 0, status: this.status });
+    // No call has the id 0, so clients of older releases ignore this.
+    if (this.#fault !== undefined) caller.fail(0, this.#fault.reason);
   }
 
   async #enlist(caller: Caller, id: number): Promise<void> {
     try {
       this.#checkStorage();
       await this.#open();
+      if (this.#fault !== undefined) throw this.#fault.reason;
       this.#sendStatus(caller);
     } catch (error) {
       caller.fail(id, ClusterError.from(error, 'disk-failed'));
@@ -166,12 +174,65 @@ export class RegistryServer {
     if (this.#isStopped) {
       return Promise.reject(new ClusterError('unavailable', `node ${this.#deps.nodeName} is stopping`));
     }
-    this.#opening ??= openVoter(this.#deps).then((opened) => {
-      this.#voter = new VoterDriver(this.#deps, opened, () => this.#changed());
-      this.#changed();
-      return this.#voter;
+    this.#opening ??= this.#openVoter().catch((error: unknown) => {
+      // The next attempt may find room on the disk.
+      this.#opening = undefined;
+      throw error;
     });
     return this.#opening;
+  }
+
+  async #openVoter(): Promise<VoterDriver> {
+    this.#voter = new VoterDriver(this.#deps, await openVoter(this.#deps), {
+      changed: () => this.#changed(),
+      failed: (error) => this.#onFault(error),
+    });
+    if (this.#fault !== undefined) {
+      this.#deps.logger.info('the disk has room, so this node votes in the registry again');
+      this.#fault.clear();
+      this.#fault = undefined;
+    }
+    this.#changed();
+    return this.#voter;
+  }
+
+  #onFault(error: ClusterError): void {
+    const { clock, concerns, logger, nodeName } = this.#deps;
+    if (this.#isStopped) return;
+    const isFull = error.code === 'disk-full';
+    if (isFull) this.#cancelReopening = clock.setTimer(after(clock.now(), reopenMs), () => void this.#reopen());
+    if (this.#fault?.reason.code === error.code) return;
+    const remedy = isFull ? 'free space on its disk, and it goes on by itself' : 'check its disk, and restart it';
+    logger.error(`this node no longer votes in the registry: ${remedy}`, { error });
+    const message = `node ${nodeName} does not vote, because ${isFull ? 'its disk is full' : `it has failed with ${error.code}`}`;
+    this.#fault = {
+      reason: new ClusterError(error.code, `${message}: ${remedy}`),
+      clear: concerns.raise({ kind: 'stopped', subject: `voter ${nodeName}`, message, remedy }),
+    };
+    this.#changed();
+  }
+
+  /** The stopped voter has more in its memory than on its disk. So a new one reads the disk, as after a restart. */
+  async #reopen(): Promise<void> {
+    const { storage } = this.#deps;
+    const opening = (async () => {
+      // A checkpoint that fails half-way would use up the little room that there is.
+      if (storage !== undefined) await probeDisk(storage.state);
+      // Closing can only repeat the error that has stopped the voter.
+      await Promise.allSettled([this.#voter?.stop()]);
+      return this.#openVoter();
+    })();
+    const stopped = this.#opening;
+    this.#opening = opening;
+    try {
+      await opening;
+    } catch (error) {
+      this.#opening = stopped;
+      this.#onFault(ClusterError.from(error, 'disk-failed'));
+      return;
+    }
+    this.#cancelFounding?.();
+    if (this.#voter !== undefined) this.#foundIfFirst(this.#voter);
   }
 
   #changed(): void {
@@ -195,7 +256,7 @@ export class RegistryServer {
   }
 
   async #beFirstVoter(): Promise<void> {
-    const { announced, logger, storage } = this.#deps;
+    const { announced, logger } = this.#deps;
     if (this.#firstVoters.length > 1) this.#checkStorage();
     else if (this.#voter === undefined && announced().length > 0) {
       logger.warn('the cluster has a registry already, so this node uses it and starts no second one', {
@@ -203,7 +264,11 @@ export class RegistryServer {
       });
       return;
     }
-    const voter = await this.#open();
+    this.#foundIfFirst(await this.#open());
+  }
+
+  #foundIfFirst(voter: VoterDriver): void {
+    const { storage } = this.#deps;
     // A voter that began alone and is empty after damage had other voters. They still have the registry.
     if (this.#firstVoters.length === 1 && storage !== undefined && readMark(storage.state).generation > 0) return;
     if (this.#ownAddresses.has(this.#firstVoters[0] ?? '')) {
@@ -214,7 +279,7 @@ export class RegistryServer {
   /** The first of the first voters begins the registry when all of them answer and are empty. So a lost disk never begins a second one. */
   async #found(voter: VoterDriver, warnAt: number): Promise<void> {
     const { clock, announced, logger } = this.#deps;
-    if (voter.machine.log.last > 0) return;
+    if (voter.isStopped || voter.machine.log.last > 0) return;
     const ask = async (address: string): Promise<{ readonly id: string; readonly address: string }> => {
       const status = await askStatus(this.#deps, address);
       if (status instanceof ClusterError) return { id: '', address };

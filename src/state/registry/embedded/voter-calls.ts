@@ -186,8 +186,9 @@ function isWrite(request: Command | Query): boolean {
   return !('subject' in request) || request.type === 'add' || request.type === 'remove';
 }
 
-function outageError({ addresses, index }: LeaderFinder, mayHaveRun: boolean): ClusterError {
-  const todo = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
+function outageError({ addresses, index, faults }: LeaderFinder, mayHaveRun: boolean): ClusterError {
+  const guess = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
+  const todo = faults.length > 0 ? faults.join('; ') : guess;
   const text = `no majority of the voters answers (asked: ${addresses.join(', ')}); ${todo}`;
   if (mayHaveRun) return new ClusterError('link-lost', `the result of the write is unknown: ${text}`);
   return new ClusterError('quorum-lost', text);

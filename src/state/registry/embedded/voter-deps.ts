@@ -1,6 +1,7 @@
 import type { Clock } from '../../../core/clock.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Random } from '../../../core/random.js';
+import type { Concerns } from '../../../host/concerns.js';
 import type { NodeStorage } from '../../../io/storage/api.js';
 import type { DialChannel } from './channel.js';
 
@@ -11,6 +12,7 @@ export interface VoterDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly concerns: Concerns;
   readonly storage: NodeStorage | undefined;
   readonly dial: DialChannel;
   /** Makes an id that no other voter or client has. */

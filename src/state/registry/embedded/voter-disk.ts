@@ -39,6 +39,13 @@ export function readMark(state: StateStore): LogMark {
   return { generation: reader.varint(), end: reader.varint(), voters: reader.varint() };
 }
 
+/** Stores the mark once more, which shows cheaply whether the disk has room. Rejects with `disk-full` or `disk-failed`. */
+export async function probeDisk(state: StateStore): Promise<void> {
+  const table = state.table('registry');
+  table.put('mark', table.get('mark') ?? emptyBytes);
+  await state.stored();
+}
+
 /** A `VoterDisk` on one log. It only appends: an entry that replaces another one is a later record. */
 export class LogDisk implements VoterDisk {
   readonly #log: Log;

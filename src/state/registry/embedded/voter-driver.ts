@@ -1,5 +1,6 @@
 import { must } from '../../../core/assert.js';
 import { after, type CancelTimer } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { defaultRaftRules, type RaftEffects, type RaftSnapshot } from '../machine/raft/raft-effects.js';
 import { type RaftEntry, type Voter, votersToBytes } from '../machine/raft/raft-entry.js';
@@ -23,6 +24,14 @@ const entryOverheadBytes = 256;
 const openCheckpointsMax = 3;
 const { heartbeatMs, electionMs } = defaultRaftRules;
 
+/** What a `VoterDriver` reports. */
+export interface VoterListener {
+  /** This voter begins or ends to serve clients, or the voters have changed. */
+  changed(): void;
+  /** This voter has stopped by itself. Only a new one, opened from the disk, can take its place. */
+  failed(error: ClusterError): void;
+}
+
 /** Runs Raft and the replicated state of one voter, with its disk, timers and channels. */
 export class VoterDriver {
   readonly machine: RaftMachine;
@@ -30,8 +39,7 @@ export class VoterDriver {
   readonly #deps: VoterDeps;
   readonly #disk: VoterDisk;
   readonly #peers: VoterPeers;
-  /** Called when this voter begins or ends to serve clients, and when the voters change. */
-  readonly #onChange: () => void;
+  readonly #listener: VoterListener;
   readonly #own: Pick<VoterData, 'id' | 'group' | 'vote'>;
   #service: LeaderService | undefined;
   #readId = 0;
@@ -44,12 +52,12 @@ export class VoterDriver {
   #isFlushDue = false;
   #isStopped = false;
 
-  constructor(deps: VoterDeps, { data, disk }: OpenedVoter, onChange: () => void) {
+  constructor(deps: VoterDeps, { data, disk }: OpenedVoter, listener: VoterListener) {
     const { id, group, vote, snapshot } = data;
     const { random, clock } = deps;
     this.#deps = deps;
     this.#disk = disk;
-    this.#onChange = onChange;
+    this.#listener = listener;
     this.#own = { id, group, vote };
     this.#peers = new VoterPeers(deps, (bytes, channel) => void this.receive(bytes, channel));
     this.state = snapshot === undefined ? new ReplicatedState() : ReplicatedState.fromSnapshot(snapshot.data);
@@ -204,11 +212,11 @@ export class VoterDriver {
       this.#service = new LeaderService(this.#deps, machine, state, this.#own.group);
       this.#majorityAt = clock.now();
       logger.info('this node leads the registry', { term: machine.term });
-      this.#onChange();
+      this.#listener.changed();
     }
     if (machine.log.voters !== this.#voters) {
       this.#voters = machine.log.voters;
-      this.#onChange();
+      this.#listener.changed();
     }
     // A larger state gets fewer snapshots, so their cost for each write stays the same.
     if (this.#grownBytes > Math.max(snapshotBytes, state.store.bytes)) this.#compact();
@@ -271,13 +279,13 @@ export class VoterDriver {
   #endService(): void {
     if (this.#service === undefined) return;
     this.#service = undefined;
-    this.#onChange();
+    this.#listener.changed();
   }
 
   #fail(error: unknown): void {
     if (this.#isStopped) return;
-    this.#deps.logger.error('this node no longer votes in the registry: check its disk, and restart it', { error });
     this.#halt();
+    this.#listener.failed(ClusterError.from(error, 'internal'));
   }
 
   #halt(): void {

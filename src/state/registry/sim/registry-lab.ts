@@ -5,6 +5,7 @@ import { RegistryClient } from '../client/registry-client.js';
 import { EmbeddedBackend } from '../embedded/embedded-backend.js';
 import { RegistryServer } from '../embedded/registry-server.js';
 import type { VoterDriver } from '../embedded/voter-driver.js';
+import { Concerns } from '../../../host/concerns.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
 import { openDataFolder } from '../../../io/storage/data-folder.js';
 import { seededSecrets } from '../../../testing/sim-cluster.js';
@@ -27,12 +28,15 @@ export class RegistryLab {
   readonly errors: { readonly name: string; readonly message: string; readonly error: unknown }[] = [];
   /** The leader of each term. */
   readonly leaders: Map<number, string> = new Map();
+  /** Of all voters together. */
+  readonly concerns: Concerns;
   readonly #snapshotBytes: number;
   #ids = 0;
 
   constructor(seed: number, voters: number, snapshotBytes = 4000) {
     this.simulator = new Simulator({ seed });
     this.network = new SimNetwork(this.simulator);
+    this.concerns = new Concerns(this.simulator);
     this.channels = new SimChannels(this.network);
     this.firstVoters = Array.from({ length: voters }, (_, index) => `v${index}`);
     this.#snapshotBytes = snapshotBytes;
@@ -80,6 +84,7 @@ export class RegistryLab {
         clock,
         random,
         logger,
+        concerns: this.concerns,
         storage,
         acceptDamage,
         dial: this.channels.dialFrom(name),

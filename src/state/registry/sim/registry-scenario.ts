@@ -2,6 +2,7 @@ import { must } from '../../../core/assert.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
 import { pickRandom, type Random } from '../../../core/random.js';
 import { repeat } from '../client/waiting.js';
+import { soundDisk } from '../../../io/storage/sim/sim-disk.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { RegistryLab } from './registry-lab.js';
 import { RegistryLoad } from './registry-load.js';
@@ -48,6 +49,7 @@ class RegistryRun {
     resets: (voter) => this.#lab.channels.reset(pickRandom(this.#random, [voter, ...clients]), false),
     transfers: (voter) =>
       void this.#lab.servers.get(voter)?.voter?.machine.transfer(this.#lab.network.machine(voter).clock.now()),
+    fullDisks: (voter) => void (this.#lab.network.machine(voter).disk.faults.totalBytes = 1),
     failingDisks: (voter) =>
       void Object.assign(this.#lab.network.machine(voter).disk.faults, { writeFailPercent: 50, syncFailPercent: 50 }),
   };
@@ -137,8 +139,11 @@ class RegistryRun {
     const { network, servers } = this.#lab;
     network.faults.heal();
     for (const name of this.#machines) {
-      Object.assign(network.machine(name).disk.faults, { writeFailPercent: 0, syncFailPercent: 0 });
-      if (servers.get(name)?.voter?.isStopped === true) this.#kill(name, 'power');
+      const { totalBytes } = soundDisk();
+      Object.assign(network.machine(name).disk.faults, { writeFailPercent: 0, syncFailPercent: 0, totalBytes });
+      // After a full disk, a voter must go on without a restart.
+      const isFull = this.#lab.errors.findLast((one) => one.name === name)?.message.includes('free space') === true;
+      if (servers.get(name)?.voter?.isStopped === true && !isFull) this.#kill(name, 'power');
       if (this.#down.delete(name)) this.#start(name);
     }
   }
@@ -151,7 +156,7 @@ class RegistryRun {
   }
 
   #expectDiskFault(name: string, error: unknown): void {
-    if (ClusterError.from(error, 'internal').code !== 'disk-failed') {
+    if (!['disk-failed', 'disk-full'].includes(ClusterError.from(error, 'internal').code)) {
       this.#lab.faults.push(`${name}: ${errorText(error)}`);
     }
   }

@@ -26,6 +26,28 @@ describe('registry/embedded: known bugs', function knownBugs() {
     assert.match(lab.errors[0]?.message ?? '', /no longer votes/);
   });
 
+  for (const voters of [1, 3]) {
+    it(`names the full disks of ${voters} voters, and goes on when they have room`, async () => {
+      const { lab, client, fill } = await startLab(voters);
+      const setDisks = (totalBytes: number): void => {
+        for (const name of lab.firstVoters) lab.network.machine(name).disk.faults.totalBytes = totalBytes;
+      };
+      await fill(3);
+      setDisks(1);
+      await lab.settle(Promise.allSettled([client.put('/full', 'value')]));
+      await lab.simulator.runAsync(20_000);
+      await assert.rejects(lab.settle(client.put('/full', 'value')), /does not vote, because its disk is full/);
+      assert.equal(lab.concerns.list().length, voters);
+      assert.equal(lab.errors.length, voters);
+      setDisks(2 ** 40);
+      await lab.until(() => lab.isSettled);
+      await lab.simulator.runAsync(1000);
+      await lab.settle(client.put('/room', 'value'));
+      assert.equal(await lab.settle(client.get('/k/2')).then((entry) => entry?.path), '/k/2');
+      assert.deepEqual(lab.concerns.list(), []);
+    });
+  }
+
   it('collects no writes without limit at a leader whose disk hangs, and takes it back later', async () => {
     const { lab, client, leader } = await startLab(3);
     const { machine } = must(lab.leader, 'a leader');
