@@ -11,7 +11,7 @@ export interface Problem {
 
 const everyMs = 10_000;
 
-/** What is wrong although all nodes answer: resources that have failed, and bridges without a server. */
+/** What is wrong although all nodes answer: resources that have failed, concerns about stored data, and bridges without a server. */
 export function useModuleProblems({ view, modules }: SessionInfo): readonly Problem[] {
   const has = (area: 'resources' | 'bridges'): boolean =>
     view.includes('cluster') && view.includes(area) && modules.includes(area);
@@ -22,6 +22,12 @@ export function useModuleProblems({ view, modules }: SessionInfo): readonly Prob
       resources
         .filter(({ state }) => state === 'failed')
         .map(({ id }): Problem => ({ tone: 'bad', text: `${id} has failed on ${node}.`, view: 'resources' })),
+    ),
+    ...(reports.data ?? []).flatMap(({ node, concerns = [] }) =>
+      concerns.map(({ kind, subject, message, remedy }): Problem => ({
+        tone: kind === 'at-risk' ? 'warn' : 'bad',
+        text: `${node}, ${subject}: ${message} (${remedy})`,
+      })),
     ),
     ...(bridges.data ?? [])
       .filter(({ state }) => state === 'away' || state === 'connecting')

@@ -3,6 +3,7 @@ import { failure, type Finding, warnUnless } from './finding.js';
 import { judgeMachine, readMachineFacts } from './machine-checks.js';
 import { checkClock } from './network-checks.js';
 import { type NodeCondition, operationsContract } from './operations-contract.js';
+import { type Concern, concernsOf } from '../../host/concerns.js';
 
 /** One wrong clock differs from all others, so a few comparisons find it. */
 const clocksMax = 3;
@@ -30,5 +31,10 @@ export async function examineNode(
       unsettled.join('; ') || 'nothing is being copied',
       'wait before you stop a node',
     ),
+    ...concernsOf({ parts }).list().map(concernToFinding),
   ];
+}
+
+function concernToFinding({ kind, subject, message, remedy }: Concern): Finding {
+  return { check: subject, result: kind === 'at-risk' ? 'warning' : 'failed', text: message, advice: remedy };
 }

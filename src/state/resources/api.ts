@@ -1,6 +1,7 @@
 import type { Unlisten } from '../../core/listeners.js';
 import type { ResourceFile, ResourceKind } from '../../host/resource-kind.js';
 import type { StartupPart } from '../../host/startup.js';
+import type { RaisedConcern } from '../../host/concerns.js';
 
 /** YAML with one or more documents. */
 export interface ResourceSource {
@@ -74,6 +75,8 @@ export interface NodeReport {
   readonly revision: number;
   readonly parts: readonly StartupPart[];
   readonly resources: readonly ResourceState[];
+  /** What has stopped, was lost or is at risk on this node. Absent if there is nothing. It does not change `state`. */
+  readonly concerns?: readonly RaisedConcern[];
 }
 
 /**

@@ -5,6 +5,7 @@ import type { ResourceRunner } from './resource-runner.js';
 import type { NodeReport } from './api.js';
 import type { HostNode } from '../../host/host-node.js';
 import { type ReportQuery, resourceContract } from './operations.js';
+import { concernsOf } from '../../host/concerns.js';
 
 /** Where the report of a node comes from. */
 export interface ReportSources {
@@ -45,7 +46,9 @@ function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: 
   const states = new Set([...parts, ...resources].map(({ state }) => state));
   if (runner.revision < wanted && fault === undefined) states.add('starting');
   const state = (['starting', 'failed'] as const).find((one) => states.has(one)) ?? 'ready';
-  return { node: node.name, state, revision: runner.revision, parts, resources };
+  const report: NodeReport = { node: node.name, state, revision: runner.revision, parts, resources };
+  const concerns = concernsOf(node).list();
+  return concerns.length === 0 ? report : { ...report, concerns };
 }
 
 /** Asks all members at the same time. */

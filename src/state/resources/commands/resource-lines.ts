@@ -36,7 +36,8 @@ export function revisionToLine({ revision, atMs, note, changes }: ResourceRevisi
 }
 
 /** A node, and below it everything that is starting, has failed or has a note. */
-export function reportToLines({ node, state, revision, parts, resources }: NodeReport): readonly string[] {
+export function reportToLines(report: NodeReport): readonly string[] {
+  const { node, state, revision, parts, resources, concerns = [] } = report;
   if (state === 'unused') return [`${node}: runs no resources, because it has no registry or is of an older release`];
   const head =
     state === 'unreachable'
@@ -50,7 +51,11 @@ export function reportToLines({ node, state, revision, parts, resources }: NodeR
     .map(
       (one) => `  ${'id' in one ? one.id : one.name} ${one.state}${one.reason === undefined ? '' : `: ${one.reason}`}`,
     );
-  return [`${node}: ${head}`, ...details];
+  const advice = concerns.flatMap(({ kind, subject, message, remedy }) => [
+    `  ${subject} ${(kind === 'at-risk' ? pc.yellow : pc.red)(kind)}: ${message}`,
+    `    ${remedy}`,
+  ]);
+  return [`${node}: ${head}`, ...details, ...advice];
 }
 
 /** The document with `-` before the lines that go and `+` before those that come. */
