@@ -7,8 +7,9 @@ import { readdirSync, readFileSync } from 'node:fs';
  * - `processes`: whole files that start processes or take long. Their nodes may find each other on loopback.
  * - `package`: tests that install the packed package. They need the registry of npm.
  * - `servers`: tests with servers of other projects.
+ * - `faults`: real nodes are killed, cut off and lose their disks. They need Linux and root.
  */
-export const testSets = ['fast', 'slow', 'processes', 'package', 'servers'] as const;
+export const testSets = ['fast', 'slow', 'processes', 'package', 'servers', 'faults'] as const;
 
 /** The name of a set. */
 export type TestSet = (typeof testSets)[number];
@@ -19,6 +20,7 @@ export const slowMarker = '@slow';
 /** The set of a file's tests, apart from those with the marker. The path begins with `test/`. */
 export function setOfFile(path: string, text: string): TestSet {
   if (path.startsWith('test/servers/')) return 'servers';
+  if (path.startsWith('test/faults/')) return 'faults';
   if (path.startsWith('test/package/') || /\b(?:installedFolder|packInto)\(/.test(text)) return 'package';
   const isSlow = /^test\/(?:integration|bench)\/|\.slow\.test\.ts$/.test(path);
   return isSlow ? 'processes' : 'fast';
