@@ -105,7 +105,7 @@ describe('the logins of an MQTT broker', function logins() {
     });
   }
 
-  it('ask a service, and refuse clients when it fails', async () => {
+  it('ask a service, and close connections without a CONNACK when it fails', async () => {
     const answers: Record<string, object> = {
       anna: { result: 'allow', acl: [{ permission: 'allow', action: 'publish', topic: 'a' }] },
       ben: { result: 'deny' },
@@ -120,10 +120,12 @@ describe('the logins of an MQTT broker', function logins() {
     });
     const { url } = await real.start({ logins: [{ kind: 'http', url: service }, () => ({ kind: 'admitted' })] });
     assert.deepEqual(await publishCodes(await login(url, 'anna'), 'a', 'b'), [0, 0x87]);
-    assert.deepEqual(
-      await Promise.all(['ben', 'cleo', 'dora', 'emil'].map((user) => codeOf(login(url, user)))),
-      [0x86, 0, 0x88, 0x88],
-    );
+    assert.deepEqual(await Promise.all(['ben', 'cleo', 'dora', 'emil'].map((user) => codeOf(login(url, user)))), [
+      0x86,
+      0,
+      'failed',
+      'failed',
+    ]);
   });
 
   it('read users and rules from tables, with names as parameters', async () => {

@@ -30,7 +30,7 @@ describe('the SQL login of an MQTT broker', function sqlLogin() {
       await eventually('the database answers', async () => (await login("o'hara", 'secret')) === 0, 90_000);
       assert.deepEqual([await login("o'hara", 'wrong'), await login('ben', 'secret')], [0x86, 0x86]);
       await server.kill();
-      assert.equal(await login("o'hara", 'secret'), 0x88);
+      assert.equal(await login("o'hara", 'secret'), 'failed');
     });
 
     it(`checks the certificate of ${type} as its address or the option tls say`, async function check() {

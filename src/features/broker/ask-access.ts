@@ -45,7 +45,7 @@ async function ask(
   try {
     return await hook();
   } catch (error) {
-    logger.error('a login failed, so the MQTT client is refused', { clientId, remote, error });
+    logger.error('a login failed, so the MQTT client is not admitted', { clientId, remote, error });
     return failed;
   }
 }

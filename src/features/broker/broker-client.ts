@@ -306,6 +306,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
         if (outcome.kind === 'admitted' && (outcome.user ?? user) === user) {
           this.#send(writeReason('auth', 0, { authMethod: method, ...data }));
           this.#expireAt(outcome.untilMs);
+        } else if (outcome.kind === 'refused' && outcome.reason === 'unavailable') {
+          this.close(codes.busy, 'its login cannot be checked now');
         } else this.close(codes.notAuthorized, 'it did not authenticate again');
       },
     });

@@ -18,6 +18,8 @@ export interface BrokerCounters {
   connected: number;
   /** Clients that were refused. */
   refused: number;
+  /** Connections that were closed without a CONNACK, so that their clients try again. */
+  postponed: number;
   /** Clients that were disconnected by the deny list, or because their account or rights changed. */
   revoked: number;
   /** Connections that had to wait, because their client connects in a loop. */
@@ -81,6 +83,7 @@ export function createBrokerCounters(): BrokerCounters {
     retained: 0,
     connected: 0,
     refused: 0,
+    postponed: 0,
     revoked: 0,
     connectsDelayed: 0,
     throttled: 0,

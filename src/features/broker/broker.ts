@@ -81,7 +81,7 @@ export class Broker implements PacketOwner {
     return this.#clients;
   }
 
-  /** Resolves when the broker can reach all sessions. Clients that come earlier are refused. Rejects with `unavailable` after a minute. */
+  /** Resolves when the broker can reach all sessions. Clients that come earlier must connect again. Rejects with `unavailable` after a minute. */
   whenReady(): Promise<void> {
     const text = 'the MQTT broker cannot reach the other brokers; check the nodes with scalebus members';
     return within(this.#deps.clock, 60_000, this.#parts.cluster.ready, () => new ClusterError('unavailable', text));

@@ -10,6 +10,7 @@ import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
 import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
+import { isPassing } from './gateway/mqtt-reasons.js';
 import { mayPublishOn } from './incoming-messages.js';
 
 /** A connection from its CONNECT to its CONNACK. Afterwards it passes everything on to the client. */
@@ -167,8 +168,14 @@ export class ClientHandshake implements PacketHandlers {
   #refuse(client: RefusedClient, code: number, why: string): void {
     const { counters, log } = this.#context;
     const { level, clientId, properties } = client;
-    counters.refused += 1;
     const facts = { clientId: clientId.slice(0, 200), remote: this.#connection.remote, reason: why };
+    if (isPassing(code)) {
+      counters.postponed += 1;
+      log.warn('an MQTT client cannot be admitted now; it must connect again', facts);
+      this.#connection.end();
+      return;
+    }
+    counters.refused += 1;
     log.warn('an MQTT client was refused', facts);
     const bytesMax = properties?.packetBytesMax ?? Number.POSITIVE_INFINITY;
     // The reason is left out, and at last the answer, if the client does not accept as many bytes.

@@ -85,6 +85,8 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const service = serveBroker(node, broker);
   onStop(() => service.stop());
   onStop(() => broker.stop());
+  // The ports close first, so that clients and load balancers turn to another node.
+  onStop(async () => void (await Promise.all(listeners.map(({ closePort }) => closePort()))));
   await broker.whenReady();
   for (const listener of settings.listeners) {
     listeners.push(await openListener(listener, { parts, settings, files, owner: broker, packetBytesMax }));

@@ -32,6 +32,8 @@ export interface OpenListener {
   readonly url: string;
   /** `host:port` for clients of other nodes; `undefined` if none is known. */
   readonly advertised: string | undefined;
+  /** Accepts no more clients, and keeps those that are connected. */
+  readonly closePort: () => Promise<void>;
   readonly stop: () => Promise<void>;
 }
 
@@ -72,7 +74,14 @@ export async function openListener(listener: ResolvedListener, deps: ListenerDep
   const isReachable = !/^(?:0\.0\.0\.0|::|\/.*)$/.test(address.host) && listener.proxies === undefined;
   const advertised = listener.advertise ?? (isReachable ? labels.address : undefined);
   const stop = (): Promise<void> => server.stop().finally(() => shown.stop());
-  return { scheme, address, url: listenerToUrl(listener, address), advertised, stop };
+  return {
+    scheme,
+    address,
+    url: listenerToUrl(listener, address),
+    advertised,
+    closePort: () => server.closePort(),
+    stop,
+  };
 }
 
 async function createLayers(

@@ -45,14 +45,14 @@ describe('enhanced authentication of a broker', () => {
   });
 
   it('refuses wrong answers, faults of the program, and other packets', async () => {
-    for (const [text, method, code] of [
-      ['wrong', 'echo', '0x86'],
-      ['fail', 'echo', '0x88'],
-      ['ANN', 'other', '0x82'],
+    for (const [text, method, answers] of [
+      ['wrong', 'echo', ['connack 0x86']],
+      ['fail', 'echo', []],
+      ['ANN', 'other', ['connack 0x82']],
     ] as const) {
       const fixture = await new BrokerFixture({ authMethods: { echo } }).start();
       const client = await fixture.connect('ann', named);
-      assert.deepEqual(await client.say(auth(0x18, text, method)), [`connack ${code}`]);
+      assert.deepEqual(await client.say(auth(0x18, text, method)), answers);
       assert.ok(client.closed);
     }
     const fixture = await new BrokerFixture({ authMethods: { echo } }).start();

@@ -10,6 +10,8 @@ export interface MqttCounters {
   overLimit: number;
   /** Clients that were refused by CONNACK. */
   refused: number;
+  /** Connections that were closed without a CONNACK, so that their clients try again. */
+  postponed: number;
   /** Clients that were disconnected because another one came with their client id. */
   takenOver: number;
   /** Connections that were closed because their bytes are not MQTT or break its rules. */
@@ -44,6 +46,7 @@ export function createMqttCounters(): MqttCounters {
     accepted: 0,
     overLimit: 0,
     refused: 0,
+    postponed: 0,
     takenOver: 0,
     malformed: 0,
     tooLarge: 0,

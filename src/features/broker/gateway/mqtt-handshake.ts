@@ -8,7 +8,7 @@ import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
 import { type ConnectRequest, judgeConnect } from './mqtt-connect.js';
 import type { MqttCounters } from './mqtt-counters.js';
 import type { MqttVersion } from './mqtt-packets.js';
-import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
+import { isPassing, type MqttReason, reasonCodes } from './mqtt-reasons.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
 import { whenOverdue } from '../../../core/time/when-overdue.js';
 import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
@@ -129,9 +129,15 @@ export class MqttHandshake implements ChannelOwner {
   #refuse(version: MqttVersion, reason: MqttReason, clientId: string, refusal?: SessionRefusal): void {
     if (this.#isDone) return;
     const { channel, counters, log, remote } = this.#deps;
+    this.#finish();
+    if (isPassing(reasonCodes[reason])) {
+      counters.postponed += 1;
+      log.warn('an MQTT client cannot be admitted now; it must connect again', { clientId, remote, reason });
+      channel.end();
+      return;
+    }
     counters.refused += 1;
     log.warn('an MQTT client was refused', { clientId, remote, reason });
-    this.#finish();
     const properties = withoutUndefined({ serverReference: refusal?.serverReference });
     const connack = writeConnack(version, { sessionPresent: false, code: reasonCodes[reason], properties });
     if (connack !== undefined) channel.send(connack);

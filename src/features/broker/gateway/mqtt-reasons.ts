@@ -28,5 +28,10 @@ export const reasonCodes = {
   'identifier-unsupported': 0xa1,
 };
 
+/** Whether a reason ends by itself. It must not be told in a CONNACK: many clients never connect again after a refusal. */
+export function isPassing(code: number): boolean {
+  return code === codes.unavailable || code === codes.busy;
+}
+
 /** Why the gateway refuses a request or closes a connection. */
 export type MqttReason = keyof typeof reasonCodes;

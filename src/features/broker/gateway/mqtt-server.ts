@@ -109,14 +109,19 @@ export class MqttServer implements NetworkComponent {
     logger.info('mqtt listens', { address: addressToText(server.local) });
   }
 
+  /** Accepts no more connections. Those that have begun stay open. Idempotent. */
+  async closePort(): Promise<void> {
+    await this.#server?.close();
+    for (let waiting = this.#queue.take(); waiting !== undefined; waiting = this.#queue.take()) discard(waiting);
+  }
+
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
   }
 
   async #stop(): Promise<void> {
-    await this.#server?.close();
-    for (let waiting = this.#queue.take(); waiting !== undefined; waiting = this.#queue.take()) discard(waiting);
+    await this.closePort();
     for (const client of this.#clients) client.close('stopping');
     // Connections without a CONNACK get no reason.
     for (const channel of this.#channels) channel.end();

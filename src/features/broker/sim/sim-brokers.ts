@@ -98,6 +98,7 @@ export class SimBrokers {
     const service = serveBroker(node, broker);
     this.#started.set(name, { broker, placement });
     parts.onStop('mqtt broker', async () => {
+      await server.closePort();
       await broker.stop();
       service.stop();
       await server.stop();

@@ -227,7 +227,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual(fixture.owner.takeLog(), ['c1 in', 'c1 says early']);
     });
 
-    it('refuses as the hook says, and when the hook fails', async () => {
+    it('refuses as the hook says, and sends no CONNACK when the hook fails', async () => {
       const answers: (() => Admission)[] = [
         () => ({ kind: 'refused', reason: 'bad-credentials' }),
         () => ({ kind: 'refused', reason: 'not-authorized' }),
@@ -236,19 +236,20 @@ describe('an MQTT listener', () => {
         },
       ];
       for (const [version, codes] of [
-        [4, ['connack 0x4', 'connack 0x5', 'connack 0x3']],
-        [5, ['connack 0x86', 'connack 0x87', 'connack 0x88']],
+        [4, ['connack 0x4', 'connack 0x5', undefined]],
+        [5, ['connack 0x86', 'connack 0x87', undefined]],
       ] as const) {
         for (const [index, expected] of codes.entries()) {
           const authenticate = (): Admission => answers[index]?.() ?? admit;
           const fixture = await new MqttFixture({ authenticate }).start();
           const client = await fixture.connect({ clientId: 'c1', protocolVersion: version });
-          assert.deepEqual([client.take(), client.closed], [[expected], true]);
+          assert.deepEqual([client.take(), client.closed], [expected === undefined ? [] : [expected], true]);
+          assert.equal(fixture.server.counters.postponed, expected === undefined ? 1 : 0);
         }
       }
     });
 
-    it('refuses when the hook answers something else, and takes an allows that throws for a no', async () => {
+    it('closes when the hook answers something else, and takes an allows that throws for a no', async () => {
       const odd: readonly unknown[] = [
         undefined,
         null,
@@ -260,7 +261,7 @@ describe('an MQTT listener', () => {
       for (const answer of odd) {
         const fixture = await new MqttFixture({ authenticate: () => answer as Admission }).start();
         const client = await fixture.connect({ clientId: 'c1', protocolVersion: 5 });
-        assert.deepEqual([client.take(), client.closed], [['connack 0x88'], true]);
+        assert.deepEqual([client.take(), client.closed], [[], true]);
       }
       const allows = (): boolean => {
         throw new Error('the device directory is down');

@@ -110,14 +110,14 @@ describe('the owner of MQTT sessions', () => {
     assert.deepEqual([late.closed, owner.requests[1]?.cancel.cancelled], [true, true]);
   });
 
-  it('that throws refuses the client', async () => {
+  it('that throws closes the connection without a CONNACK', async () => {
     const fixture = new MqttFixture();
     const fail = (): never => {
       throw new Error('the session store is down');
     };
     await fixture.simulator.settle(fixture.server.serve({ onConnect: fail }), 1000);
     const client = await connect(fixture);
-    assert.deepEqual([client.take(), client.closed], [['connack 0x88'], true]);
+    assert.deepEqual([client.take(), client.closed], [[], true]);
   });
 });
 

@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict';
+import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { BrokerFixture } from './broker-fixture.js';
+import { numbers, startBrokers } from './cluster-fixture.js';
+
+describe('an MQTT client that comes at a bad moment', function moments() {
+  this.timeout(120_000);
+
+  for (const protocolVersion of [4, 5] as const) {
+    it(`gets no CONNACK of version ${protocolVersion} from a broker that stops`, async () => {
+      const fixture = await new BrokerFixture().start();
+      await fixture.simulator.settle(fixture.broker.stop(), 5000);
+      const client = await fixture.greet('late', { protocolVersion });
+      const { postponed, refused } = fixture.broker.counters;
+      assert.deepEqual([client.take(), client.closed, postponed, refused], [[], true, 1, 0]);
+    });
+
+    it(`gets no CONNACK of version ${protocolVersion} while the login service is down`, async () => {
+      const fixture = await new BrokerFixture({ authenticate: () => Promise.reject(new Error('down')) }).start();
+      const client = await fixture.greet('early', { protocolVersion });
+      assert.deepEqual([client.take(), client.closed, fixture.broker.counters.postponed], [[], true, 1]);
+    });
+  }
+
+  it('finds the port of a node that stops closed, while its other clients are still connected', async () => {
+    const brokers = await startBrokers();
+    const { cluster } = brokers;
+    const clients = numbers(120).map((clientId) => new SimMqttClient(cluster, { clientId }));
+    for (const client of clients) client.connect('a');
+    await cluster.until(() => clients.every(({ state }) => state === 'connected'));
+    const { counters } = brokers.broker('a');
+    const stopped = cluster.stop('a');
+    await cluster.until(() => counters.clients < 120);
+    const { connections } = cluster.network.machine('clients');
+    await cluster.settle(assert.rejects(connections.dial({ host: 'a', port: 1883 }, { timeoutMs: 500 })));
+    assert.notEqual(counters.clients, 0);
+    await cluster.settle(stopped);
+  });
+});
