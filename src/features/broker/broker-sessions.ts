@@ -34,7 +34,7 @@ export class BrokerSessions {
   readonly #deps: SessionDeps;
   readonly #byId = new Map<string, Connection>();
   readonly #bySlot: readonly Set<OpenCommand>[];
-  /** By connection: opens a session that waits until the other nodes know its filters. */
+  /** By connection: ends a wait of a session, for a will or until the other nodes know its filters. */
   readonly #waits = new Map<string, () => void>();
   #mayWait = true;
 
@@ -61,13 +61,13 @@ export class BrokerSessions {
     const slot = cluster.slotOf(clientId);
     this.#byId.set(id, connection);
     this.#bySlot[slot]?.add(opening);
-    cluster.outbox.post([slot], opening, (answer) => this.#onAnswer(connection, answer, onOpened));
+    cluster.outbox.post([slot], opening, (answer) => this.#awaitWill(connection, answer, onOpened));
   }
 
   /** The broker stops, so sessions no longer wait for other nodes. */
   endWaits(): void {
     this.#mayWait = false;
-    for (const endWait of this.#waits.values()) endWait();
+    for (const connection of this.#waits.keys()) this.#endWait(connection);
   }
 
   /** The connection has ended. With `keepsWill` the slot publishes the will, unless the client comes back in time. */
@@ -92,7 +92,7 @@ export class BrokerSessions {
   }
 
   onUnknown(connection: string): void {
-    this.#waits.get(connection)?.();
+    this.#endWait(connection);
     this.#findEntry(connection)?.recordAgain();
   }
 
@@ -121,7 +121,7 @@ export class BrokerSessions {
 
   onNotice(notice: ConnectionNotice): void {
     const { cluster, counters } = this.#deps;
-    if (notice.kind === 'disconnect') this.#waits.get(notice.connection)?.();
+    if (notice.kind === 'disconnect') this.#endWait(notice.connection);
     const connection = this.#byId.get(notice.connection);
     const entry = connection?.entry;
     if (Array.isArray(entry)) entry.push(notice);
@@ -143,6 +143,26 @@ export class BrokerSessions {
     if (message === undefined || this.deliver(connection, message, terms)) return;
     if (terms.shared !== undefined) share(terms.shared, message, tried);
     else countDropped(counters, this.#byId.has(connection) ? 'not-allowed' : 'not-connected');
+  }
+
+  /** The end of one wait may begin the next one. */
+  #endWait(connection: string): void {
+    while (this.#waits.has(connection)) this.#waits.get(connection)?.();
+  }
+
+  /** Nothing of this connection may overtake the will of the one before it, so its CONNACK waits. */
+  #awaitWill(connection: Connection, answer: Answer, onOpened: OnOpened): void {
+    const {
+      clientId,
+      connection: { id },
+    } = connection.opening;
+    const proceed = (): void => {
+      this.#waits.delete(id);
+      this.#onAnswer(connection, answer, onOpened);
+    };
+    if (answer.kind !== 'opened' || !this.#mayWait) return proceed();
+    const endWait = this.#deps.cluster.wills.wait(clientId, proceed);
+    if (endWait !== undefined) this.#waits.set(id, endWait);
   }
 
   /** A resumed session gets no SUBACK. So its CONNACK and its event `online` wait until QoS 0 messages can reach it. */

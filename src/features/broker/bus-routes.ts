@@ -66,7 +66,7 @@ export class BusRoutes {
     return messageToOptions(message, this.#deps.clock.now()) === undefined ? codes.quota : undefined;
   }
 
-  /** Publishes a message. A message that may be published again has an id. */
+  /** Publishes a message. A message that may be published again has an id. The outcome of such a message waits for the other nodes also at QoS 0, so that nothing overtakes a will. */
   publish(message: Message, id: string | undefined): Outcome {
     const busTopic = findBusTopic(message.topic);
     const options = messageToOptions(message, this.#deps.clock.now());
@@ -76,7 +76,8 @@ export class BusRoutes {
     this.#currentTopic = busTopic;
     this.#reached = 0;
     try {
-      return this.#send(busTopic, message, id === undefined ? options : withMessageId(options, id, message.publisher));
+      if (id === undefined) return this.#send(busTopic, message, options, message.qos > 0);
+      return this.#send(busTopic, message, withMessageId(options, id, message.publisher), true);
     } catch (error) {
       return toCode(error);
     } finally {
@@ -127,14 +128,13 @@ export class BusRoutes {
     this.#intake?.stop();
   }
 
-  #send(busTopic: string, message: Message, options: PublishOptions): Outcome {
+  #send(busTopic: string, message: Message, options: PublishOptions, isConfirmed: boolean): Outcome {
     const { bus, confirm, counters } = this.#deps;
-    const isConfirmed = message.qos > 0;
     const sent =
-      isConfirmed && confirm === 'handled'
+      message.qos > 0 && confirm === 'handled'
         ? undefined
         : bus.forwarding?.publish(busTopic, message.payload, options, isConfirmed);
-    if (sent === undefined) return this.#sendAlone(busTopic, message, options);
+    if (sent === undefined) return this.#sendAlone(busTopic, message, options, isConfirmed);
     if (sent.missing === undefined) return sent.reached + this.#reached > 0 ? codes.success : codes.noSubscribers;
     let outcome = this.#outcomes.get(sent.missing);
     if (outcome === undefined) {
@@ -148,10 +148,10 @@ export class BusRoutes {
   }
 
   /** The general way, with a confirmation of its own. */
-  #sendAlone(busTopic: string, message: Message, options: PublishOptions): Outcome {
+  #sendAlone(busTopic: string, message: Message, options: PublishOptions, isConfirmed: boolean): Outcome {
     const { bus, isAlone, counters } = this.#deps;
-    const waits = this.#deps.confirm === 'handled';
-    if (message.qos === 0 || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {
+    const waits = message.qos > 0 && this.#deps.confirm === 'handled';
+    if (!isConfirmed || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {
       return judge(bus.publish(busTopic, message.payload, options), this.#reached);
     }
     const confirmed = bus.publishConfirmed(

@@ -5,15 +5,17 @@ import type { Random } from '../../../core/random.js';
 import { every } from '../../../core/time/every.js';
 import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
-import type {
-  Answer,
-  ClientSummary,
-  Notice,
-  OfConnection,
-  PeerReply,
-  PeerRequest,
-  SlotCommand,
-  SlotRoute,
+import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import {
+  type Answer,
+  type ClientSummary,
+  done,
+  type Notice,
+  type OfConnection,
+  type PeerReply,
+  type PeerRequest,
+  type SlotCommand,
+  type SlotRoute,
 } from '../machine/slot/commands.js';
 import type { JobRecord } from '../machine/slot/records.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
@@ -25,7 +27,9 @@ import type { ResolvedBrokerLimits } from '../options.js';
 import { type BrokerLinks, BrokerPeers } from './broker-peers.js';
 import { NodeNotices } from './node-notices.js';
 import { OwnedSlots } from './owned-slots.js';
+import { RetainedWrites } from './retained-writes.js';
 import { SlotOutbox } from './slot-outbox.js';
+import { WillWaits } from './will-waits.js';
 
 /** What a broker needs of its node to take part in a cluster. */
 export interface BrokerClusterDeps {
@@ -59,6 +63,8 @@ export class BrokerCluster {
   readonly peers: BrokerPeers;
   readonly outbox: SlotOutbox;
   readonly notices: NodeNotices;
+  readonly wills: WillWaits;
+  readonly retainedWrites: RetainedWrites;
   readonly allSlots: readonly number[];
   /** Resolves when each slot has answered once. Before that, members of shared subscriptions may be unknown. */
   readonly ready: Promise<void> = this.#ready.promise;
@@ -93,6 +99,13 @@ export class BrokerCluster {
     for (let key = 0; keys.size < limits.slots; key += 1) keys.set(this.slotOf(String(key)), String(key));
     const findOwner = (slot: number): string | undefined => placement.explain('mqtt', keys.get(slot) ?? '').owner;
     this.outbox = new SlotOutbox({ clock, peers, source, counters, findOwner });
+    this.retainedWrites = new RetainedWrites(clock, peers);
+    this.wills = new WillWaits({
+      clock,
+      peers,
+      findOwner: (clientId) => findOwner(this.slotOf(clientId)),
+      hasEndedHere: (clientId) => this.#slots.hasEnded(clientId),
+    });
   }
 
   get isReady(): boolean {
@@ -205,9 +218,14 @@ export class BrokerCluster {
 
   #serve(request: PeerRequest, node: string): Promise<PeerReply> {
     if (request.kind === 'commands') return this.#slots.serve(request, node);
+    if (request.kind === 'retained') {
+      return this.retainedWrites.serve(request.slots).then((answer) => ({ confirmed: [], answers: [answer] }));
+    }
     const answers: Answer[] = [];
     if (request.kind === 'notices') this.notices.receive(request, node);
-    else answers.push({ kind: 'clients', clients: request.clients.map((client) => this.#handlers.describe(client)) });
+    else if (request.kind === 'wills') {
+      for (const id of request.clientIds) answers.push(done(this.#slots.hasEnded(id) ? codes.success : codes.busy));
+    } else answers.push({ kind: 'clients', clients: request.clients.map((client) => this.#handlers.describe(client)) });
     return Promise.resolve({ confirmed: [], answers });
   }
 

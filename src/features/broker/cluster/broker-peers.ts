@@ -5,7 +5,13 @@ import type { PeerReply, PeerRequest } from '../machine/slot/commands.js';
 import { decode, encode } from '../machine/slot/layout.js';
 import { replyLayout, requestLayout } from '../machine/slot/peer-wire.js';
 import { ignoringSink } from '../../../cluster/link/machine/ignoring-sink.js';
-import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } from '../../../cluster/link/api.js';
+import {
+  type IncomingStream,
+  type Links,
+  streamErrorCodes,
+  type StreamFault,
+  type StreamSink,
+} from '../../../cluster/link/api.js';
 
 /** The part of the links that a broker uses. */
 export type BrokerLinks = Pick<Links, 'self' | 'findLink' | 'serve'>;
@@ -43,7 +49,7 @@ export class BrokerPeers {
     return node === this.self || this.others.has(node);
   }
 
-  /** Resolves with `undefined` if no reply came; the request may have run then. */
+  /** Resolves with `undefined` if no reply came; the request may have run then. An older broker has no answers to a question that it does not know. */
   ask(node: string, request: PeerRequest): Promise<PeerReply | undefined> {
     if (node === this.self) return this.#serve(request, node);
     return new Promise((resolve) => {
@@ -63,7 +69,11 @@ export class BrokerPeers {
           data: encode(requestLayout, request),
           credit: 1,
         },
-        { ...ignoringSink, onNext: (payload) => end(decode(replyLayout, payload.data())), onFail: () => end() },
+        {
+          ...ignoringSink,
+          onNext: (payload) => end(decode(replyLayout, payload.data())),
+          onFail: (fault) => end(isUnknownQuestion(request, fault) ? { confirmed: [], answers: [] } : undefined),
+        },
       );
       if (typeof stream !== 'object') end();
     });
@@ -78,6 +88,12 @@ export class BrokerPeers {
     }
     return ignoringSink;
   }
+}
+
+function isUnknownQuestion({ kind }: PeerRequest, fault: StreamFault): boolean {
+  return (
+    (kind === 'wills' || kind === 'retained') && fault.kind === 'remote' && fault.code === streamErrorCodes.invalid
+  );
 }
 
 /** A request ends with the message that reaches this size. */

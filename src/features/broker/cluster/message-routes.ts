@@ -103,6 +103,7 @@ export class MessageRoutes {
     if (!message.retain) return queued;
     const own = job && { source: `${job.source} retain`, number: job.number };
     const retained = cluster.ask(message.topic, { kind: 'retain', message: bytes, job: own });
+    cluster.retainedWrites.add(cluster.slotOf(message.topic), retained);
     // Being retained does not mean that somebody has subscribed.
     return joinOutcomes(
       queued,

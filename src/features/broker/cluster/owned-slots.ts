@@ -1,17 +1,20 @@
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
+import { endsInTime } from '../../../core/time/waiting.js';
 import { applyCommands } from '../machine/slot/apply-commands.js';
 import { BrokerSlot } from '../machine/slot/broker-slot.js';
 import type { CommandsRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
 import { slotFormat } from '../machine/slot/layout.js';
-import { type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.js';
+import { type Job, type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
 import { changesToWrites, type SlotEffects } from '../machine/slot/slot-journal.js';
+import { bytesToMessage } from '../machine/slot/stored-message.js';
 import type { PlacedRole, Placement } from '../../../state/placement/api.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import type { NodeNotices } from './node-notices.js';
+import { willMsMax } from './will-waits.js';
 
 /** What the slots of a node need. */
 export interface OwnedSlotsDeps {
@@ -30,6 +33,8 @@ interface Owned {
   readonly index: number;
   readonly slot: BrokerSlot;
   readonly finishedJobs: JobRecord[];
+  /** By client id: how many effects of ended connections are on their way. `undefined` until the stored jobs have begun. */
+  endings: Map<string, number> | undefined;
   /** The last write, until it is confirmed. */
   writing: Promise<boolean> | undefined;
   /** The last route that was written, and the last one that every broker knows. */
@@ -99,6 +104,11 @@ export class OwnedSlots {
     return { confirmed, answers };
   }
 
+  /** True if this node owns the client id, its earlier connections are closed, and their wills are published. */
+  hasEnded(clientId: string): boolean {
+    return this.#find(this.role.slotOf(clientId))?.endings?.has(clientId) === false;
+  }
+
   /** Does what is due, and sweeps one slot. */
   tick(): void {
     const { clock, host } = this.#deps;
@@ -127,7 +137,15 @@ export class OwnedSlots {
     if (index >= this.role.slots || !this.role.isServing(index)) return undefined;
     if (!this.#arrived.delete(index)) return this.#owned.get(index);
     const slot = new BrokerSlot(index, host, this.role.records(index), clock.wallMs());
-    const owned = { index, slot, finishedJobs: [], writing: undefined, route: undefined, knownRoute: undefined };
+    const owned = {
+      index,
+      slot,
+      finishedJobs: [],
+      endings: undefined,
+      writing: undefined,
+      route: undefined,
+      knownRoute: undefined,
+    };
     this.#owned.set(index, owned);
     this.#commit(owned);
     return owned;
@@ -155,6 +173,7 @@ export class OwnedSlots {
         if (owned.writing === writing) owned.writing = undefined;
         if (changes.size > 0 && copies < this.#deps.limits.sessionCopies) this.#deps.counters.storedOnOneNode += 1;
         if (route !== earlier) void this.#announce(owned, route, earlier === undefined);
+        owned.endings ??= new Map();
         if (effects !== undefined) this.#carryOut(owned, effects);
         return true;
       },
@@ -180,19 +199,51 @@ export class OwnedSlots {
   }
 
   #carryOut(owned: Owned, { notices, jobs }: SlotEffects): void {
-    for (const { node, notice } of notices) this.#deps.notices.send(node, notice);
+    for (const { node, notice, holdsBack } of notices) {
+      if (holdsBack === undefined) this.#deps.notices.send(node, notice);
+      else {
+        const arrived = new Promise((resolve) => this.#deps.notices.send(node, notice, resolve));
+        void this.#holdBack(owned, holdsBack, arrived, closeMsMax);
+      }
+    }
     // Otherwise the next owner runs them.
     if (this.#owned.get(owned.index) === owned) for (const job of jobs) void this.#run(owned, job);
   }
 
   async #run(owned: Owned, job: JobRecord): Promise<void> {
-    await this.#deps.runJob(job);
+    const running = this.#deps.runJob(job);
+    const clientId = findEndedClient(job.job);
+    if (clientId !== undefined && !(await this.#holdBack(owned, clientId, running, willMsMax))) {
+      this.#deps.log.warn('the will of an MQTT client is late and may follow messages of its next connection', {
+        clientId: clientId.slice(0, 200),
+      });
+    }
+    await running;
     if (owned.finishedJobs.push(job) > 1) return;
     this.#deps.clock.afterTurn(() => {
       if (this.#find(owned.index) === owned) this.#commit(owned);
     });
   }
+
+  /** The next connection of a client waits for the work. Resolves with false if the time was over first. */
+  async #holdBack({ endings }: Owned, clientId: string, work: Promise<unknown>, msMax: number): Promise<boolean> {
+    endings?.set(clientId, (endings.get(clientId) ?? 0) + 1);
+    const isInTime = await endsInTime(this.#deps.clock, msMax, work);
+    const count = (endings?.get(clientId) ?? 0) - 1;
+    if (count > 0) endings?.set(clientId, count);
+    else endings?.delete(clientId);
+    return isInTime;
+  }
 }
+
+/** The client id, if the job tells of the end of a connection. */
+function findEndedClient(job: Job): string | undefined {
+  if (job.kind === 'offline') return job.clientId;
+  return job.kind === 'publish' && job.willId !== undefined ? bytesToMessage(job.message, 0)?.publisher : undefined;
+}
+
+/** How long a new connection waits until the old one is closed. Short, because clients often move away from a node that has just died. */
+const closeMsMax = 1000;
 
 /** A node may be missing from the brokers this long before its clients count as lost. The list of a new node is not complete at once. */
 const missingMs = 1000;

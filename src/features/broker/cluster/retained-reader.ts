@@ -38,6 +38,7 @@ export class RetainedReader {
     const since = reader === 'subscriber' ? this.#replacedCount : Number.POSITIVE_INFINITY;
     this.#readerCount += 1;
     try {
+      if (reader === 'subscriber') await this.#cluster.retainedWrites.whenStored(this.#possibleSlots(filter));
       const rests = (await this.#findSlots(filter)).map((slot) => ({ slot, after: '' }));
       while (rests.length > 0) {
         const pages = rests.splice(0, pagesMax).map(({ slot, after }) => ({
@@ -76,10 +77,14 @@ export class RetainedReader {
     }
   }
 
+  #possibleSlots(filter: string): readonly number[] {
+    return /[+#]/.test(filter) ? this.#cluster.allSlots : [this.#cluster.slotOf(filter)];
+  }
+
   async #findSlots(filter: string): Promise<readonly number[]> {
-    const cluster = this.#cluster;
-    if (!/[+#]/.test(filter)) return [cluster.slotOf(filter)];
-    const answer = await cluster.outbox.ask(cluster.allSlots, { kind: 'probe', filter });
+    const slots = this.#possibleSlots(filter);
+    if (slots.length === 1) return slots;
+    const answer = await this.#cluster.outbox.ask(slots, { kind: 'probe', filter });
     if (answer.kind !== 'slots') throw unansweredError();
     return answer.slots;
   }

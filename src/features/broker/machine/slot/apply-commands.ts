@@ -63,6 +63,7 @@ function publish(
       continue;
     }
     slot.clients.queues.deliver(session, message, stored, findTerms(session, subscribers, message));
+    if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
     changed.add(slot);
   }
   if (job !== undefined) for (const { journal } of changed) journal.see(job);

@@ -10,6 +10,7 @@ import {
   type GiveCommand,
   type SlotCommand,
 } from './commands.js';
+import { NewSubscribers } from './new-subscribers.js';
 import { keyMarks, type Serial } from './records.js';
 import { hasSession, SlotClients } from './slot-clients.js';
 import type { SlotHost } from './slot-host.js';
@@ -23,6 +24,7 @@ export class BrokerSlot {
   readonly journal: SlotJournal;
   readonly clients: SlotClients;
   readonly retained: SlotRetained;
+  readonly newSubscribers: NewSubscribers = new NewSubscribers();
 
   constructor(index: number, host: SlotHost, records: Iterable<readonly [string, Uint8Array]>, wallMs: number) {
     this.journal = new SlotJournal(index, host);
@@ -51,6 +53,7 @@ export class BrokerSlot {
   sweep(): void {
     this.journal.sweep();
     this.retained.sweep();
+    this.newSubscribers.sweep(this.journal.now);
     for (const { session } of this.clients.all.values()) {
       if (session !== undefined) this.clients.queues.dropOld(session);
     }
@@ -90,8 +93,10 @@ export class BrokerSlot {
     if (command.kind === 'release') {
       return session.closeIncoming(command.packetId) ? codes.success : codes.packetIdUnknown;
     }
-    if (command.kind === 'subscribe') clients.subscriptions.add(client, session, command.subscription);
-    else if (command.kind === 'unsubscribe') clients.subscriptions.delete(client, command.text);
+    if (command.kind === 'subscribe') {
+      clients.subscriptions.add(client, session, command.subscription);
+      if (client.record.isStored) this.newSubscribers.onSubscribe(client.clientId, journal.now);
+    } else if (command.kind === 'unsubscribe') clients.subscriptions.delete(client, command.text);
     else acknowledge(session, command, journal);
     return codes.success;
   }
@@ -126,7 +131,7 @@ export class BrokerSlot {
         return codes.success;
       }
       terms = memberTerms(subscription, message);
-    }
+    } else if (given.retain && this.newSubscribers.isReplaced(clientId, message.topic)) return codes.success;
     if (client === undefined) return codes.noSubscribers;
     const { isStored, state, connection } = client.record;
     if (isStored && terms.qos > 0) {

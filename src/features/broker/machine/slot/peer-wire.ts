@@ -102,6 +102,8 @@ export const requestLayout: Layout<PeerRequest> = kinds<PeerRequest>({
   },
   notices: { source: text, number: whole, notices: list(notice) },
   describe: { clients },
+  wills: { clientIds: list(text) },
+  retained: { slots: list(whole) },
 });
 
 /** A reply on a link. */

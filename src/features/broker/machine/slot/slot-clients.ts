@@ -81,7 +81,7 @@ export class SlotClients {
   disconnect(client: SlotClient, why: 'taken-over' | 'kicked' | 'lost'): void {
     const { connection, state } = client.record;
     if (state !== 'connected') return;
-    this.#journal.notify(connection.node, { kind: 'disconnect', connection: connection.id, why });
+    this.#journal.notify(connection.node, { kind: 'disconnect', connection: connection.id, why }, client.clientId);
     if (why === 'lost') this.#journal.addJob({ kind: 'offline', clientId: client.clientId, connection });
     this.close(client, { state: why === 'lost' ? 'lost' : 'away' });
   }

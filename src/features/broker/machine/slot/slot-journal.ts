@@ -7,7 +7,8 @@ import type { SlotHost } from './slot-host.js';
 /** What a slot has done. The driver MUST store the changes in one step, and act on the rest only when they are confirmed. */
 export interface SlotEffects {
   readonly changes: Map<string, Uint8Array | undefined>;
-  readonly notices: { readonly node: string; readonly notice: Notice }[];
+  /** `holdsBack`: the next connection of this client id waits until the notice has arrived. */
+  readonly notices: { readonly node: string; readonly notice: Notice; readonly holdsBack?: string | undefined }[];
   readonly jobs: JobRecord[];
 }
 
@@ -65,8 +66,8 @@ export class SlotJournal {
     this.#open().changes.set(key, value);
   }
 
-  notify(node: string, notice: Notice): void {
-    this.#open().notices.push({ node, notice });
+  notify(node: string, notice: Notice, holdsBack?: string): void {
+    this.#open().notices.push({ node, notice, holdsBack });
   }
 
   /** A number that is higher than all earlier ones of the slot. It follows the time in microseconds, so that it also orders two sides of a partition. */

@@ -1,0 +1,158 @@
+import assert from 'node:assert/strict';
+import type { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { connect, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
+
+function slowDown({ cluster }: SimBrokers, from: string, to: string, delayMs: number): void {
+  cluster.network.faults.setEdge(from, to, { delayMinMs: delayMs, delayMaxMs: delayMs });
+}
+
+/** A client id or a topic that a node owns. */
+function keyOf(brokers: SimBrokers, owner: string, prefix: string, copy?: string): string {
+  const key = numbers(200)
+    .map((number) => prefix + number)
+    .find((one) => brokers.placeOf(one).owner === owner && [undefined, brokers.placeOf(one).copy].includes(copy));
+  assert.ok(key !== undefined);
+  return key;
+}
+
+/** The last payload of each topic. */
+function lastValues({ messages }: SimMqttClient): string[] {
+  return [...new Map(messages.map(({ topic, payload }) => [topic, payload.toString()])).values()];
+}
+
+/** Connects a device that says "online" right after its CONNACK. */
+async function comeOnline({ cluster }: SimBrokers, node: string, options: SimClientOptions): Promise<SimMqttClient> {
+  const device = new SimMqttClient(cluster, options);
+  device.connect(node);
+  await cluster.until(() => device.state === 'connected');
+  device.publish(options.will?.topic ?? '', 'online', options.will?.qos ?? 0, { retain: true });
+  return device;
+}
+
+function deviceOf(clientId: string, topic: string, qos: 0 | 1 = 1): SimClientOptions {
+  return { clientId, clean: true, will: { topic, payload: 'offline', qos, retain: true } };
+}
+
+async function readRetained(brokers: SimBrokers, node: string): Promise<string[]> {
+  const reader = await connect(brokers, node, { clientId: 'reader', clean: true, filters: ['state/#'] });
+  await brokers.cluster.pass(1000);
+  return lastValues(reader);
+}
+
+describe('a will in a cluster', function wills() {
+  this.timeout(120_000);
+
+  for (const qos of [0, 1] as const) {
+    for (const how of ['a takeover', 'a broken connection'] as const) {
+      it(`comes before the next connection after ${how}, at QoS ${qos}`, async () => {
+        const brokers = await startBrokers({ slots: 32 });
+        const options = deviceOf(keyOf(brokers, 'a', 'plug', 'b'), keyOf(brokers, 'c', 'state/'), qos);
+        const watcher = await connect(brokers, 'c', { clientId: 'watcher', clean: true, filters: ['state/#'] });
+        const first = await comeOnline(brokers, 'a', options);
+        await brokers.cluster.pass(100);
+        slowDown(brokers, 'a', 'c', 50);
+        if (how === 'a broken connection') first.drop();
+        await comeOnline(brokers, 'b', options);
+        await brokers.cluster.pass(1000);
+        assert.deepEqual(watcher.payloads, ['online', 'offline', 'online']);
+        assert.deepEqual(await readRetained(brokers, 'b'), ['online']);
+      });
+    }
+  }
+
+  it('reaches a subscriber on a slow node first, also if nobody stores it', async () => {
+    const brokers = await startBrokers({ slots: 32 });
+    const will = { topic: 'state', payload: 'offline', qos: 0, retain: false } as const;
+    const options = { clientId: keyOf(brokers, 'a', 'plug', 'b'), clean: true, will };
+    const watcher = await connect(brokers, 'c', { clientId: 'watcher', clean: true, filters: ['state'] });
+    await connect(brokers, 'a', options);
+    slowDown(brokers, 'a', 'c', 50);
+    await comeOnline(brokers, 'b', options);
+    await brokers.cluster.pass(1000);
+    assert.deepEqual(watcher.payloads, ['offline', 'online']);
+  });
+
+  for (const how of ['reset', 'silent'] as const) {
+    it(`comes before the next connection after the death of its node (${how})`, async () => {
+      const brokers = await startBrokers({ slots: 32 });
+      const all = numbers(20).map((number) => deviceOf(`plug${number}`, `state/${number}`));
+      const watcher = await connect(brokers, 'c', { clientId: 'watcher', clean: true, filters: ['state/#'] });
+      for (const options of all) await comeOnline(brokers, 'a', options);
+      await brokers.cluster.pass(100);
+      brokers.cluster.kill('a', how);
+      slowDown(brokers, 'c', 'b', 20);
+      const away = new Map(all.map((options) => [new SimMqttClient(brokers.cluster, options), options.will?.topic]));
+      while (away.size > 0) {
+        for (const [device, topic = ''] of away) {
+          if (device.state === 'away') device.connect('b');
+          if (device.state !== 'connected') continue;
+          device.publish(topic, 'online', 0, { retain: true });
+          away.delete(device);
+        }
+        await brokers.cluster.until(
+          () => away.size === 0 || [...away.keys()].some(({ state }) => state !== 'connecting'),
+        );
+      }
+      await brokers.cluster.pass(15_000);
+      const online = all.map(() => 'online');
+      assert.deepEqual([lastValues(watcher), await readRetained(brokers, 'c')], [online, online]);
+    });
+  }
+
+  it('follows the end of the old connection, so offline is published before online', async () => {
+    const brokers = await startBrokers({ slots: 32 });
+    const clientId = keyOf(brokers, 'a', 'plug', 'b');
+    const events: unknown[] = [];
+    const { bus } = brokers.cluster.node('b');
+    bus.subscribe(`/mqtt-client/${clientId}/{event}`, ({ captures }) => void events.push(captures['event']));
+    await connect(brokers, 'c', { clientId });
+    slowDown(brokers, 'a', 'c', 50);
+    await connect(brokers, 'b', { clientId });
+    assert.deepEqual(events, ['online', 'offline', 'online']);
+  });
+
+  it('holds back no client for long because its old node is silent', async () => {
+    const brokers = await startBrokers({ slots: 32 });
+    const client = await connect(brokers, 'c', { clientId: keyOf(brokers, 'a', 'plug', 'b') });
+    brokers.cluster.kill('c', 'silent');
+    client.connect('b');
+    await brokers.cluster.pass(1200);
+    assert.equal(client.state, 'connected');
+  });
+});
+
+describe('a retained value in a cluster that changes while a client subscribes', function changes() {
+  this.timeout(120_000);
+
+  for (const clean of [true, false]) {
+    for (const filter of ['the topic', 'a wildcard'] as const) {
+      it(`ends as the last value, for ${filter} with clean: ${clean}`, async () => {
+        const brokers = await startBrokers({ slots: 32 });
+        const { cluster } = brokers;
+        const publisher = await connect(brokers, 'a', { clientId: 'publisher', clean: true });
+        const got: string[] = [];
+        slowDown(brokers, 'a', 'c', 8);
+        for (const step of numbers(60).map(Number)) {
+          const topic = keyOf(brokers, nodes[step % 3] ?? '', `door/${step}/`);
+          const filters = [filter === 'the topic' ? topic : `door/${step}/+`];
+          const subscriber = new SimMqttClient(cluster, { clientId: `subscriber${step}`, clean, filters });
+          publisher.publish(topic, 'closed', 1, { retain: true });
+          await cluster.until(() => publisher.openCount === 0);
+          subscriber.connect(otherNode('a', step % 2 === 0 ? 'b' : 'c'));
+          await cluster.pass(step / 2);
+          for (const value of ['unlocked', 'opening', 'open']) {
+            publisher.publish(topic, value, 1, { retain: true });
+            await cluster.pass(1);
+          }
+          await cluster.pass(300);
+          got.push(...lastValues(subscriber));
+        }
+        assert.deepEqual(
+          got,
+          numbers(60).map(() => 'open'),
+        );
+      });
+    }
+  }
+});
