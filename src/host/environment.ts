@@ -53,6 +53,8 @@ export interface NodeEnvironment {
 export interface OpenStorage extends NodeStorage {
   /** Only a data folder has it. */
   readonly pause?: () => FolderPause;
+  /** What the opening has found to be missing in the state. */
+  readonly loss?: string | undefined;
   close(): Promise<void>;
 }
 

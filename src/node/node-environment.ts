@@ -9,6 +9,7 @@ import type { Connections } from '../io/transport/connections.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import { chooseLogger } from '../io/nodejs/choose-logger.js';
+import { readFolderName } from '../io/nodejs/folder-name.js';
 import { NodeCipher } from '../io/nodejs/node-cipher.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
 import { NodeResolver } from '../io/nodejs/node-resolver.js';
@@ -59,14 +60,14 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
       return { memoryBytes: process.memoryUsage.rss(), cpuMs: (user + system) / 1000, upMs: process.uptime() * 1000 };
     },
     publicHost: (seeds) => findPublicHost(seeds, hostSources(logger)),
-    ...chooseStorage(given, { clock, logger, metrics }),
+    ...chooseStorage(given, { clock, logger, metrics, nodeName: options.name }),
   };
 }
 
 /** The module for files is loaded only by nodes that keep something. */
 function chooseStorage(
   { data, storage }: NodeOptions,
-  parts: { readonly clock: Clock; readonly logger: Logger; readonly metrics: Metrics },
+  parts: { readonly clock: Clock; readonly logger: Logger; readonly metrics: Metrics; readonly nodeName: string },
 ): Pick<NodeEnvironment, 'openStorage'> {
   if (storage !== undefined) {
     // The program closes its own.
@@ -108,7 +109,8 @@ function chooseMetrics(given: Metrics | undefined, logger: Logger): Metrics {
 export function createOptionSources(): OptionSources {
   const secrets = new NodeSecrets();
   return {
-    defaultName: () =>
+    defaultName: (data) =>
+      (data === undefined ? undefined : readFolderName(data)) ??
       `node-${Array.from(secrets.randomBytes(4), (byte) => byte.toString(16).padStart(2, '0')).join('')}`,
     hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
   };

@@ -8,6 +8,7 @@ import { type MembersEvent, membersStream, partitionStream } from '../cluster/me
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import { CancelSource } from '../core/cancel.js';
 import { ClusterError, withoutCode } from '../core/errors.js';
+import { concernsOf } from '../host/concerns.js';
 import type { NodeEnvironment, OpenStorage } from '../host/environment.js';
 import type { FeatureHost } from '../host/feature.js';
 import type { NodeState } from '../host/host-node.js';
@@ -158,6 +159,7 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
     try {
       // First, so that two nodes with one folder never meet in the cluster.
       this.#storage = await this.environment.openStorage?.();
+      this.#reportLoss(this.#storage?.loss);
       const parts = await startParts(this.environment, this.options, this.stopAsked);
       this.#parts = parts;
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
@@ -168,12 +170,22 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
     } catch (error) {
       await this.#abandon();
       this.#state = 'stopped';
-      throw error;
+      throw this.options.data === undefined ? error : withFolderAdvice(error);
     }
     // `stop()` takes the parts down.
     if (this.stopAsked.cancelled) throw new ClusterError('stopped', `node ${this.name} was stopped while it started`);
     this.#state = 'running';
     for (const { onRunning } of features) onRunning?.(this);
+  }
+
+  #reportLoss(loss: string | undefined): void {
+    if (loss === undefined) return;
+    concernsOf(this).raise({
+      kind: 'lost',
+      subject: `stored state of node ${this.name}`,
+      message: `${loss}, so changes that no other node has are lost`,
+      remedy: 'check the disk of this node',
+    });
   }
 
   /** Closes what a failed start had opened. The caller gets the reason of the start; an error in here is logged. */
@@ -238,4 +250,11 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
     const { membership, rpc } = this.running();
     return new TaggedMembers(membership, rpc);
   }
+}
+
+/** Who has given no name does not expect that it is taken. */
+function withFolderAdvice(error: unknown): unknown {
+  if (!(error instanceof ClusterError) || error.code !== 'name-taken') return error;
+  const advice = 'A node without a given name takes the one in its data folder, also if that folder is a copy';
+  return new ClusterError(error.code, `${withoutCode(error.message)}. ${advice}`, { details: error.details });
 }

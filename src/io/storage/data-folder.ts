@@ -12,6 +12,7 @@ import type { Secrets } from '../../core/secrets.js';
 import { DiskWatch } from './disk-watch.js';
 import { LogStore } from './log-store.js';
 import { readWindow } from './read-window.js';
+import { LengthMark, readLengthMark } from './state/length-mark.js';
 import { LogStateStore, stateFileBytes } from './state/log-state-store.js';
 import { type FolderPause, SnapshotFiles } from './snapshot-files.js';
 import { StorageMetrics } from './storage-metrics.js';
@@ -25,6 +26,8 @@ export interface DataFolderParts {
   readonly metrics: Metrics;
   readonly secrets: Pick<Secrets, 'randomBytes'>;
   readonly checksum: Checksum;
+  /** The node that opens the folder. The folder remembers it. */
+  readonly nodeName?: string;
 }
 
 /** The format of the folder as a whole: which files are where. The logs in it have versions of their own. */
@@ -34,10 +37,19 @@ export const folderFormat = 1;
 export interface DataFolder {
   readonly logs: LogStore;
   readonly state: LogStateStore;
+  /** What the opening has found to be missing in the state. */
+  readonly loss: string | undefined;
   /** Holds all writes back, for a backup. */
   readonly pause: () => FolderPause;
   /** Stores everything and lets another process have the folder. */
   close(): Promise<void>;
+}
+
+/** What the format file says. */
+interface FolderSign {
+  readonly format: number;
+  readonly writtenBy: string;
+  readonly node: string | undefined;
 }
 
 /** Locks and opens a data folder, and makes it if it is new. Rejects with `in-use`, `incompatible`, `disk-full` or `disk-failed`. */
@@ -45,7 +57,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
   const files = new SnapshotFiles(parts.files);
   const unlock = await files.lock();
   try {
-    await checkFormat(files);
+    await checkFormat(files, parts);
     const metrics = new StorageMetrics(parts.metrics);
     const disk = new DiskWatch(files, parts.logger, metrics);
     await disk.look();
@@ -58,18 +70,29 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
       gate: new SyncGate(),
       newId: () => bytesToHex(parts.secrets.randomBytes(16), 0, 16),
     });
-    const state = await openState(logs, parts.logger);
-    return { logs, state, pause: () => files.pause(), close: () => closeFolder(logs, state, unlock) };
+    const { state, mark } = await openState(logs, { ...parts, files });
+    const close = (): Promise<void> => mark.stop().then(() => closeFolder(logs, state, unlock));
+    return { logs, state, loss: state.loss, pause: () => files.pause(), close };
   } catch (error) {
     await unlock();
     throw error;
   }
 }
 
-async function openState(logs: LogStore, logger: Logger): Promise<LogStateStore> {
+async function openState(
+  logs: LogStore,
+  { files, clock, logger }: DataFolderParts,
+): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark }> {
   try {
     const log = await logs.open('$state', { damage: 'cut', fileBytes: stateFileBytes });
-    return await LogStateStore.open(log, logger);
+    const reached = await readLengthMark(files);
+    const state = await LogStateStore.open(log, logger, reached);
+    const mark = new LengthMark({ files, clock, logger, log, state }, reached);
+    if (state.loss !== undefined) {
+      logger.error('the stored state of this node is damaged: check the disk', { damage: state.loss });
+      await mark.mark();
+    }
+    return { state, mark };
   } catch (error) {
     await logs.close();
     throw error;
@@ -89,28 +112,46 @@ async function settled(step: Promise<void>): Promise<PromiseSettledResult<void>>
 }
 
 /** Refuses a folder of a newer release, and signs a new one. */
-async function checkFormat(files: Files): Promise<void> {
+async function checkFormat(files: Files, parts: DataFolderParts): Promise<void> {
   const isKnown = (await files.list('')).some(({ name }) => name === formatFile);
-  if (!isKnown) await sign(files);
+  if (!isKnown) await sign(files, { format: folderFormat, writtenBy: packageVersion, node: parts.nodeName });
   // Each time: a power failure during the first start can keep the format file and lose this folder.
   await files.makeFolder('logs');
   // Logs sync names in their folders, not in this one; and a process that made it may have ended before it did.
   await files.syncFolder('');
   if (!isKnown) return;
-  const { format, writtenBy } = await readFormat(files);
-  if (format <= folderFormat) return;
+  const found = await readFormat(files);
+  const { format, writtenBy } = found;
+  if (format <= folderFormat) return rememberName(files, found, parts);
   const text = `the data folder has format ${format}, written by scalebus ${writtenBy}; this is ${packageVersion}: use a newer release`;
   throw new ClusterError('incompatible', text, { details: { format, writtenBy } });
 }
 
-async function readFormat(files: Files): Promise<{ readonly format: number; readonly writtenBy: string }> {
+async function rememberName(files: Files, found: FolderSign, { nodeName, logger }: DataFolderParts): Promise<void> {
+  if (nodeName === undefined || nodeName === found.node) return;
+  if (found.node !== undefined) {
+    const text =
+      'this data folder belonged to a node of another name: strict data whose holders are all renamed does not answer until one has its old name again';
+    logger.warn(text, { oldName: found.node });
+  }
+  try {
+    await sign(files, { ...found, node: nodeName });
+    await files.syncFolder('');
+  } catch (cause) {
+    // A node must start on a full disk, so that it can delete.
+    logger.warn('the data folder could not note the name of this node: give the name at the next start', { cause });
+  }
+}
+
+async function readFormat(files: Files): Promise<FolderSign> {
   const file = await files.open(formatFile, 'read');
   try {
     const text: unknown = JSON.parse(bytesToText(await readWindow(file, 0, 4096)));
     if (typeof text !== 'object' || text === null) throw new TypeError('no object');
     const [format, writtenBy] = [Reflect.get(text, 'format') as unknown, Reflect.get(text, 'writtenBy') as unknown];
     if (typeof format !== 'number') throw new TypeError('no format');
-    return { format, writtenBy: String(writtenBy) };
+    const node: unknown = Reflect.get(text, 'node');
+    return { format, writtenBy: String(writtenBy), node: typeof node === 'string' ? node : undefined };
   } catch (cause) {
     throw new ClusterError(
       'damaged',
@@ -123,12 +164,12 @@ async function readFormat(files: Files): Promise<{ readonly format: number; read
 }
 
 /** Written beside and renamed: a power failure leaves either no sign or a whole one. */
-async function sign(files: Files): Promise<void> {
+async function sign(files: Files, content: FolderSign): Promise<void> {
   const draft = `${formatFile}.new`;
   await files.remove(draft);
   const file = await files.open(draft, 'create');
   try {
-    await file.write([textToBytes(`${JSON.stringify({ format: folderFormat, writtenBy: packageVersion })}\n`)], 0);
+    await file.write([textToBytes(`${JSON.stringify(content)}\n`)], 0);
     await file.sync();
   } finally {
     await file.close();

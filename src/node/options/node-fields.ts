@@ -103,8 +103,8 @@ export const linkTlsFields = fields({
 /** The options of `createNode`. */
 export const nodeFields = fields({
   /**
-   * The name of the node: 1 to 63 letters, digits, `.`, `_` or `-`. It must be unique in the cluster. A node with a random name is a new member
-   * after each restart, so give a name to every node that restarts. @defaultValue `node-` and a random text
+   * The name of the node: 1 to 63 letters, digits, `.`, `_` or `-`. It must be unique in the cluster. A data folder remembers it for the next
+   * start. Without a name and a folder, a node is a new member after each restart. @defaultValue the name in the data folder, or `node-` and a random text
    */
   name: having(nodeName, { flag: '--name <NAME>', variable: 'SCALEBUS_NAME', about: 'unique name of the node' }),
   /**

@@ -44,8 +44,8 @@ export interface ResolvedNodeOptions extends Omit<
 
 /** What the check of options takes from the machine. */
 export interface OptionSources extends KeySources {
-  /** Creates a name for a node without one. */
-  readonly defaultName: () => string;
+  /** The name of a node without a given one: the one that its data folder remembers, or a new one. */
+  readonly defaultName: (data: string | undefined) => string;
 }
 
 /** Checks the options and fills in the defaults. Throws `invalid-options` or `insecure-address`, with the option and what to give. */
@@ -60,7 +60,7 @@ export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): 
     edge,
     awakeMax,
     profile = local(),
-    name = sources.defaultName(),
+    name = sources.defaultName(given.data),
     ...options
   } = given;
   const { host = profile.host, tls, insecure, exposeStacks, acceptedKeys = [] } = options;

@@ -16,10 +16,13 @@ import { Supervisor } from './supervisor.js';
 /** Runs this program again in several processes, until the signal aborts. Rejects if one of them fails before all are ready. */
 export async function supervise(processes: number | 'auto', options: NodeOptions, signal: AbortSignal): Promise<void> {
   const count = countProcesses(processes);
-  const { name: group } = resolveNodeOptions(options, createOptionSources());
+  const sources = createOptionSources();
+  // The first process has the name of the group.
+  const defaultName = (data: string | undefined): string => sources.defaultName(data && join(data, '1'));
+  const { name: group } = resolveNodeOptions(options, { ...sources, defaultName });
   const logger = chooseLogger(options.logger, group);
   checkOptions(options, count, logger);
-  resolveNodeOptions(toProcessOptions(options, { number: count, group, seeds: [] }), createOptionSources());
+  resolveNodeOptions(toProcessOptions(options, { number: count, group, seeds: [] }), sources);
   if (signal.aborted) return;
   const sockets = mkdtempSync(join(tmpdir(), 'scalebus-'));
   const shared = {

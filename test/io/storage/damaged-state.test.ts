@@ -56,6 +56,12 @@ describe('a state store with a damaged log', () => {
     });
   }
 
+  it('is damaged when its last file is gone, and says so once', async () => {
+    rmSync(join(path, 'logs', '%24state'), { recursive: true });
+    assert.equal(await use(({ loss }) => loss), 'records 1 to 3 of the state log cannot be read');
+    assert.deepEqual(await use(({ loss, state }) => [loss, state.isDamaged]), [undefined, true]);
+  });
+
   it('notices new damage in front of repaired damage', async () => {
     spoil('second', overwrite);
     await use(({ state }) => state.markRepaired());

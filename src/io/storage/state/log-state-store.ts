@@ -28,6 +28,7 @@ export class LogStateStore implements StateStore, TableOwner {
   #liveBytes = 0;
   #writtenBytes = 0;
   #cleaning: Promise<void> | undefined;
+  #loss: string | undefined;
   #isClosed = false;
 
   private constructor(log: Log, logger: Logger) {
@@ -35,16 +36,23 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#logger = logger;
   }
 
-  /** Reads the log into memory. The store owns the log from now on. */
-  static async open(log: Log, logger: Logger): Promise<LogStateStore> {
+  /** Reads the log into memory. The store owns the log from now on. `reached`: a sequence that the log is known to have reached. */
+  static async open(log: Log, logger: Logger, reached = 0): Promise<LogStateStore> {
     const store = new LogStateStore(log, logger);
     const reader = log.read(log.first);
     const gaps: SequenceRange[] = [];
     while (reader.position < log.end) gaps.push(...store.#replay(await reader.next(readBytes)));
     reader.close();
     const note = store.#note;
-    if (log.loss !== undefined || gaps.some((gap) => !isNoted(note, gap))) await store.#noteDamage(gaps);
+    const gap = log.next < reached ? { first: log.next, next: reached } : gaps.find((one) => !isNoted(note, one));
+    if (gap !== undefined) store.#loss = `records ${gap.first} to ${gap.next - 1} of the state log cannot be read`;
+    if (gap !== undefined || log.loss !== undefined) await store.#noteDamage(gaps);
     return store;
+  }
+
+  /** What this opening has found to be missing for certain. An incomplete end alone proves nothing. */
+  get loss(): string | undefined {
+    return this.#loss;
   }
 
   get isDamaged(): boolean {

@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { silentLogger } from '../../src/core/logger.js';
+import type { ClusterNode } from '../../src/node/cluster-node.js';
+import { createNode } from '../../src/node/create-node.js';
+import type { NodeOptions } from '../../src/node/options/node-options.js';
+
+describe('the name in a data folder', function rememberedName() {
+  this.timeout(30_000);
+  let root: string;
+  let nodes: ClusterNode[];
+  let warnings: string[];
+
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), 'scalebus-name-'));
+    [nodes, warnings] = [[], []];
+  });
+
+  afterEach(async () => {
+    await Promise.all(nodes.map((node) => node.stop()));
+    rmSync(root, { recursive: true });
+  });
+
+  async function start(options: NodeOptions = {}): Promise<ClusterNode> {
+    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+    const node = createNode({ data: join(root, 'data'), port: 0, seeds: [], logger, ...options });
+    nodes.push(node);
+    await node.start();
+    return node;
+  }
+
+  async function run(options?: NodeOptions): Promise<string> {
+    const node = await start(options);
+    await node.stop();
+    return node.name;
+  }
+
+  it('is taken by a node without a given one', async () => {
+    assert.equal(await run(), await run());
+    assert.deepEqual(warnings, []);
+  });
+
+  it('is replaced by a given one, with a warning', async () => {
+    assert.deepEqual([await run({ name: 'a' }), await run({ name: 'b' }), await run()], ['a', 'b', 'b']);
+    assert.equal(warnings.length, 1);
+    assert.match(warnings[0] ?? '', /another name: strict data/);
+  });
+
+  it('is added to a folder of an older release', async () => {
+    await run({ name: 'a' });
+    writeFileSync(join(root, 'data', 'scalebus.json'), '{"format":1,"writtenBy":"0.1.0"}\n');
+    assert.equal(await run(), await run());
+    assert.deepEqual(warnings, []);
+  });
+
+  it('lets no copy of the folder join its original, until it has a name of its own', async () => {
+    await run();
+    const data = join(root, 'copy');
+    cpSync(join(root, 'data'), data, { recursive: true });
+    const original = await start();
+    const copy = { data, seeds: [original.address], joinRequired: true, joinTimeoutMs: 10_000 };
+    await assert.rejects(start(copy), { code: 'name-taken', message: /another name.*a copy/ });
+    await start({ ...copy, name: 'copy' });
+    assert.deepEqual([original.state, original.members().length], ['running', 2]);
+  });
+});
