@@ -183,11 +183,11 @@ export class LocalStreams implements StreamHost {
   }
 
   async remove(name: string): Promise<void> {
-    const stream = this.#find(name);
-    if (stream.definition.copies === 2) {
-      await this.#copies?.remove(name);
+    if (this.#copies?.has(name) === true) {
+      await this.#copies.remove(name);
       return;
     }
+    const stream = this.#find(name);
     this.#metrics.update();
     this.#streams.delete(name);
     this.#parts.directory.forget(name);

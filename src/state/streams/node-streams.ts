@@ -170,10 +170,24 @@ export class NodeStreams implements Streams {
   }
 
   async remove(name: string): Promise<void> {
-    await this.#forgetRemoved(name);
-    await this.hostOf(name).remove(name);
+    if (!(await this.#removeOrphan(name))) {
+      await this.#forgetRemoved(name);
+      await this.hostOf(name).remove(name);
+    }
     this.#parts.directory.forget(name);
     this.#streams.delete(name);
+  }
+
+  /** A strict stream that a new registry does not know may never get a home, so any of its holders removes it. Returns false if none did. */
+  async #removeOrphan(name: string): Promise<boolean> {
+    const { directory, local, findHost } = this.#parts;
+    const place = directory.find(name);
+    if (place?.present !== false || place.definition.strict !== true) return false;
+    const hosts = [local, ...directory.dataNodes().map((node) => findHost(node.name))].filter(
+      (host) => host !== undefined,
+    );
+    const results = await Promise.allSettled(hosts.map((host) => host.remove(name)));
+    return results.some(({ status }) => status === 'fulfilled');
   }
 
   #use(name: string): NodeStream {

@@ -8,12 +8,15 @@ import { traceTopicHeader } from '../../io/metrics/tracing.js';
 import { CopiedStreams } from './copies/copied-streams.js';
 import type { CopyParts } from './copies/copy-context.js';
 import type {
+  CheckedRange,
   CopyPeer,
   CopyRequest,
   CopyStart,
   CopyUpdate,
+  HeldRecords,
   HolderStatus,
   MergeOffer,
+  RangeRequest,
   RecordingEnd,
   StandbyRequest,
   StreamIdentity,
@@ -39,6 +42,8 @@ const copyContract = defineService('scalebus.stream-copies', {
     merge: call<MergeOffer>(),
     standBy: call<StandbyRequest>(),
     endRecording: call<RecordingEnd>(),
+    read: call<RangeRequest, HeldRecords>(),
+    check: call<RangeRequest, CheckedRange>(),
     drop: call<StreamIdentity>(),
   },
 });
@@ -60,6 +65,8 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
       merge: (offer) => client.merge(offer, { node, timeoutMs: mergeMs }),
       standBy: (request) => client.standBy(request, options),
       endRecording: (end) => client.endRecording(end, options),
+      read: (request) => client.read(request, options),
+      check: (request) => client.check(request, options),
       drop: (identity) => client.drop(identity, options),
     };
   };
@@ -80,6 +87,8 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
     merge: (offer) => copies.merge(offer),
     standBy: (request) => copies.standBy(request),
     endRecording: (end) => copies.endRecording(end),
+    read: (request) => copies.read(request),
+    check: (request) => copies.check(request),
     drop: (identity) => copies.drop(identity),
   };
   rpc.register(copyContract, handlers, { id: 'node' });

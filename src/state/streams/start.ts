@@ -1,4 +1,5 @@
 import { assert } from '../../core/assert.js';
+import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import { canGenerate } from '../../io/codec/generate.js';
@@ -42,7 +43,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const copies =
     local === undefined || storage === undefined
       ? undefined
-      : await startCopies({ ...shared, local, logs: storage.logs, store: storage.state });
+      : await startCopies({ ...shared, concerns: concernsOf(host), local, logs: storage.logs, store: storage.state });
   extension.start(codec);
   const stop = async (): Promise<void> => {
     extension.stop();

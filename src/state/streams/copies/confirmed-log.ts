@@ -12,6 +12,8 @@ import type {
   NewBatch,
 } from '../../../io/storage/log.js';
 import type { Confirmations } from './confirmations.js';
+import type { HeldStream } from './held-stream.js';
+import type { Repairs } from './repairs.js';
 
 /** The log of a home with a copy. A record counts as stored, and readers see it, only when it is confirmed. */
 export class ConfirmedLog implements Log {
@@ -19,13 +21,17 @@ export class ConfirmedLog implements Log {
   readonly id: string;
   /** The log takes no more records until it is opened again. */
   hasFailed = false;
+  readonly #held: HeldStream;
   readonly #log: Log;
+  readonly #repairs: Repairs;
   readonly #confirmations: Confirmations;
   #turn: { readonly local: Promise<void>; readonly confirmed: Promise<void> } | undefined;
 
-  constructor(id: string, log: Log, confirmations: Confirmations) {
-    this.id = id;
-    this.#log = log;
+  constructor(held: HeldStream, confirmations: Confirmations) {
+    this.id = held.row.id;
+    this.#held = held;
+    this.#log = held.log;
+    this.#repairs = held.repairs;
     this.#confirmations = confirmations;
   }
 
@@ -64,11 +70,12 @@ export class ConfirmedLog implements Log {
   }
 
   read(from: number): LogReader {
-    return new ConfirmedReader(this.#log.read(from), this.#confirmations);
+    return new ConfirmedReader(this.#repairs.read(from), this.#confirmations);
   }
 
   trim(before: number): void {
     this.#log.trim(Math.min(before, this.end));
+    this.#held.released = Math.max(this.#held.released, Math.min(before, this.first));
   }
 
   async clean(from: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {

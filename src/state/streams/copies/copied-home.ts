@@ -64,7 +64,7 @@ export class CopiedHome {
   async start(standby: Standby | undefined): Promise<void> {
     const { row, log } = this.#held;
     const { confirmations } = this;
-    this.#log = new ConfirmedLog(row.id, log, confirmations);
+    this.#log = new ConfirmedLog(this.#held, confirmations);
     this.#hosted = await this.#parts.local.host(row.stream, row.definition, {
       log: this.#log,
       ownLog: log,

@@ -1,19 +1,23 @@
 import { emptyBytes } from '../../../core/bytes.js';
 import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
+import { waitUntil } from '../../../core/time/waiting.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import { checkSameDefinition } from '../definition.js';
 import type { StreamsWithCopies } from '../stream-context.js';
 import type { CopyParts } from './copy-context.js';
 import type {
+  CheckedRange,
   CopyPeer,
   CopyRequest,
   CopyStart,
   CopyUpdate,
+  HeldRecords,
   HolderStatus,
   MergeOffer,
+  RangeRequest,
   RecordingEnd,
   StandbyRequest,
   StreamFacts,
@@ -24,6 +28,8 @@ import { StreamHolder } from './stream-holder.js';
 
 /** How often failed steps are tried again. One timer serves all streams, and runs only while there are any. */
 const lookMs = 250;
+/** How long `create` waits for the home of a stream that exists already. */
+const homeWaitMs = 9000;
 
 /** The streams with copies of which this node has records. */
 export class CopiedStreams implements CopyPeer, StreamsWithCopies {
@@ -34,6 +40,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   #cancelTimer: CancelTimer | undefined;
   #unlisten: Unlisten | undefined;
   #isStopping = false;
+  #isChecking = false;
 
   constructor(parts: CopyParts) {
     this.#parts = parts;
@@ -64,16 +71,22 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return this.#holders.has(stream);
   }
 
-  /** Makes this node the home of a new stream. */
+  /** Makes this node the home of a new stream. If the stream exists, resolves when it has a home. */
   async create(stream: string, definition: StreamDefinition): Promise<void> {
     const known = this.#holders.get(stream);
     if (known !== undefined) {
       checkSameDefinition(stream, known.row.definition, definition);
-      return;
+      if (await this.#waitForHome(stream)) return;
+      throw new ClusterError('unavailable', `stream ${stream} exists, but it has no home yet`);
     }
     const { newId, clock, dataNodes } = this.#parts;
     const holder = this.#addNew({ stream, id: newId(), definition, createdMs: clock.wallMs() });
-    await holder.create();
+    try {
+      await holder.create();
+    } catch (error) {
+      if (isEnteredByOther(error) && (await this.#waitForHome(stream))) return;
+      throw error;
+    }
     // The stream exists even if its copy does not come in time. The log and `info` say so.
     if (dataNodes().length > 0) await Promise.allSettled([holder.home?.confirmations.wait(1, 0)]);
   }
@@ -86,6 +99,9 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   async remove(stream: string): Promise<void> {
     const holder = this.#find(stream);
     const { dataNodes, peer, store } = this.#parts;
+    if (holder.home === undefined && !(await holder.isOrphan())) {
+      throw new ClusterError('unavailable', `node ${this.#parts.self} is not the home of stream ${stream}`);
+    }
     await holder.remove();
     await store.stored();
     await Promise.allSettled(dataNodes().map(({ name }) => peer(name).drop({ stream, id: holder.row.id })));
@@ -119,6 +135,14 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     await this.#find(end.stream).endRecording(end);
   }
 
+  async read(request: RangeRequest): Promise<HeldRecords> {
+    return this.#find(request.stream, request.id).read(request);
+  }
+
+  async check(request: RangeRequest): Promise<CheckedRange> {
+    return this.#find(request.stream, request.id).check(request);
+  }
+
   async drop({ stream, id }: StreamIdentity): Promise<void> {
     const holder = this.#holders.get(stream);
     this.#forget(stream, id);
@@ -130,9 +154,15 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     this.#parts.directory.forgetHome(stream);
   }
 
-  #find(stream: string): StreamHolder {
+  #waitForHome(stream: string): Promise<boolean> {
+    const { clock, directory } = this.#parts;
+    const hasHome = (): boolean => directory.find(stream)?.present === true;
+    return waitUntil(clock, homeWaitMs, hasHome, (done) => directory.listen(done));
+  }
+
+  #find(stream: string, id?: string): StreamHolder {
     const holder = this.#holders.get(stream);
-    if (holder !== undefined) return holder;
+    if (holder !== undefined && (id === undefined || id === holder.row.id)) return holder;
     throw new ClusterError('unavailable', `node ${this.#parts.self} has no copy of stream ${stream}`);
   }
 
@@ -159,7 +189,21 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     this.#cancelTimer ??= clock.setTimer(after(clock.now(), lookMs), () => {
       this.#cancelTimer = undefined;
       for (const holder of this.#holders.values()) void holder.look();
+      void this.#checkForDamage();
       if (this.#holders.size > 0) this.#lookLater();
     });
   }
+
+  /** One part of one stream at a time, so that the load does not grow with their number. */
+  async #checkForDamage(): Promise<void> {
+    if (this.#isChecking || this.#isStopping) return;
+    this.#isChecking = true;
+    await [...this.#holders.values()].find(({ backgroundCheck }) => backgroundCheck.isDue)?.backgroundCheck.step();
+    this.#isChecking = false;
+  }
+}
+
+/** True if another node has entered the same strict stream in the registry first. */
+function isEnteredByOther(error: unknown): boolean {
+  return readField(error, 'code') === 'conflict' || readField(readField(error, 'details'), 'home') !== undefined;
 }

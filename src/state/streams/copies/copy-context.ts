@@ -1,4 +1,5 @@
 import type { NodeId } from '../../../core/ids.js';
+import type { Concerns } from '../../../host/concerns.js';
 import type { Registry } from '../../registry/api.js';
 import type { LocalStreams } from '../local-streams.js';
 import type { LocalStreamsParts } from '../stream-context.js';
@@ -10,6 +11,7 @@ export interface CopyParts extends Pick<
   'self' | 'bus' | 'logs' | 'store' | 'directory' | 'clock' | 'logger'
 > {
   readonly local: LocalStreams;
+  readonly concerns: Concerns;
   /** The other members with a data folder, suspect ones included. */
   readonly dataNodes: () => readonly NodeId[];
   readonly isOnThisHost: (node: string) => boolean;

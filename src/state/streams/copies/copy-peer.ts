@@ -2,6 +2,7 @@ import type { Term, TermHistory } from '../machine/term-history.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
+import type { SequenceRange } from './damage.js';
 
 /** Names a stream with copies. If it is removed and defined again, it has another id. */
 export interface StreamIdentity {
@@ -19,13 +20,37 @@ export interface StreamFacts extends StreamIdentity {
 export interface HomeStatus extends TermHistory {
   readonly kind: 'home';
   readonly copy: string | undefined;
+  /** The id of the stream. Nodes of earlier releases leave it out. */
+  readonly id?: string;
+}
+
+/** The answer of a node that has records and is not the home. Nodes of earlier releases send only the history. */
+export interface WaitingStatus extends TermHistory {
+  readonly kind: 'holder';
+  readonly id?: string;
+  /** See `HeldRow.holder`. */
+  readonly holder?: string;
+  /** See `Candidate.isDamaged`. */
+  readonly isDamaged?: boolean;
 }
 
 /** What a node has of a stream. */
-export type HolderStatus =
-  | HomeStatus
-  | ({ readonly kind: 'holder' } & TermHistory)
-  | { readonly kind: 'none' | 'removed' };
+export type HolderStatus = HomeStatus | WaitingStatus | { readonly kind: 'none' | 'removed' };
+
+/** Names some records of a stream. */
+export interface RangeRequest extends StreamIdentity, SequenceRange {}
+
+/** The first batches of a range, with the history that says which records they are. */
+export interface HeldRecords {
+  readonly history: TermHistory;
+  readonly batches: readonly LogBatch[];
+}
+
+/** A node can read its records before `next`, except for the damaged ones. */
+export interface CheckedRange {
+  readonly next: number;
+  readonly damaged: readonly SequenceRange[];
+}
 
 /** A home asks a node to keep the copy. */
 export interface CopyRequest extends StreamFacts {
@@ -47,6 +72,8 @@ export interface CopyUpdate {
   readonly session: string;
   /** The oldest record that the home keeps. */
   readonly first: number;
+  /** Nobody needs the records before this one. It is below `first` if limits or a full disk made the home delete more. Earlier releases leave it out. */
+  readonly released?: number;
   readonly batches: readonly LogBatch[];
   /** Consumers and positions. The first update of a session has all of them. */
   readonly changes: readonly StateChange[];
@@ -92,6 +119,10 @@ export interface CopyPeer {
   standBy(request: StandbyRequest): Promise<void>;
   /** The copy has all events before the markers as records. */
   endRecording(end: RecordingEnd): Promise<void>;
+  /** Gives records to a holder whose own are damaged. Nodes of earlier releases reject this and `check`. */
+  read(request: RangeRequest): Promise<HeldRecords>;
+  /** The node reads the beginning of a range, and repairs what it can. */
+  check(request: RangeRequest): Promise<CheckedRange>;
   /** The stream was removed. */
   drop(identity: StreamIdentity): Promise<void>;
 }

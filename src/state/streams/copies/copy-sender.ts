@@ -43,8 +43,8 @@ export class CopySender {
 
   /** Sends one update. What comes meanwhile goes together in the next one. */
   async send(): Promise<void> {
-    const { log } = this.#held;
-    const batches = this.next < log.end ? await (this.#reader ??= log.read(this.next)).next(updateBytes) : [];
+    const { log, repairs } = this.#held;
+    const batches = this.next < log.end ? await (this.#reader ??= repairs.read(this.next)).next(updateBytes) : [];
     const { stream, terms } = this.#held.row;
     const { revision } = this.#state;
     const { first } = log;
@@ -53,6 +53,7 @@ export class CopySender {
       stream,
       session: this.#session,
       first,
+      released: this.#held.released,
       batches,
       changes: this.#terms === undefined ? readStreamState(this.#parts.store, stream) : changes,
       terms: terms === this.#terms ? undefined : terms,

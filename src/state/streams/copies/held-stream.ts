@@ -1,15 +1,15 @@
-import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
-import { RecordWriter } from '../../../io/storage/machine/record-writer.js';
 import type { Term, TermHistory } from '../machine/term-history.js';
-import type { GapBatch, Log, LogHold, NewBatch } from '../../../io/storage/log.js';
+import type { Log, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import { logName, toLogOptions } from '../definition.js';
 import { StreamHome } from '../stream-home.js';
 import { readStreamState } from './confirmed-state.js';
 import type { CopyParts } from './copy-context.js';
 import type { CopyUpdate, StreamFacts } from './copy-peer.js';
+import { createPlaceholder } from './damage.js';
+import { type Repair, Repairs, repairsLogName } from './repairs.js';
 
 /** The table with a `HeldRow` for each stream; see docs/reference/formats.md. */
 export const heldTable = 'stream copies';
@@ -20,6 +20,8 @@ export interface HeldRow extends StreamFacts {
   /** Random. A node that lost its disk comes back with its old name, but as another holder. */
   readonly holder: string;
   readonly terms: readonly Term[];
+  /** Set from the first repair on. */
+  readonly repairs?: readonly Repair[];
 }
 
 /** Throws `incompatible` for the row of a newer release. */
@@ -35,9 +37,12 @@ function isHeldRow(row: unknown): row is HeldRow {
 
 /** The records, terms and positions of a stream with copies, on the disk of this node. */
 export class HeldStream {
+  /** See `CopyUpdate.released`. */
+  released = 0;
   readonly #parts: CopyParts;
   #row: HeldRow;
   #log: Log | undefined;
+  #repairs: Repairs | undefined;
   #hold: LogHold | undefined;
   #writer: StreamHome | undefined;
 
@@ -53,7 +58,13 @@ export class HeldStream {
   /** Throws `unavailable` while it is closed. */
   get log(): Log {
     if (this.#log !== undefined) return this.#log;
-    throw new ClusterError('unavailable', `stream ${this.#row.stream} is not open on node ${this.#parts.self}`);
+    throw this.#closedError();
+  }
+
+  /** Reads the log with its repairs. Throws `unavailable` while it is closed. */
+  get repairs(): Repairs {
+    if (this.#repairs !== undefined) return this.#repairs;
+    throw this.#closedError();
   }
 
   get history(): TermHistory {
@@ -63,10 +74,8 @@ export class HeldStream {
   async open(): Promise<void> {
     if (this.#log !== undefined) return;
     const { stream, definition } = this.#row;
-    const options = toLogOptions(definition);
-    this.#log = await this.#parts.logs.open(logName(stream), options);
-    // The home decides what is deleted. Only old records of a topic are deleted by each node itself.
-    if (definition.retention?.eventsPerTopic === undefined) this.#hold = this.#log.hold(this.#log.first);
+    this.#log = await this.#parts.logs.open(logName(stream), toLogOptions(definition));
+    this.#use(this.#log);
   }
 
   /** Retention may delete the records before this one. */
@@ -76,10 +85,13 @@ export class HeldStream {
 
   async close(): Promise<void> {
     const log = this.#log;
+    const repairs = this.#repairs;
     this.#log = undefined;
+    this.#repairs = undefined;
     this.#hold = undefined;
     this.#writer = undefined;
-    await log?.close();
+    const results = await Promise.allSettled([log?.close(), repairs?.close()]);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
   /** Ends all readers, holds and cleaners, and syncs the log. */
@@ -100,11 +112,25 @@ export class HeldStream {
   /** See `Log.cutEnd`. */
   async cut(from: number): Promise<void> {
     await this.reopen();
-    await this.log.cutEnd(from);
+    const { log, repairs } = this;
+    // Other records get these sequences, so no repair for them may stay or arrive.
+    this.#repairs = undefined;
+    try {
+      await repairs.close();
+      const known = this.#row.repairs ?? [];
+      if (known.some(({ next }) => next > from)) {
+        const kept = known.filter(({ first }) => first < from);
+        await this.save({ repairs: kept.map(({ first, next, at }) => ({ first, next: Math.min(next, from), at })) });
+      }
+      await log.cutEnd(from);
+    } finally {
+      this.released = 0;
+      this.#use(log);
+    }
   }
 
   /** Stores an update of the home. With `isFirst`, its state replaces the one here. */
-  async apply({ first, batches, changes, terms }: CopyUpdate, isFirst: boolean): Promise<void> {
+  async apply({ first, released = first, batches, changes, terms }: CopyUpdate, isFirst: boolean): Promise<void> {
     const { store, logger } = this.#parts;
     const { stream, definition } = this.#row;
     // Terms are safe before their records come, or these would count as records of the term before.
@@ -114,35 +140,47 @@ export class HeldStream {
       if (batch.first !== this.log.next) {
         throw new ClusterError('conflict', `the copy of stream ${stream} ends at ${this.log.next}, not ${batch.first}`);
       }
-      if (batch.kind === 'gap' && batch.reason === 'removed') await this.cut(batch.next);
+      if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released)) await this.cut(batch.next);
       else {
         this.#writer ??= new StreamHome(stream, definition, this.log, logger);
-        this.#writer.writeBatch(batch.kind === 'gap' ? gapToBatch(batch) : batch);
+        this.#writer.writeBatch(batch.kind === 'gap' ? createPlaceholder(batch) : batch);
       }
     }
     await Promise.all([this.log.stored(), changes.length > 0 ? store.stored() : undefined]);
     this.keepFrom(first);
-    if (first > this.log.first) this.log.trim(first);
+    // This also applies the limits of the stream, but to the files here. What the home deleted only for its full disk stays.
+    if (first > this.log.first) this.log.trim(released);
   }
 
   async delete(): Promise<void> {
     const { logs, store } = this.#parts;
     const { stream } = this.#row;
     await this.close();
+    if (this.#row.repairs !== undefined) await logs.remove(repairsLogName(stream));
     await logs.remove(logName(stream));
     store.write([...this.#stateDeletions(), { table: heldTable, key: stream }]);
     await store.stored();
   }
 
+  #use(log: Log): void {
+    this.#repairs = new Repairs(this, log, this.#parts);
+    this.#hold?.release();
+    // The home decides what may be deleted. Only old records of a topic are deleted by each node itself.
+    if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#hold = log.hold(log.first);
+  }
+
+  /** True if this copy has records that the home can only have deleted for its full disk. */
+  #keepsOlder(released: number): boolean {
+    const { ageMs, bytes, events } = this.#row.definition.retention ?? {};
+    const { first, next } = this.log;
+    return (ageMs ?? bytes ?? events) === undefined && Math.max(first, released) < next;
+  }
+
+  #closedError(): ClusterError {
+    return new ClusterError('unavailable', `stream ${this.#row.stream} is not open on node ${this.#parts.self}`);
+  }
+
   #stateDeletions(): readonly StateChange[] {
     return readStreamState(this.#parts.store, this.#row.stream).map(({ table, key }) => ({ table, key }));
   }
-}
-
-/** Keeps the sequences of records that the home lost. Readers report the record without a head as damage. */
-function gapToBatch({ first, next }: GapBatch): NewBatch {
-  const writer = new RecordWriter();
-  writer.add({ topic: '', value: emptyBytes }, 0);
-  if (next - first > 1) writer.addRemoved(next - first - 1);
-  return writer.take();
 }

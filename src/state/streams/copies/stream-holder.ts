@@ -1,21 +1,27 @@
 import { ClusterError } from '../../../core/errors.js';
-import { addTerm, findFork, hasHomeLostTail, isBetterHome, isTailUnconfirmed } from '../machine/term-history.js';
+import { addTerm, findFork, hasHomeLostTail, isTailUnconfirmed, reachedTerms } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
 import { textOf } from '../definition.js';
+import { isBefore, type StreamPlace } from '../stream-directory.js';
 import { CopiedHome } from './copied-home.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type {
+  CheckedRange,
   CopyRequest,
   CopyStart,
   CopyUpdate,
+  HeldRecords,
   HolderStatus,
   HomeStatus,
   RecordingEnd,
   StandbyRequest,
 } from './copy-peer.js';
+import type { SequenceRange } from './damage.js';
+import { BackgroundCheck, SuccessorCheck } from './damage-checks.js';
 import { type HeldRow, HeldStream } from './held-stream.js';
+import { isSameStream, OtherHolders } from './other-holders.js';
 import { Standby } from './recording-handover.js';
-import { StrictEntry } from './strict-entry.js';
+import { StrictEntry, type Succession } from './strict-entry.js';
 
 /** How long a node that may lack records waits for the other node of its last term, before it takes over. */
 const partnerWaitMs = 10_000;
@@ -38,6 +44,8 @@ interface Session {
  * run one after the other.
  */
 export class StreamHolder {
+  readonly backgroundCheck: BackgroundCheck;
+  readonly #successorCheck: SuccessorCheck;
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
   readonly #strict: StrictEntry | undefined;
@@ -56,6 +64,8 @@ export class StreamHolder {
 
   constructor(row: HeldRow, parts: CopyParts, onDeleted: (isRemoved: boolean) => void) {
     this.#held = new HeldStream(row, parts);
+    this.backgroundCheck = new BackgroundCheck(this.#held, parts);
+    this.#successorCheck = new SuccessorCheck(this.#held, parts);
     this.#parts = parts;
     this.#onDeleted = onDeleted;
     this.#strict = row.definition.strict === true ? new StrictEntry(row.stream, parts) : undefined;
@@ -74,9 +84,24 @@ export class StreamHolder {
   status(): HolderStatus {
     if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none' };
     const { history } = this.#held;
+    const { id, holder } = this.row;
     return this.#home === undefined
-      ? { kind: 'holder', ...history }
-      : { kind: 'home', copy: this.#home.copy, ...history };
+      ? { kind: 'holder', id, holder, isDamaged: this.#isDamaged, ...history }
+      : { kind: 'home', id, copy: this.#home.copy, ...history };
+  }
+
+  /** See `CopyPeer.read`. It is no step, because a step of this node may be waiting for the one that asks. */
+  async read(range: SequenceRange): Promise<HeldRecords> {
+    const { history, repairs } = this.#held;
+    const batches = await repairs.readOwn(range);
+    // After a cut, the history would not fit the records.
+    if (this.#held.repairs !== repairs) throw this.#refusal();
+    return { history, batches };
+  }
+
+  /** See `CopyPeer.check`. */
+  check(range: SequenceRange): Promise<CheckedRange> {
+    return this.#held.repairs.check(range, 8 * updateBytes);
   }
 
   /** Makes this node the first home. */
@@ -114,7 +139,8 @@ export class StreamHolder {
   /** See `CopyPeer.open`. */
   follow({ home, session, ...facts }: CopyRequest): Promise<CopyStart> {
     return this.#step(async () => {
-      if (this.#parts.directory.find(facts.stream)?.home !== home) throw this.#refusal();
+      const place = this.#parts.directory.find(facts.stream);
+      if (place?.home !== home || this.#isOlderThan(place)) throw this.#refusal();
       await this.#stepDown();
       if ((await this.#align(home)) === undefined) throw this.#refusal();
       if (facts.id !== this.row.id) {
@@ -179,6 +205,12 @@ export class StreamHolder {
     });
   }
 
+  /** True for a strict stream that has no home, and of which the registry knows nothing. */
+  async isOrphan(): Promise<boolean> {
+    const { directory } = this.#parts;
+    return (await this.#strict?.isUnknown(this.row.id)) === true && directory.find(this.row.stream)?.present !== true;
+  }
+
   /** Deletes the stream here, and in the registry if this is its home. */
   remove(): Promise<void> {
     return this.#step(async () => {
@@ -222,47 +254,63 @@ export class StreamHolder {
     await this.#stepDown();
     const { self, directory } = this.#parts;
     const place = directory.find(this.row.stream);
-    if (place?.present !== true || place.term === undefined) {
-      if (await this.#isNextHome()) await this.#takeOver();
+    const isOlder = place?.present === true && this.#isOlderThan(place);
+    if (place?.present !== true || place.term === undefined || isOlder) {
+      const others = await this.#askOthers();
+      const succession = { others, isOlder, isComplete: this.#waitsUntilMs === 0 };
+      if (others.isRemoved) await this.#delete(true);
+      else if (this.#isNextHome(others)) await this.#takeOver(succession);
       return;
     }
-    const copy = (await this.#align(place.home))?.copy;
-    if (copy !== undefined && copy !== self) await this.#delete(false);
+    const status = await this.#align(place.home);
+    if (status?.copy === undefined || status.copy === self) return;
+    if (await this.#successorCheck.step(status.terms.at(-1)?.id, [place.home, status.copy])) await this.#delete(false);
+  }
+
+  /** True if that home has begun the stream anew, because it knew nothing of this one. It must give way, so that records keep their sequences. */
+  #isOlderThan(place: StreamPlace): boolean {
+    const { definition, createdMs } = this.row;
+    const term = reachedTerms(this.#held.history).at(-1)?.number;
+    if (term === undefined || createdMs === place.createdMs) return false;
+    return isBefore({ home: this.#parts.self, definition, createdMs, term }, place);
+  }
+
+  get #isDamaged(): boolean {
+    return this.#parts.store.isDamaged === true;
   }
 
   /** Asks every node with a data folder. Rejects while one of them does not answer: it may have more. */
-  async #isNextHome(): Promise<boolean> {
-    const { self, dataNodes, clock, logger } = this.#parts;
-    const nodes = dataNodes().map(({ name }) => name);
-    const answers = await Promise.all(nodes.map(async (node) => ({ node, status: await this.#ask(node) })));
-    if (answers.some(({ status }) => status.kind === 'removed')) {
-      await this.#delete(true);
-      return false;
-    }
-    if (answers.some(({ status }) => status.kind === 'home')) return false;
+  async #askOthers(): Promise<OtherHolders> {
+    const { self, dataNodes } = this.#parts;
+    const answers = await Promise.all(
+      dataNodes().map(async ({ name }) => ({ node: name, status: await this.#ask(name) })),
+    );
+    return new OtherHolders(this.row, { node: self, isDamaged: this.#isDamaged, ...this.#held.history }, answers);
+  }
+
+  #isNextHome(others: OtherHolders): boolean {
+    const { self, clock, logger } = this.#parts;
     const mayWait = clock.now() < this.#waitsUntilMs;
-    if (this.#hasDiskFailed && mayWait) return false;
-    // Damage may have shortened this log, so a better node goes first. That wait must end: the registry may not list that node.
+    if (others.hasHome || (this.#hasDiskFailed && mayWait)) return false;
+    // A better node goes first. If the registry does not list that node, this wait must end.
     if (this.#strict !== undefined && !mayWait) return true;
-    const own = { node: self, ...this.#held.history };
-    if (answers.some(({ node, status }) => status.kind === 'holder' && isBetterHome({ node, ...status }, own))) {
-      return false;
-    }
+    if (others.better.length > 0) return false;
     const last = this.row.terms.at(-1);
     const partner = last?.home === self ? last.copy : last?.home;
-    if (partner === undefined || nodes.includes(partner) || this.#waitsUntilMs === 0) return true;
+    if (partner === undefined || others.nodes.includes(partner) || this.#waitsUntilMs === 0) return true;
     if (mayWait) return false;
     const text = 'a stream goes on without a node that may have more records; they are added when it is back';
     logger.warn(text, { stream: this.row.stream, node: partner });
     return true;
   }
 
-  async #takeOver(): Promise<void> {
+  async #takeOver(succession?: Succession): Promise<void> {
     const { self, newId, logger } = this.#parts;
     const held = this.#held;
     this.#session = undefined;
     const id = newId();
-    const number = (await this.#strict?.takeOver(this.row, id)) ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
+    const entered = await this.#strict?.takeOver(this.row, id, succession);
+    const number = entered ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
     await held.reopen();
     const term = { id, number, first: held.log.next, home: self };
     await held.save({ terms: addTerm(this.row.terms, term, held.log.first) });
@@ -288,6 +336,7 @@ export class StreamHolder {
     const home = this.#home;
     this.#home = undefined;
     this.#standby?.stop();
+    this.#strict?.clearConcern();
     home?.stop(error);
     if (home !== undefined) this.#parts.directory.withdraw(this.row.stream);
   }
@@ -298,6 +347,7 @@ export class StreamHolder {
     if (status.kind === 'removed') await this.#delete(true);
     if (status.kind !== 'home') return undefined;
     await this.#strict?.checkHome(home, status.terms);
+    this.#strict?.clearConcern();
     const { history } = this.#held;
     const fork = findFork(history, status);
     if (fork >= history.next) return status;
@@ -320,16 +370,17 @@ export class StreamHolder {
   /** Says why the home lacks the last records of this node. */
   #judgeTail(home: HomeStatus): keyof typeof tailTexts {
     const own = { node: this.#parts.self, ...this.#held.history };
+    if (!isSameStream(this.row, home)) return 'forked';
     if (hasHomeLostTail(own, home)) return 'lost';
     const isSynced = (this.row.definition.sync ?? 'always') === 'always';
     return this.#strict !== undefined || (isSynced && isTailUnconfirmed(own, home)) ? 'unconfirmed' : 'forked';
   }
 
   async #handIn(home: string, status: HomeStatus, fork: number): Promise<void> {
-    const { log, row } = this.#held;
+    const { log, row, repairs } = this.#held;
     const consumers = [...this.#parts.store.table(`consumers/${row.stream}`).entries()];
     const offer = { stream: row.stream, consumers, term: status.terms.at(-1)?.id ?? '', fork, terms: row.terms };
-    const reader = log.read(fork);
+    const reader = repairs.read(fork);
     try {
       while (reader.position < log.end) {
         if (this.#isEnded) throw this.#refusal();

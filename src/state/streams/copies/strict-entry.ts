@@ -2,6 +2,7 @@ import { ClusterError } from '../../../core/errors.js';
 import type { Term } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
 import type { HeldRow } from './held-stream.js';
+import type { OtherHolders } from './other-holders.js';
 
 /** What the registry says about a strict stream; see docs/reference/formats.md. */
 interface Entry {
@@ -12,6 +13,17 @@ interface Entry {
   readonly term: string;
   /** The holders that have every confirmed record. */
   readonly holders: readonly string[];
+  /** Is added to the revision to give the number of a term, because the revisions of a new registry begin at 1 again. */
+  readonly base?: number;
+}
+
+/** What a node knows when it takes over from another home. */
+export interface Succession {
+  readonly others: OtherHolders;
+  /** This node was a complete copy until now, so it has every confirmed record. */
+  readonly isComplete: boolean;
+  /** The present home has a younger stream of the same name. */
+  readonly isOlder: boolean;
 }
 
 /**
@@ -22,6 +34,7 @@ export class StrictEntry {
   readonly #parts: CopyParts;
   readonly #stream: string;
   readonly #path: string;
+  #clearConcern: (() => void) | undefined;
 
   constructor(stream: string, parts: CopyParts) {
     this.#parts = parts;
@@ -29,15 +42,30 @@ export class StrictEntry {
     this.#path = `/streams/${stream}`;
   }
 
-  /** Enters this node as the home, and returns its token. Rejects if it may lack confirmed records. */
-  async takeOver({ id, holder, terms }: HeldRow, term: string): Promise<number> {
-    const { entry, revision } = await this.#read();
-    const holders = entry?.holders ?? (terms.length === 0 ? [holder] : []);
-    if (!holders.includes(holder)) {
-      const last = entry === undefined ? 'the registry does not know it' : `start node ${entry.home} or its copy`;
-      throw new ClusterError('unavailable', `strict stream ${this.#stream} needs a node with all its records: ${last}`);
-    }
-    return this.#write({ format: 1, id, home: this.#parts.self, term, holders }, revision);
+  /** Enters this node as the home, and returns the number of its term. Rejects if it may lack confirmed records. */
+  async takeOver(row: HeldRow, term: string, succession?: Succession): Promise<number> {
+    const { id, holder, terms } = row;
+    const { entry: found, revision } = await this.#read();
+    const entry = found?.id !== id && succession?.isOlder === true ? undefined : found;
+    const last = terms.at(-1)?.number ?? 0;
+    if (entry !== undefined) this.#checkListed(holder, entry, succession);
+    else if (terms.length > 0) this.#checkAgreement(row, succession?.others);
+    const holders = entry?.holders ?? [holder];
+    const base = entry === undefined ? last : (entry.base ?? 0);
+    const home = this.#parts.self;
+    const written = await this.#write({ format: 1, id, home, term, holders, base }, revision);
+    this.clearConcern();
+    return Math.max(base + written, last + 1);
+  }
+
+  /** The stream has a home again, or it has ended on this node. */
+  clearConcern(): void {
+    this.#clearConcern?.();
+  }
+
+  /** True if the registry has no entry for the stream with this id. */
+  async isUnknown(id: string): Promise<boolean> {
+    return (await this.#read()).entry?.id !== id;
   }
 
   /** Replaces the list. Returns false if another node has taken over. */
@@ -48,10 +76,10 @@ export class StrictEntry {
     return true;
   }
 
-  /** True if another node has taken over since this term. */
+  /** True if another node has taken over since this term, or if the registry is a new one. */
   async isReplaced(term: string): Promise<boolean> {
     const { entry } = await this.#read();
-    return entry !== undefined && entry.term !== term;
+    return entry?.term !== term;
   }
 
   /** Rejects unless a node with this history is the home. */
@@ -66,12 +94,47 @@ export class StrictEntry {
     if (entry?.id === id) await this.#parts.registry.delete(this.#path, { ifRevision: revision });
   }
 
+  #checkListed(holder: string, { holders, home }: Entry, succession: Succession | undefined): void {
+    if (!holders.includes(holder)) throw this.#refusal(`start node ${home} or its copy`, { home });
+    // Damage may have shortened this log.
+    if (succession?.isComplete === false && holders.some((one) => succession.others.ahead.includes(one))) {
+      throw this.#refusal('another node has more');
+    }
+  }
+
+  /** Throws unless every node that may have confirmed records has shown that this one has them too. */
+  #checkAgreement({ id, holder }: HeldRow, others: OtherHolders | undefined): void {
+    if (others === undefined) throw this.#refusal('the registry does not know it');
+    const { better, missing } = others;
+    const { self, concerns } = this.#parts;
+    const unknown = `The registry does not know strict stream ${this.#stream}`;
+    const [best] = better;
+    if (best !== undefined) {
+      this.clearConcern();
+      throw new ClusterError('unavailable', `${unknown}, and node ${best.node} is the one to enter it`);
+    }
+    if (missing.length === 0) return;
+    const nodes = missing.join(' and ');
+    const message = `${unknown}, and node ${nodes} may have records that node ${self} lacks.`;
+    const entry: Entry = { format: 1, id, home: self, term: '', holders: [holder] };
+    const remedy =
+      `Start ${nodes} with the old data folder. If that is lost, remove the stream, or go on with the records of ${self} and give up any others: ` +
+      `scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
+    this.#clearConcern = concerns.raise({ kind: 'stopped', subject: `stream ${this.#stream}`, message, remedy });
+    throw new ClusterError('unavailable', `${message} ${remedy}`);
+  }
+
   async #read(): Promise<{ readonly entry: Entry | undefined; readonly revision: number }> {
     const found = await this.#parts.registry.get(this.#path);
     if (found === undefined) return { entry: undefined, revision: 0 };
     const entry: unknown = JSON.parse(found.value);
     if (isEntry(entry)) return { entry, revision: found.revision };
     throw new ClusterError('incompatible', `${this.#path} in the registry has an unknown format: update scalebus`);
+  }
+
+  #refusal(reason: string, details?: { readonly home: string }): ClusterError {
+    const text = `strict stream ${this.#stream} needs a node with all its records: ${reason}`;
+    return new ClusterError('unavailable', text, details && { details });
   }
 
   #write(entry: Entry, ifRevision: number): Promise<number> {

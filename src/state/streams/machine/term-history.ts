@@ -60,14 +60,19 @@ function findSuccessor({ terms }: TermHistory, term: Term): Term | undefined {
 /** A node that could become the home. */
 export interface Candidate extends TermHistory {
   readonly node: string;
+  /** Its consumers and positions may be incomplete. Nodes of earlier releases do not say. */
+  readonly isDamaged?: boolean;
 }
 
-/** True if `left` should take over rather than `right`: the newer term, then more records, then the last home, then the smaller name. */
+/** True if `left` should take over rather than `right`: the newer term, then more records, then no damage, then the last home, then the smaller name. */
 export function isBetterHome(left: Candidate, right: Candidate): boolean {
   const [ofLeft, ofRight] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
+  // A node of an earlier release ignores damage, and both must come to the same result.
+  const knowsDamage = left.isDamaged !== undefined && right.isDamaged !== undefined;
   const lead =
     (ofLeft?.number ?? 0) - (ofRight?.number ?? 0) ||
     left.next - right.next ||
+    (knowsDamage ? Number(right.isDamaged) - Number(left.isDamaged) : 0) ||
     Number(ofLeft?.home === left.node) - Number(ofRight?.home === right.node);
   return lead === 0 ? left.node < right.node : lead > 0;
 }

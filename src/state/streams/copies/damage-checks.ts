@@ -1,0 +1,93 @@
+import type { CopyParts } from './copy-context.js';
+import type { SequenceRange } from './damage.js';
+import type { HeldStream } from './held-stream.js';
+
+/** A node that has just started has more urgent work for its disk. */
+const firstCheckMs = 60_000;
+/** The pause between two checks of a whole stream. */
+const restMs = 6 * 3_600_000;
+/** With one step at each look, a node reads at most 1 MiB in a second. */
+const stepBytes = 256 * 1024;
+
+/** Reads a stream slowly, so that damage is repaired while another holder still has the records. */
+export class BackgroundCheck {
+  readonly #held: HeldStream;
+  readonly #parts: CopyParts;
+  #dueMs: number;
+  /** What is left of the running check. */
+  #left: SequenceRange | undefined;
+  #hasFoundDamage = false;
+
+  constructor(held: HeldStream, parts: CopyParts) {
+    this.#held = held;
+    this.#parts = parts;
+    this.#dueMs = parts.clock.now() + firstCheckMs;
+  }
+
+  get isDue(): boolean {
+    return this.#parts.clock.now() >= this.#dueMs;
+  }
+
+  /** Checks the next part. Never rejects. */
+  async step(): Promise<void> {
+    const { clock, logger } = this.#parts;
+    try {
+      const { log, repairs } = this.#held;
+      const left = this.#left ?? { first: log.first, next: log.end };
+      const { next, damaged } = await repairs.check(left, stepBytes);
+      this.#hasFoundDamage ||= damaged.length > 0;
+      this.#left = next < Math.min(left.next, log.end) ? { first: next, next: left.next } : undefined;
+      if (this.#left !== undefined) return;
+      await repairs.trim();
+      // A holder that was away may be back soon.
+      this.#dueMs = clock.now() + (this.#hasFoundDamage ? 10 * firstCheckMs : restMs);
+      this.#hasFoundDamage = false;
+    } catch (error) {
+      logger.info('the check of a stream for damage goes on later', { stream: this.#held.row.stream, error });
+      this.#dueMs = clock.now() + firstCheckMs;
+    }
+  }
+}
+
+/** Finds out whether the present holders of a stream can read every record that an old copy has. They fetch what they cannot read. */
+export class SuccessorCheck {
+  readonly #held: HeldStream;
+  readonly #parts: CopyParts;
+  #term: string | undefined;
+  /** For each holder, the sequence before which it has everything. */
+  readonly #checked = new Map<string, number>();
+
+  constructor(held: HeldStream, parts: CopyParts) {
+    this.#held = held;
+    this.#parts = parts;
+  }
+
+  /** Checks the next part at the holders of a term. Resolves with true when they have everything. */
+  async step(term: string | undefined, nodes: readonly string[]): Promise<boolean> {
+    if (term !== this.#term) this.#checked.clear();
+    this.#term = term;
+    let isDone = true;
+    for (const node of nodes) isDone = (await this.#stepAt(node)) && isDone;
+    return isDone;
+  }
+
+  async #stepAt(node: string): Promise<boolean> {
+    const { log, row } = this.#held;
+    const first = this.#checked.get(node) ?? log.first;
+    if (first >= log.end) return true;
+    const request = { stream: row.stream, id: row.id, first, next: log.end };
+    const { next, damaged } = await this.#parts.peer(node).check(request);
+    for (const range of damaged) if (await this.#hasRecords(range)) return false;
+    this.#checked.set(node, next);
+    return next >= log.end;
+  }
+
+  async #hasRecords({ first, next }: SequenceRange): Promise<boolean> {
+    for (let from: number | undefined = first; from !== undefined;) {
+      const batches = await this.#held.repairs.readOwn({ first: from, next });
+      if (batches.some(({ kind }) => kind === 'records')) return true;
+      from = batches.at(-1)?.next;
+    }
+    return false;
+  }
+}

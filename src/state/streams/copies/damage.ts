@@ -1,0 +1,102 @@
+import { emptyBytes } from '../../../core/bytes.js';
+import type { GapBatch, LogBatch, LogReader, NewBatch, RecordBatch } from '../../../io/storage/log.js';
+import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.js';
+import { recordHeadBytes, RecordWriter } from '../../../io/storage/machine/record-writer.js';
+
+/** Sequences in a row. `next` is the one after the last. */
+export interface SequenceRange {
+  readonly first: number;
+  readonly next: number;
+}
+
+/** Says that these records are damaged. */
+export function damageAt({ first, next }: SequenceRange): GapBatch {
+  return { kind: 'gap', first, next, reason: 'damaged' };
+}
+
+/** A batch that keeps the sequences of records which the home has lost. It begins with a record without a head. */
+export function createPlaceholder({ first, next }: SequenceRange): NewBatch {
+  const writer = new RecordWriter();
+  writer.add({ topic: '', value: emptyBytes }, 0);
+  if (next - first > 1) writer.addRemoved(next - first - 1);
+  return writer.take();
+}
+
+/** True for a gap of damage and for a placeholder. `isCleaned` says that the stream removes single records, which looks like the rest of a placeholder. */
+export function isDamage(batch: LogBatch, isCleaned: boolean): boolean {
+  if (batch.kind === 'gap') return batch.reason === 'damaged';
+  if (batch.body.length > 2 * recordHeadBytes || batch.origin !== undefined) return false;
+  const cursor = new RecordCursor();
+  cursor.open(batch);
+  return cursor.move() ? cursor.valueEnd === recordHeadBytes : !isCleaned;
+}
+
+/** The part of the batches that lies before a sequence. */
+export function batchesBefore(batches: readonly LogBatch[], limit: number): readonly LogBatch[] {
+  return batches
+    .filter(({ first }) => first < limit)
+    .map((batch) => (batch.next > limit ? shorten(batch, limit) : batch));
+}
+
+function shorten(batch: LogBatch, next: number): LogBatch {
+  if (batch.kind === 'gap') return { ...batch, next };
+  const { origin } = batch;
+  const count = next - batch.first;
+  const part = { ...batch, next, count, body: sliceRecords(batch.body, 0, count) };
+  const isOriginWhole = origin !== undefined && origin.next - origin.first === batch.count;
+  return isOriginWhole ? { ...part, origin: { ...origin, next: origin.first + count } } : part;
+}
+
+/** The batches before the first gap. */
+export function leadingRecords(batches: readonly LogBatch[]): readonly RecordBatch[] {
+  const records: RecordBatch[] = [];
+  for (const batch of batches) {
+    if (batch.kind === 'gap') break;
+    records.push(batch);
+  }
+  return records;
+}
+
+/** Resolves with batches that begin where the damage begins and end within it; with none if the log was closed. */
+export type Mend = (damage: SequenceRange) => Promise<readonly LogBatch[]>;
+
+/** Reads a log, and gives what `mend` finds in place of its damage. */
+export class MendingReader implements LogReader {
+  readonly #reader: LogReader;
+  readonly #isCleaned: boolean;
+  readonly #mend: Mend;
+  #waiting: readonly LogBatch[] = [];
+
+  constructor(reader: LogReader, isCleaned: boolean, mend: Mend) {
+    this.#reader = reader;
+    this.#isCleaned = isCleaned;
+    this.#mend = mend;
+  }
+
+  get position(): number {
+    return this.#waiting[0]?.first ?? this.#reader.position;
+  }
+
+  async next(maxBytes: number): Promise<readonly LogBatch[]> {
+    if (this.#waiting.length === 0) this.#waiting = await this.#reader.next(maxBytes);
+    const waiting = this.#waiting;
+    const index = waiting.findIndex((batch) => isDamage(batch, this.#isCleaned));
+    const [damage] = waiting;
+    if (damage === undefined || index !== 0) {
+      this.#waiting = index === -1 ? [] : waiting.slice(index);
+      return index === -1 ? waiting : waiting.slice(0, index);
+    }
+    const batches = await this.#mend({ first: damage.first, next: damage.next });
+    // The reader was closed meanwhile.
+    if (this.#waiting !== waiting) return [];
+    const first = batches.at(-1)?.next ?? damage.first;
+    this.#waiting = waiting.slice(1);
+    if (first < damage.next) this.#waiting = [damageAt({ first, next: damage.next }), ...this.#waiting];
+    return batches;
+  }
+
+  close(): void {
+    this.#waiting = [];
+    this.#reader.close();
+  }
+}

@@ -1,0 +1,196 @@
+import { ClusterError } from '../../../core/errors.js';
+import { createSerializer } from '../../../core/time/serializer.js';
+import type { Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
+import { findFork, type Term } from '../machine/term-history.js';
+import { type CopyParts, updateBytes } from './copy-context.js';
+import type { CheckedRange, StreamFacts } from './copy-peer.js';
+import { batchesBefore, damageAt, leadingRecords, MendingReader, type SequenceRange } from './damage.js';
+
+/** Records that another holder gave in place of damaged ones. They begin at the sequence `at` of the log of repairs. */
+export interface Repair extends SequenceRange {
+  readonly at: number;
+}
+
+/** The stored row of the stream that is repaired. */
+export interface RepairedStream {
+  readonly row: StreamFacts & { readonly terms: readonly Term[]; readonly repairs?: readonly Repair[] };
+  save(change: { readonly repairs: readonly Repair[] }): Promise<void>;
+}
+
+/** The name of the log with the repairs of a stream. It is as long as that of the stream's own log, so that it fits too. */
+export function repairsLogName(stream: string): string {
+  return `repair/${stream}`;
+}
+
+/**
+ * Replaces damaged records of one open log by those of other holders. They go into a second log. So a repair deletes nothing, the stream goes on
+ * meanwhile, and two holders with different damage can repair each other.
+ */
+export class Repairs {
+  readonly #stream: RepairedStream;
+  readonly #log: Log;
+  readonly #parts: CopyParts;
+  readonly #inTurn = createSerializer();
+  #repairsLog: Log | undefined;
+  #lost: { readonly first: number; readonly clear: () => void } | undefined;
+  #isClosed = false;
+
+  constructor(stream: RepairedStream, log: Log, parts: CopyParts) {
+    this.#stream = stream;
+    this.#log = log;
+    this.#parts = parts;
+  }
+
+  /** Reads the stream, and repairs damage on the way. A gap stays where no holder that answers has the records. */
+  read(from: number): LogReader {
+    return this.#read(from, (damage) => this.#fetch(damage));
+  }
+
+  /** Resolves with the first batches of a range as this node has them, without asking others. */
+  async readOwn({ first, next }: SequenceRange): Promise<readonly LogBatch[]> {
+    const limit = Math.min(next, this.#log.end);
+    if (first >= limit) return [];
+    const reader = this.#read(first, (damage) => Promise.resolve([damageAt(damage)]));
+    try {
+      return batchesBefore(await reader.next(updateBytes), limit);
+    } finally {
+      reader.close();
+    }
+  }
+
+  /** Reads and repairs about `bytesMax` from the beginning of a range. */
+  async check({ first, next }: SequenceRange, bytesMax: number): Promise<CheckedRange> {
+    const limit = Math.min(next, this.#log.end);
+    const damaged: SequenceRange[] = [];
+    const reader = this.read(first);
+    try {
+      for (let bytes = 0; reader.position < limit && bytes < bytesMax;) {
+        const batches = await reader.next(Math.min(bytesMax, updateBytes));
+        if (batches.length === 0) throw this.#closedError();
+        for (const batch of batches) {
+          if (batch.kind === 'records') bytes += batch.body.length;
+          else if (batch.reason === 'damaged') damaged.push({ first: batch.first, next: batch.next });
+        }
+      }
+      return { next: reader.position, damaged };
+    } finally {
+      reader.close();
+    }
+  }
+
+  /** Deletes the repairs of records that the stream does not keep any more. */
+  async trim(): Promise<void> {
+    const { first } = this.#log;
+    if (this.#lost !== undefined && this.#lost.first < first) this.#lost.clear();
+    if (this.#all.every(({ next }) => next > first)) return;
+    await this.#withLog(async (log) => {
+      await this.#stream.save({ repairs: this.#all.filter(({ next }) => next > first) });
+      log.trim(this.#all[0]?.at ?? log.end);
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#lost?.clear();
+    await this.#inTurn(async () => this.#repairsLog?.close());
+  }
+
+  /** In the order in which they were stored. */
+  get #all(): readonly Repair[] {
+    return this.#stream.row.repairs ?? [];
+  }
+
+  #read(from: number, findElsewhere: (damage: SequenceRange) => Promise<readonly LogBatch[]>): LogReader {
+    const isCleaned = this.#stream.row.definition.retention?.eventsPerTopic !== undefined;
+    return new MendingReader(this.#log.read(from), isCleaned, async ({ first, next }) => {
+      const stored = await this.#readStored({ first, next });
+      if (stored.length > 0 || this.#isClosed) return stored;
+      const later = this.#all.filter((repair) => repair.first > first);
+      return findElsewhere({ first, next: later.reduce((least, repair) => Math.min(least, repair.first), next) });
+    });
+  }
+
+  /** Resolves with nothing if there is no repair for the first record, or if that is damaged too. */
+  async #readStored({ first, next }: SequenceRange): Promise<readonly RecordBatch[]> {
+    const find = (): Repair | undefined => this.#all.findLast((one) => one.first <= first && first < one.next);
+    if (find() === undefined) return [];
+    const stored = await this.#withLog(async (log) => {
+      const repair = find();
+      if (repair === undefined) return [];
+      const shift = repair.first - repair.at;
+      const reader = log.read(first - shift);
+      try {
+        const batches = batchesBefore(await reader.next(updateBytes), Math.min(next, repair.next) - shift);
+        return leadingRecords(batches).map((batch) => shiftBatch(batch, shift));
+      } finally {
+        reader.close();
+      }
+    });
+    return stored ?? [];
+  }
+
+  async #fetch(damage: SequenceRange): Promise<readonly LogBatch[]> {
+    const results = await Promise.allSettled(this.#parts.dataNodes().map(({ name }) => this.#ask(name, damage)));
+    // A node that does not answer is asked again by the next reader, and by the check in the background.
+    const offers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    if (this.#isClosed) return [];
+    const records = offers.map(leadingRecords).find((batches) => batches.length > 0);
+    if (records !== undefined) return (await this.#withLog((log) => this.#store(log, damage.first, records))) ?? [];
+    // Behind its own gap, a holder may have the rest.
+    const lost = { first: damage.first, next: Math.min(damage.next, ...offers.map(([gap]) => gap?.next ?? Infinity)) };
+    this.#report(lost);
+    return [damageAt(lost)];
+  }
+
+  async #ask(node: string, damage: SequenceRange): Promise<readonly LogBatch[]> {
+    const { stream, id } = this.#stream.row;
+    const { history, batches } = await this.#parts.peer(node).read({ stream, id, ...damage });
+    // From the fork on, the same sequences stand for other records.
+    return batchesBefore(batches, findFork({ terms: this.#stream.row.terms, next: this.#log.next }, history));
+  }
+
+  async #store(log: Log, first: number, batches: readonly RecordBatch[]): Promise<readonly RecordBatch[]> {
+    const at = log.next;
+    for (const batch of batches) log.appendBatch(batch);
+    const next = first + log.next - at;
+    await log.stored();
+    await this.#stream.save({ repairs: [...this.#all, { first, next, at }] });
+    if (this.#lost?.first === first) this.#lost.clear();
+    const fields = { stream: this.#stream.row.stream, from: first, records: next - first };
+    this.#parts.logger.warn('damaged records of a stream were repaired from another node: check the disks', fields);
+    return batches;
+  }
+
+  #report({ first, next }: SequenceRange): void {
+    const { concerns, self } = this.#parts;
+    const clear = concerns.raise({
+      kind: 'lost',
+      subject: `records of stream ${this.#stream.row.stream}`,
+      message: `Records ${first} to ${next - 1} are damaged on node ${self}, and no node that answers has them.`,
+      remedy: 'Start the nodes that kept this stream earlier, and check the disks.',
+    });
+    this.#lost = { first, clear };
+  }
+
+  /** Resolves with `undefined` after `close`. */
+  #withLog<T>(use: (log: Log) => Promise<T>): Promise<T | undefined> {
+    return this.#inTurn(async () => {
+      if (this.#isClosed) return undefined;
+      // The row says first that there is such a log, so that it is deleted with the stream.
+      if (this.#stream.row.repairs === undefined) await this.#stream.save({ repairs: [] });
+      const log = (this.#repairsLog ??= await this.#parts.logs.open(repairsLogName(this.#stream.row.stream)));
+      // If this log has lost its end, new repairs get the sequences of the lost ones.
+      const repairs = this.#all.filter(({ first, next, at }) => at + next - first <= log.end);
+      if (repairs.length < this.#all.length) await this.#stream.save({ repairs });
+      return use(log);
+    });
+  }
+
+  #closedError(): ClusterError {
+    return new ClusterError('unavailable', `stream ${this.#stream.row.stream} was closed on node ${this.#parts.self}`);
+  }
+}
+
+function shiftBatch(batch: RecordBatch, shift: number): RecordBatch {
+  return { ...batch, first: batch.first + shift, next: batch.next + shift };
+}

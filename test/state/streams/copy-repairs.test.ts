@@ -1,0 +1,247 @@
+import assert from 'node:assert/strict';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+const orders = ['order 1', 'order 2', 'order 3', 'order 4', 'order 5'];
+let cluster: SimCluster;
+let registry: MemoryRegistry;
+let errors: string[];
+
+function replaceRegistry(): void {
+  registry = new MemoryRegistry(cluster.network.machine('registry').clock);
+}
+
+async function start(...names: readonly string[]): Promise<void> {
+  const ignore = (): void => undefined;
+  const logger = { error: (text: string) => void errors.push(text), warn: ignore, info: ignore, debug: ignore };
+  await cluster.settle(Promise.all(names.map((name) => cluster.start(name, { data: 'data', registry, logger }))));
+  await cluster.pass(1000);
+}
+
+async function stop(...names: readonly string[]): Promise<void> {
+  await cluster.settle(Promise.all(names.map((name) => cluster.stop(name))));
+}
+
+/** Node a is the home, and b has the copy. Node c is not started. */
+async function begin(definition: StreamDefinition, values: readonly unknown[] = orders): Promise<void> {
+  cluster = new SimCluster(7, ['a', 'b', 'c']);
+  errors = [];
+  replaceRegistry();
+  await start('a', 'b');
+  await define('a', definition);
+  for (const value of values) await append('a', value);
+}
+
+function use<T>(node: string, work: (stream: EventStream) => Promise<T>): Promise<T> {
+  return cluster.settle(cluster.node(node).streams.open('jobs').then(work));
+}
+
+const define = (node: string, definition: StreamDefinition) =>
+  cluster.settle(cluster.node(node).streams.define('jobs', definition));
+const append = (node: string, value: unknown) => use(node, (stream) => stream.append(value));
+const info = (node: string) => use(node, (stream) => stream.info());
+const concerns = (node: string) => concernsOf(cluster.node(node)).list();
+
+function read(node: string): Promise<unknown[]> {
+  return use(node, async (stream) => {
+    const seen: unknown[] = [];
+    for await (const { value } of stream.read({ untilNow: true, onGap: () => seen.push('gap') })) seen.push(value);
+    return seen;
+  });
+}
+
+function files(node: string): readonly string[] {
+  return cluster.disk(node).names.filePaths.filter((path) => /jobs.*\.segment$/.test(path));
+}
+
+function damage(node: string, text: string): void {
+  for (const path of files(node)) {
+    const file = cluster.disk(node).names.file(path);
+    const bytes = Buffer.alloc(file.size);
+    file.read(bytes, 0);
+    const at = bytes.indexOf(text);
+    if (at === -1) continue;
+    file.write(Uint8Array.of(0), at);
+    file.makeSafe(file.takeDirty());
+    return;
+  }
+  assert.fail(`node ${node} does not have ${text}`);
+}
+
+describe('the holders of a stream with copies', () => {
+  afterEach(() => stop(...cluster.running));
+
+  describe('with damage', () => {
+    it('repair each other when a reader comes, and keep the repair', async () => {
+      await begin({ copies: 2 });
+      damage('a', 'order 2');
+      damage('a', 'order 3');
+      damage('b', 'order 4');
+      assert.deepEqual(await read('a'), orders);
+      await stop('b', 'a');
+      await start('a');
+      await cluster.pass(15_000);
+      assert.deepEqual(await read('a'), orders);
+      await cluster.settle(cluster.node('a').streams.remove('jobs'));
+      assert.deepEqual(files('a'), []);
+    });
+
+    it('repair records that nobody reads', async () => {
+      await begin({ copies: 2 });
+      damage('b', 'order 2');
+      await cluster.pass(65_000);
+      await stop('a');
+      await cluster.pass(1000);
+      assert.deepEqual(await read('b'), orders);
+    });
+
+    it('report what no holder has, and keep the rest', async () => {
+      await begin({ copies: 2 });
+      for (const text of ['order 2', 'order 3']) damage('a', text);
+      damage('b', 'order 2');
+      assert.deepEqual(await read('a'), orders.with(1, 'gap'));
+      assert.match(concerns('a')[0]?.message ?? '', /^Records 2 to 2 are damaged on node a/);
+    });
+
+    for (const survivor of ['a', 'c']) {
+      it(`delete an old copy only when ${survivor} has everything that it has`, async () => {
+        await begin({ strict: true });
+        await start('c');
+        damage('a', 'order 2');
+        await stop('b');
+        await cluster.pass(2000);
+        assert.equal((await info('a')).copy, 'c');
+        await start('b');
+        await cluster.pass(2000);
+        assert.deepEqual([files('b'), concerns('a')], [[], []]);
+        await stop(survivor === 'a' ? 'c' : 'a');
+        await cluster.pass(2000);
+        assert.deepEqual(await read(survivor), orders);
+      });
+    }
+  });
+
+  describe('with a new registry', () => {
+    async function restartWithout(lost: readonly string[]): Promise<void> {
+      await begin({ strict: true });
+      cluster.failPower('a', 'b');
+      for (const name of lost) cluster.disk(name).erase();
+      replaceRegistry();
+    }
+
+    it('enter a strict stream again when both are there', async () => {
+      await restartWithout([]);
+      await start('b', 'c');
+      await cluster.pass(15_000);
+      await assert.rejects(
+        cluster.settle(
+          cluster
+            .node('b')
+            .streams.open('jobs')
+            .then((one) => one.info()),
+        ),
+      );
+      assert.match(concerns('b')[0]?.remedy ?? '', /^Start a with/);
+      await start('a');
+      assert.equal((await append('b', 'later')).sequence, 6);
+      assert.deepEqual(concerns('b'), []);
+      await stop('a');
+      await cluster.pass(2000);
+      assert.deepEqual(await read('b'), [...orders, 'later']);
+    });
+
+    it('go on with one holder after the command that the concern names', async () => {
+      await restartWithout(['a']);
+      await start('a', 'b');
+      const [, path = '', value = ''] = /registry put (\S+) '(.*)'$/.exec(concerns('b')[0]?.remedy ?? '') ?? [];
+      await cluster.settle(cluster.node('a').registry.put(path, value));
+      await cluster.pass(2000);
+      assert.deepEqual([await read('a'), concerns('b')], [orders, []]);
+    });
+
+    it('remove a strict stream that cannot go on', async () => {
+      await restartWithout(['a']);
+      await start('a', 'b');
+      await cluster.settle(cluster.node('b').streams.remove('jobs'));
+      assert.deepEqual([files('b'), concerns('b')], [[], []]);
+      await define('a', { strict: true });
+      assert.equal((await append('b', 'new')).sequence, 1);
+    });
+
+    it('keep the records of a strict stream that an empty node has begun anew', async () => {
+      await restartWithout([]);
+      await start('c');
+      await define('c', { strict: true });
+      await start('a', 'b');
+      await cluster.pass(15_000);
+      assert.deepEqual(await read('c'), orders);
+    });
+  });
+
+  it('do not remove a strict stream whose home is only away', async () => {
+    await begin({ strict: true });
+    cluster.failPower('a', 'b');
+    await start('b');
+    await assert.rejects(cluster.settle(cluster.node('b').streams.remove('jobs')), { code: 'unavailable' });
+    await start('a');
+    assert.deepEqual(await read('b'), orders);
+  });
+
+  it('keep sequences and positions when a node with a new disk has begun the stream anew', async () => {
+    await begin({ copies: 2 });
+    await use('a', (stream) => stream.consumer('billing').acknowledge(5));
+    cluster.failPower('a', 'b');
+    cluster.disk('a').erase();
+    await start('a');
+    const handled: unknown[] = [];
+    const stream = await define('a', { copies: 2 });
+    await append('a', 'meanwhile');
+    stream.consumer('billing').handle(({ value }) => void handled.push(value));
+    await start('b', 'c');
+    await cluster.pass(15_000);
+    assert.deepEqual(await read('c'), [...orders, 'meanwhile']);
+    assert.deepEqual(new Set(handled), new Set(['meanwhile']));
+  });
+
+  it('let all nodes define a strict stream at once', async () => {
+    await begin({ strict: true }, []);
+    await start('c');
+    const defining = cluster.running.map(async (name) => {
+      return (await (await cluster.node(name).streams.define('new', { strict: true })).append(name)).sequence;
+    });
+    assert.deepEqual(new Set(await cluster.settle(Promise.all(defining))), new Set([1, 2, 3]));
+  });
+
+  it('keep at the copy what the home deletes for its full disk', async () => {
+    const large = Array.from({ length: 12 }, () => new Uint8Array(8000));
+    await begin({ copies: 2, retention: { bytes: 200_000 } }, large);
+    const { faults } = cluster.disk('a');
+    const { totalBytes } = faults;
+    faults.totalBytes = Math.ceil(cluster.disk('a').names.usedBytes * 1.03);
+    await cluster.pass(20_000);
+    faults.totalBytes = totalBytes;
+    await cluster.pass(20_000);
+    assert.ok(((await info('a')).first ?? 0) > 1);
+    await stop('a');
+    await cluster.pass(1000);
+    assert.equal((await info('b')).first, 1);
+  });
+
+  for (const retention of [{ events: 2 }, { untilAcknowledged: true }]) {
+    it(`delete at a new copy what ${JSON.stringify(retention)} names, and report no loss`, async () => {
+      await begin({ copies: 2, retention });
+      await use('a', (stream) => stream.consumer('billing').acknowledge(3));
+      await cluster.pass(10_000);
+      await stop('b');
+      await start('c');
+      await append('a', 'later');
+      await use('a', (stream) => stream.consumer('billing').acknowledge(4));
+      await cluster.pass(10_000);
+      await stop('a');
+      await cluster.pass(1000);
+      assert.deepEqual([await read('c'), errors], [['order 5', 'later'], []]);
+    });
+  }
+});
