@@ -1,47 +1,25 @@
 import { readField } from '../../../core/errors.js';
+import { type RulePlan, singleKey } from '../machine/rule-plan.js';
+import { KeyReplay } from './key-replay.js';
+import { type ActionRun, latestMs, type RuleHistory, type TakenEvent } from './rule-history.js';
 
-/** One run of an action. */
-export interface ActionRun {
-  readonly id: string;
-  readonly key: string;
-  readonly output: unknown;
-  /** By the clock of the simulator. */
-  readonly atMs: number;
-}
-
-/** What the guide promises for a run. */
-export interface RulePromise {
-  /** Keys that have lost no event. */
-  readonly keys: readonly string[];
-  /** The other half of a partition has outputs of its own. */
-  readonly allowsMore: boolean;
-  /** Outputs that are due in such a time may wait until its end. */
-  readonly outages: readonly { readonly fromMs: number; readonly untilMs: number }[];
-}
-
-/** The accuracy of timers, their rest after a move, and the confirmation. */
-const slackMs = 300;
-
-/** Compares the actions of a cluster with those of one perfect node. */
-export function findRuleFaults(
-  reference: readonly ActionRun[],
-  runs: readonly ActionRun[],
-  promise: RulePromise,
-): string[] {
-  const faults: string[] = [];
-  const firsts = new Map<string, ActionRun>();
-  for (const run of runs) {
-    const first = firsts.get(run.id) ?? run;
-    firsts.set(run.id, first);
-    if (!promise.allowsMore && JSON.stringify(first.output) !== JSON.stringify(run.output)) {
-      faults.push(`two outputs have the id ${run.id}`);
-    }
-  }
-  for (const key of promise.keys) {
-    const left = (promise.allowsMore ? runs : [...firsts.values()]).filter((run) => run.key === key);
-    const missing = reference.find((wanted) => wanted.key === key && !takeMatch(left, wanted, promise));
-    if (missing !== undefined) faults.push(`${key}: expected ${describe(missing)}, got ${describe(left[0])}`);
-    else if (!promise.allowsMore && left.length > 0) faults.push(`${key}: ${describe(left[0])} is too much`);
+/** Compares the actions of a cluster with those of one perfect node that gets the same events, for every key. */
+export function findRuleFaults(plan: RulePlan, history: RuleHistory): string[] {
+  const { sent, taken, outages } = history;
+  const runs = withoutRepetitions(history.runs);
+  // Both halves of a partition report a round window, each with its own events.
+  const faults = outages.some(({ apart }) => apart !== undefined) ? [] : findSharedIds(runs);
+  const keys = new Set([...sent, ...runs].map(({ key }) => key));
+  if (plan.nextAt !== undefined) keys.add(singleKey);
+  for (const key of keys) {
+    const own = {
+      ...history,
+      sent: sent.filter((event) => event.key === key),
+      taken: taken.filter(({ event }) => event.key === key),
+      runs: runs.filter((run) => run.key === key),
+    };
+    const fault = findLateEvent(own) ?? new KeyReplay(plan, key, own).findFault();
+    if (fault !== undefined) faults.push(`${key}: ${fault}`);
   }
   return faults;
 }
@@ -58,24 +36,25 @@ export function openAlarms(runs: readonly ActionRun[]): string[] {
   return [...idsOf(true)].filter((id) => !cleared.has(id)).toSorted();
 }
 
-function takeMatch(runs: ActionRun[], wanted: ActionRun, { allowsMore, outages }: RulePromise): boolean {
-  const ends = outages.filter(({ fromMs }) => wanted.atMs >= fromMs - slackMs).map(({ untilMs }) => untilMs);
-  const latestMs = Math.max(wanted.atMs, ...ends) + slackMs;
-  const index = runs.findIndex(
-    (run) => meaningOf(run) === meaningOf(wanted) && run.atMs > wanted.atMs - 100 && run.atMs <= latestMs,
-  );
-  if (index < 0 || (index > 0 && !allowsMore)) return false;
-  runs.splice(index, 1);
-  return true;
+function withoutRepetitions(runs: readonly ActionRun[]): ActionRun[] {
+  const texts = runs.map(({ id, output }) => JSON.stringify([id, output]));
+  return runs.filter((_run, index) => texts.indexOf(texts[index] ?? '') === index);
 }
 
-/** Without what depends on the clock of the owner. */
-function meaningOf({ output }: ActionRun): string {
-  return JSON.stringify(output, (name, value: unknown) =>
-    ['id', 'atMs', 'raisedMs'].includes(name) ? undefined : value,
-  );
+function findSharedIds(runs: readonly ActionRun[]): string[] {
+  return runs
+    .filter(({ id }, index) => runs.findIndex((run) => run.id === id) < index)
+    .map(({ id }) => `two outputs have the id ${id}`);
 }
 
-function describe(run: ActionRun | undefined): string {
-  return run === undefined ? 'nothing' : `${meaningOf(run)} at ${Math.round(run.atMs)} ms`;
+/** Only an outage delays an event. Events that went to the same node keep their order. */
+function findLateEvent({ taken, outages, startMs }: RuleHistory): string | undefined {
+  const describe = ({ event }: TakenEvent): string => `the event of ${Math.round(event.sentMs - startMs)} ms`;
+  const late = taken.find(({ event, takenMs }) => takenMs > latestMs(outages, event.sentMs));
+  if (late !== undefined) return `${describe(late)} came too late`;
+  const firsts = taken.filter(({ event }, index) => taken.findIndex((one) => one.event === event) === index);
+  const overtaken = firsts.find(({ event }, index) =>
+    firsts.slice(0, index).some((one) => one.event.to === event.to && one.event.sentMs > event.sentMs),
+  );
+  return overtaken === undefined ? undefined : `${describe(overtaken)} came after a later one`;
 }

@@ -1,23 +1,22 @@
 import { RsocketLink } from '../../../cluster/link/rsocket-link.js';
 import { must } from '../../../core/assert.js';
 import { toMonotonicMs } from '../../../core/clock.js';
-import { silentLogger } from '../../../core/logger.js';
+import { readField } from '../../../core/errors.js';
 import { findRandom, type Random } from '../../../core/random.js';
 import { sleep } from '../../../core/time/waiting.js';
 import type { CompiledRule } from '../rule-reader.js';
-import { RuleRunner } from '../rule-runner.js';
+import type { RuleRunner } from '../rule-runner.js';
 import { stateKeyOf } from '../state/alarm-topic.js';
-import { createLocalBus } from '../../../cluster/bus/create-local-bus.js';
 import { clusterAlarms } from '../cluster/cluster-alarms.js';
-import { createLocalHost } from '../cluster/local-host.js';
-import type { BusApi } from '../../../cluster/bus/api.js';
+import type { BusEvent } from '../../../cluster/bus/api.js';
 import type { RuleStep } from '../api.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
-import { type ActionRun, findRuleFaults, openAlarms } from './rules-checker.js';
+import type { ActionRun, Outage, SentEvent, TakenEvent } from './rule-history.js';
+import { findRuleFaults, openAlarms } from './rules-checker.js';
 import { SimRules, textToRules } from './sim-rules.js';
 
-/** A rule with state on three nodes that fail, beside the same rule on one perfect node. */
+/** A rule with state on three nodes that fail, compared with the same rule on one perfect node. */
 export const rulesScenario: SimScenario = {
   name: 'rules',
   summary:
@@ -61,27 +60,30 @@ class RulesRun {
   readonly #cluster: SimCluster;
   readonly #random: Random;
   readonly #compiled: readonly CompiledRule[];
-  readonly #bus: BusApi;
-  readonly #reference: ActionRun[] = [];
+  readonly #sent: SentEvent[] = [];
+  readonly #arrivedMs = new Map<SentEvent, number>();
+  readonly #taken: TakenEvent[] = [];
   readonly #runs: ActionRun[] = [];
-  readonly #outages: { fromMs: number; untilMs: number }[] = [];
-  /** Devices that sent while events could be lost or delayed: the node that takes them was failing, or a link was cut. */
-  readonly #lossy = new Set<string>();
-  /** The devices that send. `risky`: events can be lost now, so only two of them do. */
-  #load: 'all' | 'risky' | 'none' = 'all';
-  #sent = 0;
+  readonly #outages: Outage[] = [];
+  /** The devices that send while events can be lost. In some seeds most are silent, so that only timers move their keys. */
+  readonly #sendingAtRisk: readonly string[];
+  #sending: readonly string[] = devices;
 
   constructor(seed: number) {
     const kinds = Object.entries(ruleTexts);
     const [kind, text] = must(kinds[seed % kinds.length], 'a rule');
     this.#kind = kind;
     this.#failure = failures[seed % failures.length] ?? 'kill';
-    const node = this.#failure === 'power' || seed % 7 === 0 ? { data: '/data' } : {};
-    this.#rules = new SimRules(seed, names, { node, rules: () => this.#compiled });
+    this.#sendingAtRisk = seed % 11 < 7 ? devices : devices.slice(4);
+    const data = this.#failure === 'power' || seed % 7 === 0 ? { data: '/data' } : {};
+    this.#rules = new SimRules(seed, names, {
+      node: { ...data, bus: { hooks: { onDeliver: (event) => this.#noteArrival(event) } } },
+      rules: () => this.#compiled,
+      started: (name, runner) => this.#watchOwner(name, runner),
+    });
     this.#cluster = this.#rules.cluster;
     const { simulator, network } = this.#cluster;
     this.#random = simulator.random.fork('rules');
-    this.#bus = createLocalBus({ clock: simulator, random: this.#random.fork('bus') });
     // Another name puts the slots on other nodes.
     this.#compiled = textToRules(`name: r${seed}\n${text}\nrecord: all`, simulator, { record: this.#recordStep() });
     const hasWrongClocks = !kind.startsWith('round') && this.#failure !== 'power' && this.#random.below(2) === 0;
@@ -95,26 +97,47 @@ class RulesRun {
     await this.#rules.start(...names.filter((name) => name !== 'b' || this.#failure !== 'join'));
     await this.#rules.calm();
     await this.#passUntil(400);
-    const parts = { clock: simulator, logger: silentLogger };
-    await new RuleRunner({ ...parts, bus: this.#bus, host: createLocalHost(parts) }, this.#compiled).start();
+    const startMs = Math.floor(simulator.wallMs());
     this.#runs.length = 0;
     this.#planEvents();
     await this.#cluster.pass(1000);
     await this.#fail();
     await this.#cluster.pass(2000);
-    this.#load = 'none';
+    this.#sending = [];
     await this.#cluster.pass(2000);
     await this.#passUntil(700);
-    const faults = await this.#findFaults();
+    const faults = await this.#findFaults(startMs);
     const counts = {
       [this.#failure]: 1,
-      events: this.#sent,
-      outputs: this.#reference.length,
+      events: this.#sent.length,
+      outputs: this.#runs.length,
       repetitions: this.#runs.length - new Set(this.#runs.map(({ id }) => id)).size,
-      'keys compared': devices.length - this.#lossy.size,
-      'keys with lost events': this.#lossy.size,
+      'lost events': this.#sent.length - new Set(this.#taken.map(({ event }) => event)).size,
     };
     return toOutcome(simulator, faults, counts);
+  }
+
+  #noteArrival(event: BusEvent): BusEvent {
+    const sent = event.topic.startsWith('/in/') ? this.#findSent(event.value) : undefined;
+    if (sent !== undefined) this.#arrivedMs.set(sent, this.#cluster.simulator.wallMs());
+    return event;
+  }
+
+  #watchOwner(owner: string, runner: RuleRunner): void {
+    runner.watch(this.#rule().name, ({ outcome, message }) => {
+      if (outcome === 'fired') return;
+      const event = must(this.#findSent(message.value), 'an event that was sent');
+      const arrivedMs = must(this.#arrivedMs.get(event), 'an event that has arrived');
+      this.#taken.push({ event, owner, arrivedMs, takenMs: this.#cluster.simulator.wallMs() });
+    });
+  }
+
+  #findSent(value: unknown): SentEvent | undefined {
+    return this.#sent[Number(readField(value, 'n')) - 1];
+  }
+
+  #rule(): CompiledRule {
+    return must(this.#compiled[0], 'a rule');
   }
 
   /** An action outside the cluster, which takes a moment. */
@@ -123,10 +146,10 @@ class RulesRun {
     return {
       read: () => undefined,
       compile:
-        (_settings, { bus, clock }) =>
+        (_settings, { clock }) =>
         (message) => {
-          const run = { id: message.id ?? '', key: stateKeyOf(message), output: message.output, atMs: simulator.now() };
-          (bus === this.#bus ? this.#reference : this.#runs).push(run);
+          const { id = '', output } = message;
+          this.#runs.push({ id, key: stateKeyOf(message), output, atMs: simulator.wallMs() });
           return sleep(clock, 20);
         },
     };
@@ -152,7 +175,7 @@ class RulesRun {
     const forMs = 200 + this.#random.below(7000);
     if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));
     if (this.#failure === 'power') {
-      this.#load = 'none';
+      this.#sending = [];
       cluster.failPower(...names);
       await cluster.pass(forMs);
       await this.#rules.start(...names);
@@ -181,21 +204,49 @@ class RulesRun {
   /** Most failures come within milliseconds of events or timers. `c` publishes, and the oldest node takes the events. */
   async #during(victim: string, fail: () => Promise<void>): Promise<void> {
     const cluster = this.#cluster;
-    const isRisky =
-      ['power', 'cut'].includes(this.#failure) || victim === cluster.node('c').bus.explain('/in/d1').groups[0]?.winner;
+    const isRisky = ['power', 'cut'].includes(this.#failure) || victim === this.#findTaker();
     const moment = findRandom(this.#random, [0, 50, 500, 500, this.#random.below(1000)]) ?? 0;
     await this.#passUntil((moment + 800) % 1000);
-    if (isRisky) this.#load = 'risky';
+    if (isRisky) this.#sending = this.#sendingAtRisk;
     await cluster.pass(200 + this.#random.below(40) / 10);
     const fromMs = cluster.simulator.now();
+    const wallMs = cluster.simulator.wallMs();
     const leaseBackMs = this.#watchReturn();
+    const wasRemoved = this.#watchRemoval();
     await fail();
     while (!this.#rules.isAgreed && cluster.simulator.now() < fromMs + 60_000) await cluster.pass(50);
     // The lease of a dead owner may outlast its detection. A node that is left alone waits a second for others.
     const aloneMs = cluster.running.length === 1 ? 1000 : 0;
-    this.#outages.push({ fromMs, untilMs: Math.max(cluster.simulator.now() + aloneMs, fromMs + 500, leaseBackMs()) });
+    const untilMs = Math.max(cluster.simulator.now() + aloneMs, fromMs + 500, leaseBackMs());
+    this.#outages.push({ fromMs: wallMs, untilMs: wallMs + untilMs - fromMs, ...this.#harmOf(victim, wasRemoved()) });
     await this.#rules.calm();
-    this.#load = 'all';
+    this.#sending = devices;
+  }
+
+  /** The line of this failure in the table of the guide. */
+  #harmOf(victim: string, wasRemoved: boolean): Omit<Outage, 'fromMs' | 'untilMs'> {
+    const failure = this.#failure;
+    const isCut = failure === 'cut' || failure === 'partition';
+    const dead = failure.includes('kill') || wasRemoved ? [victim] : [];
+    return {
+      dead: failure === 'power' ? names : dead,
+      delaysEvents: isCut || failure === 'stall',
+      apart: isCut && wasRemoved ? victim : undefined,
+    };
+  }
+
+  /** The function says whether any node has counted another one as dead. */
+  #watchRemoval(): () => boolean {
+    let wasRemoved = false;
+    for (const name of this.#cluster.running) {
+      this.#cluster.node(name).members$.subscribe(({ kind }) => void (wasRemoved ||= kind === 'failed'));
+    }
+    return () => wasRemoved;
+  }
+
+  /** The node that gets the next event. */
+  #findTaker(): string | undefined {
+    return this.#cluster.node('c').bus.explain('/in/d1').groups[0]?.winner;
   }
 
   /** A node that is back before the others have taken its slots keeps them, but gets no lease for 2 s. The function says when that ends. */
@@ -217,7 +268,7 @@ class RulesRun {
   #planEvents(): void {
     const { simulator } = this.#cluster;
     simulator.setTimer(toMonotonicMs(Math.round(simulator.now() / 1000) * 1000 + 500), () => {
-      for (const device of { all: devices, risky: devices.slice(4), none: [] }[this.#load]) {
+      for (const device of this.#sending) {
         if (this.#random.below(3) > 0) this.#send(device);
       }
       this.#planEvents();
@@ -225,21 +276,18 @@ class RulesRun {
   }
 
   #send(device: string): void {
-    this.#sent += 1;
-    const timeMs = this.#cluster.simulator.wallMs() - 1000 * this.#random.below(4);
-    const value = { n: this.#sent, t: this.#random.below(10), timeMs };
-    if (this.#load === 'risky') this.#lossy.add(device);
-    for (const bus of [this.#bus, this.#cluster.node('c').bus]) bus.publish(`/in/${device}`, value);
+    const sentMs = this.#cluster.simulator.wallMs();
+    const timeMs = sentMs - 1000 * this.#random.below(4);
+    const value = { n: this.#sent.length + 1, t: this.#random.below(10), timeMs };
+    // A rule with `at` has no events.
+    if (this.#rule().from.length > 0) this.#sent.push({ key: device, value, sentMs, to: this.#findTaker() });
+    this.#cluster.node('c').bus.publish(`/in/${device}`, value);
   }
 
-  async #findFaults(): Promise<string[]> {
+  async #findFaults(startMs: number): Promise<string[]> {
     const cluster = this.#cluster;
-    const keys = ['all', ...devices.filter((device) => !this.#lossy.has(device))];
-    const faults = findRuleFaults(this.#reference, this.#runs, {
-      keys,
-      allowsMore: this.#failure === 'partition' || this.#failure === 'cut',
-      outages: this.#outages,
-    });
+    const seen = { sent: this.#sent, taken: this.#taken, runs: this.#runs, outages: this.#outages };
+    const faults = findRuleFaults(this.#rule().plan, { ...seen, startMs, endMs: cluster.simulator.wallMs() });
     const open = openAlarms(this.#runs).join();
     const { alarms } = await cluster.settle(clusterAlarms(cluster.node('c')).list());
     const listed = alarms.map(({ id }) => id).join();
@@ -250,7 +298,7 @@ class RulesRun {
       }
     }
     const times = this.#outages
-      .map(({ fromMs, untilMs }) => `from ${Math.round(fromMs)} to ${Math.round(untilMs)} ms`)
+      .map(({ fromMs, untilMs }) => `from ${Math.round(fromMs - startMs)} to ${Math.round(untilMs - startMs)} ms`)
       .join();
     return faults.map((fault) => `${this.#kind}, ${this.#failure} ${times}: ${fault}`);
   }

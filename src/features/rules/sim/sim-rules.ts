@@ -23,6 +23,8 @@ export interface SimRulesOptions {
   rules(clock: Clock): readonly CompiledRule[];
   readonly node?: NodeOptions;
   readonly host?: Partial<RuleHost>;
+  /** The rules of a node have started, and own no key yet. */
+  started?(name: string, runner: RuleRunner): void;
 }
 
 /** Whole nodes on simulated machines that run the same rules, with four slots each. */
@@ -88,6 +90,7 @@ export class SimRules {
     const cluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
     const host = { ...this.#options.host, cluster: async () => cluster };
     const { runner } = await startRunner(node, this.#options.rules(node.parts.clock), {}, host);
+    this.#options.started?.(name, runner);
     this.#started.set(name, { runner, placement: await node.parts.placement() });
   }
 }

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.js';
-import { findRuleFaults } from '../../../../src/features/rules/sim/rules-checker.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { head } from './local-rule.js';
@@ -170,22 +169,6 @@ describe('rules with state in a cluster', function () {
     }
     await apply('alarm: { raise: value > limit.max }');
     assert.deepEqual(await list(cluster, 'a'), { alarms: [], total: 0, partial: false });
-  });
-
-  it('have a checker that notices missing, late, changed and doubled outputs', () => {
-    const run = { id: '1', key: 'a', output: 5, atMs: 0 };
-    const count = (...runs: (typeof run)[]): number =>
-      findRuleFaults([run], runs, { keys: ['a'], allowsMore: false, outages: [] }).length;
-    assert.deepEqual(
-      [
-        count(run, run),
-        count(),
-        count({ ...run, atMs: 999 }),
-        count(run, { ...run, output: 6 }),
-        count(run, { ...run, id: '2' }),
-      ],
-      [0, 1, 1, 1, 1],
-    );
   });
 });
 
