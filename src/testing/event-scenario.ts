@@ -1,3 +1,4 @@
+import { must } from '../core/assert.js';
 import { ClusterError } from '../core/errors.js';
 import { findRandom, pickRandom, type Random } from '../core/random.js';
 import { type BusEvent, groupStrategies, type GroupStrategy, type OverflowPolicy } from '../cluster/bus/api.js';
@@ -157,11 +158,12 @@ class EventRun {
 
   #kill(name: string): void {
     this.#counts.kills += 1;
+    const host = must(this.#hosts.get(name), `a node ${name}`);
+    for (const { group, member, subscription } of host.members) group.died(member, subscription.stats.queued);
+    for (const { node, epoch, inFlight } of host.node.bus.links()) {
+      for (const group of this.#eachGroup()) group.publisherDied(host.life, `${node}@${epoch}`, inFlight);
+    }
     this.#cluster.kill(name, this.#random.below(2) === 0 ? 'reset' : 'silent');
-    const host = this.#hosts.get(name);
-    const atMs = this.#cluster.simulator.now();
-    for (const { group } of host?.members ?? []) group.died(atMs);
-    if (host !== undefined) for (const group of this.#eachGroup()) group.publisherDied(host.life, atMs);
     this.#ended(name);
   }
 
@@ -211,10 +213,13 @@ class EventRun {
     if (group === undefined) return;
     for (let count = 1 + this.#random.below(20); count > 0; count -= 1) {
       const value = { life: host.life, number: (host.published += 1) };
-      group.willPublish(value, this.#cluster.simulator.now());
+      group.willPublish(value);
       const key = `key-${this.#random.below(8)}`;
+      const before = host.node.bus.links();
       const receipt = host.node.bus.publish(`/group/${group.name}`, value, { key });
-      if (receipt.groups === 1 && receipt.dropped === 0) group.promised(value);
+      const link = host.node.bus.links().find(({ sent }, index) => sent > (before[index]?.sent ?? 0));
+      const to = link === undefined ? host.life : `${link.node}@${link.epoch}`;
+      if (receipt.groups === 1 && receipt.dropped === 0) group.promised(value, to);
     }
   }
 
@@ -275,11 +280,7 @@ class EventRun {
     if (group === undefined || host.members.some((other) => other.group === group)) return;
     const gaps = new GapLog();
     const dropped = (): number => subscription.stats.dropped;
-    const member = {
-      node: host.node.name,
-      dropped,
-      gapOf: (life: string): number => (gaps.hasOpenEnd(life) ? Number.POSITIVE_INFINITY : gaps.of(life)),
-    };
+    const member = { life: host.life, dropped, gapOf: (life: string): number => gaps.of(life) };
     const overflow = this.#groupOverflow;
     const handle = (event: BusEvent): Promise<void> | undefined => {
       group.got(member, event);
@@ -291,7 +292,7 @@ class EventRun {
       ...(overflow === 'block' ? { overflow, queueMax: 20, concurrencyMax: 1 } : {}),
     });
     group.add(member);
-    host.members.push({ subscription, group });
+    host.members.push({ subscription, group, member });
   }
 
   #changeGroups(host: EventNode): void {
@@ -320,7 +321,7 @@ class EventRun {
       if (open !== 0) this.#faults.push(`${open} requests or confirmations of ${life} never settled`);
     }
     this.#checker.judgeLosses();
-    for (const group of this.#eachGroup()) group.judge((life) => this.#log.toldOf(life));
+    for (const group of this.#eachGroup()) group.judge((from, to) => this.#log.toldOf(from, to));
     for (const name of this.#names) await this.#stopNode(name);
   }
 

@@ -274,10 +274,6 @@ export class GapLog {
     return this.#openEnded.get(life)?.some(({ above, below }) => number > above && number < below) ?? false;
   }
 
-  hasOpenEnd(life: string): boolean {
-    return this.#openEnded.has(life);
-  }
-
   /** Missing events of a life in gaps of known length. */
   of(life: string): number {
     return this.#counts.get(life) ?? 0;

@@ -2,7 +2,7 @@ import { sleep } from '../../../core/time/waiting.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { BusSubscription } from '../api.js';
 import type { BusChecker } from './bus-checker.js';
-import type { GroupChecker } from './group-checker.js';
+import type { CheckedMember, GroupChecker } from './group-checker.js';
 import { RandomSubscriptions, type SubscriptionRules } from './random-subscriptions.js';
 import { everyTopic, linkedTo } from './event-views.js';
 
@@ -16,7 +16,8 @@ export class EventNode {
   /** Requests and confirmations that have not settled. */
   open = 0;
   readonly subscriptions: RandomSubscriptions;
-  members: { readonly subscription: BusSubscription; readonly group: GroupChecker }[] = [];
+  members: { readonly subscription: BusSubscription; readonly group: GroupChecker; readonly member: CheckedMember }[] =
+    [];
 
   constructor(node: ClusterNode, rules: SubscriptionRules) {
     this.node = node;
@@ -49,18 +50,19 @@ export class LossLog {
     this.#checker = checker;
   }
 
-  /** Events of a life that were reported as lost or unknown, for any receiver. */
-  toldOf(life: string): number {
-    return this.#told.get(life) ?? 0;
+  /** Events of one life for another one that were reported as lost or unknown. */
+  toldOf(from: string, to: string): number {
+    return this.#told.get(`${from}>${to}`) ?? 0;
   }
 
   /** Listens to one node, as its program would. */
   watch({ node, life }: EventNode): void {
-    node.bus.onUndelivered(({ kind, node: peer, count }) => {
+    node.bus.onUndelivered(({ kind, node: peer, epoch, count }) => {
       if (kind === 'unknown') this.unknown += count;
       else if (kind === 'unsent') this.unsent += count;
       else this.refused += count;
-      this.#told.set(life, this.toldOf(life) + count);
+      const to = `${peer}@${epoch}`;
+      this.#told.set(`${life}>${to}`, this.toldOf(life, to) + count);
       this.#checker.senderLost(life, peer, count);
     });
   }

@@ -3,24 +3,28 @@ import { type MarkedValue, markOf } from './bus-checker.js';
 
 /** A member of a group, as the checker sees it. */
 export interface CheckedMember {
-  readonly node: string;
+  /** The life of its node, as `NODE@EPOCH`. */
+  readonly life: string;
   /** Events that it reported as dropped. */
   dropped(): number;
-  /** Events of a life that it was told are lost on the way to it. */
+  /** Events of a life that it was told are lost on the way to it. A gap without an end has no number, and does not count. */
   gapOf(life: string): number;
 }
 
+/** How many events one life reported as lost, or as unknown, on the way to another life. */
+export type ToldLosses = (from: string, to: string) => number;
+
 /**
- * Watches one group from outside. Each event reaches at most one member. If it reached none, a report must explain it
- * (a drop, a receipt, a gap, an unknown or refused delivery), or the crash of a member or of the publisher.
+ * Watches one group from outside. Each event reaches at most one member. If it reached none, a report about the
+ * chosen node must explain it (a drop, a gap, an unknown or refused delivery), or a killed process held it. Each report and each held event
+ * explains one loss.
  */
 export class GroupChecker {
   readonly faults: string[] = [];
   readonly name: string;
   readonly #events = new Map<string, GroupEvent>();
-  readonly #deaths: number[] = [];
-  readonly #publisherDeaths = new Map<string, number>();
   readonly #members = new Set<CheckedMember>();
+  readonly #queuedAtDeath = new Map<CheckedMember, number>();
   delivered = 0;
 
   constructor(name: string) {
@@ -31,28 +35,29 @@ export class GroupChecker {
     this.#members.add(member);
   }
 
-  /**
-   * Notes that a member's process was killed, so that its events are unknown. A member that stops in order reports
-   * everything.
-   */
-  died(atMs: number): void {
-    this.#deaths.push(atMs);
+  /** Notes that a member's process was killed with this many events in its queue. A member that stops in order reports everything. */
+  died(member: CheckedMember, queued: number): void {
+    this.#queuedAtDeath.set(member, queued);
   }
 
-  /** Notes that a publisher was killed, with the events that it had not sent. */
-  publisherDied(life: string, atMs: number): void {
-    this.#publisherDeaths.set(life, atMs);
+  /** Notes that a publisher was killed while another life had not acknowledged this many of its events. */
+  publisherDied(life: string, to: string, inFlight: number): void {
+    const open = [...this.#events.values()].filter(
+      (event) => event.life === life && event.promisedTo === to && event.gotBy.length === 0,
+    );
+    // A lane keeps the order, so the events in flight are the last ones.
+    for (const event of open.toReversed().slice(0, inFlight)) event.diedWithPublisher = true;
   }
 
   /** Notes that an event for the group is about to be published. */
-  willPublish(value: MarkedValue, atMs: number): void {
-    this.#events.set(markOf(value), { life: value.life, atMs, gotBy: [], isPromised: false });
+  willPublish(value: MarkedValue): void {
+    this.#events.set(markOf(value), { life: value.life, gotBy: [], promisedTo: undefined, diedWithPublisher: false });
   }
 
-  /** Notes that, by the receipt, a member was chosen and nothing was dropped. */
-  promised(value: MarkedValue): void {
+  /** Notes that a member in the life `to` was chosen, and that by the receipt nothing was dropped. */
+  promised(value: MarkedValue, to: string): void {
     const event = this.#events.get(markOf(value));
-    if (event !== undefined) event.isPromised = true;
+    if (event !== undefined) event.promisedTo = to;
   }
 
   got(member: CheckedMember, event: BusEvent): void {
@@ -63,44 +68,41 @@ export class GroupChecker {
       this.faults.push(`group ${this.name} got ${mark}, which was never published`);
       return;
     }
-    known.gotBy.push(member.node);
+    known.gotBy.push(member.life);
     if (known.gotBy.length > 1) this.faults.push(`group ${this.name} got ${mark} at ${known.gotBy.join(' and ')}`);
   }
 
-  /**
-   * Checks the events that no member got. `told` returns how many events of a life were reported as lost, for any
-   * receiver.
-   */
-  judge(told: (life: string) => number): void {
-    const missing = new Map<string, number>();
-    for (const event of this.#events.values()) {
-      if (!event.isPromised || event.gotBy.length > 0 || this.#isExcused(event)) continue;
-      missing.set(event.life, (missing.get(event.life) ?? 0) + 1);
-    }
-    let dropped = 0;
-    for (const member of this.#members) dropped += member.dropped();
-    for (const [life, count] of missing) {
-      let gaps = 0;
-      for (const member of this.#members) gaps += member.gapOf(life);
-      if (count <= told(life) + dropped + gaps) continue;
-      const excuses = `told of ${told(life)}, ${dropped} dropped, ${gaps} in gaps`;
-      this.faults.push(`group ${this.name} lacks ${count} events of ${life}, ${excuses}`);
+  /** Checks the events that no member got. */
+  judge(told: ToldLosses): void {
+    const missing = [...this.#events.values()].filter((event) => event.gotBy.length === 0 && !event.diedWithPublisher);
+    for (const to of new Set(missing.flatMap(({ promisedTo }) => promisedTo ?? []))) {
+      const events = missing.filter(({ promisedTo }) => promisedTo === to);
+      this.#judgeReceiver(to, events, told);
     }
   }
 
-  #isExcused(event: GroupEvent): boolean {
-    const publisherDeath = this.#publisherDeaths.get(event.life);
-    const deaths = publisherDeath === undefined ? this.#deaths : [...this.#deaths, publisherDeath];
-    return deaths.some((atMs) => atMs >= event.atMs && atMs <= event.atMs + excuseMs);
+  #judgeReceiver(to: string, missing: readonly GroupEvent[], told: ToldLosses): void {
+    const members = [...this.#members].filter(({ life }) => life === to);
+    const sum = (read: (member: CheckedMember) => number): number =>
+      members.reduce((total, member) => total + read(member), 0);
+    // A queue does not say whose events it lost.
+    let lostInQueues = sum((member) => member.dropped() + (this.#queuedAtDeath.get(member) ?? 0));
+    for (const from of new Set(missing.map(({ life }) => life))) {
+      const { length } = missing.filter(({ life }) => life === from);
+      const reported = told(from, to) + sum((member) => member.gapOf(from));
+      const untold = Math.max(0, length - reported);
+      if (untold > lostInQueues) {
+        const known = `${reported} reported, ${lostInQueues} lost in queues`;
+        this.faults.push(`group ${this.name} lacks ${length} events of ${from} at ${to}: ${known}`);
+      }
+      lostInQueues = Math.max(0, lostInQueues - untold);
+    }
   }
 }
 
 interface GroupEvent {
   readonly life: string;
-  readonly atMs: number;
   readonly gotBy: string[];
-  isPromised: boolean;
+  promisedTo: string | undefined;
+  diedWithPublisher: boolean;
 }
-
-/** Longer than any event waits for a link in these runs. */
-const excuseMs = 30_000;

@@ -1,50 +1,70 @@
-import assert from 'node:assert/strict';
 import type { BusEvent } from '../../../../src/cluster/bus/api.js';
-import { GroupChecker } from '../../../../src/cluster/bus/sim/group-checker.js';
+import { type CheckedMember, GroupChecker } from '../../../../src/cluster/bus/sim/group-checker.js';
+import { itAccepts, itRefuses } from '../../../testing/checker-cases.js';
 
-const value = { life: 'a@1', number: 1 };
-const event: BusEvent = { topic: '/g', value, headers: {}, source: 'a', captures: {} };
-const member = { node: 'b', dropped: (): number => 0, gapOf: (): number => 0 };
-
-describe('testing/group-checker', () => {
-  it('objects to an event that two members got', () => {
-    const group = started();
-    group.got(member, event);
-    group.got({ ...member, node: 'c' }, event);
-    assert.deepEqual(group.faults, ['group g got a@1#1 at b and c']);
-  });
-
-  it('reports a promised event that neither arrived nor was reported as lost', () => {
-    const group = started();
-    group.judge(() => 0);
-    assert.equal(group.faults.length, 1);
-  });
-
-  it('accepts it if it was reported, or if a member or the publisher died while it was in flight', () => {
-    const told = started();
-    told.judge(() => 1);
-    const died = started();
-    died.died(10);
-    died.judge(() => 0);
-    const before = started();
-    before.died(4);
-    before.judge(() => 0);
-    const alone = started();
-    alone.publisherDied('b@1', 10);
-    alone.judge(() => 0);
-    assert.equal(alone.faults.length, 1);
-    const publisher = started();
-    publisher.publisherDied('a@1', 10);
-    publisher.judge(() => 0);
-    assert.deepEqual([...told.faults, ...died.faults, ...publisher.faults], []);
-    assert.equal(before.faults.length, 1);
-  });
+describe('cluster/bus/sim/group-checker', () => {
+  itAccepts('an event that one member got', () => judge(['a@1'], (group) => group.got(member(), event('a@1'))));
+  itRefuses('an event that two members got', /at b@1 and c@1/, () =>
+    judge(['a@1'], (group) => {
+      for (const life of ['b@1', 'c@1']) group.got(member({ life }), event('a@1'));
+    }),
+  );
+  itRefuses('an event that nobody published', /never published/, () =>
+    judge([], (group) => group.got(member(), event('a@1'))),
+  );
+  itRefuses('a loss without a report', /lacks 1 events of a@1 at b@1/, () => judge(['a@1'], () => undefined));
+  itAccepts('a loss that the publisher reported', () => judge(['a@1'], () => undefined, 'b@1'));
+  itRefuses('a loss with a report about another node', /lacks 1/, () => judge(['a@1'], () => undefined, 'c@1'));
+  itAccepts('a loss in a gap', () => judge(['a@1'], (group) => group.add(member({ gapOf: () => 1 }))));
+  itAccepts('a loss that the member reported', () =>
+    judge(['a@1'], (group) => group.add(member({ dropped: () => 1 }))),
+  );
+  itRefuses('one drop for the losses of two publishers', /lacks 1 events of c@1/, () =>
+    judge(['a@1', 'c@1'], (group) => group.add(member({ dropped: () => 1 }))),
+  );
+  itAccepts('the loss of the queue of a killed member', () => judge(['a@1'], (group) => kill(group, 'b@1', 1)));
+  itRefuses('a loss before the death of a member with an empty queue', /lacks 1/, () =>
+    judge(['a@1'], (group) => kill(group, 'b@1', 0)),
+  );
+  itRefuses('more losses than a killed member held', /lacks 2/, () =>
+    judge(['a@1', 'a@1'], (group) => kill(group, 'b@1', 1)),
+  );
+  itRefuses('a loss before the death of another member', /lacks 1/, () =>
+    judge(['a@1'], (group) => kill(group, 'c@1', 1)),
+  );
+  itAccepts('the loss of what a killed publisher had in flight', () =>
+    judge(['a@1'], (group) => group.publisherDied('a@1', 'b@1', 1)),
+  );
+  itRefuses('more losses than a killed publisher had in flight', /lacks 1/, () =>
+    judge(['a@1', 'a@1'], (group) => group.publisherDied('a@1', 'b@1', 1)),
+  );
+  itRefuses('a loss before the death of another publisher', /lacks 1/, () =>
+    judge(['a@1'], (group) => group.publisherDied('c@1', 'b@1', 1)),
+  );
 });
 
-function started(): GroupChecker {
+/** Each of the publishers sends one event to `b@1`. Each reports one loss on the way to `toldAbout`. */
+function judge(publishers: readonly string[], play: (group: GroupChecker) => void, toldAbout?: string): string[] {
   const group = new GroupChecker('g');
-  group.add(member);
-  group.willPublish(value, 5);
-  group.promised(value);
-  return group;
+  for (const [number, life] of publishers.entries()) {
+    group.willPublish({ life, number });
+    group.promised({ life, number }, 'b@1');
+  }
+  play(group);
+  group.judge((_from, to) => (to === toldAbout ? 1 : 0));
+  return group.faults;
+}
+
+function member(given: Partial<CheckedMember> = {}): CheckedMember {
+  return { life: 'b@1', dropped: () => 0, gapOf: () => 0, ...given };
+}
+
+function kill(group: GroupChecker, life: string, queued: number): void {
+  const killed = member({ life });
+  group.add(killed);
+  group.died(killed, queued);
+}
+
+function event(life: string): BusEvent {
+  return { topic: '/g', value: { life, number: 0 }, headers: {}, source: 'a', captures: {} };
 }
