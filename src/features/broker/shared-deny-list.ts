@@ -8,6 +8,7 @@ import {
 } from './access/deny-list.js';
 import type { CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
+import { LimitedLog } from '../../core/limited-log.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { every } from '../../core/time/every.js';
 import type { StateTable } from '../../io/storage/state-store.js';
@@ -20,7 +21,10 @@ export class SharedDenyList {
   readonly #node: HostNode;
   readonly #list: DenyList;
   readonly #onChange: () => void;
+  readonly #log: LimitedLog;
   readonly #table: StateTable | undefined;
+  /** Keys and records that the disk has not taken yet; no record deletes the key. */
+  readonly #unstored = new Map<string, DenyRecord | undefined>();
   #cancel: CancelTimer | undefined;
   #round = 0;
 
@@ -28,6 +32,7 @@ export class SharedDenyList {
     this.#node = node;
     this.#list = list;
     this.#onChange = onChange;
+    this.#log = new LimitedLog(node.parts.logger, node.parts.clock);
     this.#table = node.parts.storage?.state.table('mqtt-deny-1');
   }
 
@@ -36,8 +41,9 @@ export class SharedDenyList {
     const { rpc, name } = this.#node;
     const list = this.#list;
     for (const [key, bytes] of Array.from(this.#table?.entries() ?? [])) {
-      if (!list.merge(readDenyRecord(JSON.parse(bytesToText(bytes))))) this.#table?.delete(key);
+      if (!list.merge(readDenyRecord(JSON.parse(bytesToText(bytes))))) this.#unstored.set(key, undefined);
     }
+    this.#storeAgain();
     const service = rpc.register(contract, {
       deny: (rule) => this.deny(rule),
       allow: (target) => this.allow(target),
@@ -85,8 +91,25 @@ export class SharedDenyList {
     const news = records.map(readDenyRecord).filter((record) => this.#list.merge(record));
     if (news.length === 0) return;
     this.#onChange();
-    for (const record of news) this.#table?.put(denyKey(record), textToBytes(JSON.stringify(record)));
+    for (const record of news) this.#unstored.set(denyKey(record), record);
+    await this.#store();
+  }
+
+  async #store(): Promise<void> {
+    for (const [key, record] of this.#unstored) {
+      if (record === undefined) this.#table?.delete(key);
+      else this.#table?.put(key, textToBytes(JSON.stringify(record)));
+      this.#unstored.delete(key);
+    }
     await this.#node.parts.storage?.state.stored();
+  }
+
+  /** The list in memory has these changes, so no other broker would send them again. */
+  #storeAgain(): void {
+    if (this.#unstored.size === 0) return;
+    this.#store().catch((error: unknown) => {
+      this.#log.warn('the deny list was not stored; make room in the data folder', { error });
+    });
   }
 
   async #pull(node: string): Promise<void> {
@@ -108,6 +131,7 @@ export class SharedDenyList {
 
   #compare(): void {
     this.#list.sweep();
+    this.#storeAgain();
     const peers = this.#peers();
     this.#round += 1;
     const peer = peers[this.#round % peers.length];

@@ -17,6 +17,22 @@ async function start(cluster: SimCluster, name: string): Promise<{ list: DenyLis
 }
 
 describe('the deny list of a cluster', () => {
+  it('holds on a full disk, and is stored when there is room again', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    const { list, shared } = await start(cluster, 'a');
+    const { faults, names } = cluster.disk('a');
+    faults.totalBytes = names.usedBytes;
+    for (const rule of [{ by: 'user', value: 'ben' } as const, anna]) {
+      await assert.rejects(cluster.settle(shared.deny(rule)), { code: 'disk-full' });
+    }
+    await cluster.pass(11_000);
+    assert.ok(list.denies(client));
+    faults.totalBytes = Number.MAX_SAFE_INTEGER;
+    await cluster.pass(11_000);
+    cluster.failPower();
+    assert.ok((await start(cluster, 'a')).list.denies(client));
+  });
+
   it('refuses by id, user, address and pattern on every node, until its end', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     const [a, b] = [await start(cluster, 'a'), await start(cluster, 'b')];
