@@ -5,6 +5,7 @@ import { BusRoutes } from './bus-routes.js';
 import { ClientEvents } from './client-events.js';
 import { BrokerCluster, type BrokerClusterDeps } from './cluster/broker-cluster.js';
 import { MessageRoutes } from './cluster/message-routes.js';
+import { Resends } from './cluster/resends.js';
 import { RetainedReader } from './cluster/retained-reader.js';
 import { SharedRoutes } from './cluster/shared-routes.js';
 
@@ -14,6 +15,7 @@ export interface BrokerParts {
   readonly busRoutes: BusRoutes;
   readonly sessions: BrokerSessions;
   readonly retained: RetainedReader;
+  readonly resends: Resends;
 }
 
 /** Creates the parts, connects them with each other, and joins the cluster. */
@@ -31,6 +33,7 @@ export function startBrokerParts(
     describe: (client) => sessions.describe(client),
   });
   const retained = new RetainedReader(cluster, clock);
+  const resends = new Resends(clock, limits);
   const busRoutes: BusRoutes = new BusRoutes({
     bus,
     clock,
@@ -53,14 +56,14 @@ export function startBrokerParts(
       onIncoming: () => undefined,
       onDropped: (_session, _delivery, why) => countDropped(counters, why),
     },
-    publish: (message) => routes.publish(message),
+    publish: (message) => resends.judge(message, routes.publish(message)),
     share: (text, message, tried) => void shared.route(text, message, tried),
   });
   const onDropped = (): void => countDropped(counters, 'not-connected');
   const shared = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, onDropped });
-  const routes = new MessageRoutes({ clock, log, counters, cluster, busRoutes, shared, events });
+  const routes = new MessageRoutes({ clock, log, counters, cluster, busRoutes, shared, resends, events });
   // Before that, the members of shared subscriptions may be unknown.
   void cluster.ready.then(() => busRoutes.start());
   cluster.start();
-  return { cluster, busRoutes, sessions, retained };
+  return { cluster, busRoutes, sessions, retained, resends };
 }

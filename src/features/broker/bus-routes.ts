@@ -6,7 +6,14 @@ import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { Router } from './machine/router.js';
 import type { ClientSession, Subscription } from './machine/session.js';
 import { findRecipient, findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
-import type { BusApi, BusEvent, BusSubscription, PublishOptions, Receipt } from '../../cluster/bus/api.js';
+import type {
+  BusApi,
+  BusEvent,
+  BusSubscription,
+  ConfirmReport,
+  PublishOptions,
+  Receipt,
+} from '../../cluster/bus/api.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { Outcome } from './cluster/outcome.js';
 import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from './api/event-message.js';
@@ -163,7 +170,7 @@ export class BusRoutes {
     const reached = this.#reached;
     return confirmed.then((report) => {
       counters.unconfirmed += report.missing.length;
-      return waits && report.missing.length + report.dropped > 0 ? codes.unspecified : judge(report, reached);
+      return (waits ? findFailure(report) : undefined) ?? judge(report, reached);
     }, toCode);
   }
 
@@ -220,8 +227,15 @@ function judge({ local, nodes, groups }: Receipt, reached: number): number {
   return reached + local + nodes + groups > 0 ? codes.success : codes.noSubscribers;
 }
 
+/** A lost node, a deadline and a full queue pass. Of a handler that has failed nobody knows it, see `Resends`. */
+function findFailure({ missing, dropped }: ConfirmReport): number | undefined {
+  if (dropped > 0 || missing.some(({ why }) => why !== 'handler-failed')) return codes.busy;
+  return missing.length > 0 ? codes.unspecified : undefined;
+}
+
 function toCode(error: unknown): number {
   const { code } = ClusterError.from(error, 'internal');
   if (code === 'invalid-topic') return codes.topicInvalid;
-  return code === 'too-large' || code === 'overloaded' ? codes.quota : codes.unspecified;
+  if (code === 'too-large') return codes.quota;
+  return code === 'overloaded' || code === 'unavailable' || code === 'stopped' ? codes.busy : codes.unspecified;
 }

@@ -6,7 +6,7 @@ import type { BrokerParts } from './broker-parts.js';
 
 /** Moves the sessions to other nodes, then the clients in steps over `moveMs`, so that they do not all connect at the same moment. */
 export async function stopBroker(
-  { cluster, busRoutes }: BrokerParts,
+  { cluster, busRoutes, resends }: BrokerParts,
   clients: ReadonlySet<ConnectedClient>,
   clock: Clock,
   moveMs: number,
@@ -26,6 +26,7 @@ export async function stopBroker(
   const untilMs = clock.now() + lastCommandsMs;
   while (cluster.isReady && !cluster.outbox.isEmpty && clock.now() < untilMs) await sleep(clock, 10);
   await cluster.leave();
+  resends.stop();
   busRoutes.stop();
   cluster.stop();
 }

@@ -11,6 +11,7 @@ import type { BusRoutes } from '../bus-routes.js';
 import type { ClientEvents } from '../client-events.js';
 import type { BrokerCluster } from './broker-cluster.js';
 import { joinOutcomes, type Outcome } from './outcome.js';
+import type { Resends } from './resends.js';
 import type { SharedRoutes } from './shared-routes.js';
 import { answerToCode } from './slot-outbox.js';
 
@@ -22,6 +23,7 @@ export interface MessageRoutesDeps {
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
   readonly shared: SharedRoutes;
+  readonly resends: Resends;
   readonly events: ClientEvents;
 }
 
@@ -43,17 +45,11 @@ export class MessageRoutes {
 
   /** A message that a program has published on the bus. */
   async takeFromBus(message: Message): Promise<void> {
-    const { counters, log } = this.#deps;
     const recipient = findRecipient(message.topic);
     const code = await (recipient === undefined
       ? this.#toSlots(message, undefined)
       : this.#toClient(recipient, message, undefined));
-    if (code < 0x80) return;
-    counters.messagesRefused += 1;
-    log.warn('a message of a program was not stored for MQTT clients', {
-      topic: message.topic,
-      code: `0x${code.toString(16)}`,
-    });
+    this.#report('a message of a program was not stored for MQTT clients', message, code);
   }
 
   async runJob({ serial, job }: JobRecord): Promise<void> {
@@ -68,15 +64,32 @@ export class MessageRoutes {
     if (job.kind === 'share') await shared.give(job.clientId, job.shared, message, serial);
     else {
       if (job.willId !== undefined) counters.wills += 1;
-      await this.#route(message, serial, job.willId ?? serialToText(serial));
+      const code = await this.#route(message, serial, job.willId);
+      this.#report('a will or a QoS 2 message did not reach all of its takers', message, code);
     }
   }
 
-  #route(message: Message, job: Serial | undefined, id: string | undefined): Outcome {
+  #report(text: string, { topic }: Message, code: number): void {
+    if (code < 0x80) return;
+    this.#deps.counters.messagesRefused += 1;
+    this.#deps.log.warn(text, { topic, code: `0x${code.toString(16)}` });
+  }
+
+  #route(message: Message, job: Serial | undefined, willId: string | undefined): Outcome {
     const recipient = findRecipient(message.topic);
     if (recipient !== undefined) return this.#toClient(recipient, message, job);
-    const onBus = this.#deps.busRoutes.publish(message, id);
+    // A will is not repeated: it must not follow the next connection of its client.
+    const onBus =
+      job === undefined || willId !== undefined
+        ? this.#deps.busRoutes.publish(message, willId)
+        : this.#repeat(message, job);
     return typeof onBus === 'number' && onBus >= 0x80 ? onBus : joinOutcomes(onBus, this.#toSlots(message, job));
+  }
+
+  /** The client has its acknowledgement already, so the broker sends the message again. */
+  #repeat(message: Message, job: Serial): Outcome {
+    const { resends, busRoutes } = this.#deps;
+    return resends.repeat(message, () => busRoutes.publish(message, serialToText(job)));
   }
 
   #toSlots(message: Message, job: Serial | undefined): Outcome {
