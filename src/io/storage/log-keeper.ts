@@ -59,9 +59,11 @@ export class LogKeeper {
       nowMs: this.#log.shared.clock.wallMs(),
     };
     let from = retainedFrom(limits, state);
+    // A hold may lie before the first record.
+    const neededFrom = Math.max(this.#first, Math.min(from, state.heldFrom));
     // One file at a time: the next look at the disk says whether more has to go.
     if (isSpaceShort && limits.whenFull === 'drop-oldest') from = Math.max(from, segments[1]?.first ?? from);
-    if (from > state.heldFrom) this.#reportDropped(Math.max(this.#first, state.heldFrom), from);
+    if (from > neededFrom) this.#reportDropped(neededFrom, from);
     this.#moveTo(from);
     this.#isFull =
       this.#files.bytes >= (limits.bytesMax ?? Number.POSITIVE_INFINITY) && limits.whenFull !== 'drop-oldest';
@@ -100,6 +102,7 @@ export class LogKeeper {
       from,
       next,
     });
+    this.#log.options.onDropped?.(from, next);
   }
 }
 

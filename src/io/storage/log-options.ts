@@ -1,4 +1,11 @@
-import { checkInteger, checkObject, checkOptionNames, checkWord, withoutUndefined } from '../../core/option-checks.js';
+import {
+  checkFunction,
+  checkInteger,
+  checkObject,
+  checkOptionNames,
+  checkWord,
+  withoutUndefined,
+} from '../../core/option-checks.js';
 import type { Durability, LogOptions, LogRetention } from './log.js';
 
 /** `LogOptions` with every default applied, and what follows from them. */
@@ -8,6 +15,7 @@ export interface ResolvedLogOptions {
   readonly retention: LogRetention;
   readonly damage: 'skip' | 'cut' | 'refuse';
   readonly priority: 'high' | 'normal';
+  readonly onDropped?: LogOptions['onDropped'];
   /** Where a new file begins. */
   readonly segmentBytes: number;
   /** Most bytes that may wait for the disk. */
@@ -23,10 +31,20 @@ export function resolveLogOptions(given: LogOptions): ResolvedLogOptions {
   checkWord('damage', options.damage, damages);
   checkWord('priority', options.priority, priorities);
   checkRetention(options.retention);
-  const { fileBytes = segmentBytesOf(options.retention) } = given;
+  const { fileBytes = segmentBytesOf(options.retention), onDropped } = given;
+  if (onDropped !== undefined) checkFunction('onDropped', onDropped);
   checkInteger('fileBytes', fileBytes, segmentBytesMin, 0x4000_0000);
   const { durability, syncIntervalMs, retention, damage, priority } = options;
-  return { durability, syncIntervalMs, retention, damage, priority, segmentBytes: fileBytes, waitingBytesMax };
+  return {
+    durability,
+    syncIntervalMs,
+    retention,
+    damage,
+    priority,
+    onDropped,
+    segmentBytes: fileBytes,
+    waitingBytesMax,
+  };
 }
 
 /** Files are deleted whole: with eight of them, a log exceeds its limit by an eighth. */
@@ -44,7 +62,15 @@ function checkRetention(retention: LogRetention): void {
   if (retention.whenFull !== undefined) checkWord('retention.whenFull', retention.whenFull, policies);
 }
 
-const optionNames = new Set(['durability', 'syncIntervalMs', 'retention', 'damage', 'fileBytes', 'priority']);
+const optionNames = new Set([
+  'durability',
+  'syncIntervalMs',
+  'retention',
+  'damage',
+  'fileBytes',
+  'priority',
+  'onDropped',
+]);
 const retentionNames = new Set(['ageMs', 'bytes', 'records', 'bytesMax', 'whenFull']);
 const durabilities = new Set(['written', 'interval', 'synced']);
 const damages = new Set(['skip', 'cut', 'refuse']);

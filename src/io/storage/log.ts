@@ -47,6 +47,8 @@ export interface LogOptions {
   readonly fileBytes?: number;
   /** Syncs of `high` never wait for those of other logs. For the registry alone. @defaultValue 'normal' */
   readonly priority?: 'high' | 'normal';
+  /** Called when `drop-oldest` deletes records that a hold or the limits would keep: those from `from` to before `next`. It must not throw. */
+  readonly onDropped?: (from: number, next: number) => void;
 }
 
 /**
