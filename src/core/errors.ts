@@ -138,11 +138,20 @@ function fromOtherCopy(cause: unknown): ClusterError | undefined {
 
 /** Returns the same error with the statement that the work did not begin. */
 export function notRun(error: ClusterError): ClusterError {
+  return withRan(error, false);
+}
+
+/** Returns the same error with the statement that the work has begun, so that `mayHaveRun` is true whatever the code. */
+export function begun(error: ClusterError): ClusterError {
+  return mayHaveRun(error) ? error : withRan(error, true);
+}
+
+function withRan(error: ClusterError, ran: boolean): ClusterError {
   const { code, cause, details, node } = error;
   return new ClusterError(code, withoutCode(error.message), {
     cause,
     details,
-    ran: false,
+    ran,
     ...(node === undefined ? {} : { node }),
   });
 }

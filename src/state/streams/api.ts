@@ -1,6 +1,7 @@
 import type { Observable } from 'rxjs';
 import type { BusEvent } from '../../cluster/bus/api.js';
 import type { Resolved } from '../../config/field.js';
+import type { ClusterError } from '../../core/errors.js';
 import type {
   ConsumerOptions,
   retentionFields,
@@ -162,6 +163,11 @@ export interface StreamConsumer extends AsyncIterable<Delivery> {
 export interface HandleOptions {
   /** Events that this program works on at the same time. @defaultValue 64 */
   readonly concurrencyMax?: number;
+  /**
+   * Called once if the handler gets no more events: the stream or the consumer was removed (`not-found`), the consumer exists with other options
+   * (`incompatible`), or a record cannot be decoded (`invalid-value`). After an error that can pass, the consumer goes on by itself.
+   */
+  readonly onError?: (error: ClusterError) => unknown;
 }
 
 /** One event with a consumer. It must be settled once, by `done`, `later` or `never`; if it is not, it comes again after `ackWait`. */

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { begun, ClusterError } from '../../core/errors.js';
 import { sleep } from '../../core/time/waiting.js';
 import type { AppendReceipt } from './api.js';
 import type { NodeStreamParts } from './stream-context.js';
@@ -17,6 +17,13 @@ interface Waiting {
   readonly record: NewRecord;
   readonly resolve: (receipt: AppendReceipt) => void;
   readonly reject: (error: unknown) => void;
+}
+
+/** Records that are sent together. */
+interface Tries {
+  readonly records: readonly NewRecord[];
+  /** The error of an earlier try that may have stored them. */
+  unknown?: ClusterError;
 }
 
 /**
@@ -55,26 +62,27 @@ export class AppendLine {
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const batch = this.#take();
+      const tries: Tries = { records: batch.map(({ record }) => record) };
       try {
-        const records = batch.map(({ record }) => record);
-        const results = await this.#sendBatch(records);
+        const results = await this.#sendBatch(tries);
         batch.forEach(({ resolve, reject }, index) => {
           const result = results[index];
           if (result === undefined) reject(tooFew());
-          else if ('error' in result) reject(result.error);
+          else if ('error' in result) reject(errorOfAll(tries, result.error));
           else resolve(result);
         });
       } catch (error) {
+        for (const { reject } of batch) reject(errorOfAll(tries, error));
         // The others would wait as long, and fail in the same way.
-        const failed = isUnsent(error) ? [...batch, ...this.#waiting.splice(0)] : batch;
-        for (const { reject } of failed) reject(error);
+        if (isUnsent(error)) for (const { reject } of this.#waiting.splice(0)) reject(error);
       }
     }
     this.#isSending = false;
   }
 
   /** While a stream with copies changes its home, records are sent again if that cannot store them twice. */
-  async #sendBatch(records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
+  async #sendBatch(tries: Tries): Promise<readonly AppendResult[]> {
+    const { records } = tries;
     const { clock, hostOf } = this.#parts;
     const untilMs = clock.now() + takeOverMs;
     const isRepeated = (error: unknown): boolean => {
@@ -85,8 +93,10 @@ export class AppendLine {
       try {
         const results = await hostOf(this.#stream).append(this.#stream, records);
         if (!results.every((result) => 'error' in result && isRepeated(result.error))) return results;
+        for (const result of results) if ('error' in result && isUnknown(result.error)) tries.unknown = result.error;
       } catch (error) {
         if (!isRepeated(error)) throw error;
+        if (isUnknown(error)) tries.unknown = error;
       }
       await sleep(clock, retryMs);
     }
@@ -104,6 +114,12 @@ export class AppendLine {
   }
 }
 
+/** The last error speaks only for the last try. */
+function errorOfAll({ unknown }: Tries, last: unknown): unknown {
+  if (unknown === undefined) return last;
+  return isUnsent(last) ? unknown : begun(ClusterError.from(last, 'internal'));
+}
+
 function tooFew(): ClusterError {
   return new ClusterError('protocol', 'the home of the stream sent too few receipts');
 }
@@ -112,6 +128,6 @@ function isUnsent(error: unknown): boolean {
   return error instanceof ClusterError && ['unavailable', 'not-executed', 'no-responders'].includes(error.code);
 }
 
-function isUnknown(error: unknown): boolean {
+function isUnknown(error: unknown): error is ClusterError {
   return error instanceof ClusterError && ['link-lost', 'deadline-exceeded'].includes(error.code);
 }

@@ -67,6 +67,7 @@ export function toLogOptions({
   retention = {},
   whenFull = 'drop-oldest',
   sync = 'always',
+  strict = false,
 }: StreamDefinition): LogOptions {
   const { ageMs, eventsPerTopic } = retention;
   // A stream that refuses checks these limits itself.
@@ -79,7 +80,8 @@ export function toLogOptions({
       ...(ageMs === undefined ? undefined : { ageMs }),
       ...(bytes === undefined ? undefined : { bytes }),
       ...(events === undefined ? undefined : { records: events }),
-      whenFull,
+      // A strict stream deletes only what its retention names.
+      whenFull: strict ? 'refuse' : whenFull,
     },
   };
 }

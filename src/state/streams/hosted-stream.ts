@@ -10,6 +10,8 @@ import { createFilter, findStart, LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
 import type { EarlyFeed } from './recorder-feed.js';
 import { reheadRecord } from './rehead-record.js';
+import { consumerStateToBytes } from './machine/consumer-state.js';
+import { storedOrUnknown } from './stored-or-unknown.js';
 import { Origins } from './origins.js';
 import type { ChunkSource, ConsumerRequest, NewRecord, ReadRequest, Transfer } from './stream-host.js';
 import type { Reading } from './limited-series.js';
@@ -31,6 +33,8 @@ const reasonLengthMax = 1000;
 /** A stream that lives on this node, with its recorder and its consumers. */
 export class HostedStream {
   readonly home: StreamHome;
+  /** Opening has changed positions that lay behind the end of the log. */
+  readonly hasCorrected: boolean;
   readonly #parts: LocalStreamsParts;
   readonly #bury: BuryIn;
   readonly #state: StreamState;
@@ -52,11 +56,13 @@ export class HostedStream {
     this.#state = home.copied?.state ?? parts.store;
     this.#settings = this.#state.table(`consumers/${home.name}`);
     const origins = this.#state.table(`origins/${home.name}`);
-    if (origins.size > 0) this.#usedOrigins = new Origins(home, origins);
+    const originCount = origins.size;
+    if (originCount > 0) this.#usedOrigins = new Origins(home, origins);
     const { topics } = home.definition;
     this.recorder =
       topics === undefined ? undefined : new StreamRecorder(home, topics, { ...parts, counts: this.#counts }, early);
     for (const [name] of this.#settings.entries()) this.#start(name, home.log.first);
+    this.hasCorrected = origins.size !== originCount || [...this.#consumers.values()].some(({ wasAhead }) => wasAhead);
     this.#trim();
   }
 
@@ -172,19 +178,22 @@ export class HostedStream {
 
   async resetConsumer(name: string, from: StartPoint): Promise<void> {
     const start = await findStart(this.home.log, from);
-    this.findConsumer(name).stop(new ClusterError('unavailable', `the position of consumer ${name} was changed`));
-    this.#positions.delete(name);
+    const consumer = this.findConsumer(name);
+    // First, so that a disk that refuses it leaves the consumer running.
+    this.#positions.put(name, consumerStateToBytes({ position: Math.min(start, this.home.log.next), open: [] }));
+    consumer.discard(new ClusterError('unavailable', `the position of consumer ${name} was changed`));
     this.#start(name, start);
-    await this.#state.stored();
+    await storedOrUnknown(this.#state.stored());
   }
 
   async removeConsumer(name: string): Promise<void> {
-    this.findConsumer(name).stop(new ClusterError('not-found', `consumer ${name} was removed`));
-    this.#usedConsumers?.delete(name);
+    const consumer = this.findConsumer(name);
     this.#positions.delete(name);
     this.#settings.delete(name);
+    consumer.discard(new ClusterError('not-found', `consumer ${name} was removed`));
+    this.#usedConsumers?.delete(name);
     this.#trim();
-    await this.#state.stored();
+    await storedOrUnknown(this.#state.stored());
   }
 
   async info(): Promise<StreamInfo> {
@@ -279,6 +288,7 @@ export class HostedStream {
       },
       clock: this.#parts.clock,
       logger: this.#parts.logger,
+      concerns: this.#parts.concerns,
       counts: this.#counts,
       onPosition: () => this.#trim(),
     });

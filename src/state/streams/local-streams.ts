@@ -21,6 +21,7 @@ import type {
 } from './stream-host.js';
 import { findRecordTime } from './record-time.js';
 import { Scheduler } from './scheduler.js';
+import { storedOrUnknown } from './stored-or-unknown.js';
 import { StreamHome } from './stream-home.js';
 import { StreamMetrics } from './stream-metrics.js';
 
@@ -75,7 +76,7 @@ export class LocalStreams implements StreamHost {
     this.#retired.clear();
     const results = await Promise.allSettled(
       streams.map(async ([name, stream]) => {
-        this.#write(name, { ...this.#stored(name), stoppedMs });
+        this.#tryWrite(name, { ...this.#stored(name), stoppedMs });
         await stream.stop(error);
       }),
     );
@@ -112,6 +113,11 @@ export class LocalStreams implements StreamHost {
     this.#streams.get(name)?.retire(error);
     this.#streams.delete(name);
     this.#parts.directory.closed(name);
+  }
+
+  /** True for a stream with copies of which this node has records. */
+  holdsCopy(name: string): boolean {
+    return this.#copies?.has(name) === true;
   }
 
   /** True while a stream without copies has its files here. */
@@ -179,7 +185,7 @@ export class LocalStreams implements StreamHost {
       await this.#open(name, { ...row, stoppedMs: this.#parts.clock.wallMs() }, stream.home.log);
     }
     const updated = this.#find(name);
-    await Promise.all([updated.home.stored(), updated.ready()]);
+    await storedOrUnknown(Promise.all([this.#parts.store.stored(), updated.home.stored(), updated.ready()]));
   }
 
   async remove(name: string): Promise<void> {
@@ -188,6 +194,8 @@ export class LocalStreams implements StreamHost {
       return;
     }
     const stream = this.#find(name);
+    // First, so that a disk that refuses it leaves the stream as it is.
+    this.#rows.delete(name);
     this.#metrics.update();
     this.#streams.delete(name);
     this.#parts.directory.forget(name);
@@ -220,6 +228,7 @@ export class LocalStreams implements StreamHost {
   async dropRetired(name: string): Promise<void> {
     const stream = this.#retired.get(name);
     if (stream === undefined) return;
+    this.#rows.delete(name);
     this.#retired.delete(name);
     this.#parts.directory.withdraw(name);
     await this.#drop(name, stream);
@@ -231,13 +240,12 @@ export class LocalStreams implements StreamHost {
       name,
       removing.catch(() => undefined),
     );
-    await removing;
+    await storedOrUnknown(removing);
   }
 
   async #dropNow(name: string, stream: HostedStream): Promise<void> {
     await stream.stop(new ClusterError('not-found', `stream ${name} was removed`));
     stream.forget();
-    this.#rows.delete(name);
     await this.#parts.logs.remove(logName(name));
     await this.#parts.store.stored();
   }
@@ -296,9 +304,13 @@ export class LocalStreams implements StreamHost {
   #find(name: string): HostedStream {
     const stream = this.#streams.get(name);
     if (stream !== undefined) return stream;
-    const { directory, self } = this.#parts;
-    if (this.#isStopped || this.#rows.has(name) || directory.find(name)?.term !== undefined) {
-      throw new ClusterError('unavailable', `stream ${name} is not open on node ${self} now`);
+    const { directory, self, isStarting } = this.#parts;
+    const text = `stream ${name} is not open on node ${self} now`;
+    if (this.#isStopped || isStarting?.() === true || this.#rows.has(name) || this.holdsCopy(name)) {
+      throw new ClusterError('unavailable', text);
+    }
+    if (directory.find(name)?.term !== undefined) {
+      throw new ClusterError('unavailable', text, { details: { hasRecords: false } });
     }
     throw new ClusterError('not-found', `stream ${name} does not live on node ${this.#parts.self}`);
   }
@@ -319,8 +331,8 @@ export class LocalStreams implements StreamHost {
     const home = new StreamHome(name, definition, log, this.#parts.logger);
     await home.open();
     const stream = new HostedStream(home, this.#parts, this.#bury);
-    // Positions that were corrected after a loss are safe before new records come.
-    await this.#parts.store.stored();
+    // Positions that were corrected after a loss are safe before new records come. Without any, a full disk must not stop the start.
+    if (stream.hasCorrected) await this.#parts.store.stored();
     this.#streams.set(name, stream);
     this.#parts.directory.claim(name, { definition, createdMs });
     // A node that did not stop in order knows of its last moments what its newest record says.

@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
@@ -17,7 +17,7 @@ import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
 /** What the streams of a node are built on. */
-export interface NodeStreamsParts extends Pick<NodeStreamParts, 'bus'> {
+export interface NodeStreamsParts extends Pick<NodeStreamParts, 'bus' | 'concerns'> {
   readonly self: string;
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
@@ -58,6 +58,7 @@ export class NodeStreams implements Streams {
     const hasCopies = (stream: string): boolean => this.definitionOf(stream)?.copies === 2;
     this.#streamParts = {
       bus: parts.bus,
+      concerns: parts.concerns,
       self,
       edge,
       codec,
@@ -229,13 +230,24 @@ export class NodeStreams implements Streams {
 
   /** A stream may be removed while this node is away. It is remembered here, and its home says that there is none. */
   async #forgetRemoved(name: string): Promise<void> {
-    const { self, directory, findHost } = this.#parts;
+    const { self, directory, local } = this.#parts;
     const place = directory.find(name);
-    if (place === undefined || place.present || place.home === self) return;
+    if (place === undefined || place.present || place.home === self || local?.holdsCopy(name) === true) return;
+    if ((await this.#askFor(name, place.home)) !== 'none') return;
+    // The home may have lost its disk, while another node has the copy and has not taken over yet.
+    const others = place.term === undefined ? [] : directory.dataNodes();
+    const answers = await Promise.all(others.map((node) => this.#askFor(name, node.name)));
+    if (!answers.includes('may-have-it')) directory.forgetHome(name);
+  }
+
+  /** `remembers`: the node has no records of the stream, and may have missed its removal too. */
+  async #askFor(name: string, node: string): Promise<'none' | 'remembers' | 'may-have-it'> {
     try {
-      await findHost(place.home)?.info(name);
+      await this.#parts.findHost(node)?.info(name);
+      return 'may-have-it';
     } catch (error) {
-      if (error instanceof ClusterError && error.code === 'not-found') directory.forget(name);
+      if (readField(error, 'code') === 'not-found') return 'none';
+      return readField(readField(error, 'details'), 'hasRecords') === false ? 'remembers' : 'may-have-it';
     }
   }
 

@@ -61,7 +61,7 @@ export const streamFields = fields({
   retention: retentionFields,
   /**
    * What happens at the limit of bytes or events, or when the disk is nearly full: `drop-oldest` deletes records, and readers get a
-   * gap; `refuse` makes `append` reject with `disk-full`.
+   * gap; `refuse` makes `append` reject with `disk-full`. A strict stream deletes nothing for a full disk.
    */
   whenFull: choice(['drop-oldest', 'refuse'], { usual: 'drop-oldest' }),
   /**

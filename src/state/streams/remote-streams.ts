@@ -1,5 +1,5 @@
 import type { RpcStream, ServiceClient } from '../../cluster/rpc/service-types.js';
-import { ClusterError, isErrorCode, withoutCode } from '../../core/errors.js';
+import { begun, ClusterError, isErrorCode, withoutCode } from '../../core/errors.js';
 import { type Chunk, chunkToBytes, readChunk } from './machine/chunk.js';
 import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { StartPoint } from './reading/start-point.js';
@@ -34,64 +34,76 @@ export class RemoteStreams implements StreamHost {
   }
 
   async append(stream: string, records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
-    const results = await this.#client.append({ stream, records }, { node: this.#node });
+    const results = await this.#ask(this.#client.append({ stream, records }, { node: this.#node }));
     return results.map(toResult);
   }
 
   read(request: ReadRequest): Promise<ChunkSource> {
     const chunks = this.#client.read(request, { node: this.#node, credit: chunksAhead });
-    return Promise.resolve(new RemoteChunks(chunks));
+    const source = new RemoteChunks(chunks);
+    return Promise.resolve({ next: () => this.#ask(source.next()), close: () => source.close() });
   }
 
   async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
     const member = new RemoteMember(sink);
     member.send({ kind: 'join', request });
-    await member.run(this.#client.consume(member.messages, { node: this.#node, credit: messagesAhead }));
+    await this.#ask(member.run(this.#client.consume(member.messages, { node: this.#node, credit: messagesAhead })));
     return member;
   }
 
   transferPosition(stream: string, log: string): Promise<number> {
-    return this.#client.transferPosition({ stream, log }, { node: this.#node });
+    return this.#ask(this.#client.transferPosition({ stream, log }, { node: this.#node }));
   }
 
   transfer(stream: string, transfer: Transfer): Promise<number> {
     const chunk = chunkToBytes(transfer);
     const { log, from } = transfer;
-    return this.#client.transfer({ stream, log, from, chunk }, { node: this.#node });
+    return this.#ask(this.#client.transfer({ stream, log, from, chunk }, { node: this.#node }));
   }
 
   info(stream: string): Promise<StreamInfo> {
-    return this.#client.info({ stream }, { node: this.#node });
+    return this.#ask(this.#client.info({ stream }, { node: this.#node }));
   }
 
   acknowledge(request: ConsumerRequest, upTo: number): Promise<void> {
-    return this.#client.acknowledge({ request, upTo }, { node: this.#node });
+    return this.#ask(this.#client.acknowledge({ request, upTo }, { node: this.#node }));
   }
 
   consumerInfo(request: ConsumerRequest): Promise<ConsumerInfo> {
-    return this.#client.consumerInfo(request, { node: this.#node });
+    return this.#ask(this.#client.consumerInfo(request, { node: this.#node }));
   }
 
   resetConsumer(request: ConsumerRequest, from: StartPoint): Promise<void> {
-    return this.#client.resetConsumer({ request, from }, { node: this.#node });
+    return this.#ask(this.#client.resetConsumer({ request, from }, { node: this.#node }));
   }
 
   removeConsumer(request: ConsumerRequest): Promise<void> {
-    return this.#client.removeConsumer(request, { node: this.#node });
+    return this.#ask(this.#client.removeConsumer(request, { node: this.#node }));
   }
 
   update(stream: string, definition: StreamDefinition): Promise<void> {
-    return this.#client.update({ stream, definition }, { node: this.#node });
+    return this.#ask(this.#client.update({ stream, definition }, { node: this.#node }));
   }
 
   remove(stream: string): Promise<void> {
-    return this.#client.remove({ stream }, { node: this.#node });
+    return this.#ask(this.#client.remove({ stream }, { node: this.#node }));
+  }
+
+  /** A node that is starting has a link before it has the service. Only a `not-found` from its handler says something about a stream. */
+  async #ask<T>(answer: Promise<T>): Promise<T> {
+    try {
+      return await answer;
+    } catch (cause) {
+      if (!(cause instanceof ClusterError) || cause.code !== 'not-found' || cause.ran === true) throw cause;
+      throw new ClusterError('unavailable', `node ${this.#node} does not serve its streams now`, { cause });
+    }
   }
 }
 
 function toResult(sent: SentResult): AppendResult {
   if (!('code' in sent)) return sent;
-  return { error: new ClusterError(isErrorCode(sent.code) ? sent.code : 'remote', withoutCode(sent.text)) };
+  const error = new ClusterError(isErrorCode(sent.code) ? sent.code : 'remote', withoutCode(sent.text));
+  return { error: sent.mayBeStored === true ? begun(error) : error };
 }
 
 /** The chunks of a stream that another node sends. */
@@ -161,7 +173,7 @@ class RemoteMember implements MemberPort {
     } catch (error) {
       failure = error;
     }
-    for (const { reject } of this.#settling.values()) reject(failure);
+    for (const { reject } of this.#settling.values()) reject(begun(ClusterError.from(failure, 'link-lost')));
     this.#settling.clear();
     if (!this.#hasLeft) this.#sink.end(failure);
   }

@@ -4,6 +4,8 @@ import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { TimerQueue } from '../../core/time/timer-queue.js';
 import { readRecordHead, writeRecordHead } from './machine/record-head.js';
+import { PatientTable } from './patient-table.js';
+import { storedOrUnknown } from './stored-or-unknown.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { StateStore, StateTable } from '../../io/storage/state-store.js';
@@ -30,6 +32,8 @@ const lookMs = 60_000;
 export class Scheduler {
   readonly #parts: SchedulerParts;
   readonly #table: StateTable;
+  /** The same table, for the timer: an event is published at its time even if the disk is full. */
+  readonly #patientTable: PatientTable;
   /** The keys of the table. */
   readonly #waiting = new TimerQueue<string>();
   #lastNumber = 0;
@@ -38,6 +42,7 @@ export class Scheduler {
   constructor(parts: SchedulerParts) {
     this.#parts = parts;
     this.#table = parts.store.table('scheduled');
+    this.#patientTable = new PatientTable(this.#table, parts.clock);
     const keys = Array.from(this.#table.entries(), ([key]) => key).toSorted((a, b) => numberOf(a) - numberOf(b));
     for (const key of keys) {
       this.#waiting.add(Number(key.split(' ')[0]), key);
@@ -65,11 +70,12 @@ export class Scheduler {
     this.#table.put(key, writer.view());
     this.#waiting.add(atMs, key);
     this.#setTimer();
-    await this.#parts.store.stored();
+    await storedOrUnknown(this.#parts.store.stored());
   }
 
   stop(): void {
     this.#cancelTimer();
+    this.#patientTable.stop();
   }
 
   #setTimer(): void {
@@ -98,7 +104,7 @@ export class Scheduler {
     } catch (error) {
       logger.error('an event could not be published at its time', { topic, error });
     }
-    this.#table.delete(key);
+    this.#patientTable.delete(key);
   }
 }
 

@@ -5,11 +5,14 @@ import type { LaneCodec } from '../../io/codec/api.js';
 import { canGenerate } from '../../io/codec/generate.js';
 import { LayoutDecoder } from '../../io/codec/layout-decoder.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
+import type { Logs } from '../../io/storage/log.js';
 import { registry } from '../registry/feature.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
 import { LocalStreams } from './local-streams.js';
 import { NodeStreams } from './node-streams.js';
+import { PatientTable } from './patient-table.js';
 import { RemoteStreams } from './remote-streams.js';
+import { reportDrops } from './report-drops.js';
 import { startCopies } from './start-copies.js';
 import { streamContract } from './stream-contract.js';
 import { StreamDirectory } from './stream-directory.js';
@@ -33,24 +36,29 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   assert(createExtension !== undefined, 'a feature that carries records between clusters');
   const extension = createExtension(() => streams);
   const codec = createMsgpackCodec(host.options);
-  const directory = new StreamDirectory(self, streamTable, storage?.state.table('stream homes'));
-  const streams = createStreams(host, { codec, directory, extension });
-  await streams.start();
-  const { local } = streams;
-  if (local !== undefined) rpc.register(streamContract, streamHandlers(local), { id: 'node' });
   const { clock, logger, secrets } = environment;
+  const homes = storage && new PatientTable(storage.state.table('stream homes'), clock);
+  const directory = new StreamDirectory(self, streamTable, homes);
+  const logs = storage && reportDrops(storage.logs, concernsOf(host));
+  let isStarting = true;
+  const streams = createStreams(host, { codec, directory, extension, logs, isStarting: () => isStarting });
+  const { local } = streams;
+  // Before the logs are opened, which takes time: older nodes take a missing service for proof that their stream was removed.
+  if (local !== undefined) rpc.register(streamContract, streamHandlers(local), { id: 'node' });
+  await streams.start();
   const shared = { self, directory, clock, logger, secrets, bus, rpc, membership, registry: host.api(registry) };
   const copies =
-    local === undefined || storage === undefined
+    local === undefined || storage === undefined || logs === undefined
       ? undefined
-      : await startCopies({ ...shared, concerns: concernsOf(host), local, logs: storage.logs, store: storage.state });
+      : await startCopies({ ...shared, concerns: concernsOf(host), local, logs, store: storage.state });
+  isStarting = false;
   extension.start(codec);
   const stop = async (): Promise<void> => {
     extension.stop();
     try {
       await copies?.stop();
     } finally {
-      await streams.stop();
+      await streams.stop().finally(() => homes?.stop());
     }
   };
   return { streams, stop };
@@ -60,37 +68,41 @@ interface StreamParts {
   readonly codec: LaneCodec;
   readonly directory: StreamDirectory;
   readonly extension: StreamsExtension;
+  readonly logs: Logs | undefined;
+  readonly isStarting: () => boolean;
 }
 
 function createStreams(
-  { name: self, clusterParts, options, environment, storage }: FeatureHost<StreamsHostOptions>,
-  { codec, directory, extension }: StreamParts,
+  host: FeatureHost<StreamsHostOptions>,
+  { codec, directory, extension, logs, isStarting }: StreamParts,
 ): NodeStreams {
+  const { name: self, clusterParts, options, environment, storage } = host;
   const { bus, rpc, links } = clusterParts;
   const { clock, logger, metrics } = environment;
   const { edge, hold } = extension;
-  const shared = { self, edge, directory, codec, clock, logger, bus };
+  const shared = { self, edge, directory, codec, clock, logger, bus, concerns: concernsOf(host) };
   const findHome = (stream: string): StreamHost | undefined => {
     return directory.find(stream) === undefined ? undefined : streams.hostOf(stream);
   };
   const local =
-    storage === undefined
+    storage === undefined || logs === undefined
       ? undefined
       : new LocalStreams({
           ...shared,
           ...(hold && { hold }),
           findHome,
           metrics,
-          logs: storage.logs,
+          isStarting,
+          logs,
           store: storage.state,
         });
   const client = rpc.client(streamContract);
   const hosts = new Map<string, StreamHost>();
   const findHost = (node: string): StreamHost | undefined => {
     if (links.findLink(node) === undefined) return undefined;
-    const host = hosts.get(node) ?? new RemoteStreams(client, node);
-    hosts.set(node, host);
-    return host;
+    const remote = hosts.get(node) ?? new RemoteStreams(client, node);
+    hosts.set(node, remote);
+    return remote;
   };
   const checkSources: StreamsExtension['checkSources'] = (...input) => extension.checkSources(...input);
   const decoder = new LayoutDecoder(codec, options.codeGeneration && canGenerate());

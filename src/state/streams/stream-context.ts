@@ -1,6 +1,7 @@
 import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { BusApi } from '../../cluster/bus/api.js';
+import type { Concerns } from '../../host/concerns.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { Log, Logs } from '../../io/storage/log.js';
 import type { Metrics } from '../../io/metrics/api.js';
@@ -30,6 +31,9 @@ export interface LocalStreamsParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly concerns: Concerns;
+  /** True until the node has looked at all streams in its data folder. */
+  readonly isStarting?: () => boolean;
 }
 
 /** What every stream of a node uses. */
@@ -41,6 +45,7 @@ export interface NodeStreamParts {
   readonly codec: Codec;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly concerns: Concerns;
   readonly decoder: ValueDecoder;
   /** The home of a stream. Throws `unavailable` while it is away. */
   readonly hostOf: (stream: string) => StreamHost;

@@ -6,7 +6,7 @@ import type { AppendResult, ConsumerRequest, NewRecord, ReadRequest, Settlement 
 /** A receipt, or the code and the text of an error: errors are no data. */
 export type SentResult =
   | Extract<AppendResult, { readonly sequence: number }>
-  | { readonly code: string; readonly text: string };
+  | { readonly code: string; readonly text: string; readonly mayBeStored?: boolean };
 
 /** What a member sends to the home of its consumer. The first message joins. */
 export type MemberMessage =

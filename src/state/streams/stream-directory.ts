@@ -1,15 +1,14 @@
 import { emptyBytes } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
-import type { StateTable } from '../../io/storage/state-store.js';
 import type { StreamDefinition } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { textOf } from './definition.js';
+import type { PatientTable } from './patient-table.js';
 
 /** Where a node remembers the homes that it saw. */
-type PlaceMemory = Pick<StateTable, 'get' | 'put' | 'delete' | 'entries'>;
+type PlaceMemory = Pick<PatientTable, 'get' | 'put' | 'delete' | 'entries'>;
 
 /** Where a stream lives, as far as this node knows. */
 export interface StreamPlace {
@@ -38,7 +37,7 @@ export class StreamDirectory {
   readonly #own = new Map<string, StreamPlace>();
   readonly #ownChanges = new Listeners<string>();
 
-  constructor(self: string, table: SharedTable, memory: StateTable | undefined) {
+  constructor(self: string, table: SharedTable, memory: PlaceMemory | undefined) {
     this.#self = self;
     this.#table = table;
     this.#memory = memory ?? createMemory();
@@ -153,12 +152,7 @@ export class StreamDirectory {
     if (known === undefined && place.home === this.#self && place.term === undefined) return;
     const isSame = known?.home === place.home && known.createdMs === place.createdMs;
     if (isSame && textOf(known.definition) === textOf(place.definition)) return;
-    try {
-      this.#memory.put(name, write(place));
-    } catch (error) {
-      // A full disk must not keep this node from using the streams of others. The storage reports it, and the next use tries again.
-      if (!(error instanceof ClusterError)) throw error;
-    }
+    this.#memory.put(name, write(place));
   }
 }
 

@@ -1,5 +1,5 @@
 import { ByteWriter } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
+import { begun, ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead, writeRecordHead } from './machine/record-head.js';
@@ -62,7 +62,12 @@ export class StreamHome {
     const repeated = sequence !== undefined;
     if (!repeated && expect !== undefined) this.#checkNewest(topic, expect);
     sequence ??= this.write(record);
-    await this.stored();
+    try {
+      await this.stored();
+    } catch (error) {
+      // A write that failed may have reached the disk in part, with this record.
+      throw begun(ClusterError.from(error, 'disk-failed'));
+    }
     return this.copied === undefined ? { sequence, repeated } : { sequence, repeated, copies: this.copied.copies() };
   }
 

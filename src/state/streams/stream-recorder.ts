@@ -1,6 +1,8 @@
 import type { Clock } from '../../core/clock.js';
+import { errorText } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
+import type { Concerns } from '../../host/concerns.js';
 import type { Codec } from '../../io/codec/api.js';
 import { type EarlyFeed, type FeedSink, RecorderFeed } from './recorder-feed.js';
 import type { StreamCounts } from './stream-counts.js';
@@ -13,6 +15,7 @@ export interface RecorderParts {
   readonly edge: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly concerns: Concerns;
   readonly counts: StreamCounts;
 }
 
@@ -27,6 +30,8 @@ export class StreamRecorder {
   /** Set while events are missing that no record names yet. */
   #missedSinceMs: number | undefined;
   #stored: Promise<void> | undefined;
+  /** Set while the stream refuses events. */
+  #clearConcern: (() => void) | undefined;
 
   constructor(home: StreamHome, topics: readonly string[], parts: RecorderParts, early?: EarlyFeed) {
     this.#home = home;
@@ -48,6 +53,7 @@ export class StreamRecorder {
 
   stop(): void {
     this.feed.subscription.stop();
+    this.#clearConcern?.();
     this.#tryWriteMissed();
   }
 
@@ -67,8 +73,17 @@ export class StreamRecorder {
       this.#home.write({ topic, head, value: this.#parts.codec.encode(value) });
     } catch (error) {
       this.#miss();
+      this.#clearConcern ??= this.#parts.concerns.raise({
+        kind: 'stopped',
+        subject: `the recording of stream ${this.#home.name}`,
+        message: `Events are not recorded: ${errorText(error)}`,
+        remedy:
+          'Make room on the disk or in the stream. Recording goes on with the next event, and the stream shows a gap.',
+      });
       throw error;
     }
+    this.#clearConcern?.();
+    this.#clearConcern = undefined;
     const stored = this.#home.stored();
     // All events of one turn share the promise.
     if (stored !== this.#stored) {

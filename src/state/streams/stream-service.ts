@@ -1,5 +1,5 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, mayHaveRun } from '../../core/errors.js';
 import { chunkToBytes, readChunk } from './machine/chunk.js';
 import type { LocalStreams } from './local-streams.js';
 import type { ChunkSource, MemberPort } from './stream-host.js';
@@ -12,7 +12,8 @@ export function streamHandlers(local: LocalStreams): ServiceHandlers<StreamMetho
     append: async ({ stream, records }) => {
       const results = await local.append(stream, records);
       return results.map((result) => {
-        return 'error' in result ? { code: result.error.code, text: result.error.message } : result;
+        if (!('error' in result)) return result;
+        return { code: result.error.code, text: result.error.message, mayBeStored: mayHaveRun(result.error) };
       });
     },
     read: async (request) => chunksOf(await local.read(request)),

@@ -8,6 +8,7 @@ import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
 import type { SharedTable } from '../../../src/cluster/table/api.js';
 import type { DataFolder } from '../../../src/io/storage/data-folder.js';
+import { Concerns } from '../../../src/host/concerns.js';
 import { LocalStreams } from '../../../src/state/streams/local-streams.js';
 import { NodeStreams } from '../../../src/state/streams/node-streams.js';
 import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
@@ -44,7 +45,7 @@ describe('streams of one node', () => {
 
   async function start(): Promise<void> {
     folder = await openRealFolder(disk.path);
-    const shared = { self: 'a', edge: undefined, codec, clock, logger: silentLogger };
+    const shared = { self: 'a', edge: undefined, codec, clock, logger: silentLogger, concerns: new Concerns(clock) };
     const directory = new StreamDirectory('a', lonelyTable, folder.state.table('places'));
     const local = new LocalStreams({
       findHome: () => undefined,

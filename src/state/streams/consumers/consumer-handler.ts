@@ -1,7 +1,7 @@
 import type { ClusterError } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
 import { isThenable } from '../../../core/thenable.js';
-import type { StreamEvent } from '../api.js';
+import type { HandleOptions, StreamEvent } from '../api.js';
 import { messagingAttributes } from '../../../io/metrics/tracing.js';
 import { ConsumedEvent } from './consumed-event.js';
 import { MemberSession, type SessionUser } from './member-session.js';
@@ -17,6 +17,7 @@ interface SettledGroup {
 /** Calls the handler of a program for each event of a consumer, and settles the event by the result. */
 export class ConsumerHandler implements SessionUser {
   readonly #handle: (event: StreamEvent) => unknown;
+  readonly #onError: HandleOptions['onError'];
   readonly #session: MemberSession;
   readonly #bus: NodeStreamParts['bus'];
   readonly #logger: Logger;
@@ -31,9 +32,10 @@ export class ConsumerHandler implements SessionUser {
     request: ConsumerRequest,
     parts: NodeStreamParts,
     handle: (event: StreamEvent) => unknown,
-    concurrencyMax: number,
+    { concurrencyMax, onError }: { readonly concurrencyMax: number; readonly onError: HandleOptions['onError'] },
   ) {
     this.#handle = handle;
+    this.#onError = onError;
     this.#bus = parts.bus;
     this.#logger = parts.logger;
     this.#fields = { stream: request.stream, consumer: request.consumer };
@@ -61,6 +63,7 @@ export class ConsumerHandler implements SessionUser {
 
   ended(error: ClusterError): void {
     this.#logger.error('a consumer of a stream ended', { ...this.#fields, error });
+    void this.#tell(error);
   }
 
   /** Resolves when the running handlers are done and their events are settled. */
@@ -70,6 +73,14 @@ export class ConsumerHandler implements SessionUser {
       else this.#onIdle = resolve;
     }).then(() => this.#session.stop());
     return this.#stopped;
+  }
+
+  async #tell(error: ClusterError): Promise<void> {
+    try {
+      await this.#onError?.(error);
+    } catch (thrown) {
+      this.#logger.error('onError of a consumer failed', { ...this.#fields, error: thrown });
+    }
   }
 
   #handleTraced(event: StreamEvent): unknown {

@@ -1,12 +1,14 @@
 import { after, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { begun, ClusterError } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
 import { Alarm } from '../../../core/time/alarm.js';
+import type { Concerns } from '../../../host/concerns.js';
 import { type ConsumerEffects, ConsumerMachine, type ConsumerRules } from '../machine/consumer-machine.js';
 import { bytesToConsumerState, consumerStateToBytes } from '../machine/consumer-state.js';
 import type { Log, RecordBatch } from '../../../io/storage/log.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
 import type { ConsumerInfo } from '../api.js';
+import { consumerSubject } from './consumer-options.js';
 import { ConsumerReader, type OpenRecord, recordsToBatch } from './consumer-reader.js';
 import type { Reading } from '../limited-series.js';
 import { findRecordTime } from '../record-time.js';
@@ -33,6 +35,7 @@ export interface ConsumerParts {
   readonly bury: Bury;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly concerns: Concerns;
   readonly counts: StreamCounts;
   /** Called when everything before the position is finished and stored. */
   readonly onPosition: () => void;
@@ -41,6 +44,8 @@ export interface ConsumerParts {
 /** Runs one consumer on the home of its stream: reads the log, hands events to members, stores what is finished. */
 export class ConsumerHome {
   readonly name: string;
+  /** The stored position lay behind the end of the stream. */
+  readonly wasAhead: boolean;
   readonly #parts: ConsumerParts;
   readonly #machine: ConsumerMachine;
   readonly #reader: ConsumerReader;
@@ -58,6 +63,11 @@ export class ConsumerHome {
   #isChanged = false;
   #isStopped = false;
   readonly #alarm: Alarm;
+  /** Set while the position cannot be stored. Nothing is delivered then, because each event would only use up its attempts. */
+  #endPause: (() => void) | undefined;
+  /** Set while the stream cannot be read. */
+  #clearReadFault: (() => void) | undefined;
+  #readsAtMs = 0;
 
   constructor(parts: ConsumerParts) {
     this.name = parts.name;
@@ -74,6 +84,7 @@ export class ConsumerHome {
     // A power failure can take records that the consumer had. Others get their sequences.
     const end = parts.log.next;
     const isAhead = known.position > end;
+    this.wasAhead = isAhead;
     const state = isAhead ? { position: end, open: known.open.filter(({ sequence }) => sequence < end) } : known;
     this.#machine = new ConsumerMachine(parts.rules, state.position);
     this.#reader = new ConsumerReader(parts.log, parts.filter, state, (gap) => {
@@ -140,18 +151,32 @@ export class ConsumerHome {
     if (this.#isStopped) return Promise.reject(new ClusterError('unavailable', `consumer ${this.name} was stopped`));
     for (const settlement of settlements) this.#settleOne(settlement);
     this.#planTurn();
-    if (!this.#isChanged) return Promise.resolve();
-    this.#save();
-    return this.#parts.store.stored().then(this.#parts.onPosition);
+    return this.#isChanged ? this.#store() : Promise.resolve();
   }
 
   /** Ends the consumer at this home. `error` says why to its members. */
   stop(error: ClusterError): void {
     if (this.#isStopped) return;
+    try {
+      if (this.#isChanged) this.#save();
+    } catch (cause) {
+      const { logger, stream } = this.#parts;
+      logger.warn('the position of a consumer was not stored, so events come again', {
+        stream,
+        consumer: this.name,
+        error: cause,
+      });
+    }
+    this.discard(error);
+  }
+
+  /** Like `stop`, but stores nothing: the position was replaced or deleted. */
+  discard(error: ClusterError): void {
     this.#isStopped = true;
     this.#alarm.stop();
     this.#reader.close();
-    if (this.#isChanged) this.#save();
+    this.#endPause?.();
+    this.#clearReadFault?.();
     for (const { sink } of this.#members.values()) sink.end(error);
     this.#members.clear();
   }
@@ -200,9 +225,58 @@ export class ConsumerHome {
   }
 
   #save(): void {
-    this.#isChanged = false;
     const state = this.#reader.complete(this.#machine.state());
     this.#parts.states.put(this.name, consumerStateToBytes(state));
+    this.#isChanged = false;
+  }
+
+  async #store(): Promise<void> {
+    try {
+      this.#save();
+      await this.#parts.store.stored();
+    } catch (cause) {
+      const error = ClusterError.from(cause, 'disk-failed');
+      this.#isChanged = true;
+      this.#pause(error);
+      // The events stay finished, and a later try stores that.
+      throw begun(error);
+    }
+    this.#parts.onPosition();
+  }
+
+  #pause(error: ClusterError): void {
+    if (this.#isStopped || this.#endPause !== undefined) return;
+    const { clock } = this.#parts;
+    const clear = this.#raise('cannot store its position', error);
+    const alarm = new Alarm(clock, () => void this.#storeAgain(alarm));
+    alarm.set(this.#now() + retryMs);
+    this.#endPause = () => {
+      alarm.stop();
+      clear();
+      this.#endPause = undefined;
+      this.#planTurn();
+    };
+  }
+
+  async #storeAgain(alarm: Alarm): Promise<void> {
+    try {
+      await this.#store();
+      this.#endPause?.();
+    } catch {
+      // The concern of the pause names the cause.
+      alarm.set(this.#now() + retryMs);
+    }
+  }
+
+  #raise(fault: string, error: ClusterError): () => void {
+    const { concerns, logger, stream } = this.#parts;
+    logger.warn(`a consumer ${fault}; it is tried again`, { stream, consumer: this.name, error });
+    return concerns.raise({
+      kind: 'stopped',
+      subject: consumerSubject(stream, this.name),
+      message: `The consumer ${fault}: ${error.message}`,
+      remedy: 'Check the disks of the nodes that keep the stream. The consumer goes on by itself.',
+    });
   }
 
   /** Everything that happens in one turn of the event loop leads to one round of deliveries. */
@@ -216,7 +290,7 @@ export class ConsumerHome {
   }
 
   #run(): void {
-    if (this.#isStopped) return;
+    if (this.#isStopped || this.#endPause !== undefined) return;
     const now = this.#now();
     this.#machine.tick(now, this.#effects);
     if (this.#reader.offer(this.#machine)) void this.#load();
@@ -227,17 +301,19 @@ export class ConsumerHome {
 
   async #load(): Promise<void> {
     if (this.#isReading) return;
+    if (this.#now() < this.#readsAtMs) {
+      this.#alarm.set(this.#readsAtMs);
+      return;
+    }
     this.#isReading = true;
     try {
       if (!(await this.#reader.load())) return;
+      this.#clearReadFault?.();
+      this.#clearReadFault = undefined;
     } catch (error) {
-      this.#parts.logger.error('a consumer cannot read its stream', {
-        stream: this.#parts.stream,
-        consumer: this.name,
-        error,
-      });
-      this.stop(ClusterError.from(error, 'unavailable'));
-      return;
+      if (!this.#isRunning()) return;
+      this.#clearReadFault ??= this.#raise('cannot read its stream', ClusterError.from(error, 'disk-failed'));
+      this.#readsAtMs = this.#now() + retryMs;
     } finally {
       this.#isReading = false;
     }
@@ -310,3 +386,5 @@ function joinNeighbours(records: readonly OpenRecord[]): readonly RecordBatch[] 
 }
 
 const buryAgainMs = 5000;
+/** Pause after the disk has refused a read or a write. */
+const retryMs = 1000;

@@ -53,3 +53,8 @@ export function checkSameSettings(consumer: string, known: ConsumerSettings, giv
     );
   }
 }
+
+/** How a concern names a consumer. */
+export function consumerSubject(stream: string, consumer: string): string {
+  return `consumer ${consumer} of stream ${stream}`;
+}

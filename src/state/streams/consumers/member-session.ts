@@ -1,6 +1,7 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError, type ErrorCode } from '../../../core/errors.js';
 import type { StreamEvent } from '../api.js';
+import { consumerSubject } from './consumer-options.js';
 import { EventReader } from '../reading/event-reader.js';
 import type { NodeStreamParts } from '../stream-context.js';
 import type { ConsumerRequest, Deliveries, MemberPort, Settlement } from '../stream-host.js';
@@ -15,19 +16,20 @@ export interface SessionUser {
 /** Pause before a member asks for its consumer again, after the home went away. */
 const rejoinMs = 500;
 
-/** Codes after which the home may come back. */
-const passing: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'unavailable',
-  'link-lost',
-  'not-executed',
-  'no-responders',
-  'overloaded',
-  'deadline-exceeded',
-  'stopped',
+/** A node can lose sight of a stream for a moment while it moves. So a join takes `not-found` for final only after this time. */
+const missingMs = 5000;
+
+/** Codes that another try cannot change: the stream or the consumer was removed, or the program asks for something impossible. */
+const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'not-found',
+  'incompatible',
+  'invalid-options',
+  'invalid-topic',
+  'invalid-value',
 ]);
 
 /**
- * The membership of one program in a consumer. It joins again whenever the home comes back; events that were with the program are then
+ * The membership of one program in a consumer. It joins again after every error that is not final; events that were with the program are then
  * delivered again.
  */
 export class MemberSession {
@@ -43,6 +45,9 @@ export class MemberSession {
   #stored: Promise<void> | undefined;
   #cancelTimer: CancelTimer = () => undefined;
   #isStopped = false;
+  /** Since when each join has failed with `not-found`. */
+  #missingSinceMs: number | undefined;
+  #clearConcern: (() => void) | undefined;
 
   constructor(request: ConsumerRequest, parts: NodeStreamParts, user: SessionUser) {
     this.#request = request;
@@ -66,6 +71,7 @@ export class MemberSession {
   }
 
   stop(): void {
+    this.#clearConcern?.();
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#cancelTimer();
@@ -100,22 +106,36 @@ export class MemberSession {
         return;
       }
       this.#port = port;
+      this.#missingSinceMs = undefined;
       if (this.#credit > 0) port.request(this.#credit);
-    } catch (error) {
-      this.#lose(ClusterError.from(error, 'unavailable'));
+    } catch (cause) {
+      if (round !== this.#round) return;
+      const error = ClusterError.from(cause, 'unavailable');
+      const nowMs = this.#parts.clock.now();
+      this.#missingSinceMs = error.code === 'not-found' ? (this.#missingSinceMs ?? nowMs) : undefined;
+      this.#lose(error, this.#missingSinceMs !== undefined && nowMs - this.#missingSinceMs < missingMs);
     }
   }
 
-  #lose(error: ClusterError): void {
+  #lose(error: ClusterError, isDoubted = false): void {
     if (this.#isStopped) return;
+    const { clock, concerns, logger } = this.#parts;
+    const { stream, consumer } = this.#request;
+    this.#port?.leave();
     this.#port = undefined;
     this.#round += 1;
-    if (!passing.has(error.code)) {
+    if (final.has(error.code) && !isDoubted) {
       this.#isStopped = true;
+      this.#clearConcern = concerns.raise({
+        kind: 'stopped',
+        subject: `a program with ${consumerSubject(stream, consumer)}`,
+        message: `The program gets no more events: ${error.message}`,
+        remedy: 'Correct the cause, and start the program again.',
+      });
       this.#user.ended(error);
       return;
     }
-    const { clock } = this.#parts;
+    logger.debug('a program joins its consumer again', { stream, consumer, error });
     this.#cancelTimer = clock.setTimer(after(clock.now(), rejoinMs), () => void this.#join());
   }
 
@@ -126,7 +146,11 @@ export class MemberSession {
       index += 1;
       this.#user.event(event, attempts[index - 1] ?? 1);
     };
-    // The home passes only records on that it could read, so there is no gap.
-    for (const batch of chunk.batches) this.#reader.read(batch, onEvent, () => undefined);
+    try {
+      // The home passes only records on that it could read, so there is no gap.
+      for (const batch of chunk.batches) this.#reader.read(batch, onEvent, () => undefined);
+    } catch (error) {
+      this.#lose(ClusterError.from(error, 'internal'));
+    }
   }
 }

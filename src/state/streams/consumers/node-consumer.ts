@@ -20,10 +20,12 @@ export class NodeConsumer implements StreamConsumer {
     this.#parts = parts;
   }
 
-  handle(handle: (event: StreamEvent) => unknown, { concurrencyMax = 64 }: HandleOptions = {}): () => Promise<void> {
+  handle(handle: (event: StreamEvent) => unknown, options: HandleOptions = {}): () => Promise<void> {
+    const { concurrencyMax = 64, onError } = options;
+    if (onError !== undefined) checkFunction('onError', onError);
     checkFunction('the handler of a consumer', handle);
     checkInteger('concurrencyMax', concurrencyMax, 1, 100_000);
-    const handler = new ConsumerHandler(this.#request, this.#parts, handle, concurrencyMax);
+    const handler = new ConsumerHandler(this.#request, this.#parts, handle, { concurrencyMax, onError });
     return () => handler.stop();
   }
 

@@ -1,0 +1,63 @@
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { Alarm } from '../../core/time/alarm.js';
+import type { StateTable } from '../../io/storage/state-store.js';
+
+const retryMs = 1000;
+
+/**
+ * A table for changes that no caller waits for, such as those of timers. A change that the disk refuses can be read at once, and is written when
+ * there is room. At most one change waits for each key.
+ */
+export class PatientTable {
+  readonly #table: StateTable;
+  readonly #clock: Clock;
+  readonly #alarm: Alarm;
+  /** `undefined` stands for a deletion. */
+  readonly #waiting = new Map<string, Uint8Array | undefined>();
+
+  constructor(table: StateTable, clock: Clock) {
+    this.#table = table;
+    this.#clock = clock;
+    this.#alarm = new Alarm(clock, () => this.#writeWaiting());
+  }
+
+  get(key: string): Uint8Array | undefined {
+    return this.#waiting.has(key) ? this.#waiting.get(key) : this.#table.get(key);
+  }
+
+  *entries(): Iterable<readonly [key: string, value: Uint8Array]> {
+    for (const entry of this.#table.entries()) if (!this.#waiting.has(entry[0])) yield entry;
+    for (const [key, value] of this.#waiting) if (value !== undefined) yield [key, value];
+  }
+
+  put(key: string, value: Uint8Array): void {
+    this.#waiting.set(key, value);
+    this.#writeWaiting();
+  }
+
+  delete(key: string): void {
+    this.#waiting.set(key, undefined);
+    this.#writeWaiting();
+  }
+
+  /** Tries once more. What the disk still refuses is lost, as in a crash. */
+  stop(): void {
+    this.#alarm.stop();
+    this.#writeWaiting();
+  }
+
+  #writeWaiting(): void {
+    try {
+      for (const [key, value] of this.#waiting) {
+        if (value === undefined) this.#table.delete(key);
+        else this.#table.put(key, value);
+        this.#waiting.delete(key);
+      }
+    } catch (error) {
+      // The storage reports a disk that is full or fails.
+      if (!(error instanceof ClusterError)) throw error;
+      this.#alarm.set(this.#clock.now() + retryMs);
+    }
+  }
+}
