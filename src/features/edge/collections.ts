@@ -1,7 +1,7 @@
 import type { Clock } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
+import type { StreamInfo } from '../../state/streams/api.js';
 import { Follower, type FollowedSource } from './follower.js';
 import {
   type LocalStreams,
@@ -13,16 +13,16 @@ import {
 import { findLog } from './edge-service.js';
 import type { HubPort } from './hub-port.js';
 import type { SourcePaths } from './source-paths.js';
+import type { StoppageParts } from './stoppage.js';
 
 /** What the collecting streams of a node need. */
-export interface CollectionsParts {
+export interface CollectionsParts extends StoppageParts {
   readonly streams: NodeStreams;
   readonly local: LocalStreams;
   readonly paths: SourcePaths;
   readonly hub: HubPort;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
 }
 
 /** A source with the stream that collects it. */
@@ -52,6 +52,13 @@ export class Collections {
     for (const unlisten of this.#unlisten) unlisten();
     for (const follower of this.#followers.values()) follower.stop();
     this.#followers.clear();
+  }
+
+  /** The sources of a stream that are not collected until a person acts. */
+  stoppedSourcesOf(stream: string): NonNullable<StreamInfo['stoppedSources']> {
+    return [...this.#followers.values()].flatMap(({ target, source, stopped: reason }) => {
+      return target === stream && reason !== undefined ? [{ source, reason }] : [];
+    });
   }
 
   /** Begins what was defined, and ends what was removed. The rest tries again if it waits for its source. */
@@ -88,10 +95,10 @@ export class Collections {
   }
 
   #create(collection: Collection): Follower {
-    const { local, clock, random, logger } = this.#parts;
+    const { local, clock, random, logger, concerns } = this.#parts;
     const { target, isAtHub } = collection;
     const source = isAtHub ? this.#hubSource(collection) : this.#ownSource(collection);
-    return new Follower({ source, target, local, clock, random, logger });
+    return new Follower({ source, target, local, clock, random, logger, concerns });
   }
 
   /** Another home may have defined the other half of a circle meanwhile. */

@@ -1,6 +1,5 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 import type { OwnStreams, StoredPlan } from './edge-streams.js';
@@ -9,17 +8,17 @@ import type { Compressor } from '../../io/codec/compressor.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
 import { EdgeMetrics } from './edge-metrics.js';
+import { Stoppage, type StoppageParts } from './stoppage.js';
 import { describeLag, Upstream } from './upstream.js';
 
 /** What an agent needs. */
-export interface EdgeAgentParts {
+export interface EdgeAgentParts extends StoppageParts {
   /** Connects to the first hub that answers. */
   readonly dial: () => Promise<HubConnection>;
   readonly streams: OwnStreams;
   readonly memory: StoredPlan;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   readonly metrics: Metrics;
   readonly compressor: Compressor;
 }
@@ -55,6 +54,7 @@ export class EdgeAgent {
   #cancelShow: CancelTimer = () => undefined;
   #cancelDecision: CancelTimer = () => undefined;
   readonly #metrics: EdgeMetrics;
+  readonly #stoppage: Stoppage;
   /** Since when no hub answers, by the wall clock. */
   #awaySinceMs: number | undefined;
   #unlisten: Unlisten = () => undefined;
@@ -62,11 +62,18 @@ export class EdgeAgent {
   constructor(parts: EdgeAgentParts) {
     this.#parts = parts;
     this.#metrics = new EdgeMetrics(parts.metrics);
+    this.#stoppage = new Stoppage('connection of this edge with its hub', parts);
     this.#awaySinceMs = parts.clock.wallMs();
   }
 
   /** How much of a stream the hub has not stored, for each stream of the hub that collects it. */
   async infoOf(stream: string): Promise<readonly UpstreamInfo[]> {
+    const infos = await this.#lagsOf(stream);
+    const stopped = this.#stoppage.reason;
+    return stopped === undefined ? infos : infos.map((info) => Object.assign({ stopped }, info));
+  }
+
+  async #lagsOf(stream: string): Promise<readonly UpstreamInfo[]> {
     const { streams, clock } = this.#parts;
     const upstreams = [...this.#upstreams.values()].filter(({ wanted }) => wanted.stream === stream);
     if (upstreams.length > 0) return Promise.all(upstreams.map((upstream) => upstream.info()));
@@ -135,7 +142,7 @@ export class EdgeAgent {
       logger.info('this edge lost its hub and dials again', { hub: hub.hub });
     } catch (error) {
       const text = 'this edge cannot reach its hub; what it records is kept and sent later';
-      if (this.#tries === 0 && !this.#isStopped) logger.warn(text, { error });
+      if (!this.#isStopped && !this.#stoppage.report(error) && this.#tries === 0) logger.warn(text, { error });
     }
     for (const upstream of this.#upstreams.values()) upstream.disconnect();
     this.#cancelDecision();
@@ -158,6 +165,7 @@ export class EdgeAgent {
     try {
       for await (const wanted of hub.plan(offered, signal)) {
         this.#tries = 0;
+        this.#stoppage.end();
         this.#awaySinceMs = undefined;
         this.#follow(hub, wanted);
         this.#decideLater(offered, wanted);
@@ -216,11 +224,11 @@ export class EdgeAgent {
   }
 
   #add(wanted: WantedStream, position: number): Upstream | undefined {
-    const { streams, clock, random, logger, compressor } = this.#parts;
+    const { streams, clock, random, logger, concerns, compressor } = this.#parts;
     const stream = streams.find(wanted.stream);
     if (stream === undefined) return undefined;
     const metrics = this.#metrics;
-    const upstream = new Upstream(wanted, stream, { clock, random, logger, position, compressor, metrics });
+    const upstream = new Upstream(wanted, stream, { clock, random, logger, concerns, position, compressor, metrics });
     this.#upstreams.set(keyOf(wanted), upstream);
     return upstream;
   }

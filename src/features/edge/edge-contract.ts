@@ -1,4 +1,5 @@
 import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
+import type { Life } from '../../state/streams/api/engine.js';
 import type { EdgeOffer, OfferedStream, SentPart, WantedStream } from './hub-connection.js';
 import type { CallMessage } from './call-message.js';
 import type { LiveMessage, LivePatterns } from './live-link.js';
@@ -24,6 +25,8 @@ export interface NamedStream {
 export interface FoundLog {
   readonly log: string;
   readonly next: number;
+  /** Oldest first. Nodes with an earlier release do not say them. */
+  readonly lives?: readonly Life[];
 }
 
 /** What an edge reads of a stream of the hub. */

@@ -100,9 +100,9 @@ export function edgeHandlers(
 
 /** The records of a stream, wherever its home is. */
 export async function findLog(streams: NodeStreams, stream: string): Promise<FoundLog> {
-  const { id: log, next, definition } = await streams.hostOf(stream).info(stream);
+  const { id: log, next, definition, lives } = await streams.hostOf(stream).sourceInfo(stream);
   checkCollectable(stream, definition);
-  if (log !== undefined && next !== undefined) return { log, next };
+  if (log !== undefined && next !== undefined) return { log, next, ...(lives && { lives }) };
   throw new ClusterError('incompatible', `the home of stream ${stream} has an older release: update it`);
 }
 

@@ -40,8 +40,8 @@ export class OwnStreams {
   }
 
   find(name: string): SentStream | undefined {
-    const definition = this.#local.definitionOf(name);
-    return definition && new SentStream(name, definition, this.#local);
+    const stream = this.#local.findHosted(name);
+    return stream && new SentStream(name, stream, this.#local);
   }
 
   /** Streams of which the hub has not said yet whether it collects them. */
@@ -74,7 +74,8 @@ export class FirstHolds {
 
   add(log: Log): void {
     const from = this.#plan.neededFrom(log.id);
-    if (from !== undefined) this.#holds.set(log.id, log.hold(from));
+    // A log that has lost its end gives sequences before the stored position to new records.
+    if (from !== undefined) this.#holds.set(log.id, log.hold(Math.min(from, log.next)));
   }
 
   has(log: string): boolean {

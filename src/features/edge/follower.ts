@@ -1,10 +1,17 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
-import type { ChunkSource, LocalStreams } from '../../state/streams/api/engine.js';
+import {
+  type ChunkSource,
+  type Life,
+  type LocalStreams,
+  oneLife,
+  type Transfer,
+} from '../../state/streams/api/engine.js';
 import type { FoundLog } from './edge-contract.js';
+import { aheadError, findPosition, lifeAt, readTransfers, skipTo } from './life-transfers.js';
+import { Stoppage, type StoppageParts } from './stoppage.js';
 
 /** A stream that another one collects. */
 export interface FollowedSource {
@@ -12,28 +19,31 @@ export interface FollowedSource {
   readonly text: string;
   /** The id of its log, and the sequence that its next record gets. Rejects while its home is away. */
   find(): Promise<FoundLog>;
-  /** Reads this log from a sequence on: first the past, then what comes. */
-  read(log: string, from: number): ChunkSource;
+  /** Reads from a sequence on: first the past, then what comes. Fails unless this is still the newest life of the log. */
+  read(life: string, from: number): ChunkSource;
   /** Everything before this sequence is stored here: the source need not keep it for this target. */
   stored(before: number): Promise<void>;
 }
 
 /** What a follower needs. */
-export interface FollowerParts {
+export interface FollowerParts extends StoppageParts {
   readonly source: FollowedSource;
   /** The stream of this node that collects. */
   readonly target: string;
   readonly local: LocalStreams;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
 }
 
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
+const sayAgainMs = 5000;
 
 /** Copies a stream into another one of this node, each record once and in order, for as long as both exist. */
 export class Follower {
   readonly #parts: FollowerParts;
+  readonly #stoppage: Stoppage;
+  /** The life of which this stream has more than its source. The source would grow past that, and records would be left out. */
+  #ahead: { readonly life: string; readonly error: ClusterError } | undefined;
   #reader: ChunkSource | undefined;
   #pauses = 0;
   #isRunning = false;
@@ -43,9 +53,24 @@ export class Follower {
   #unsaid: number | undefined;
   #isSaying = false;
   #cancelTimer: CancelTimer = () => undefined;
+  #cancelSaying: CancelTimer = () => undefined;
 
   constructor(parts: FollowerParts) {
     this.#parts = parts;
+    this.#stoppage = new Stoppage(`source ${parts.source.text} of stream ${parts.target}`, parts);
+  }
+
+  get target(): string {
+    return this.#parts.target;
+  }
+
+  get source(): string {
+    return this.#parts.source.text;
+  }
+
+  /** Why nothing is copied until a person acts. */
+  get stopped(): string | undefined {
+    return this.#stoppage.reason;
   }
 
   /** Begins, or tries again at once when the source may be back. */
@@ -59,6 +84,8 @@ export class Follower {
   stop(): void {
     this.#isStopped = true;
     this.#cancelTimer();
+    this.#cancelSaying();
+    this.#stoppage.end();
     this.#reader?.close();
   }
 
@@ -67,7 +94,7 @@ export class Follower {
     try {
       await this.#copy();
     } catch (error) {
-      if (!this.#isStopped && !this.#hasWarned) {
+      if (!this.#isStopped && !this.#stoppage.report(error) && !this.#hasWarned) {
         const text = 'a stream cannot collect its source now and tries again';
         logger.warn(text, { stream: target, source: source.text, error });
       }
@@ -75,6 +102,8 @@ export class Follower {
     }
     this.#reader?.close();
     this.#reader = undefined;
+    this.#unsaid = undefined;
+    this.#cancelSaying();
     this.#isRunning = false;
     if (this.#isStopped) return;
     const pauseMs = retryDelayMs(backoff, this.#pauses, random);
@@ -84,29 +113,73 @@ export class Follower {
 
   async #copy(): Promise<void> {
     const { source, target, local, logger } = this.#parts;
-    const { log, next } = await source.find();
-    let from = await local.transferPosition(target, log);
-    if (from > next) {
-      const text = `${source.text} ends at ${next}, and ${target} has it up to ${from}: it lost records`;
-      throw new ClusterError('conflict', text);
-    }
+    const found = await source.find();
+    const { log, next, lives = oneLife(log) } = found;
+    const life = lifeAt(lives, next).id;
+    if (this.#ahead?.life === life) throw this.#ahead.error;
+    await this.#agreeOnLives(found);
+    const from = await findPosition(lives, (id) => local.transferPosition(target, id));
+    if (from > next) await this.#refuseAhead(life, from);
+    if (this.#isStopped) return;
     if (from < next || this.#hasWarned) {
       logger.info('a stream collects its source', { stream: target, source: source.text, behind: next - from });
     }
+    if (from === next) this.#stoppage.end();
     this.#hasWarned = false;
-    this.#say(from);
-    const reader = source.read(log, from);
+    const reader = source.read(life, from);
     this.#reader = reader;
-    for (let part = await reader.next(); part !== undefined && !this.#isStopped; part = await reader.next()) {
-      from = await local.transfer(target, { log, from, ...part });
+    this.#say(from);
+    await this.#store(readTransfers(reader, lives, from), from);
+  }
+
+  async #store(transfers: AsyncIterable<Transfer>, from: number): Promise<void> {
+    const { target, local } = this.#parts;
+    for await (const transfer of transfers) {
+      if (this.#isStopped) return;
+      await local.transfer(target, transfer);
+      if (transfer.next === from) continue;
       this.#pauses = 0;
-      this.#say(from);
+      this.#stoppage.end();
+      this.#say(transfer.next);
     }
+  }
+
+  /**
+   * An earlier release counts the records of all lives under the id of the log. That position is taken over once, and is out of date from then on.
+   * The stream remembers this as an origin without records.
+   */
+  async #agreeOnLives({ log, next, lives }: FoundLog): Promise<void> {
+    const { source, target, local } = this.#parts;
+    const mark = `${log} by lives`;
+    const isByLives = (await local.transferPosition(target, mark)) > 1;
+    if (lives === undefined && isByLives) {
+      const text = `${source.text} is served by a node with an earlier release, which would repeat its records: update it`;
+      throw new ClusterError('incompatible', text);
+    }
+    if (lives === undefined || isByLives) return;
+    const position = await local.transferPosition(target, log);
+    if (position > 1 && position <= next) await this.#adopt(lives, position);
+    await local.transfer(target, skipTo(mark, 2));
+  }
+
+  async #adopt(lives: readonly Life[], position: number): Promise<void> {
+    const { target, local } = this.#parts;
+    await local.transfer(target, skipTo(lifeAt(lives, position - 1).id, position));
+  }
+
+  async #refuseAhead(life: string, position: number): Promise<never> {
+    const { source } = this.#parts;
+    // The other half of a partition may have brought newer records since the source was asked.
+    const { next } = await source.find();
+    if (position <= next) throw new ClusterError('conflict', `${source.text} has changed meanwhile`);
+    this.#ahead = { life, error: aheadError(source.text, next, position) };
+    throw this.#ahead.error;
   }
 
   /** Tells the source how far this stream is: one message at a time, with the newest position. */
   #say(position: number): void {
     this.#unsaid = position;
+    this.#cancelSaying();
     if (!this.#isSaying) void this.#sayAll();
   }
 
@@ -117,11 +190,21 @@ export class Follower {
       this.#unsaid = undefined;
       try {
         await this.#parts.source.stored(position);
-      } catch {
-        // The next position says it again; until then the source only keeps more.
+      } catch (error) {
+        this.#sayLater(position, error);
         break;
       }
     }
     this.#isSaying = false;
+  }
+
+  /** Until it hears the position, the source only keeps more. */
+  #sayLater(position: number, error: unknown): void {
+    const { source, target, clock, logger } = this.#parts;
+    logger.debug('a source has not heard how far it is collected', { stream: target, source: source.text, error });
+    // Without a reader, the next one says where it begins: the source may be back with other records.
+    if (this.#isStopped || this.#reader === undefined) return;
+    const newest = this.#unsaid ?? position;
+    this.#cancelSaying = clock.setTimer(after(clock.now(), sayAgainMs), () => this.#say(newest));
   }
 }

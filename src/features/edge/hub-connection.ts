@@ -51,9 +51,9 @@ export interface HubConnection {
   readonly hub: string;
   /** Says what the edge has, and yields what the hub wants, again after each change. Ends with the connection. */
   plan(offered: readonly OfferedStream[], signal: AbortSignal): AsyncIterable<readonly WantedStream[]>;
-  /** The next sequence of a log of this edge that the hub's stream has not. */
-  position(target: string, log: string): Promise<number>;
-  /** Begins to send a log. */
-  open(wanted: WantedStream, log: string): PartLine;
+  /** The next sequence of one life of a log that the hub's stream has not. */
+  position(target: string, life: string): Promise<number>;
+  /** Begins to send one life of a log. */
+  open(wanted: WantedStream, life: string): PartLine;
   close(): void;
 }

@@ -15,14 +15,18 @@ export class SendWindow {
   /** Waits for room, and takes it for a part that ends before the sequence `next`. Resolves with false after `close`. One call at a time. */
   async enter(next: number, bytes: number): Promise<boolean> {
     while (!this.#isClosed && this.#bytes > 0 && this.#bytes + bytes > windowBytes) {
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+      await this.#changed();
     }
     if (this.#isClosed) return false;
     this.#parts.push({ next, bytes });
     this.#bytes += bytes;
     return true;
+  }
+
+  /** Waits until every part is stored. Resolves with false after `close`. Not during a call of `enter`. */
+  async emptied(): Promise<boolean> {
+    while (!this.#isClosed && !this.isEmpty) await this.#changed();
+    return !this.#isClosed;
   }
 
   /** Everything before a position is stored. Returns the bytes of the parts that this completes. */
@@ -40,5 +44,11 @@ export class SendWindow {
   close(): void {
     this.#isClosed = true;
     this.#wake();
+  }
+
+  #changed(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+    });
   }
 }

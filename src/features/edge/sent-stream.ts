@@ -1,6 +1,5 @@
 import type { Log, LogHold } from '../../io/storage/log.js';
-import type { StreamDefinition } from '../../state/streams/api.js';
-import { type LocalStreams, LogSource } from '../../state/streams/api/engine.js';
+import type { ChunkSource, HostedStream, Life, LocalStreams } from '../../state/streams/api/engine.js';
 
 /** When a record was appended, by the wall clock. */
 interface SentStreamTime {
@@ -13,17 +12,16 @@ export class SentStream {
   readonly log: string;
   readonly #name: string;
   readonly #local: LocalStreams;
-  /** Readers of the log see only records that survive a power failure. */
-  readonly #isSynced: boolean;
+  readonly #stream: HostedStream;
   readonly #log: Log;
   #hold: LogHold | undefined;
   #known: SentStreamTime | undefined;
 
-  constructor(name: string, definition: StreamDefinition, local: LocalStreams) {
+  constructor(name: string, stream: HostedStream, local: LocalStreams) {
     this.#name = name;
     this.#local = local;
-    this.#isSynced = (definition.sync ?? 'always') === 'always';
-    this.#log = local.logOf(name);
+    this.#stream = stream;
+    this.#log = stream.home.log;
     this.log = this.#log.id;
   }
 
@@ -35,6 +33,11 @@ export class SentStream {
   /** The sequence that the next record gets. */
   get next(): number {
     return this.#log.next;
+  }
+
+  /** The lives of the log, oldest first. */
+  lives(): readonly Life[] {
+    return this.#stream.lives();
   }
 
   /** About how many bytes the records from a sequence on take. */
@@ -59,10 +62,10 @@ export class SentStream {
   }
 
   /** Reads from a sequence on, until the stream is closed. */
-  read(from: number, topics: readonly string[] | undefined): LogSource {
+  read(from: number, topics: readonly string[] | undefined): ChunkSource {
     const start = { kind: 'sequence', sequence: from } as const;
     const request = { stream: this.#name, from: start, patterns: topics, untilNow: false, tellsProgress: true };
-    return new LogSource(this.#log, request, { syncs: !this.#isSynced });
+    return this.#stream.readForHub(request);
   }
 }
 

@@ -4,6 +4,7 @@ import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.
 import { resolveLinkOptions } from '../../cluster/link/link-options.js';
 import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
 import { ClusterError } from '../../core/errors.js';
+import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { EdgeAgent } from './edge-agent.js';
 import { runCalls } from './edge-calls.js';
@@ -58,6 +59,7 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     clock,
     random: random.fork('edge'),
     logger,
+    concerns: concernsOf(host),
     metrics,
     compressor,
   });

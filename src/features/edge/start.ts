@@ -1,5 +1,7 @@
 import type { Access } from '../../cluster/access/api.js';
+import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
+import type { StreamInfo } from '../../state/streams/api.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { StreamsExtension } from '../../state/streams/api/extension.js';
 import { Collections } from './collections.js';
@@ -43,17 +45,26 @@ function createExtension(host: EdgeHost, getStreams: () => NodeStreams): Streams
       const { local } = streams;
       followAccounts(host, () => serveEdges(host, streams, paths));
       const random = environment.random.fork('collections');
-      collections = local && new Collections({ streams, local, paths, hub: port, clock, random, logger });
-      if (options.edge === undefined) return;
-      const own = startEdge(host, options.edge, { streams, plan, holds, codec, paths, port });
-      local?.showUpstreams((stream) => own.infoOf(stream));
-      agent = own;
+      const concerns = concernsOf(host);
+      collections = local && new Collections({ streams, local, paths, hub: port, clock, random, logger, concerns });
+      agent = options.edge && startEdge(host, options.edge, { streams, plan, holds, codec, paths, port });
+      local?.showTransfers((stream) => describeTransfers(stream, agent, collections));
     },
     stop: () => {
       collections?.stop();
       agent?.stop();
     },
   };
+}
+
+async function describeTransfers(
+  stream: string,
+  agent: EdgeAgent | undefined,
+  collections: Collections | undefined,
+): Promise<Pick<StreamInfo, 'upstream' | 'stoppedSources'>> {
+  const upstream = (await agent?.infoOf(stream)) ?? [];
+  const stoppedSources = collections?.stoppedSourcesOf(stream) ?? [];
+  return { ...(upstream.length > 0 && { upstream }), ...(stoppedSources.length > 0 && { stoppedSources }) };
 }
 
 /** Serves edges from the first account on. An edge whose account changes must connect again, so that it gets its new rights. */

@@ -1,40 +1,33 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
-import { type Chunk, chunkToBytes, type LogSource } from '../../state/streams/api/engine.js';
+import type { Chunk } from '../../state/streams/api/engine.js';
 import type { EdgeMetrics } from './edge-metrics.js';
-import type { HubConnection, PartLine, WantedStream } from './hub-connection.js';
+import type { HubConnection, WantedStream } from './hub-connection.js';
+import { LifeSender } from './life-sender.js';
+import { aheadError, endOfLife, findPosition, readTransfers } from './life-transfers.js';
 import { Packer } from './packer.js';
-import { SendWindow } from './send-window.js';
 import type { SentStream } from './sent-stream.js';
+import { Stoppage, type StoppageParts } from './stoppage.js';
 
 /** What an upstream needs. */
-export interface UpstreamParts {
+export interface UpstreamParts extends StoppageParts {
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   /** The hub has everything before it, as far as this edge remembers. */
   readonly position: number;
   readonly compressor: Compressor;
   readonly metrics: EdgeMetrics;
 }
 
-/** One try to send a stream over one connection. */
-interface Sending {
-  readonly line: PartLine;
-  readonly window: SendWindow;
-  readonly packer: Packer | undefined;
-}
-
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
 
 /**
  * Sends one stream to the hub: asks where the hub is, then sends chunk after chunk, several at once. A chunk counts as sent when the hub has stored it.
- * The next life of the connection begins with the question again, so nothing is lost and nothing is stored twice.
+ * The next connection begins with the question again, so nothing is lost and nothing is stored twice.
  */
 export class Upstream {
   readonly #stream: SentStream;
@@ -43,6 +36,9 @@ export class Upstream {
   #position: number;
   #unknownSinceMs: number | undefined;
   #hub: HubConnection | undefined;
+  readonly #stoppage: Stoppage;
+  /** Set for good when the hub has more of this opening of the log than the edge: the log would grow past that, and records would be left out. */
+  #ahead: ClusterError | undefined;
   #round = 0;
   #close: () => void = () => undefined;
   #cancelTimer: CancelTimer = () => undefined;
@@ -51,9 +47,11 @@ export class Upstream {
     this.#wanted = wanted;
     this.#stream = stream;
     this.#parts = parts;
-    this.#position = parts.position;
+    // A log that has lost its end gives sequences before the stored position to new records.
+    this.#position = Math.min(parts.position, stream.lives().at(-1)?.first ?? 1);
+    this.#stoppage = new Stoppage(`transfer of stream ${wanted.stream} to ${wanted.target} of the hub`, parts);
     this.#unknownSinceMs = parts.clock.wallMs();
-    stream.keepFrom(parts.position);
+    stream.keepFrom(this.#position);
   }
 
   get wanted(): WantedStream {
@@ -70,11 +68,13 @@ export class Upstream {
   }
 
   async info(): Promise<UpstreamInfo> {
-    return describeLag(this.#stream, this.#parts.clock, {
+    const lag = await describeLag(this.#stream, this.#parts.clock, {
       target: this.#wanted.target,
       position: this.#position,
       unknownSinceMs: this.#unknownSinceMs,
     });
+    const stopped = this.#stoppage.reason;
+    return stopped === undefined ? lag : { ...lag, stopped };
   }
 
   /** Begins over a new connection. `wanted` is what the hub says now. */
@@ -92,6 +92,7 @@ export class Upstream {
   /** The hub does not collect this stream any more. */
   release(): void {
     this.#stream.keepFrom(undefined);
+    this.#stoppage.end();
   }
 
   /** The connection is gone. */
@@ -108,19 +109,21 @@ export class Upstream {
     const { stream, target } = this.#wanted;
     let start = this.#position;
     try {
-      const position = await hub.position(target, this.#stream.log);
+      if (this.#ahead !== undefined) throw this.#ahead;
+      const position = await findPosition(this.#stream.lives(), (life) => hub.position(target, life));
       if (round !== this.#round) return;
       this.#confirm(position);
       start = position;
       this.#unknownSinceMs = undefined;
       const behind = this.#stream.next - position;
       if (behind > 0) logger.info('an edge sends what its hub missed', { stream, target, records: behind });
+      else this.#stoppage.end();
       await this.#transfer(hub, round);
     } catch (error) {
       if (round !== this.#round) return;
       this.#unknownSinceMs ??= clock.wallMs();
       const text = 'records of an edge do not reach the hub; they are kept and sent again';
-      logger.warn(text, { stream, target, error });
+      if (!this.#stoppage.report(error)) logger.warn(text, { stream, target, error });
       const earlier = this.#position > start ? 0 : pauses;
       const retryAt = after(clock.now(), retryDelayMs(backoff, earlier, random));
       this.#cancelTimer = clock.setTimer(retryAt, () => void this.#run(hub, round, earlier + 1));
@@ -129,49 +132,40 @@ export class Upstream {
 
   /** Sends until the stream or the connection ends. */
   async #transfer(hub: HubConnection, round: number): Promise<void> {
-    const { clock, compressor } = this.#parts;
+    const { clock, compressor, metrics } = this.#parts;
     const { topics, accepts = [] } = this.#wanted;
-    const line = hub.open(this.#wanted, this.#stream.log);
+    const lives = this.#stream.lives();
     const reader = this.#stream.read(this.#position, topics);
-    const window = new SendWindow();
     const packer = accepts.includes(compressor.name) ? new Packer(compressor, clock) : undefined;
+    let sender: LifeSender | undefined;
     const close = (): void => {
       reader.close();
-      window.close();
-      line.close();
+      sender?.close();
+    };
+    const open = (life: string): LifeSender => {
+      const end = endOfLife(lives, life);
+      const onStored = (position: number, bytes: number): void => {
+        this.#confirm(Math.min(position, end));
+        this.#stoppage.end();
+        metrics.sentBytes.add(bytes);
+      };
+      return new LifeSender(life, { line: hub.open(this.#wanted, life), packer, onStored, onFailure: close });
     };
     this.#close = close;
-    const receiving = this.#receive({ line, window, packer }, round).finally(close);
     try {
-      await Promise.all([receiving, this.#send({ line, window, packer }, reader)]);
+      for await (const transfer of readTransfers(reader, lives, this.#position)) {
+        // Two lines have no order, so the hub gets a life when it has stored the one before.
+        if (sender?.life !== transfer.log) await sender?.finish();
+        if (round !== this.#round) return;
+        if (sender?.life !== transfer.log) sender = open(transfer.log);
+        const lost = countLost(transfer);
+        if (lost > 0) this.#reportLost(lost);
+        await sender.send(transfer);
+      }
+      throw sender?.failure ?? new ClusterError('unavailable', `stream ${this.#wanted.stream} was closed`);
     } finally {
       close();
     }
-  }
-
-  async #send({ line, window, packer }: Sending, reader: LogSource): Promise<void> {
-    let from = this.#position;
-    for (let chunk = await reader.next(); chunk !== undefined; chunk = await reader.next()) {
-      const lost = countLost(chunk);
-      if (lost > 0) this.#reportLost(lost);
-      const bytes = chunkToBytes(chunk);
-      const part = packer === undefined ? { chunk: bytes } : await packer.pack(bytes);
-      if (window.isEmpty) packer?.begin();
-      if (!(await window.enter(chunk.next, part.chunk.length))) return;
-      line.send({ from, ...part });
-      from = chunk.next;
-    }
-  }
-
-  async #receive({ line, window, packer }: Sending, round: number): Promise<void> {
-    for await (const position of line.positions) {
-      if (round !== this.#round) return;
-      this.#confirm(position);
-      const bytes = window.leave(position);
-      packer?.stored(bytes);
-      this.#parts.metrics.sentBytes.add(bytes);
-    }
-    if (round === this.#round) throw new ClusterError('unavailable', 'the hub ended the transfer');
   }
 
   #reportLost(records: number): void {
@@ -182,9 +176,13 @@ export class Upstream {
   }
 
   #confirm(position: number): void {
-    if (!Number.isSafeInteger(position) || position < 1 || position > this.#stream.next) {
-      const text = `the hub says that it has stream ${this.#wanted.stream} up to ${position}, and its next record is ${this.#stream.next}`;
-      throw new ClusterError('conflict', text);
+    const { stream } = this.#wanted;
+    if (!Number.isSafeInteger(position) || position < 1) {
+      throw new ClusterError('protocol', `the hub says that it has stream ${stream} up to ${position}`);
+    }
+    if (position > this.#stream.next) {
+      this.#ahead = aheadError(`stream ${stream}`, this.#stream.next, position);
+      throw this.#ahead;
     }
     this.#position = position;
     this.#stream.keepFrom(position);

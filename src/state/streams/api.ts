@@ -202,6 +202,8 @@ export interface StreamInfo {
   readonly consumers?: readonly ConsumerInfo[];
   /** At an edge: how far the hub has the records. */
   readonly upstream?: readonly UpstreamInfo[];
+  /** The sources in this cluster or at the hub that are not collected until a person acts. Not set when there is none. */
+  readonly stoppedSources?: readonly { readonly source: string; readonly reason: string }[];
 }
 
 /** The way of a stream from an edge to its hub. */
@@ -218,6 +220,8 @@ export interface UpstreamInfo {
   readonly oldestMs: number;
   /** Since when the hub could not be asked, by the wall clock; `undefined` while it is connected. */
   readonly unknownSinceMs: number | undefined;
+  /** Why nothing is sent until a person acts. Not set while the transfer works, or only waits for the hub. */
+  readonly stopped?: string;
 }
 
 /** The state of a consumer. */

@@ -6,6 +6,7 @@ import type { StreamDefinition, StreamInfo } from './api.js';
 import { checkSameSettings, type ConsumerSettings, toRules } from './consumers/consumer-options.js';
 import { ConsumerHome } from './consumers/consumer-home.js';
 import type { LocalStreamsParts, StreamState } from './stream-context.js';
+import { type Life, LogLives, oneLife } from './lives/log-lives.js';
 import { createFilter, findStart, LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
 import type { EarlyFeed } from './recorder-feed.js';
@@ -47,6 +48,8 @@ export class HostedStream {
   readonly #counts = new StreamCounts();
   /** What the stream had when this node opened it. */
   readonly #openedAt: number;
+  /** A stream whose halves can merge has none, because a merge changes its sequences. */
+  readonly #lives: LogLives | undefined;
 
   constructor(home: StreamHome, parts: LocalStreamsParts, bury: BuryIn, early?: EarlyFeed) {
     this.home = home;
@@ -55,9 +58,13 @@ export class HostedStream {
     this.#bury = bury;
     this.#state = home.copied?.state ?? parts.store;
     this.#settings = this.#state.table(`consumers/${home.name}`);
+    if (home.copied === undefined || home.definition.strict === true) {
+      this.#lives = new LogLives(home.name, home.log, this.#state, parts);
+      home.useLives(this.#lives);
+    }
     const origins = this.#state.table(`origins/${home.name}`);
     const originCount = origins.size;
-    if (originCount > 0) this.#usedOrigins = new Origins(home, origins);
+    if (originCount > 0) this.#usedOrigins = new Origins(home, origins, parts.store.isDamaged);
     const { topics } = home.definition;
     this.recorder =
       topics === undefined ? undefined : new StreamRecorder(home, topics, { ...parts, counts: this.#counts }, early);
@@ -94,15 +101,32 @@ export class HostedStream {
   }
 
   async read(request: ReadRequest): Promise<ChunkSource> {
-    if (request.log !== undefined && request.log !== this.home.log.id) {
-      throw new ClusterError('not-found', `stream ${this.home.name} was removed and defined again`);
+    if (request.log !== undefined && request.log !== this.home.log.id && request.log !== this.#lives?.id) {
+      throw new ClusterError('not-found', `stream ${this.home.name} was opened again, or removed and defined again`);
     }
     const { log, newest, copied } = this.home;
     const syncs = request.log !== undefined && (this.definition.sync ?? 'always') !== 'always';
-    const source = new LogSource(log, request, { syncs, newest, counts: this.#counts, endError: () => this.#endError });
+    const source = new LogSource(log, request, {
+      syncs,
+      lives: request.log === undefined ? undefined : this.#lives,
+      newest,
+      counts: this.#counts,
+      endError: () => this.#endError,
+    });
     // With a deadline: the records up to now may wait for a copy that does not come.
     if (copied !== undefined && request.untilNow) await log.stored();
     return source;
+  }
+
+  /** Reads for a transfer to the hub, until the stream is closed. */
+  readForHub(request: ReadRequest): ChunkSource {
+    const syncs = (this.definition.sync ?? 'always') !== 'always';
+    return new LogSource(this.home.log, request, { syncs, lives: this.#lives });
+  }
+
+  /** The lives of the log, oldest first. */
+  lives(): readonly Life[] {
+    return this.#lives?.list() ?? oneLife(this.home.log.id);
   }
 
   /** The next sequence of another log that is missing here. */
@@ -260,6 +284,7 @@ export class HostedStream {
   /** Deletes the positions of a stream that is removed. */
   forget(): void {
     this.#origins.forget();
+    this.#lives?.forget();
     if (this.#positions.has(ownerKey)) this.#positions.delete(ownerKey);
     for (const name of this.#consumers.keys()) {
       this.#positions.delete(name);

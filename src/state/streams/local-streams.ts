@@ -2,7 +2,7 @@ import { ClusterError } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
-import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo, UpstreamInfo } from './api.js';
+import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import { checkSameDefinition, logName, textOf, toLogOptions } from './definition.js';
 import type { CopiedStorage, LocalStreamsParts, StreamsWithCopies } from './stream-context.js';
 import { type BuryIn, HostedStream } from './hosted-stream.js';
@@ -16,6 +16,7 @@ import type {
   MemberSink,
   NewRecord,
   ReadRequest,
+  SourceInfo,
   Transfer,
   StreamHost,
 } from './stream-host.js';
@@ -33,15 +34,15 @@ interface StoredStream {
   readonly stoppedMs?: number;
 }
 
-/** Says how far the hub of this edge has a stream. */
-type UpstreamsOf = (stream: string) => Promise<readonly UpstreamInfo[]>;
+/** Says how the transfers from and to a stream are doing. */
+type TransfersOf = (stream: string) => Promise<Pick<StreamInfo, 'upstream' | 'stoppedSources'>>;
 
 /** The streams that live on this node. */
 export class LocalStreams implements StreamHost {
   readonly #parts: LocalStreamsParts;
   readonly #rows: StateTable;
   readonly #streams = new Map<string, HostedStream>();
-  #upstreamsOf: UpstreamsOf = () => Promise.resolve([]);
+  #transfersOf: TransfersOf = () => Promise.resolve({});
   #copies: StreamsWithCopies | undefined;
   #isStopped = false;
   readonly scheduler: Scheduler;
@@ -85,9 +86,9 @@ export class LocalStreams implements StreamHost {
     if (failed !== undefined) throw failed.reason;
   }
 
-  /** At an edge: where `info` finds how far the hub is. */
-  showUpstreams(upstreamsOf: UpstreamsOf): void {
-    this.#upstreamsOf = upstreamsOf;
+  /** Where `info` finds how far the hub of an edge is, and which sources have stopped. */
+  showTransfers(transfersOf: TransfersOf): void {
+    this.#transfersOf = transfersOf;
   }
 
   useCopies(copies: StreamsWithCopies): void {
@@ -280,8 +281,12 @@ export class LocalStreams implements StreamHost {
 
   async info(name: string): Promise<StreamInfo> {
     const info = await this.#find(name).info();
-    const upstream = await this.#upstreamsOf(name);
-    return upstream.length === 0 ? info : { ...info, upstream };
+    return { ...info, ...(await this.#transfersOf(name)) };
+  }
+
+  async sourceInfo(name: string): Promise<SourceInfo> {
+    const stream = this.#find(name);
+    return { ...(await stream.info()), lives: stream.lives() };
   }
 
   async acknowledge(request: ConsumerRequest, upTo: number): Promise<void> {

@@ -15,9 +15,14 @@ export interface OriginPosition {
   readonly seenAt: number;
 }
 
+/** No origin has this id. Its row says: every origin with a record before `seenAt` has a row too. */
+const listedKey = '$listed';
+/** Records after which that row is written again. */
+const listedStep = 1000;
+
 /**
  * Knows which records of other logs a stream has, so that a repeated transfer stores nothing twice. The positions are stored now and then;
- * after a crash, the rest is read from the identities that the records carry.
+ * after a crash, the rest is read from the identities that the records carry. An origin is a log, or one life of a log.
  */
 export class Origins {
   readonly #home: StreamHome;
@@ -27,13 +32,23 @@ export class Origins {
   /** How far a merge has brought the records of each origin. */
   readonly #merged = new Map<string, number>();
   readonly #loading = new Map<string, Promise<void>>();
+  /** Origins that have records and no row, each with a sequence before its first record. Complete after the survey. */
+  readonly #unlisted = new Map<string, number>();
+  /** See `listedKey`. Each start of an edge brings a new origin, and the whole log must not be read for it. */
+  #listedBefore: number | undefined;
+  #surveying: Promise<void> | undefined;
+  #isSurveyed = false;
 
-  constructor(home: StreamHome, table: StateTable) {
+  /** With `isDamaged`, any row of the table may be missing. */
+  constructor(home: StreamHome, table: StateTable, isDamaged = false) {
     this.#home = home;
     this.#log = home.log;
     this.#table = table;
     // The log lost its end: what it still has of each origin must be read from the records.
-    for (const [origin, bytes] of table.entries()) if (read(bytes).seenAt > home.log.next) table.delete(origin);
+    const ahead = Array.from(table.entries()).filter(([, bytes]) => read(bytes).seenAt > home.log.next);
+    if (ahead.length > 0) table.delete(listedKey);
+    for (const [origin] of ahead) table.delete(origin);
+    if (table.has(listedKey) && !isDamaged) this.#listedBefore = read(table.get(listedKey)).seenAt;
   }
 
   /** The stream is removed. */
@@ -59,6 +74,7 @@ export class Origins {
 
   /** The other half of a partition had these records. */
   merged({ log, next }: BatchOrigin): void {
+    this.#note(log, this.#listedBefore ?? 1);
     this.#merged.set(log, Math.max(next, this.#merged.get(log) ?? 1));
   }
 
@@ -80,6 +96,7 @@ export class Origins {
         `records ${next} to ${transfer.from} of the log are missing before this transfer`,
       );
     }
+    this.#note(transfer.log, this.#log.end);
     for (const batch of transfer.batches) {
       if (batch.next <= next) continue;
       this.#home.checkRoom();
@@ -96,12 +113,40 @@ export class Origins {
   /** Stores the position of an origin as it was when the log stored its records. */
   save(origin: string, position: OriginPosition): void {
     this.#table.put(origin, write(position));
+    this.#unlisted.delete(origin);
+    const { seenAt } = position;
+    if (!this.#isSurveyed || seenAt < (this.#listedBefore ?? 1) + listedStep) return;
+    for (const [other, from] of this.#unlisted) this.#table.put(other, write({ next: 1, seenAt: from }));
+    this.#unlisted.clear();
+    this.#table.put(listedKey, write({ next: 1, seenAt }));
+    this.#listedBefore = seenAt;
+  }
+
+  /** The origin may have records from this sequence on. */
+  #note(origin: string, from: number): void {
+    if (!this.#table.has(origin)) this.#unlisted.set(origin, Math.min(from, this.#unlisted.get(origin) ?? from));
+  }
+
+  /** Finds the origins without a row, once for each opening. */
+  async #survey(): Promise<void> {
+    if (this.#isSurveyed) return;
+    const from = Math.max(this.#log.first, this.#listedBefore ?? 1);
+    this.#surveying ??= scanLog(this.#log, from, ({ origin, first }) => {
+      if (origin !== undefined) this.#note(origin.log, first);
+    }).finally(() => {
+      this.#surveying = undefined;
+    });
+    await this.#surveying;
+    this.#isSurveyed = true;
   }
 
   async #load(origin: string): Promise<void> {
     // Records that are on their way to the disk count too.
     await this.#log.stored();
-    const stored = read(this.#table.get(origin));
+    // A short survey is made for known origins too, so that the next one is short again.
+    if (!this.#table.has(origin) || this.#listedBefore !== undefined) await this.#survey();
+    const unlisted = { next: 1, seenAt: this.#unlisted.get(origin) ?? this.#log.end };
+    const stored = this.#table.has(origin) ? read(this.#table.get(origin)) : unlisted;
     let { next } = stored;
     await scanLog(this.#log, Math.max(this.#log.first, stored.seenAt), (batch) => {
       if (batch.origin?.log === origin) next = Math.max(next, batch.origin.next);

@@ -12,6 +12,7 @@ import type {
   NewRecord,
   ReadRequest,
   Settlement,
+  SourceInfo,
   StreamHost,
   Transfer,
 } from './stream-host.js';
@@ -63,6 +64,10 @@ export class RemoteStreams implements StreamHost {
 
   info(stream: string): Promise<StreamInfo> {
     return this.#ask(this.#client.info({ stream }, { node: this.#node }));
+  }
+
+  sourceInfo(stream: string): Promise<SourceInfo> {
+    return this.#client.info({ stream, withLives: true }, { node: this.#node });
   }
 
   acknowledge(request: ConsumerRequest, upTo: number): Promise<void> {

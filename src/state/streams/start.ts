@@ -7,6 +7,7 @@ import { LayoutDecoder } from '../../io/codec/layout-decoder.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import type { Logs } from '../../io/storage/log.js';
 import { registry } from '../registry/feature.js';
+import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
 import { LocalStreams } from './local-streams.js';
 import { NodeStreams } from './node-streams.js';
@@ -91,6 +92,7 @@ function createStreams(
           ...shared,
           ...(hold && { hold }),
           findHome,
+          newId: () => bytesToHex(environment.secrets.randomBytes(16), 0, 16),
           metrics,
           isStarting,
           logs,

@@ -7,13 +7,14 @@ import type { Log, Logs } from '../../io/storage/log.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import type { StreamDefinition } from './api.js';
+import type { LivesParts } from './lives/log-lives.js';
 import type { ValueDecoder } from './reading/event-reader.js';
 import type { EarlyFeed } from './recorder-feed.js';
 import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
 /** What streams on this node are built on. */
-export interface LocalStreamsParts {
+export interface LocalStreamsParts extends LivesParts {
   /** The name of this node. */
   readonly self: string;
   readonly logs: Logs;

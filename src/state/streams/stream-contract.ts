@@ -1,7 +1,7 @@
 import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
-import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
+import type { ConsumerInfo, StreamDefinition } from './api.js';
 import type { StartPoint } from './reading/start-point.js';
-import type { AppendResult, ConsumerRequest, NewRecord, ReadRequest, Settlement } from './stream-host.js';
+import type { AppendResult, ConsumerRequest, NewRecord, ReadRequest, Settlement, SourceInfo } from './stream-host.js';
 
 /** A receipt, or the code and the text of an error: errors are no data. */
 export type SentResult =
@@ -41,7 +41,7 @@ export const streamContract = defineService('scalebus.streams', {
     consume: channel<MemberMessage, HomeMessage>(),
     transferPosition: call<{ readonly stream: string; readonly log: string }, number>({ idempotent: true }),
     transfer: call<SentTransfer, number>({ idempotent: true }),
-    info: call<{ readonly stream: string }, StreamInfo>({ idempotent: true }),
+    info: call<{ readonly stream: string; readonly withLives?: boolean }, SourceInfo>({ idempotent: true }),
     acknowledge: call<{ readonly request: ConsumerRequest; readonly upTo: number }>({ idempotent: true }),
     consumerInfo: call<ConsumerRequest, ConsumerInfo>({ idempotent: true }),
     resetConsumer: call<{ readonly request: ConsumerRequest; readonly from: StartPoint }>({ idempotent: true }),

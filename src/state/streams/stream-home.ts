@@ -5,6 +5,7 @@ import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead, writeRecordHead } from './machine/record-head.js';
 import type { BatchOrigin, Durability, Log, NewBatch } from '../../io/storage/log.js';
 import type { AppendReceipt, StreamDefinition } from './api.js';
+import type { LogLives } from './lives/log-lives.js';
 import type { CopiedStorage } from './stream-context.js';
 import type { NewRecord } from './stream-host.js';
 import { NewestPerTopic } from './reading/newest-per-topic.js';
@@ -26,6 +27,7 @@ export class StreamHome {
   /** Set for a stream with copies. */
   readonly copied: CopiedStorage | undefined;
   #watcher: RecordWatcher | undefined;
+  #lives: LogLives | undefined;
   /** Both exist from their first use on, and answer once they are complete. */
   #ids: RecentIds | undefined;
   #heads: TopicHeads | undefined;
@@ -86,6 +88,7 @@ export class StreamHome {
   write({ topic, head, value }: NewRecord): number {
     if (this.#refusal !== undefined) throw this.#refusal;
     if (head.missed === undefined) this.checkRoom();
+    this.#lives?.begin();
     headWriter.reset();
     writeRecordHead(headWriter, head);
     const sequence = this.log.append({ topic, headers: headWriter.view(), value });
@@ -96,6 +99,7 @@ export class StreamHome {
   /** Stores records that another log had first. */
   writeBatch(batch: NewBatch): void {
     if (this.#refusal !== undefined) throw this.#refusal;
+    this.#lives?.begin();
     const first = this.log.appendBatch(batch);
     if (!this.#hasIndex) return;
     if (batch.origin !== undefined) this.#watcher?.addOrigin(batch.origin);
@@ -106,6 +110,11 @@ export class StreamHome {
       const head = readRecordHead(cursor.bytes, cursor.headersStart, cursor.valueStart);
       this.#index({ topic: cursor.topic, id: head?.id, sequence: cursor.sequence });
     }
+  }
+
+  /** No record is taken or confirmed before its life. */
+  useLives(lives: LogLives): void {
+    this.#lives = lives;
   }
 
   watch(watcher: RecordWatcher | undefined): void {
@@ -151,7 +160,7 @@ export class StreamHome {
       this.#lastStored = stored;
       stored.catch(() => this.#doubtIndexes());
     }
-    return stored;
+    return this.#lives?.isPending === true ? Promise.all([stored, this.#lives.stored()]).then(() => undefined) : stored;
   }
 
   /** The indexes know records that are not there. They are read again when they are needed. */

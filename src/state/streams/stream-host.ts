@@ -3,6 +3,7 @@ import type { RecordHead } from './machine/record-head.js';
 import type { Chunk } from './machine/chunk.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { ConsumerSettings } from './consumers/consumer-options.js';
+import type { Life } from './lives/log-lives.js';
 import type { StartPoint } from './reading/start-point.js';
 
 /** A record before it has a sequence. */
@@ -17,10 +18,16 @@ export interface NewRecord {
 
 /** A part of another log on its way into a stream. */
 export interface Transfer extends Chunk {
-  /** The id of the log that the batches come from. */
+  /** The id of the log that the batches come from, or of their life in it. */
   readonly log: string;
   /** The stream must have everything of that log before this sequence: else records would be left out unseen. */
   readonly from: number;
+}
+
+/** A stream as those see it that collect it. */
+export interface SourceInfo extends StreamInfo {
+  /** Oldest first. A home with an earlier release does not say them. */
+  readonly lives?: readonly Life[];
 }
 
 /** What became of one record. */
@@ -35,7 +42,7 @@ export interface ReadRequest {
   readonly untilNow: boolean;
   /** Also yields chunks without records, so that the reader knows how far it is. */
   readonly tellsProgress?: boolean;
-  /** Only from the log with this id: a stream that was removed and defined again has another. */
+  /** Only from the log with this id: a stream that was removed and defined again has another. The id of its newest life also excludes a later opening. */
   readonly log?: string;
 }
 
@@ -101,6 +108,7 @@ export interface StreamHost {
    */
   transfer(stream: string, transfer: Transfer): Promise<number>;
   info(stream: string): Promise<StreamInfo>;
+  sourceInfo(stream: string): Promise<SourceInfo>;
   /** Acknowledges everything up to a sequence. */
   acknowledge(request: ConsumerRequest, upTo: number): Promise<void>;
   consumerInfo(request: ConsumerRequest): Promise<ConsumerInfo>;

@@ -20,7 +20,7 @@ export function streamHandlers(local: LocalStreams): ServiceHandlers<StreamMetho
     consume: (messages) => serveMember(local, messages),
     transferPosition: ({ stream, log }) => local.transferPosition(stream, log),
     transfer: ({ stream, log, from, chunk }) => local.transfer(stream, { log, from, ...readChunk(chunk) }),
-    info: ({ stream }) => local.info(stream),
+    info: ({ stream, withLives }) => (withLives === true ? local.sourceInfo(stream) : local.info(stream)),
     acknowledge: ({ request, upTo }) => local.acknowledge(request, upTo),
     consumerInfo: (request) => local.consumerInfo(request),
     resetConsumer: ({ request, from }) => local.resetConsumer(request, from),

@@ -49,6 +49,7 @@ describe('streams of one node', () => {
     const directory = new StreamDirectory('a', lonelyTable, folder.state.table('places'));
     const local = new LocalStreams({
       findHome: () => undefined,
+      newId: () => crypto.randomUUID().replaceAll('-', ''),
       ...shared,
       metrics: noMetrics,
       logs: folder.logs,

@@ -2,7 +2,7 @@ import { must } from '../../../core/assert.js';
 import { after, type Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Random } from '../../../core/random.js';
-import type { SimFile, SurvivalMode } from './sim-file.js';
+import { SimFile, type SurvivalMode } from './sim-file.js';
 
 /** What can go wrong with a simulated disk; each in percent of the calls. */
 export interface DiskFaults {
@@ -29,6 +29,9 @@ export interface DiskCounts {
   syncLies: number;
   full: number;
 }
+
+/** The bytes of each file by its path; folders have none. */
+export type DiskBackup = ReadonlyMap<string, Uint8Array | undefined>;
 
 /** A call to the disk that is under way: does the work, or only a share of it because the process ended. */
 type DiskCall = (share: number) => void;
@@ -84,6 +87,23 @@ export class SimDisk {
   erase(): void {
     this.kill();
     this.names.clear();
+  }
+
+  /** What programs see of the disk now, as a snapshot of the machine has it. */
+  backUp(): DiskBackup {
+    return this.names.contents();
+  }
+
+  /** A disk with a backup on it, of this or of another one, replaces this one. */
+  restore(backup: DiskBackup): void {
+    this.erase();
+    for (const [path, bytes] of backup) {
+      const file = bytes && new SimFile();
+      if (bytes !== undefined) file?.write(bytes, 0);
+      file?.makeSafe(file.takeDirty());
+      this.names.set(path, file);
+    }
+    for (const folder of new Set(Array.from(backup.keys(), folderOf))) this.names.sync(folder);
   }
 
   /** Locks the folder for a process of this life, until the returned function is called or the process is killed. */
@@ -146,6 +166,16 @@ class DiskNames {
 
   get filePaths(): readonly string[] {
     return [...this.#seen].filter(([, file]) => file !== undefined).map(([path]) => path);
+  }
+
+  contents(): DiskBackup {
+    const contents = new Map<string, Uint8Array | undefined>();
+    for (const [path, file] of this.#seen) {
+      const bytes = file && new Uint8Array(file.size);
+      if (bytes !== undefined) file?.read(bytes, 0);
+      contents.set(path, bytes);
+    }
+    return contents;
   }
 
   has(path: string): boolean {

@@ -5,6 +5,7 @@
 export { checkAppendOptions } from '../append-options.js';
 export { checkCollectable, checkDefinition, textOf } from '../definition.js';
 export type { HostedStream } from '../hosted-stream.js';
+export { type Life, oneLife } from '../lives/log-lives.js';
 export type { LocalStreams } from '../local-streams.js';
 export { type Chunk, chunkToBytes, readChunk } from '../machine/chunk.js';
 export type { NodeStreams } from '../node-streams.js';

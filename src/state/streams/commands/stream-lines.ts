@@ -7,11 +7,12 @@ import type { StreamItem } from '../stream-access.js';
 
 /** A stream with its definition, consumers and hub. */
 export function streamToLines(info: StreamInfo): readonly string[] {
-  const { definition, consumers = [], upstream = [] } = info;
+  const { definition, consumers = [], upstream = [], stoppedSources = [] } = info;
   const details = [
     `definition ${toJson(definition)}`,
     ...consumers.map(consumerToLine),
     ...upstream.map(upstreamToLine),
+    ...stoppedSources.map(({ source, reason }) => pc.red(`from ${source}: stopped: ${reason}`)),
   ];
   return [streamToLine(info), ...details.map((line) => `  ${line}`)];
 }
@@ -45,11 +46,11 @@ export function consumerToLine(consumer: ConsumerInfo): string {
 }
 
 /** How far the hub is. While it is away, the numbers are what this edge knows, and the line says since when. */
-function upstreamToLine({ target, waiting, waitingBytes, oldestMs, unknownSinceMs }: UpstreamInfo): string {
+function upstreamToLine({ target, waiting, waitingBytes, oldestMs, unknownSinceMs, stopped }: UpstreamInfo): string {
   const to = target === undefined ? 'to the hub' : `to ${pc.cyan(target)} of the hub`;
   const age = waiting === 0 ? '' : `, ${waitingBytes} bytes, oldest ${Math.round(oldestMs / 1000)} s`;
   const since = unknownSinceMs === undefined ? '' : pc.yellow(`, unknown since ${timeToText(unknownSinceMs)}`);
-  return `${to}: ${waiting} waiting${age}${since}`;
+  return `${to}: ${waiting} waiting${age}${since}${stopped === undefined ? '' : pc.red(`, stopped: ${stopped}`)}`;
 }
 
 /** An event or a gap. */

@@ -1,5 +1,6 @@
 import type { Chunk } from '../machine/chunk.js';
 import type { Log, LogReader } from '../../../io/storage/log.js';
+import type { LogLives } from '../lives/log-lives.js';
 import type { StartPoint } from './start-point.js';
 import type { ChunkSource, ReadRequest } from '../stream-host.js';
 import type { StreamCounts } from '../stream-counts.js';
@@ -35,6 +36,8 @@ export interface SourceParts {
    * copy would take for a repetition.
    */
   readonly syncs?: boolean;
+  /** For readers that copy the log: a record comes only when its life is stored. Else it could come again under another one. */
+  readonly lives?: LogLives | undefined;
   /** Says why the log was closed. Without it the source ends as if it had read everything. */
   readonly endError?: () => Error | undefined;
 }
@@ -47,13 +50,15 @@ export class LogSource implements ChunkSource {
   #reader: LogReader | undefined;
   readonly #endAt: number;
   readonly #syncs: boolean;
+  readonly #lives: LogLives | undefined;
   #isClosed = false;
   readonly #endError: SourceParts['endError'];
   readonly #counts: StreamCounts | undefined;
 
   /** Throws `invalid-topic`. */
-  constructor(log: Log, request: ReadRequest, { newest, counts, endError, syncs = false }: SourceParts = {}) {
+  constructor(log: Log, request: ReadRequest, { newest, counts, endError, lives, syncs = false }: SourceParts = {}) {
     this.#syncs = syncs;
+    this.#lives = lives;
     this.#endError = endError;
     this.#counts = counts;
     this.#log = log;
@@ -74,6 +79,7 @@ export class LogSource implements ChunkSource {
       const isNews = chosen.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
       if (!isNews) continue;
       if (this.#syncs) await this.#log.stored('synced');
+      if (this.#lives?.isPending === true) await this.#lives.stored();
       return { batches: chosen, next: reader.position };
     }
   }

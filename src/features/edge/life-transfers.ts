@@ -1,0 +1,78 @@
+import { must } from '../../core/assert.js';
+import { ClusterError } from '../../core/errors.js';
+import type { LogBatch } from '../../io/storage/log.js';
+import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
+import type { Chunk, ChunkSource, Life, Transfer } from '../../state/streams/api/engine.js';
+
+/**
+ * The next sequence of a log that a stream lacks. `ask` says that for one life, and 1 for a life that the stream does not know. Lives are
+ * transferred in order, so the newest one that it knows decides.
+ */
+export async function findPosition(lives: readonly Life[], ask: (life: string) => Promise<number>): Promise<number> {
+  let end = Number.POSITIVE_INFINITY;
+  for (const { id, first } of lives.toReversed()) {
+    const position = await ask(id);
+    // What the stream has beyond the end of a life came from another copy of the disk, or was lost at the source.
+    if (position !== 1) return Math.min(position, end);
+    end = first;
+  }
+  return 1;
+}
+
+/** The sequence after the last record of a life; `Infinity` for the newest. */
+export function endOfLife(lives: readonly Life[], id: string): number {
+  return lives[lives.findIndex((life) => life.id === id) + 1]?.first ?? Number.POSITIVE_INFINITY;
+}
+
+/** The life that a sequence belongs to. The oldest also has what comes before it. */
+export function lifeAt(lives: readonly Life[], sequence: number): Life {
+  return must(lives.findLast(({ first }) => first <= sequence) ?? lives[0], 'a life');
+}
+
+/** Tells a stream that it needs nothing of a life before a sequence. */
+export function skipTo(life: string, next: number): Transfer {
+  return { log: life, from: 1, batches: [], next };
+}
+
+/** Yields what a source reads from a position on, each transfer under the id of the life that its records have. */
+export async function* readTransfers(
+  source: ChunkSource,
+  lives: readonly Life[],
+  position: number,
+): AsyncGenerator<Transfer, undefined> {
+  let life = lifeAt(lives, position);
+  let end = endOfLife(lives, life.id);
+  let from = position;
+  if (from > 1 && from === life.first) yield skipTo(life.id, from);
+  for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
+    while (chunk.next > end) {
+      if (from < end) yield { log: life.id, from, ...cutChunk(chunk, from, end) };
+      from = end;
+      life = lifeAt(lives, from);
+      end = endOfLife(lives, life.id);
+      yield skipTo(life.id, from);
+    }
+    yield { log: life.id, from, ...cutChunk(chunk, from, chunk.next) };
+    from = chunk.next;
+  }
+  return undefined;
+}
+
+/** The error for a stream that has more of its source than the source itself. No later try can tell which records are new. */
+export function aheadError(source: string, next: number, position: number): ClusterError {
+  const fact = `${source} ends at ${next}, and was collected up to ${position}`;
+  return new ClusterError('damaged', `${fact}: it has lost records, and gives their sequences to others`);
+}
+
+function cutChunk({ batches }: Chunk, from: number, next: number): Chunk {
+  const inside = batches.filter((batch) => batch.next > from && batch.first < next);
+  return { batches: inside.map((batch) => cutBatch(batch, from, next)), next };
+}
+
+function cutBatch(batch: LogBatch, from: number, end: number): LogBatch {
+  const [first, next] = [Math.max(batch.first, from), Math.min(batch.next, end)];
+  if (first === batch.first && next === batch.next) return batch;
+  if (batch.kind === 'gap') return { ...batch, first, next };
+  const body = sliceRecords(batch.body, first - batch.first, next - batch.first);
+  return { ...batch, first, next, count: next - first, body };
+}

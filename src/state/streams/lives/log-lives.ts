@@ -1,0 +1,106 @@
+import { bytesToText, textToBytes } from '../../../core/text.js';
+import type { Log } from '../../../io/storage/log.js';
+import type { StreamState } from '../stream-context.js';
+
+/** The records that one opening of a log has appended. They end where the next life begins. */
+export interface Life {
+  /** Random, so that two copies of one disk go on with different ones. The records of an earlier release have the id of the log. */
+  readonly id: string;
+  readonly first: number;
+}
+
+/** What is stored of the lives of a stream. */
+interface StoredLives {
+  readonly log: string;
+  readonly lives: readonly Life[];
+}
+
+/** What the lives of all streams of a node need. */
+export interface LivesParts {
+  /** Returns 32 random hexadecimal digits. */
+  readonly newId: () => string;
+}
+
+/** No consumer has this name. */
+const livesKey = '$lives';
+/** The oldest life that is kept takes the records of those before it. A stream that is further behind gets some of them twice. */
+const livesMax = 1000;
+
+/**
+ * The lives of a stream's log. A restored or copied disk gives a sequence to a second record, so streams that collect this one know a record by its
+ * life and its sequence. The life of this opening is stored with its first record, so that a stream opens on a full disk too.
+ */
+export class LogLives {
+  readonly #stream: string;
+  readonly #log: Log;
+  readonly #state: StreamState;
+  readonly #parts: LivesParts;
+  /** The first sequence of this opening. */
+  readonly first: number;
+  #id: string | undefined;
+  #stage: 'new' | 'written' | 'stored' = 'new';
+
+  /** Make it before anything is appended to the log. */
+  constructor(stream: string, log: Log, state: StreamState, parts: LivesParts) {
+    this.#stream = stream;
+    this.#log = log;
+    this.#state = state;
+    this.#parts = parts;
+    this.first = log.next;
+  }
+
+  /** The id of this opening. */
+  get id(): string {
+    return (this.#id ??= this.#parts.newId());
+  }
+
+  /** True while this life has begun, and a power failure could take that back. */
+  get isPending(): boolean {
+    return this.#stage === 'written';
+  }
+
+  /** Comes before each record. Throws like `StateTable.put`. */
+  begin(): void {
+    if (this.#stage !== 'new') return;
+    const stored: StoredLives = { log: this.#log.id, lives: this.list() };
+    this.#state.table(this.#table).put(livesKey, textToBytes(JSON.stringify(stored)));
+    this.#stage = 'written';
+  }
+
+  /** Resolves when what `begin` has written survives a power failure. No record of this life may be confirmed or passed on before. */
+  async stored(): Promise<void> {
+    if (!this.isPending) return;
+    await this.#state.stored();
+    this.#stage = 'stored';
+  }
+
+  /** All lives, oldest first. The last is that of this opening. Others without a record are left out: they had none, or the log has lost them. */
+  list(): readonly Life[] {
+    const earlier = this.#read().filter(({ first }) => first < this.first);
+    return [...earlier, { id: this.id, first: this.first }].slice(-livesMax);
+  }
+
+  /** The stream is removed. */
+  forget(): void {
+    this.#state.table(this.#table).delete(livesKey);
+  }
+
+  get #table(): string {
+    return `positions/${this.#stream}`;
+  }
+
+  #read(): readonly Life[] {
+    const bytes = this.#state.table(this.#table).get(livesKey);
+    const stored: unknown = bytes === undefined ? undefined : JSON.parse(bytesToText(bytes));
+    return isStoredLives(stored) && stored.log === this.#log.id ? stored.lives : oneLife(this.#log.id);
+  }
+}
+
+/** The lives of a log that keeps none, as those of an earlier release. */
+export function oneLife(log: string): readonly Life[] {
+  return [{ id: log, first: 1 }];
+}
+
+function isStoredLives(value: unknown): value is StoredLives {
+  return typeof value === 'object' && value !== null && 'log' in value && 'lives' in value;
+}
