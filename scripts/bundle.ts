@@ -131,9 +131,23 @@ for (const output of Object.keys(metafile.outputs)) {
   const file = join(checkout, output);
   const path = relative(dirname(file), rxjsFile).replaceAll('\\', '/');
   const text = readFileSync(file, 'utf8');
-  if (!text.includes(rxjsName)) continue;
-  writeFileSync(file, text.replaceAll(rxjsName, path.startsWith('.') ? path : `./${path}`));
+  writeFileSync(file, toAscii(text).replaceAll(rxjsName, path.startsWith('.') ? path : `./${path}`));
 }
+
+/**
+ * V8 keeps the text of a module in memory, and takes two bytes for every character if a single one needs them. esbuild escapes such
+ * characters everywhere but in comments and regular expressions.
+ */
+function toAscii(code: string): string {
+  return code.replaceAll(/\P{ASCII}/gu, (found) =>
+    found
+      .split('')
+      .map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+      .join(''),
+  );
+}
+
+const commonFile = join(outdir, 'chunks/commonjs.cjs');
 
 /**
  * A CommonJS copy for tools that cannot `require()` ES modules, such as Jest. Node itself takes the ES modules for `require()` too.
@@ -146,7 +160,7 @@ await build({
       exports.testing = () => require('./src/testing/index.ts');`,
     resolveDir: checkout,
   },
-  outfile: join(outdir, 'chunks/commonjs.cjs'),
+  outfile: commonFile,
   bundle: true,
   plugins: [builtPage, ownValibot, { name: 'packages', setup: leavePackagesOut }],
   format: 'cjs',
@@ -160,6 +174,7 @@ await build({
   banner: { js: "const bundleUrl = require('node:url').pathToFileURL(__filename).href;" },
   logLevel: 'warning',
 });
+writeFileSync(commonFile, toAscii(readFileSync(commonFile, 'utf8')));
 writeFileSync(join(outdir, 'index.cjs'), "module.exports = require('./chunks/commonjs.cjs').main();\n");
 writeFileSync(join(outdir, 'testing/index.cjs'), "module.exports = require('../chunks/commonjs.cjs').testing();\n");
 

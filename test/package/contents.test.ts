@@ -24,6 +24,17 @@ describe('the tarball', function tarball() {
     assert.ok(size <= packedBytesMax, `it has ${size} bytes`);
   });
 
+  it('has its code in ASCII, because one wider character doubles the memory that a file takes', async () => {
+    const code = await folder.type(`tar -xzf ${packed} package/dist/chunks && ls package/dist/chunks`);
+    const names = code.trim().split('\n');
+    assert.ok(names.includes('commonjs.cjs'));
+    const read = (name: string): string => readFileSync(join(folder.path, 'package/dist/chunks', name), 'utf8');
+    assert.deepEqual(
+      names.filter((name) => /\P{ASCII}/u.test(read(name))),
+      [],
+    );
+  });
+
   it('has the code and the types of every entry in both module formats, the guides and the files for deployments', () => {
     const manifest = readFileSync(join(rootFolder, 'package.json'), 'utf8');
     const entries = Array.from(manifest.matchAll(/"(?:\.\/)?(dist\/[^"]+)"/g), ([, path = '']) => path);
