@@ -1,8 +1,8 @@
 /** What the fault tests do to a cluster. Each function resolves when its fault is healed. */
-import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { findRandom, type Random } from '../../src/core/random.js';
+import type { Random } from '../../src/core/random.js';
 import type { Machine } from './machines.js';
 import type { NodeProcess } from './node-process.js';
 
@@ -42,19 +42,34 @@ export const faults: Readonly<Record<string, (scene: Scene) => Promise<void>>> =
     await last(random);
     victim.machine.freeDisk();
   },
-  'a shortened file': (scene) =>
+  'a flipped bit in each file of one node': (scene) =>
     restart(scene, 'SIGKILL', () => {
-      const file = chooseLog(scene);
-      truncateSync(file, Math.floor(usedBytes(readFileSync(file)) / 2));
+      for (const file of listLogs(scene)) {
+        const bytes = readFileSync(file);
+        const at = scene.random.below(usedBytes(bytes));
+        bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
+        writeFileSync(file, bytes);
+      }
     }),
-  'a flipped bit': (scene) =>
-    restart(scene, 'SIGKILL', () => {
-      const file = chooseLog(scene);
-      const bytes = readFileSync(file);
-      const at = scene.random.below(usedBytes(bytes));
-      bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
-      writeFileSync(file, bytes);
-    }),
+  async 'the death of all nodes, with shortened files on one'(scene) {
+    const nodes = [scene.victim, ...scene.others];
+    await Promise.all(nodes.map((node) => node.end('SIGKILL')));
+    for (const file of listLogs(scene)) truncateSync(file, Math.floor(usedBytes(readFileSync(file)) / 2));
+    await Promise.all(nodes.map((node) => node.start()));
+  },
+  async 'the restore of one node from an old copy'(scene) {
+    const { victim, random } = scene;
+    const [data, copy] = [victim.machine.reach('data'), victim.machine.reach('copy')];
+    await victim.end('SIGTERM');
+    // A voter is restored empty, because it must not forget a vote.
+    cpSync(data, copy, { recursive: true, filter: (path) => !/registry|lock-/.test(basename(path)) });
+    await victim.start();
+    await last(random);
+    await restart(scene, 'SIGKILL', () => {
+      rmSync(data, { recursive: true });
+      renameSync(copy, data);
+    });
+  },
   'a wiped folder': (scene) =>
     restart(scene, 'SIGKILL', () => rmSync(scene.victim.machine.reach('data'), { recursive: true })),
   async 'the death of all nodes, which start one after the other'({ victim, others, random }) {
@@ -92,16 +107,15 @@ async function cut(random: Random, ways: readonly Way[]): Promise<void> {
   for (const [from, to] of ways) from.mendWayTo(to);
 }
 
-/** Any file of the victim that has records. */
-function chooseLog({ victim, random }: Scene): string {
+/** The files of the victim that have records. */
+function listLogs({ victim }: Scene): readonly string[] {
   const folder = victim.machine.reach('data');
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .toSorted()
-    .filter((name) => statSync(join(folder, name)).isFile() && usedBytes(readFileSync(join(folder, name))) > 1024);
-  const name = findRandom(random, files);
-  if (name === undefined) throw new Error(`${victim.machine.name} has stored nothing`);
-  victim.note(`the test damages ${name}\n`);
-  return join(folder, name);
+    .map((name) => join(folder, name))
+    .filter((file) => statSync(file).isFile() && usedBytes(readFileSync(file)) > 1024);
+  if (files.length === 0) throw new Error(`${victim.machine.name} has stored nothing`);
+  return files;
 }
 
 /** Space that a log has reserved is filled with zeros. */

@@ -13,7 +13,8 @@ export interface NodeOrder {
 }
 
 const { entryUrl, options, ...order } = JSON.parse(process.argv[2] ?? '') as NodeOrder;
-const { createNode, ClusterError, JsonLogger, lan, mayHaveRun } = (await import(entryUrl)) as typeof Package;
+const scalebus = (await import(entryUrl)) as typeof Package;
+const { createNode, ClusterError, JsonLogger, lan, mayHaveRun } = scalebus;
 const node = createNode({ ...options, profile: lan(order.names.length), logger: new JsonLogger() });
 const ipc = new Ipc({
   send: (message) => process.send?.(message),
@@ -28,7 +29,7 @@ function open(name: WorkloadName): Promise<Workload> {
   const opening =
     opened.get(name) ??
     started
-      .then(() => workloads[name]({ ...order, node, onConsumed }))
+      .then(() => workloads[name]({ ...order, scalebus, node, onConsumed }))
       .catch((error: unknown) => {
         opened.delete(name);
         throw error;

@@ -47,8 +47,11 @@ async function run(seed: number, strike: (scene: Scene) => Promise<void>): Promi
     for (const one of traffic) one.mark();
     return untilRight(nodes, async () => traffic.map((one) => one.findStall(writesInARow)));
   };
+  const allIsKept = (): Promise<void> =>
+    untilRight(nodes, () => Promise.all(traffic.flatMap((one) => nodes.map((node) => one.check(node)))));
   try {
     await Promise.all(nodes.map((node) => node.start()));
+    await allIsKept();
     for (const one of traffic) one.start(nodes);
     await allWork();
     victim.note(`the fault begins at ${new Date().toISOString()}\n`);
@@ -57,7 +60,7 @@ async function run(seed: number, strike: (scene: Scene) => Promise<void>): Promi
     await allWork();
     const seconds = ((performance.now() - healedAt) / 1000).toFixed(1);
     await Promise.all(traffic.map((one) => one.stop()));
-    await untilRight(nodes, () => Promise.all(traffic.flatMap((one) => nodes.map((node) => one.check(node)))));
+    await allIsKept();
     const confirmed = traffic.reduce((sum, { history }) => sum + history.confirmed, 0);
     process.stdout.write(`      ${confirmed} confirmed writes; all worked ${seconds} s after the repair\n`);
   } catch (error) {

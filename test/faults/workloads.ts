@@ -1,5 +1,6 @@
 /** What the nodes of the fault tests do, through the public API alone. Every write has a number of its own. */
-import type { ClusterNode, EventStream } from '../../src/index.js';
+import type * as Package from '../../src/index.js';
+import { openMqtt } from './mqtt-workload.js';
 
 /** A number that a workload holds. */
 export interface Held {
@@ -17,7 +18,9 @@ export interface Workload {
 
 /** What a workload gets from its process. */
 export interface WorkloadContext {
-  readonly node: ClusterNode;
+  /** The built package. */
+  readonly scalebus: typeof Package;
+  readonly node: Package.ClusterNode;
   /** The names of all nodes. */
   readonly names: readonly string[];
   /** False after a restart. */
@@ -34,6 +37,7 @@ export const workloads = {
   'stream with a copy': (context) => openStreams(context, 'copied'),
   'strict object': openObjects,
   'shared set': openSet,
+  'MQTT session': openMqtt,
   registry: ({ node: { registry } }) =>
     Promise.resolve({
       write: (id) => registry.put(`/faults/${id}`, 'written').then(() => undefined),
@@ -50,8 +54,8 @@ async function openStreams(context: WorkloadContext, kind: 'strict' | 'copied'):
   const strict = kind === 'strict';
   const settings = strict ? { strict } : { copies: 2 as const, whenFull: 'refuse' as const };
   if (isFirstStart) await node.streams.define(`${kind}-${node.name}`, settings);
-  const streams = new Map<string, EventStream>();
-  async function open(name: string): Promise<EventStream> {
+  const streams = new Map<string, Package.EventStream>();
+  async function open(name: string): Promise<Package.EventStream> {
     const stream = streams.get(name) ?? (await node.streams.open(`${kind}-${name}`));
     if (streams.has(name)) return stream;
     streams.set(name, stream);
