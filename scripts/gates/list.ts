@@ -32,6 +32,7 @@ export const gates: readonly Gate[] = [
   tests('fast', 'all cores', 600),
   tests('servers', 'internet', 1500),
   tests('processes', 'loopback', 1500),
+  tests('faults', 'core', 1500),
   tests('package', 'internet', 1200),
   { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 480 },
   tests('slow', 'core', 900),

@@ -50,5 +50,7 @@ export async function openMqtt({ node, scalebus }: WorkloadContext): Promise<Wor
 }
 
 function open(options: IClientOptions): MqttClient {
-  return connect('mqtt://127.0.0.1:1883', options).on('error', (error) => console.log(options.clientId, error.message));
+  return connect('mqtt://127.0.0.1:1883', options).on('error', (error) =>
+    process.stdout.write(`${options.clientId}: ${error.message}\n`),
+  );
 }
