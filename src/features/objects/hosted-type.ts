@@ -69,7 +69,7 @@ export class HostedType implements TypeContext {
       ...withoutUndefined({ copies, strict, stored, slots }),
       name: typeToRole(name),
       handle: (call) => this.#handle(call),
-      merge: (key, sides) => mergeObject({ type: this, bus, merge }, key, sides),
+      merge: (key, sides, dropped) => mergeObject({ type: this, bus, merge, dropped }, key, sides),
       loaded: (slot) => this.#findReminders(slot),
       released: (slot) => this.#release(slot),
     });

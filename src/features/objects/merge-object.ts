@@ -10,6 +10,8 @@ export interface MergeParts {
   readonly type: TypeContext;
   readonly bus: Pick<BusApi, 'publish'>;
   readonly merge: ((newer: unknown, older: unknown) => unknown) | undefined;
+  /** Tells placement that a state is given up. */
+  readonly dropped: (() => void) | undefined;
 }
 
 /** Decides what stays of an object that several sides of a partition changed. State that is dropped goes out in an event. Never throws. */
@@ -23,8 +25,9 @@ export function mergeObject(parts: MergeParts, key: string, sides: readonly Reco
   } catch (error) {
     failure = error;
   }
-  for (const { value } of others) {
-    if (sameBytes(value, newest.value)) continue;
+  const losers = others.filter(({ value }) => !sameBytes(value, newest.value));
+  if (losers.length > 0) parts.dropped?.();
+  for (const { value } of losers) {
     type.counts.conflict += 1;
     type.report(
       'both halves of a partition changed an object, and one state is dropped: see the option merge',

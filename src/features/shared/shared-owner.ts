@@ -20,7 +20,7 @@ export class SharedOwner {
       name: roleName,
       slots,
       handle: ({ slot, key, body }) => this.#open(slot).handle(key, bytesToRequest(body)),
-      merge: (_key, sides) => mergeRecords(sides),
+      merge: (_key, sides, dropped) => mergeRecords(sides, dropped),
       loaded: (slot) => this.#drop(slot),
       released: (slot) => this.#drop(slot),
     });

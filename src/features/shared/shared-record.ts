@@ -31,9 +31,14 @@ export function findRecord(bytes: Uint8Array): SharedRecord | undefined {
   return reader.ok ? record : undefined;
 }
 
-/** Keeps the side that was written last. The order of the sides tells only whose owner began last. */
-export function mergeRecords(sides: readonly RecordSide[]): Uint8Array | undefined {
-  return sides.toSorted((left, right) => writtenAtOf(right) - writtenAtOf(left))[0]?.value;
+/** Keeps the whole side that was written last. The order of the sides tells only whose owner began last. */
+export function mergeRecords(sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
+  const whole = sides.filter(({ isPartial }) => isPartial !== true);
+  const [kept] = whole.toSorted((left, right) => writtenAtOf(right) - writtenAtOf(left));
+  if (kept === undefined) return undefined;
+  const value = findRecord(kept.value)?.value;
+  if (sides.some((side) => findRecord(side.value)?.value !== value)) dropped?.();
+  return kept.value;
 }
 
 function writtenAtOf({ value }: RecordSide): number {

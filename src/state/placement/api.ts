@@ -59,10 +59,11 @@ export interface PlacementRole {
    */
   handle(call: OwnedCall): CallResult | Promise<CallResult>;
   /**
-   * Both sides of a partition changed a record: decides what stays. `undefined` deletes the record. It MUST depend on the sides alone.
-   * @defaultValue the newest side
+   * Both sides of a partition changed a record: decides what stays. `undefined` deletes the record. It MUST depend on the sides alone. It
+   * calls `dropped` if it gives up changes, so that the operator learns of it.
+   * @defaultValue the first side
    */
-  merge?(key: string, sides: readonly RecordSide[]): Uint8Array | undefined;
+  merge?(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined;
   /** True if a key of `writeSlot` has the same value in every slot, and never another one. A node then keeps the value once. */
   isShared?(key: string): boolean;
   /** This node owns the slot from now on, and has all of its records. */
@@ -178,11 +179,13 @@ export interface RecordChange {
   readonly value: Uint8Array | undefined;
 }
 
-/** What one side of a partition has of a record. The first side is the newest. */
+/** What one side of a partition has of a record. Partial sides come last; apart from that, the first side is the newest. */
 export interface RecordSide {
   readonly value: Uint8Array;
   /** The node that owned the key when the value was written. */
   readonly writer: string;
+  /** True if the writer began without records that another side has. Such a value should not replace that of the other side. */
+  readonly isPartial?: boolean;
 }
 
 /** Where a key is. */

@@ -15,6 +15,7 @@ import type { Links } from '../../cluster/link/api.js';
 import type { Membership } from '../../cluster/membership/api.js';
 import type { KeyCall, KeyPlacement, PlacedRole, Placement, PlacementRole, RoleInfo } from './api.js';
 import type { Registry } from '../registry/api.js';
+import type { Concerns } from '../../host/concerns.js';
 import type { Startup } from '../../host/startup.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import type { SharedTable, TableChange } from '../../cluster/table/api.js';
@@ -37,6 +38,7 @@ export interface NodePlacementDeps {
   readonly logger: Logger;
   readonly exposeStacks: boolean;
   readonly transferBytesPerSecond: number;
+  readonly concerns: Pick<Concerns, 'raise'>;
   readonly startup: Pick<Startup, 'add'>;
   /** Missing without a data folder. */
   readonly state: StateStore | undefined;
@@ -142,11 +144,12 @@ export class NodePlacement implements Placement {
     if ([...view.nodes.values()].some(({ strict }) => strict !== (role.strict === true))) {
       throw new ClusterError('invalid-options', `role ${name} must be strict on every node, or on none`);
     }
-    const { table, clock, logger, state, registry } = this.#deps;
+    const { table, clock, logger, state, registry, concerns } = this.#deps;
     const home = new RoleHome(role, {
       self: this.#self,
       clock,
       logger,
+      concerns,
       table,
       view,
       state,
@@ -344,6 +347,8 @@ const slotsDefault = 4096;
 const warnings: Readonly<Record<string, string>> = {
   partial:
     'some keys go on without their records, because no node that had them is here: they are merged if one returns',
+  'dropped-changes':
+    'separated nodes changed the same records, and the changes of one side were dropped: check these keys',
   misfit:
     'nodes differ in the slots of a role or in `strict`, so its keys cannot move: stop the nodes with the wrong definition',
   'no-holder': 'some strict keys have stopped, because no node that has their records is here: start the missing nodes',

@@ -43,6 +43,12 @@ export class OwnRows {
     this.#table.set(roleKey(this.#role), writeRoleRow(this.#row));
   }
 
+  setFailing(isFailing: boolean): void {
+    if (isFailing === (this.#row.isFailing === true)) return;
+    this.#row = { ...this.#row, isFailing };
+    this.setPhase(this.#row.phase);
+  }
+
   /** This node owns a slot, or does not own it any more. The changes of one turn of the event loop are told together. */
   slotChanged(slot: number): void {
     if (this.#changed.size === 0) this.#clock.afterTurn(() => this.#tell());

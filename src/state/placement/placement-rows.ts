@@ -2,7 +2,7 @@
  * Rows of the table `placement`, which each node writes about itself.
  *
  *     node                      u8 version, u8 1 if it takes part in placement
- *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict
+ *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict, [u8 1 if its disk fails]
  *     owned PART NAME           for each of 256 slots from PART * 256 on: varint counter of its term, 0 if another node owns it
  */
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
@@ -18,7 +18,8 @@ export const slotsPerRow = 256;
 export const slotsMax = 16_384;
 
 /**
- * `new`: it has just joined, and gets slots when it has served for a while. `settled`: it can own slots. `leaving`: it hands its slots over.
+ * `new`: it has just joined, and gets slots when it has served for a while. `settled`: it can own slots. `leaving`: it hands its slots over,
+ * because it stops or its disk fails.
  */
 export type RolePhase = 'new' | 'settled' | 'leaving';
 
@@ -30,6 +31,8 @@ export interface RoleRow {
   readonly format: number;
   readonly phase: RolePhase;
   readonly strict: boolean;
+  /** Its disk stores nothing now. */
+  readonly isFailing?: boolean;
 }
 
 /** A row about a role, by its key. `part` is set for a row of owned slots. */
@@ -66,7 +69,7 @@ export function readRoleKey(key: string): RoleKey | undefined {
 }
 
 /** The value of a row about a role. */
-export function writeRoleRow({ slots, copies, format, phase, strict }: RoleRow): Uint8Array {
+export function writeRoleRow({ slots, copies, format, phase, strict, isFailing }: RoleRow): Uint8Array {
   const writer = new ByteWriter(16);
   writer.u8(rowVersion);
   writer.varint(slots);
@@ -74,6 +77,7 @@ export function writeRoleRow({ slots, copies, format, phase, strict }: RoleRow):
   writer.varint(format);
   writer.u8(phases.indexOf(phase));
   writer.u8(strict ? 1 : 0);
+  if (isFailing === true) writer.u8(1);
   return writer.take();
 }
 
@@ -85,7 +89,7 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   const phase = phases[reader.u8()];
   const strict = reader.u8() === 1;
   if (!reader.ok || version !== rowVersion || phase === undefined || !areSlots(row.slots)) return undefined;
-  return { ...row, phase, strict };
+  return { ...row, phase, strict, isFailing: reader.remaining > 0 && reader.u8() === 1 };
 }
 
 /** Says whether a role may have this number of slots: a power of two. */

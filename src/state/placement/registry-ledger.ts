@@ -29,6 +29,8 @@ export class RegistryLedger implements StrictLedger {
   readonly #path: string;
   readonly #entries = new Map<string, LedgerEntry>();
   readonly #sessions = new Set<string>();
+  readonly #deleted = new Set<string>();
+  #lost: readonly string[] = [];
   #writes: ClaimWrite[] = [];
   #watch: { readonly closed: boolean; unsubscribe(): void } | undefined;
   #session: RegistrySession | undefined;
@@ -44,6 +46,20 @@ export class RegistryLedger implements StrictLedger {
 
   get session(): string | undefined {
     return this.#hasSnapshot && this.#session?.isValid === true ? this.#session.id : undefined;
+  }
+
+  /** The key in which an operator lists the nodes that are lost for good. */
+  get lostPath(): string {
+    return `${this.#path}/lost`;
+  }
+
+  knows(slot: number): boolean {
+    const path = this.#slotPath(slot);
+    return this.#entries.has(path) || this.#deleted.has(path);
+  }
+
+  isLost(node: string): boolean {
+    return this.#lost.includes(node);
   }
 
   entryOf(slot: number): LedgerEntry | undefined {
@@ -107,15 +123,18 @@ export class RegistryLedger implements StrictLedger {
     }
     this.#sessions.clear();
     this.#entries.clear();
+    this.#deleted.clear();
+    this.#lost = [];
     for (const entry of event.entries) this.#change({ type: 'put', ...entry });
     this.#hasSnapshot = true;
   }
 
   #change(change: RegistryChange): void {
     const { path } = change;
-    if (change.type === 'delete') {
+    if (path === this.lostPath) this.#lost = change.type === 'delete' ? [] : change.value.split(/[\s,"[\]]+/);
+    else if (change.type === 'delete') {
       this.#sessions.delete(path);
-      this.#entries.delete(path);
+      if (this.#entries.delete(path)) this.#deleted.add(path);
     } else if (path.startsWith(this.#sessionPath(''))) this.#sessions.add(path);
     else {
       const claim = textToClaim(change.value);

@@ -1,3 +1,4 @@
+import { sameBytes } from '../../core/bytes.js';
 import type { Logger } from '../../core/logger.js';
 import type { PlacementRole, RecordSide } from './api.js';
 import { mergeAnswers, ownKeyMark } from './answer-memory.js';
@@ -7,8 +8,11 @@ import { checkValue } from './slot-changes.js';
 export class RoleCallbacks {
   readonly #role: PlacementRole;
   readonly #logger: Logger;
+  readonly #dropped: () => void;
 
-  constructor(role: PlacementRole, logger: Logger) {
+  /** `dropped` is called for each record of which a merge gave up changes. */
+  constructor(role: PlacementRole, logger: Logger, dropped: () => void) {
+    this.#dropped = dropped;
     this.#role = role;
     this.#logger = logger;
   }
@@ -31,18 +35,25 @@ export class RoleCallbacks {
 
   merge(key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
     if (key.startsWith(ownKeyMark)) return mergeAnswers(sides);
-    if (this.#role.merge === undefined) return sides[0]?.value;
+    // Only damaged holders of a strict slot differ, and the newest side has the changes of the others.
+    if (this.#role.strict === true) return sides[0]?.value;
+    if (this.#role.merge === undefined) return this.#keepFirst(sides);
     try {
-      const value = this.#role.merge(key, sides);
+      const value = this.#role.merge(key, sides, this.#dropped);
       checkValue(key, value);
       return value;
     } catch (error) {
-      this.#logger.error('a role failed to merge a record, so the newest side stays', {
+      this.#logger.error('a role failed to merge a record, so the first side stays', {
         role: this.#role.name,
         key,
         error,
       });
-      return sides[0]?.value;
+      return this.#keepFirst(sides);
     }
+  }
+
+  #keepFirst([first, ...others]: readonly RecordSide[]): Uint8Array | undefined {
+    if (first !== undefined && others.some(({ value }) => !sameBytes(value, first.value))) this.#dropped();
+    return first?.value;
   }
 }

@@ -13,12 +13,14 @@ import type { SlotState } from './machine/slot-state.js';
 import type { PlacedRole, PlacementRole, RoleInfo, WriteReceipt } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import type { SlotContents } from './machine/slot-contents.js';
+import type { Concerns } from '../../host/concerns.js';
 import type { Registry } from '../registry/api.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import { ownKeyMark } from './answer-memory.js';
 import { checkKey } from './check-role.js';
 import { RegistryLedger } from './registry-ledger.js';
 import { RoleCallbacks } from './role-callbacks.js';
+import { RoleConcerns } from './role-concerns.js';
 import { RolePhases } from './role-phases.js';
 import { RoleStore } from './stored/role-store.js';
 import { OwnRows } from './own-rows.js';
@@ -32,6 +34,7 @@ export interface RoleHomeDeps {
   readonly self: string;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly concerns: Pick<Concerns, 'raise'>;
   readonly table: SharedTable;
   readonly machine: PlacementMachine;
   readonly view: RoleView;
@@ -62,6 +65,7 @@ export class RoleHome implements PlacedRole {
   readonly #changes: SlotChanges;
   readonly #calls: SlotCalls;
   readonly #callbacks: RoleCallbacks;
+  readonly #concerns: RoleConcerns;
   readonly #phases: RolePhases;
   readonly #store: RoleStore | undefined;
   readonly #ledger: RegistryLedger | undefined;
@@ -81,7 +85,11 @@ export class RoleHome implements PlacedRole {
       this.#whenReady = resolve;
     });
     const { copies = 2, format = 1, strict = false, stored = true } = definition;
-    this.#callbacks = new RoleCallbacks(definition, logger);
+    this.#concerns = new RoleConcerns(this.name, deps.concerns);
+    this.#callbacks = new RoleCallbacks(definition, logger, () => {
+      deps.count('dropped-changes');
+      this.#concerns.dropped();
+    });
     if (stored && state !== undefined) this.#store = new RoleStore(definition, this.slots, { state, clock, logger });
     if (strict) this.#ledger = new RegistryLedger(this.name, { registry: deps.registry(), clock, logger });
     this.#machine = machine.createRole(
@@ -211,6 +219,7 @@ export class RoleHome implements PlacedRole {
   /** Called regularly. */
   tick(now: MonotonicMs): void {
     this.#ledger?.tick(now);
+    this.#checkDisk(now);
     const phase = this.#phases.next(this.#rows.phase, now);
     if (phase !== this.#rows.phase) {
       this.#rows.setPhase(phase);
@@ -219,6 +228,7 @@ export class RoleHome implements PlacedRole {
     if (now - this.#flushedAt >= unconfirmedMs) {
       this.#flushedAt = now;
       this.#changes.flushUnconfirmed();
+      if (this.#ledger !== undefined) this.#concerns.checkStopped(this.#machine.context, this.#ledger.lostPath);
       this.#store?.setFacts(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
     }
     if (this.#whenReady !== undefined && this.#phases.isReady) this.#markReady();
@@ -277,9 +287,23 @@ export class RoleHome implements PlacedRole {
     }
     this.#store?.close();
     this.#ledger?.close();
+    this.#concerns.end();
     this.#calls.end();
     this.#markReady();
     this.#whenLeft?.();
+  }
+
+  #checkDisk(now: MonotonicMs): void {
+    if (this.#store === undefined || this.#leaving !== undefined) return;
+    const isFailing = this.#store.isFailing(now);
+    this.#rows.setFailing(isFailing);
+    this.#concerns.setDiskFailing(isFailing);
+    const phase = this.#phases.nextByDisk(this.#rows.phase, isFailing);
+    if (phase === this.#rows.phase) return;
+    this.#rows.setPhase(phase);
+    if (phase === 'leaving') this.#machine.standBy(now);
+    else this.#machine.context.isStandingBy = false;
+    this.nodesChanged();
   }
 
   #markReady(): void {
@@ -330,7 +354,10 @@ export class RoleHome implements PlacedRole {
         else this.#store?.replaced(slot, onDisk);
       },
       whenStored: (run) => (this.#store === undefined ? run() : this.#store.whenStored(run)),
-      count,
+      count: (event) => {
+        if (event === 'no-holder') this.#concerns.stopped();
+        count(event);
+      },
     };
   }
 

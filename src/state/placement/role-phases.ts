@@ -1,6 +1,7 @@
 import type { MonotonicMs } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import { isComplete } from './machine/confirmations.js';
+import { noHistory } from './machine/history.js';
 import type { RoleContext } from './machine/role-context.js';
 import type { RolePhase } from './placement-rows.js';
 import type { RoleView } from './role-view.js';
@@ -32,6 +33,7 @@ export class RolePhases {
   next(phase: RolePhase, now: MonotonicMs): RolePhase {
     const { ledger, limits } = this.#context;
     if (this.#context.isRestoring) this.#checkRestored(now);
+    if (ledger !== undefined) this.#context.absent = this.#findAbsent();
     if (phase === 'leaving') return phase;
     if (phase === 'settled') this.#isFirst = false;
     if (ledger !== undefined && ledger.session === undefined) {
@@ -41,6 +43,16 @@ export class RolePhases {
     if (phase === 'settled' || !this.#context.mayOwn) return phase;
     this.#servingSince ??= now;
     return !this.#isFirst && this.#areOthersSettled && now - this.#servingSince < limits.settledMs ? 'new' : 'settled';
+  }
+
+  /** The phase of a node whose disk fails or works again. It stands by only while enough other nodes can store the records. */
+  nextByDisk(phase: RolePhase, isFailing: boolean): RolePhase {
+    const able = [...this.#view.nodes.values()].filter((row) => row.phase !== 'leaving' && row.isFailing !== true);
+    if (isFailing && able.length >= (this.#context.settings.confirmAlone ? 1 : 2)) {
+      this.#servingSince = undefined;
+      return 'leaving';
+    }
+    return phase === 'leaving' ? 'new' : phase;
   }
 
   /** The nodes to wait for after a restart. A node that is gone stays among them until the others have replaced it. */
@@ -62,6 +74,13 @@ export class RolePhases {
     );
   }
 
+  /** Without any change here the role is new, and nodes that came and went have left nothing. */
+  #findAbsent(): readonly string[] {
+    const absent = [...this.#members].filter((node) => !this.#view.nodes.has(node));
+    const { slots } = this.#context;
+    return absent.length > 0 && slots.some(({ contents }) => !noHistory.covers(contents.history)) ? absent : [];
+  }
+
   get #areOthersSettled(): boolean {
     return [...this.#view.nodes.values()].some(({ phase }) => phase === 'settled');
   }
@@ -78,6 +97,7 @@ export class RolePhases {
     if (missing.length > 0 && !this.#areOthersSettled) {
       if (now - this.#joinedAt < context.limits.restoreMs) return;
       context.missesMembers = true;
+      context.missesMost = missing.length > this.#view.nodes.size;
       const text = 'nodes that had records before the restart are missing: start them, and their records are merged';
       this.#logger.warn(text, { role: this.#view.name, missing });
     }

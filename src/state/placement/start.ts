@@ -1,6 +1,7 @@
 import { NodePlacement, type NodePlacementDeps } from './node-placement.js';
 import type { Placement } from './api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
+import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { registry } from '../registry/feature.js';
 
@@ -23,7 +24,12 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
   const { clock, logger } = environment;
   const { exposeStacks, transferBytesPerSecond } = host.options;
   const shared = { links, membership, table, clock, logger, startup, exposeStacks, transferBytesPerSecond };
-  const placement = new NodePlacement({ ...shared, state: host.storage?.state, registry: () => host.api(registry) });
+  const placement = new NodePlacement({
+    ...shared,
+    concerns: concernsOf(host),
+    state: host.storage?.state,
+    registry: () => host.api(registry),
+  });
   const metrics = new CounterMetrics(environment, () => readMetrics(placement));
   const close = (): void => {
     placement.close();

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { concernsOf } from '../../../src/host/concerns.js';
 import { readFileSync } from 'node:fs';
 import type { Observable } from 'rxjs';
 import { must } from '../../../src/core/assert.js';
@@ -245,6 +246,21 @@ describe('shared data after a partition', () => {
       events.flatMap((event) => (event !== 'complete' && event.value === entry ? event.type : [])).join();
     assert.deepEqual([typesOf('old'), typesOf('b')], ['add,delete', 'add']);
     assert.match(typesOf('a'), /^add(,delete,add)?$/);
+  });
+
+  it('keeps the value of a whole side, although a side that began empty wrote later', async () => {
+    await startNodes('abc');
+    const maps = sim.running.map((name) => on(name).map('m'));
+    await run(on('a').map('m').set('x', 'whole'));
+    await partition(['a'], ['b'], ['c']);
+    const arePartial = await all(...maps.map((map) => map.isPartial()));
+    const empty = maps.find((_map, index) => arePartial[index] === true);
+    assert.ok(empty);
+    await all(empty.set('x', 'partial'), empty.set('y', 'new'));
+    await heal();
+    assert.deepEqual(await all(empty.get('x'), empty.get('y')), ['whole', 'new']);
+    const concerns = sim.running.flatMap((name) => concernsOf(sim.node(name)).list());
+    assert.equal(concerns.filter(({ kind }) => kind === 'lost').length, 1);
   });
 
   it('says which side began empty, and loses nothing of three sides', async () => {

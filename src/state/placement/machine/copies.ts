@@ -1,5 +1,6 @@
 import { confirmChanges, confirmWhenStored, hasAll, isComplete, isListed } from './confirmations.js';
 import { type History, noHistory } from './history.js';
+import { completes } from './partial-terms.js';
 import type { KeyChange } from './placement-messages.js';
 import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, WaitingChange } from './slot-state.js';
@@ -95,8 +96,7 @@ export class Copies {
     const own = slot.contents.history;
     const follower = ownership.followers.get(from);
     const isCovered = own.covers(history);
-    // In a strict role, what the owner lacks was never confirmed.
-    const isKnown = isCovered || ownership.strict !== undefined || ownership.taken.get(from)?.equals(history) === true;
+    const isKnown = !needsNewTerm(ownership, own, from, history);
     if (follower === undefined) {
       if (isKnown) this.#onOffer(slot, ownership, from, history);
       return isKnown;
@@ -213,6 +213,15 @@ export class Copies {
     const attempt = this.#context.nextAttempt();
     effects.whenStored(() => effects.send(node, { kind: 'forget', slot: slot.index, term, attempt, history }));
   }
+}
+
+/** True if a node has something that the owner lacks. */
+function needsNewTerm({ strict, taken }: Ownership, own: History, node: string, history: History): boolean {
+  // In a strict role, what the owner lacks was never confirmed.
+  if (strict !== undefined) return false;
+  // Even without records that node ends the partial terms.
+  if (completes(history, own) && taken.get(node)?.newest === undefined) return true;
+  return !own.covers(history) && taken.get(node)?.equals(history) !== true;
 }
 
 /** True if the registry may list the node as a holder. */

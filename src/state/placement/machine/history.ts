@@ -1,3 +1,4 @@
+import type { NodeId } from '../../../core/ids.js';
 import { compareTerms, type Term, type Version } from './term.js';
 
 /** One term of a history, and the last of its changes that is contained. */
@@ -20,6 +21,11 @@ export class History {
 
   get newest(): HistoryEntry | undefined {
     return this.entries.at(-1);
+  }
+
+  /** True for the records of a damaged data folder, see `damagedHistory`. */
+  get isDamaged(): boolean {
+    return this.newest?.term.counter === 0;
   }
 
   /** The last number of a term that is contained; 0 if there is none. */
@@ -72,8 +78,22 @@ export class History {
   }
 }
 
+/** Below 0 if `left` ends in an older term, or earlier in the same one. */
+export function compareNewest({ newest: left }: History, { newest: right }: History): number {
+  if (left === undefined || right === undefined) return Number(left !== undefined) - Number(right !== undefined);
+  return compareTerms(left.term, right.term) || left.last - right.last;
+}
+
 /** The history of a node that has nothing of a slot. */
 export const noHistory: History = new History();
+
+/**
+ * The history of records that a damaged data folder has left. It contains no change of any owner, so no missing record counts as deleted. Its only
+ * change is in no other history, so the next owner collects the records.
+ */
+export function damagedHistory({ name, epoch }: NodeId): History {
+  return new History([{ term: { counter: 0, node: name, epoch }, last: 1 }]);
+}
 
 /** Terms that a history keeps. With fewer, deleted records could return after a partition; nothing would be lost. */
 export const historyTermsMax = 32;

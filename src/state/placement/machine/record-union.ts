@@ -1,10 +1,11 @@
 import type { RecordSide } from '../api.js';
 import { type History, noHistory } from './history.js';
+import { partialSince } from './partial-terms.js';
 import type { PackedRecord, RecordMemory } from './record-memory.js';
 import { SlotContents } from './slot-contents.js';
-import { compareVersions, type Term, type Version } from './term.js';
+import { compareTerms, compareVersions, type Term, type Version } from './term.js';
 
-/** Decides what stays of a record that several sides changed; the newest side is the first. `undefined` deletes it. */
+/** Decides what stays of a record that several sides changed; whole sides come first, and among equals the newest. `undefined` deletes it. */
 export type MergeRecords = (key: string, sides: readonly RecordSide[]) => Uint8Array | undefined;
 
 /**
@@ -15,10 +16,10 @@ export type MergeRecords = (key: string, sides: readonly RecordSide[]) => Uint8A
 export class RecordUnion {
   #history: History = noHistory;
   #records = new Map<string, readonly PackedRecord[]>();
-  #sideCount = 0;
+  readonly #sides: History[] = [];
 
   add(records: ReadonlyMap<string, PackedRecord>, history: History): void {
-    this.#sideCount += 1;
+    this.#sides.push(history);
     const joined = new Map<string, readonly PackedRecord[]>();
     for (const [key, known] of this.#records) {
       const other = records.get(key);
@@ -37,19 +38,37 @@ export class RecordUnion {
   /** The joined records, as the beginning of a new term. */
   finish(term: Term, merge: MergeRecords, memory: RecordMemory): SlotContents {
     const records = new Map<string, PackedRecord>();
-    for (const [key, versions] of this.#records) {
+    const conflicts = new Map<string, readonly PackedRecord[]>();
+    for (const [key, all] of this.#records) {
+      const versions = all.length === 1 ? all : all.filter((record) => !all.some((other) => replaces(other, record)));
       if (versions.length === 1 && versions[0] !== undefined) records.set(key, versions[0]);
+      else conflicts.set(key, versions);
     }
     // Joining counts as the first change, see `History.covers`.
-    const contents = new SlotContents(records, this.#history.with(term, this.#sideCount > 1 ? 1 : 0));
-    for (const [key, versions] of this.#records) {
-      if (versions.length === 1) continue;
-      const newestFirst = versions.toSorted((left, right) => compareVersions(right, left));
-      const sides = newestFirst.map(({ value, term: { node } }) => ({ value, writer: node }));
-      contents.change(key, merge(key, sides), memory);
-    }
+    const contents = new SlotContents(records, this.#history.with(term, this.#sides.length > 1 ? 1 : 0));
+    for (const [key, versions] of conflicts) contents.change(key, merge(key, this.#toSides(versions)), memory);
     return contents;
   }
+
+  /** Of two sides that both began without earlier records, the one that began later lacks more. */
+  #toSides(versions: readonly PackedRecord[]): readonly RecordSide[] {
+    const ranked = versions.map((record) => {
+      const history = this.#sides.find((side) => side.contains(record));
+      return { record, since: partialSince(history, record.term) };
+    });
+    ranked.sort((left, right) => left.since - right.since || compareVersions(right.record, left.record));
+    const best = ranked[0]?.since;
+    return ranked.map(({ record, since }) => ({
+      value: record.value,
+      writer: record.term.node,
+      isPartial: since !== best,
+    }));
+  }
+}
+
+/** The history of a damaged side does not tell this. */
+function replaces(later: Version, earlier: Version): boolean {
+  return later.number > earlier.number && compareTerms(later.term, earlier.term) === 0;
 }
 
 function isSame(left: Version, right: Version | undefined): boolean {

@@ -40,6 +40,7 @@ export type PlacementEvent =
   | 'handed-over'
   | 'lost'
   | 'merged-records'
+  | 'dropped-changes'
   | 'partial'
   | 'copy-silent'
   | 'no-holder'
@@ -68,6 +69,12 @@ export class RoleContext {
   isRestoring = false;
   /** Some of them have not come. */
   missesMembers = false;
+  /** At least half of the nodes have not come. */
+  missesMost = false;
+  /** In a strict role with records: the nodes that may have some too, and are away. */
+  absent: readonly string[] = [];
+  /** This node leaves its slots to the others until its disk works again. */
+  isStandingBy = false;
   #attempts = 0;
 
   constructor(
@@ -101,7 +108,8 @@ export class RoleContext {
   /** True if this node may become the owner of slots now. */
   get mayOwn(): boolean {
     const hasSession = this.ledger === undefined || this.ledger.session !== undefined;
-    return this.view.isReady && !this.isRestoring && !this.isClosing && hasSession && !this.isStale;
+    const isAble = !this.isRestoring && !this.isClosing && !this.isStandingBy;
+    return this.view.isReady && isAble && hasSession && !this.isStale;
   }
 
   /** True if this node may have been replaced without knowing it. */

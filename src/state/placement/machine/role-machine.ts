@@ -102,6 +102,19 @@ export class RoleMachine {
     }
   }
 
+  /**
+   * The disk of this node stores nothing, so a handover would wait for ever. It gives up all slots at once, and the next owners collect the
+   * records from its memory.
+   */
+  standBy(now: MonotonicMs): void {
+    this.context.wake(now);
+    this.context.isStandingBy = true;
+    for (const slot of this.context.slots) {
+      this.#takeovers.stop(slot);
+      if (slot.ownership !== undefined) this.#lose(slot, slot.ownership);
+    }
+  }
+
   /** A node left the role, failed or has a new life. */
   nodeGone(node: string, now: MonotonicMs): void {
     this.context.wake(now);
@@ -341,7 +354,7 @@ export class RoleMachine {
   }
 
   #onTake(slot: SlotState): void {
-    if (slot.ownership !== undefined || slot.question !== undefined) return;
+    if (slot.ownership !== undefined || slot.question !== undefined || this.context.isStandingBy) return;
     slot.isOffered = true;
     slot.askAt = this.context.now;
     this.#care(slot);

@@ -1,4 +1,5 @@
 import { must } from '../../../core/assert.js';
+import { addHash } from '../../../core/hash.js';
 import { type History, noHistory } from './history.js';
 import type { PackedRecord, RecordMemory } from './record-memory.js';
 import type { Term } from './term.js';
@@ -13,6 +14,8 @@ export class SlotContents {
   #number = 0;
   /** The history when it was last asked for. */
   #history: History;
+  /** The hashes of the versions of all records, once `checksum` was read. */
+  #versions: number | undefined;
 
   /** `bytes` is the length of all values, if the caller knows it. */
   constructor(records: Map<string, PackedRecord> = new Map(), history: History = noHistory, bytes?: number) {
@@ -41,12 +44,25 @@ export class SlotContents {
     return this.#number;
   }
 
+  /** Differs if a record is missing, is left over or has another version, and if the last change is another one. */
+  get checksum(): number {
+    if (this.#versions === undefined) {
+      this.#versions = 0;
+      for (const { term, number } of this.records.values()) this.#versions ^= hashVersion(term, number);
+    }
+    return addHash(this.#versions, this.#term === undefined ? 0 : hashVersion(this.#term, this.#number)) >>> 0;
+  }
+
   /** Applies the next change of the current term; without a value the record is deleted. The value is copied. */
   change(key: string, value: Uint8Array | undefined, memory: RecordMemory): void {
     this.#number += 1;
     const term = must(this.#term, 'a term');
     const record = this.records.get(key);
     this.bytes += (value?.length ?? 0) - (record?.length ?? 0);
+    if (this.#versions !== undefined) {
+      if (record !== undefined) this.#versions ^= hashVersion(record.term, record.number);
+      if (value !== undefined) this.#versions ^= hashVersion(term, this.#number);
+    }
     if (value === undefined) this.records.delete(key);
     else if (record === undefined) this.records.set(key, memory.keep(key, term, this.#number, value));
     else {
@@ -55,4 +71,8 @@ export class SlotContents {
       memory.fill(key, record, value);
     }
   }
+}
+
+function hashVersion({ counter }: Term, number: number): number {
+  return addHash(addHash(1, counter), number);
 }

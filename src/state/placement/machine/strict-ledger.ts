@@ -27,6 +27,10 @@ export interface StrictLedger {
   /** The session of this node while it is valid. */
   readonly session: string | undefined;
   entryOf(slot: number): LedgerEntry | undefined;
+  /** True if the registry has a claim for the slot, or an operator has deleted it. A new registry knows no slot. */
+  knows(slot: number): boolean;
+  /** True if an operator has given up the records of a node. */
+  isLost(node: string): boolean;
   /** False only if the session of an entry has ended for good. */
   isAlive(session: string): boolean;
   /** Compare-and-set. `done` is called once, and never inside this call. */

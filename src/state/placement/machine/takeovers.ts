@@ -1,14 +1,14 @@
 import { addPiece } from './following.js';
 import type { History } from './history.js';
+import { staysPartial } from './partial-terms.js';
 import type { RecordsMessage } from './placement-messages.js';
 import { RecordUnion } from './record-union.js';
 import type { RoleContext } from './role-context.js';
 import { SlotContents } from './slot-contents.js';
+import { chooseSources, chooseStrictSources, type Source } from './slot-sources.js';
 import { type Incoming, Ownership, type Question, type SlotState } from './slot-state.js';
-import { isHolder, type LedgerEntry } from './strict-ledger.js';
-import { compareTerms, laterTerm, type Term } from './term.js';
-
-type Source = readonly [node: string, history: History];
+import type { LedgerEntry } from './strict-ledger.js';
+import { compareTerms, laterTerm, type Term, toPartialTerm } from './term.js';
 
 /**
  * How a node becomes the owner of a slot: it asks everybody, and starts when all have promised to refuse older terms. What others have and it
@@ -76,7 +76,7 @@ export class Takeovers {
       return;
     }
     const isAhead = question !== undefined && compareTerms(question.term, term) > 0;
-    if (ownership !== undefined || isAhead || isRestoring || this.#hasOpenLease()) {
+    if (ownership !== undefined || isAhead || isRestoring || this.#hasOpenLease() || this.#lacksHolders(slot)) {
       effects.send(from, { kind: 'wait', slot: index, term });
     } else if (promised !== undefined && compareTerms(promised, term) > 0) {
       effects.send(from, { kind: 'refused', slot: index, term: promised });
@@ -199,7 +199,7 @@ export class Takeovers {
   #decide(slot: SlotState, question: Question): void {
     if (!this.#isFenced(slot, question)) return;
     const { self, ranking, effects, ledger } = this.#context;
-    const sources = chooseSources([[self, slot.contents.history], ...question.promises], question.entry);
+    const sources = this.#choose(slot, question);
     const only = sources.length === 1 ? sources[0]?.[0] : undefined;
     if (only === self) this.#claim(slot, question);
     else if (sources.length === 0) {
@@ -211,6 +211,20 @@ export class Takeovers {
       this.stop(slot);
       effects.send(only, { kind: 'take', slot: slot.index });
     } else this.#collect(slot, question, sources);
+  }
+
+  #choose(slot: SlotState, { promises, entry }: Question): readonly Source[] {
+    const { self, ledger } = this.#context;
+    const all: readonly Source[] = [[self, slot.contents.history], ...promises];
+    if (ledger === undefined) return chooseSources(all);
+    return this.#lacksHolders(slot) ? [] : chooseStrictSources(all, entry, (node) => ledger.isLost(node));
+  }
+
+  /** True if the registry does not know the holders of a strict slot, and both of them may be among the nodes that are away. */
+  #lacksHolders({ index }: SlotState): boolean {
+    const { ledger, absent } = this.#context;
+    if (ledger === undefined || absent.length < 2 || ledger.knows(index)) return false;
+    return absent.filter((node) => !ledger.isLost(node)).length >= 2;
   }
 
   #collect(slot: SlotState, question: Question, chosen: readonly Source[]): void {
@@ -251,10 +265,13 @@ export class Takeovers {
     }
   }
 
-  #start(slot: SlotState, { term, promises, collection }: Question, entry: LedgerEntry | undefined): void {
+  #start(slot: SlotState, { term: asked, promises, collection }: Question, entry: LedgerEntry | undefined): void {
     const { effects, settings, memory, now } = this.#context;
     const { records, history, bytes } = slot.contents;
-    const isPartial = entry === undefined && this.#isPartial(slot, [history, ...promises.values()]);
+    const histories = [history, ...promises.values()];
+    const isPartial = entry === undefined && this.#isPartial(slot, histories);
+    const term = entry === undefined && this.#yields(slot, histories) ? toPartialTerm(asked) : asked;
+    slot.promised = laterTerm(slot.promised, term);
     const contents = collection?.union.finish(term, settings.merge, memory);
     this.#context.replace(slot, contents ?? new SlotContents(records, history.with(term, 0), bytes));
     slot.question = undefined;
@@ -272,20 +289,19 @@ export class Takeovers {
   #isPartial({ index }: SlotState, histories: readonly History[]): boolean {
     const { directory, missesMembers } = this.#context;
     const highest = directory.highestOf(index);
-    return highest === 0 ? missesMembers : histories.every(({ newest }) => (newest?.term.counter ?? 0) < highest);
+    const hasNone = (counter: number): boolean =>
+      histories.every(({ newest }) => (newest?.term.counter ?? 0) < counter);
+    if (highest > 0) return hasNone(highest);
+    return missesMembers || (hasNone(1) && histories.some(({ isDamaged }) => isDamaged));
   }
-}
 
-/** The fewest nodes that have everything together; earlier ones are preferred. In a strict role it is one listed node. */
-function chooseSources(all: readonly Source[], entry: LedgerEntry | undefined): readonly Source[] {
-  if (entry !== undefined && entry.holders.length > 0) {
-    return all.filter(([node, history]) => isHolder(entry, node, history)).slice(0, 1);
+  /** True if the changes of the new term must give way to those of a node that returns with the records. */
+  #yields(slot: SlotState, histories: readonly History[]): boolean {
+    const { directory, missesMembers, missesMost } = this.#context;
+    if (staysPartial(histories)) return true;
+    // Most nodes are back with records. What a late node has beyond them is probably a change that was never confirmed.
+    const hasRecords = histories.some(({ newest, isDamaged }) => newest !== undefined && !isDamaged);
+    if (missesMembers && !missesMost && hasRecords && directory.highestOf(slot.index) === 0) return false;
+    return this.#isPartial(slot, histories);
   }
-  let chosen: Source[] = [];
-  for (const source of all) {
-    if (chosen.some(([, history]) => history.covers(source[1]))) continue;
-    chosen = chosen.filter(([, history]) => !source[1].covers(history));
-    chosen.push(source);
-  }
-  return chosen;
 }

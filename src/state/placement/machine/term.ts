@@ -27,3 +27,19 @@ export interface Version {
 export function compareVersions(left: Version, right: Version): number {
   return compareTerms(left.term, right.term) || left.number - right.number;
 }
+
+/**
+ * The term in which an owner goes on without the records of an earlier one. The mark is a part of the epoch, so each record and history carries
+ * it, also through nodes of releases that do not know it.
+ */
+export function toPartialTerm(term: Term): Term {
+  return isPartialTerm(term) ? term : { ...term, epoch: term.epoch + partialMark };
+}
+
+/** See `toPartialTerm`. */
+export function isPartialTerm({ epoch }: Term): boolean {
+  return epoch >= partialMark;
+}
+
+/** No epoch of a node is so high. */
+const partialMark = 2 ** 52;

@@ -2,13 +2,13 @@ import { findRandom } from '../../../core/random.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { PlacedCluster } from './placed-cluster.js';
 import { PlacementClients } from './placement-clients.js';
-import { schedules } from './placement-schedules.js';
+import { diskSchedules, schedules } from './placement-schedules.js';
 
-/** Whole nodes with one role. The seeds go through all schedules with all kinds of clusters; in a third of them another schedule follows. */
+/** Whole nodes with one role. The seeds go through all schedules with all kinds of clusters; in a third of them another schedule follows. Clusters with data folders end with a bad disk. */
 export const placementScenario: SimScenario = {
   name: 'placement',
   summary:
-    'keys under kills, pauses, partitions, restarts and slow disks: one owner, no confirmed change lost, no old state',
+    'keys under kills, pauses, partitions, restarts and bad disks: one owner, no confirmed change lost, no old state',
   run,
 };
 
@@ -29,14 +29,16 @@ async function run(seed: number): Promise<SimOutcome> {
     for (const name of ['a', 'b', 'c', 'd'].slice(0, findRandom(random, [2, 3, 3, 4]))) await cluster.start(name);
     await cluster.calm();
     clients.work();
-    for (const name of random.below(3) === 0 ? [first, findRandom(random, names) ?? first] : [first]) {
+    const chosen = random.below(3) === 0 ? [first, findRandom(random, names) ?? first] : [first];
+    if (kind.isStored) chosen.push(seed % 2 === 0 ? 'damagedFolder' : 'failingDisk');
+    for (const name of chosen) {
       clients.call(8);
       await cluster.pass(300);
       clients.call(8);
       await cluster.pass(3);
       story.push(`${name} of ${cluster.names.join('')} at ${cluster.sim.simulator.now().toFixed(0)} ms`);
       cluster.count(name);
-      await schedules[name]?.(cluster, clients);
+      await (schedules[name] ?? diskSchedules[name])?.(cluster, clients);
       await cluster.calm();
     }
     await clients.readAll();

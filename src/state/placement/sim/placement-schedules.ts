@@ -1,3 +1,4 @@
+import { findRandom } from '../../../core/random.js';
 import { type PlacedCluster, sessionMs } from './placed-cluster.js';
 import type { PlacementClients } from './placement-clients.js';
 
@@ -171,6 +172,42 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     await cluster.pass(2 * sessionMs, sessionMs / 2);
     cluster.registry.reconnect(name);
     await cluster.sim.pass(sessionMs);
+  },
+};
+
+/** One of these ends each run with data folders. */
+export const diskSchedules: Readonly<Record<string, Schedule>> = {
+  /** One bit of one folder is wrong. What it lacks must come back from the other holder. */
+  async damagedFolder(cluster) {
+    const { names } = cluster;
+    const disk = cluster.sim.disk(cluster.pick()).names;
+    for (const name of names) cluster.kill(name, 'power');
+    const file = findRandom(
+      cluster.random,
+      disk.filePaths.filter((path) => path.endsWith('.segment')).map((path) => disk.file(path)),
+    );
+    file?.flipBit(cluster.random.below(8 * file.size));
+    for (const name of names) await cluster.start(name);
+  },
+
+  /** The other nodes must take the slots of a node whose disk is full or fails, and give them back. */
+  async failingDisk(cluster, clients) {
+    const name = cluster.pick();
+    const { faults } = cluster.sim.disk(name);
+    const { totalBytes } = faults;
+    const isFull = cluster.random.below(2) === 0;
+    if (isFull) faults.totalBytes = 0;
+    else faults.writeFailPercent = 100;
+    clients.call(20);
+    await cluster.pass(6000);
+    faults.totalBytes = totalBytes;
+    faults.writeFailPercent = 0;
+    // A log that has failed takes nothing until the node starts again.
+    if (!isFull) {
+      cluster.kill(name, 'power');
+      await cluster.start(name);
+    }
+    await cluster.sim.pass(2000);
   },
 };
 

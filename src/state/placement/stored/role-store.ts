@@ -1,4 +1,4 @@
-import type { Clock } from '../../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
 import { sleep } from '../../../core/time/waiting.js';
@@ -28,7 +28,10 @@ export class RoleStore {
   #areFactsStored = false;
   #waiting: (() => void)[] = [];
   #isWriting = false;
-  #isFailing = false;
+  #failingSince: MonotonicMs | undefined;
+  /** Writes that wait for the disk, and when the wait began or one of them ended. */
+  #pending = 0;
+  #progressAt = 0;
   #isClosed = false;
 
   /** Throws `invalid-options` or `incompatible` if the folder does not fit the role. */
@@ -60,9 +63,19 @@ export class RoleStore {
     return !this.#isWriting;
   }
 
-  load({ slots, memory }: RoleContext): void {
+  /** True if the disk has refused changes for a second, or has not answered for ten. */
+  isFailing(now: MonotonicMs): boolean {
+    return now - (this.#failingSince ?? now) >= failingMs || (this.#pending > 0 && now - this.#progressAt >= hangingMs);
+  }
+
+  load(context: RoleContext): void {
     const plan = new WritePlan();
-    this.#tables.load(slots, memory, plan);
+    const slots = this.#tables.load(context, plan);
+    if (slots > 0) {
+      const text =
+        'the data folder lacks records of some slots, which come back from their other holders: check the disk';
+      this.#deps.logger.warn(text, { role: this.#role, slots });
+    }
     this.#isWriting = true;
     void this.#write(plan, []);
   }
@@ -152,7 +165,9 @@ export class RoleStore {
   }
 
   async #write({ writes }: WritePlan, waiting: readonly (() => void)[]): Promise<void> {
-    const { state } = this.#deps;
+    const { state, clock } = this.#deps;
+    if (this.#pending === 0) this.#progressAt = clock.now();
+    this.#pending += 1;
     for (const changes of writes) {
       await this.#repeat(async () => {
         await state.ready();
@@ -161,9 +176,12 @@ export class RoleStore {
     }
     this.#isWriting = false;
     if (this.#unstored.size > 0 || this.#waiting.length > 0 || !this.#areFactsStored) this.#plan();
-    if (waiting.length === 0) return;
-    await this.#repeat(() => state.stored());
-    this.#isFailing = false;
+    if (waiting.length > 0 || this.#failingSince !== undefined) {
+      await this.#repeat(() => state.stored());
+      this.#failingSince = undefined;
+      this.#progressAt = clock.now();
+    }
+    this.#pending -= 1;
     if (!this.#isClosed) for (const run of waiting) run();
   }
 
@@ -176,9 +194,12 @@ export class RoleStore {
         return;
       } catch (error) {
         const isBusy = error instanceof ClusterError && error.code === 'overloaded';
-        if (!this.#isFailing && !isBusy) {
-          logger.error('records cannot be stored, so their changes wait: check the disk', { role: this.#role, error });
-          this.#isFailing = true;
+        if (this.#failingSince === undefined && !isBusy) {
+          logger.error('records cannot be stored, so their slots move or their changes wait: check the disk', {
+            role: this.#role,
+            error,
+          });
+          this.#failingSince = clock.now();
         }
         await sleep(clock, retryMs);
       }
@@ -187,3 +208,5 @@ export class RoleStore {
 }
 
 const retryMs = 100;
+const failingMs = 1000;
+const hangingMs = 10_000;

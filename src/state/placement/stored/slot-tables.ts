@@ -1,7 +1,9 @@
+import { damagedHistory, noHistory } from '../machine/history.js';
 import type { PackedRecord, RecordMemory } from '../machine/record-memory.js';
+import type { RoleContext } from '../machine/role-context.js';
 import { SlotContents } from '../machine/slot-contents.js';
 import type { SlotState } from '../machine/slot-state.js';
-import type { Term } from '../machine/term.js';
+import { laterTerm, type Term } from '../machine/term.js';
 import type { StateChange, StateStore } from '../../../io/storage/state-store.js';
 import type { StoredFormat } from './stored-format.js';
 
@@ -50,26 +52,14 @@ export class SlotTables {
     this.#isShared = isShared;
   }
 
-  /** Fills the slots. The plan gets the deletion of what a crash left behind. */
-  load(slots: readonly SlotState[], memory: RecordMemory, plan: WritePlan): void {
-    const heads = this.#state.table(this.#format.headTable);
+  /** Fills the slots, and returns how many are damaged. The plan gets their new heads, and the deletion of what a crash left behind. */
+  load(context: RoleContext, plan: WritePlan): number {
     const filled = new Set(this.#state.tables());
-    for (const slot of slots) {
-      const bytes = heads.get(`h${slot.index}`);
-      const head = bytes === undefined ? undefined : this.#format.readHead(bytes, heads.get(`n${slot.index}`));
-      const side = head?.side ?? 0;
-      if (side !== 0) this.#sides.set(slot.index, side);
-      const unused = this.#format.recordTable(slot.index, 1 - side);
-      if (filled.has(unused)) {
-        for (const [key] of this.#state.table(unused).entries()) plan.add([{ table: unused, key }]);
-      }
-      if (head === undefined) continue;
-      const table = this.#format.recordTable(slot.index, side);
-      slot.contents = new SlotContents(filled.has(table) ? this.#read(table, memory) : new Map(), head.history);
-      slot.promised = head.history.newest?.term;
-    }
+    let damaged = 0;
+    for (const slot of context.slots) if (!this.#loadSlot(slot, context, filled, plan)) damaged += 1;
     const table = this.#format.sharedTable;
     for (const [key] of this.#state.table(table).entries()) if (!this.#references.has(key)) plan.add([{ table, key }]);
+    return damaged;
   }
 
   /** Plans the writes for a slot. All earlier plans MUST have been written. */
@@ -92,13 +82,57 @@ export class SlotTables {
     this.#sides.set(slot, 1 - side);
   }
 
-  #read(table: string, memory: RecordMemory): Map<string, PackedRecord> {
+  /** Returns false if the records do not match their history. The slot then keeps them with a history that promises nothing. */
+  #loadSlot(slot: SlotState, { memory, view }: RoleContext, filled: ReadonlySet<string>, plan: WritePlan): boolean {
+    const { index } = slot;
+    const heads = this.#state.table(this.#format.headTable);
+    const bytes = heads.get(`h${index}`);
+    const head = bytes === undefined ? undefined : this.#format.readHead(bytes, heads.get(`n${index}`));
+    const read = (side: number): Map<string, PackedRecord> => {
+      const table = this.#format.recordTable(index, side);
+      return filled.has(table) ? this.#read(table, memory, plan) : new Map();
+    };
+    let side = head?.side ?? 0;
+    slot.contents = new SlotContents(read(side), head?.history);
+    slot.promised = head?.history.newest?.term;
+    const isWhole = this.#isWhole(slot.contents, head?.checksum, heads.has(`n${index}`));
+    if (!isWhole) {
+      let { records } = slot.contents;
+      // The lost write may be the one that changed the side.
+      if (records.size === 0) {
+        side = 1 - side;
+        records = read(side);
+      }
+      slot.contents = new SlotContents(records, damagedHistory(view.self));
+      plan.add(this.#head(index, side, slot.contents));
+    }
+    if (slot.contents.history.isDamaged) {
+      for (const { term } of slot.contents.records.values()) slot.promised = laterTerm(slot.promised, term);
+    }
+    if (side !== 0) this.#sides.set(index, side);
+    const unused = this.#format.recordTable(index, 1 - side);
+    if (filled.has(unused)) for (const [key] of this.#state.table(unused).entries()) plan.add([{ table: unused, key }]);
+    return isWhole;
+  }
+
+  /** The checksum decides, because the state store also reports the harmless end that a power failure leaves. */
+  #isWhole(contents: SlotContents, checksum: number | undefined, hasNumber: boolean): boolean {
+    if (checksum !== undefined) return checksum === contents.checksum;
+    if (!contents.isEmpty) return this.#state.isDamaged !== true;
+    return contents.records.size === 0 && !(hasNumber && contents.history === noHistory);
+  }
+
+  #read(table: string, memory: RecordMemory, plan: WritePlan): Map<string, PackedRecord> {
     const records = new Map<string, PackedRecord>();
     const shared = this.#state.table(this.#format.sharedTable);
     // Records of one term share one object for it.
     const terms = new Map<string, Term>();
     for (const [key, bytes] of this.#state.table(table).entries()) {
       const isShared = this.#format.isShared(bytes);
+      if (isShared && !shared.has(key)) {
+        plan.add([{ table, key }]);
+        continue;
+      }
       if (isShared) this.#refer(key, 1);
       const { term, number, value } = this.#format.readRecord(bytes, isShared ? shared.get(key) : undefined);
       const name = `${term.counter} ${term.epoch} ${term.node}`;
@@ -113,8 +147,8 @@ export class SlotTables {
     return [{ table: this.#format.headTable, key: `h${slot}`, value }, this.#number(slot, contents)];
   }
 
-  #number(slot: number, { number }: SlotContents): StateChange {
-    return { table: this.#format.headTable, key: `n${slot}`, value: this.#format.writeNumber(number) };
+  #number(slot: number, { number, checksum }: SlotContents): StateChange {
+    return { table: this.#format.headTable, key: `n${slot}`, value: this.#format.writeNumber(number, checksum) };
   }
 
   #change(table: string, key: string, record: PackedRecord | undefined, changes: StateChange[]): StateChange[] {

@@ -21,12 +21,17 @@ export interface SlotHead {
   readonly history: History;
 }
 
+/** A head as it was read. Earlier releases wrote no checksum. */
+export interface StoredHead extends SlotHead {
+  readonly checksum: number | undefined;
+}
+
 /** The key of `RoleFacts`. */
 export const factsKey = 'role';
 
 /** Names and values of the tables of one role. Reading throws `incompatible`. */
 export class StoredFormat {
-  /** Has the facts, and for each slot the keys `hSLOT` (head) and `nSLOT` (last number). */
+  /** Has the facts, and for each slot the keys `hSLOT` (head) and `nSLOT` (last number and checksum). */
   readonly headTable: string;
   readonly sharedTable: string;
   readonly #role: string;
@@ -66,18 +71,21 @@ export class StoredFormat {
     return writer.take();
   }
 
-  writeNumber(number: number): Uint8Array {
+  writeNumber(number: number, checksum: number): Uint8Array {
     const writer = this.#begin();
     writer.varint(number);
+    writer.varint(checksum);
     return writer.take();
   }
 
-  readHead(bytes: Uint8Array, numberBytes: Uint8Array | undefined): SlotHead {
+  readHead(bytes: Uint8Array, numberBytes: Uint8Array | undefined): StoredHead {
     const reader = new ByteReader(bytes);
     const { side, history } = this.#checked(reader, { side: reader.u8(), history: readHistory(reader) });
-    if (numberBytes === undefined || history.newest === undefined) return { side, history };
+    if (numberBytes === undefined || history.newest === undefined) return { side, history, checksum: undefined };
     const numberReader = new ByteReader(numberBytes);
-    return { side, history: history.with(history.newest.term, this.#checked(numberReader, numberReader.varint())) };
+    const number = numberReader.varint();
+    const checksum = numberReader.remaining > 0 ? numberReader.varint() : undefined;
+    return this.#checked(numberReader, { side, history: history.with(history.newest.term, number), checksum });
   }
 
   /** The value of a shared record is not part of it. */

@@ -1,0 +1,30 @@
+import { compareNewest, type History } from './history.js';
+import { compareTerms, isPartialTerm, type Term } from './term.js';
+
+/** True if the newest of these histories began without earlier records, and none of the others brings them. */
+export function staysPartial(histories: readonly History[]): boolean {
+  const newest = histories.reduce((left, right) => (compareNewest(left, right) < 0 ? right : left));
+  return endsPartial(newest) && !histories.some((other) => completes(other, newest));
+}
+
+/** True if `partial` began without earlier records, and `other` has them, or shows that there were none. */
+export function completes(other: History, partial: History): boolean {
+  if (!endsPartial(partial) || other.newest === undefined || endsPartial(other) || other.isDamaged) return false;
+  return other.newest.last === 0 || !partial.covers(other);
+}
+
+/** The counter of the term from which on the owners up to `term` lacked earlier records; 0 if they lacked none. */
+export function partialSince(history: History | undefined, term: Term): number {
+  if (!isPartialTerm(term)) return 0;
+  let since = term.counter;
+  for (const entry of history?.entries.toReversed() ?? []) {
+    if (compareTerms(entry.term, term) > 0) continue;
+    if (!isPartialTerm(entry.term)) break;
+    since = entry.term.counter;
+  }
+  return since;
+}
+
+function endsPartial({ newest }: History): boolean {
+  return newest !== undefined && isPartialTerm(newest.term);
+}

@@ -1,0 +1,197 @@
+import assert from 'node:assert/strict';
+import { textToBytes } from '../../../src/core/text.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
+import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { PlacedNodes } from './placed-nodes.js';
+
+const names = ['a', 'b', 'c'];
+const patient = { repeat: true, timeoutMs: 15_000 };
+let nodes: PlacedNodes;
+let options: NodeOptions;
+
+async function begin(strict: boolean): Promise<ReturnType<PlacedNodes['placesOf']>> {
+  nodes = new PlacedNodes(1, names, { strict, slots: 4 });
+  useNewRegistry();
+  await start(...names);
+  await nodes.cluster.pass(7000);
+  await nodes.calm();
+  await nodes.call('a', 'k', 'one');
+  return nodes.placesOf('k');
+}
+
+function useNewRegistry(): void {
+  options = { data: 'data', registry: { backend: new MemoryRegistry(nodes.cluster.simulator), sessionMs: 2000 } };
+}
+
+async function start(...some: readonly string[]): Promise<void> {
+  for (const name of some) await nodes.start(name, options);
+}
+
+function kill(...some: readonly string[]): void {
+  for (const name of some) nodes.kill(name);
+}
+
+function concerns(kind: string): readonly string[] {
+  return [...nodes.roles.keys()]
+    .flatMap((name) => concernsOf(nodes.cluster.node(name)).list())
+    .filter((one) => one.kind === kind && one.subject === 'keys of words')
+    .map(({ message, remedy }) => `${message} ${remedy}`);
+}
+
+/** Changes one bit of the first write that has the text. */
+function flipBit(name: string, text: string): void {
+  const disk = nodes.cluster.disk(name);
+  for (const file of disk.names.filePaths.map((path) => disk.names.file(path))) {
+    const bytes = Buffer.alloc(file.size);
+    file.read(bytes, 0);
+    if (!bytes.includes(text)) continue;
+    file.flipBit(8 * bytes.indexOf(text));
+    return;
+  }
+  assert.fail(`${name} has not stored ${text}`);
+}
+
+/** Writes a record into the slot of `k`. */
+async function writeBeside(key: string, value: string | undefined): Promise<void> {
+  const role = nodes.role(nodes.placesOf('k').owner);
+  const change = { key, value: value === undefined ? undefined : textToBytes(value) };
+  await nodes.cluster.settle(role.writeSlot(role.slotOf('k'), [change]));
+}
+
+function keysBeside(): readonly string[] {
+  const role = nodes.role(nodes.placesOf('k').owner);
+  return Array.from(role.records(role.slotOf('k')), ([key]) => key).toSorted();
+}
+
+for (const strict of [false, true]) {
+  describe(`${strict ? 'strict' : 'default'} keys on a bad disk`, function badDisk() {
+    this.timeout(60_000);
+
+    for (const victim of ['owner', 'copy'] as const) {
+      it(`get a record back that the ${victim} has lost, and do not get a deleted one back`, async () => {
+        const places = await begin(strict);
+        await writeBeside('rotten', 'first');
+        await writeBeside('deleted', 'second');
+        await writeBeside('deleted', undefined);
+        await nodes.call('a', 'k', 'two');
+        kill(...names);
+        flipBit(places[victim], 'rotten');
+        await start(...names);
+        await nodes.calm();
+        assert.deepEqual(keysBeside(), ['k', 'rotten']);
+        kill(places[victim === 'owner' ? 'copy' : 'owner']);
+        assert.equal(await nodes.call(places.third, 'k', '', patient), 'one two');
+        assert.deepEqual(keysBeside(), ['k', 'rotten']);
+      });
+    }
+
+    it('take the last change from the copy if the owner has lost it', async () => {
+      const { owner } = await begin(strict);
+      await nodes.call('a', 'k', 'confirmed');
+      kill(...names);
+      flipBit(owner, 'confirmed');
+      await start(...names);
+      assert.equal(await nodes.call('a', 'k', '', patient), 'one confirmed');
+    });
+
+    it('keep everything if owner and copy have lost different records', async () => {
+      const { owner, copy } = await begin(strict);
+      await writeBeside('left', 'first');
+      await writeBeside('right', 'second');
+      await nodes.call('a', 'k', 'two');
+      kill(...names);
+      flipBit(owner, 'left');
+      flipBit(copy, 'right');
+      await start(...names);
+      await nodes.calm();
+      assert.deepEqual(keysBeside(), ['k', 'left', 'right']);
+    });
+
+    it('move away from a full disk, and come back when it has room', async () => {
+      const { owner, third } = await begin(strict);
+      const { faults } = nodes.cluster.disk(owner);
+      const { totalBytes } = faults;
+      faults.totalBytes = 0;
+      const word = 'x'.repeat(2_000_000);
+      const write = nodes.role(owner).write('k', textToBytes(word));
+      await assert.rejects(nodes.cluster.settle(write), { code: 'link-lost' });
+      assert.equal((await nodes.call(third, 'k', 'two', { timeoutMs: 4000 })).slice(-4), ' two');
+      assert.deepEqual([nodes.info(owner).owned, concerns('at-risk').length], [0, 1]);
+      faults.totalBytes = totalBytes;
+      await nodes.cluster.until(() => nodes.role(owner).owns('k'), 15_000);
+      assert.equal((await nodes.call(third, 'k', 'three')).slice(-10), ' two three');
+      assert.deepEqual(concerns('at-risk'), []);
+    });
+  });
+}
+
+describe('keys that began empty', function empty() {
+  this.timeout(60_000);
+
+  it('give way to the whole records, also after a restart, and the dropped change is reported', async () => {
+    const { owner, copy, third } = await begin(false);
+    kill(owner, copy);
+    assert.equal(await nodes.call(third, 'k', 'lone', patient), 'lone');
+    await writeBeside('new', 'stays');
+    kill(third);
+    await start(third);
+    assert.equal(await nodes.call(third, 'k', 'again', patient), 'lone again');
+    await start(owner, copy);
+    await nodes.cluster.pass(8000);
+    assert.equal(await nodes.call(third, 'k', ''), 'one');
+    assert.deepEqual(keysBeside(), ['k', 'new']);
+    assert.match(concerns('lost').join(), /were dropped. Records: 1\./);
+  });
+
+  it('give way to records that began empty earlier', async () => {
+    const { owner, copy, third } = await begin(false);
+    kill(owner, copy);
+    for (const name of [owner, copy]) nodes.cluster.disk(name).erase();
+    await nodes.call(third, 'k', 'second life', patient);
+    await start(owner, copy);
+    await nodes.cluster.pass(8000);
+    await nodes.calm();
+    await nodes.cluster.pass(2000);
+    kill(owner, copy);
+    assert.equal(await nodes.call(third, 'k', 'lone', patient), 'lone');
+    await start(owner, copy);
+    await nodes.cluster.pass(8000);
+    assert.equal(await nodes.call(third, 'k', ''), 'second life');
+  });
+});
+
+describe('strict keys after a new registry', function newRegistry() {
+  this.timeout(60_000);
+
+  it('go on by themselves with a higher token', async () => {
+    const { owner } = await begin(true);
+    const slot = nodes.role(owner).slotOf('k');
+    const token = nodes.role(owner).tokenOf(slot);
+    kill(...names);
+    useNewRegistry();
+    await start(...names);
+    assert.equal(await nodes.call('a', 'k', 'two', patient), 'one two');
+    assert.ok(nodes.role(nodes.placesOf('k').owner).tokenOf(slot) > token);
+  });
+
+  for (const end of ['return', 'are given up']) {
+    it(`stop and say so while both holders may be away, until they ${end}`, async () => {
+      const { owner, copy, third } = await begin(true);
+      for (let index = 0; index < 20; index += 1) await nodes.call('a', `other ${index}`, 'one');
+      kill(...names);
+      useNewRegistry();
+      await start(third);
+      await nodes.cluster.pass(15_000);
+      const lost = [owner, copy].toSorted().join();
+      assert.equal(nodes.info(third).owned, 0);
+      assert.ok(concerns('stopped').join().includes(`scalebus registry put /placement/words/lost ${lost}`));
+      if (end === 'return') {
+        await start(copy);
+        assert.equal(await nodes.call(third, 'k', '', patient), 'one');
+      } else await nodes.cluster.settle(nodes.cluster.node(third).registry.put('/placement/words/lost', lost));
+      await nodes.cluster.until(() => concerns('stopped').length === 0, 15_000);
+      assert.ok(nodes.info(third).owned > 0);
+    });
+  }
+});
