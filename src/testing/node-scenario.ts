@@ -4,6 +4,7 @@ import type { ClusterNode } from '../node/cluster-node.js';
 import type { NodeOptions } from '../node/options/node-options.js';
 import type { SimOutcome, SimScenario } from './sim-scenario.js';
 import { ChaosRun } from './chaos-run.js';
+import { findEventFaults, findInstanceFaults, findViewFaults } from './node-checker.js';
 
 /**
  * Whole nodes under faults, then a quiet time. After it, all nodes must see the same members, call each other, get
@@ -80,22 +81,30 @@ class NodeRun {
   }
 
   async #check(): Promise<void> {
-    const isOneView = (): boolean => this.#nodes().every((node) => aliveNames(node) === this.#names.join());
-    if (!(await this.#run.cluster.simulator.runUntil(isOneView, healMaxMs))) {
-      for (const node of this.#nodes()) this.#run.faults.push(`${node.name} sees ${describe(node)} after healing`);
-      return;
-    }
-    const isKnown = (): boolean =>
-      this.#nodes().every((node) => node.rpc.instances('sim.echo').length === this.#names.length);
-    if (!(await this.#run.cluster.simulator.runUntil(isKnown, 15_000))) {
-      for (const node of this.#nodes()) {
-        const known = node.rpc.instances('sim.echo').map((one) => one.node);
-        this.#run.faults.push(`${node.name} knows ${known.join()} as instances`);
-      }
+    const viewFaults = (): string[] =>
+      findViewFaults(
+        this.#names,
+        this.#nodes().map((node) => ({ name: node.name, members: node.members() })),
+      );
+    const instanceFaults = (): string[] =>
+      this.#nodes().flatMap(({ name, rpc }) =>
+        findInstanceFaults(
+          this.#names,
+          name,
+          rpc.instances('sim.echo').map(({ node }) => node),
+        ),
+      );
+    if (!(await this.#becomesRight(viewFaults, healMaxMs)) || !(await this.#becomesRight(instanceFaults, 15_000))) {
       return;
     }
     for (const from of this.#nodes()) for (const to of this.#names) await this.#checkCall(from, to);
     for (const from of this.#nodes()) await this.#checkEvent(from);
+  }
+
+  async #becomesRight(findFaults: () => string[], maxMs: number): Promise<boolean> {
+    const isRight = await this.#run.cluster.simulator.runUntil(() => findFaults().length === 0, maxMs);
+    if (!isRight) this.#run.faults.push(...findFaults());
+    return isRight;
   }
 
   /** A link that broke is dialed again after a pause, so the call is repeated until then. */
@@ -116,21 +125,13 @@ class NodeRun {
   async #checkEvent(from: ClusterNode): Promise<void> {
     this.#run.count('events');
     const topic = `/sim/check/${from.name}`;
-    const got = new Map<string, number>();
-    const subscriptions = this.#nodes().map((node) =>
-      node.bus.subscribe(topic, () => {
-        got.set(node.name, (got.get(node.name) ?? 0) + 1);
-      }),
-    );
+    const gotBy: string[] = [];
+    const subscriptions = this.#nodes().map((node) => node.bus.subscribe(topic, () => void gotBy.push(node.name)));
     const ready = Promise.all(subscriptions.map((one) => one.ready({ scope: 'cluster', timeoutMs: 5000 })));
     await this.#run.attempt(`subscriptions to ${topic}`, ready, 6000);
     from.bus.publish(topic, { from: from.name });
     await this.#run.cluster.pass(1000);
-    for (const name of this.#names) {
-      if (got.get(name) !== 1) {
-        this.#run.faults.push(`${name} got the event of ${from.name} ${got.get(name) ?? 0} times`);
-      }
-    }
+    this.#run.faults.push(...findEventFaults(this.#names, from.name, gotBy));
     for (const subscription of subscriptions) subscription.stop();
   }
 
@@ -141,19 +142,4 @@ class NodeRun {
 
 function serve(node: ClusterNode): void {
   node.rpc.register(echoService, { echo: (text) => `${text} ${node.name}` });
-}
-
-function aliveNames(node: ClusterNode): string {
-  const alive = node.members().filter((member) => member.status === 'alive');
-  return alive
-    .map((member) => member.name)
-    .toSorted()
-    .join();
-}
-
-function describe(node: ClusterNode): string {
-  return node
-    .members()
-    .map((member) => `${member.name} ${member.status}`)
-    .join(', ');
 }

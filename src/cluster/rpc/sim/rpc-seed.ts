@@ -6,6 +6,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { findRandom, pickRandom, type Random } from '../../../core/random.js';
 import { Simulator } from '../../../testing/simulator.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
+import { CallChecker } from './call-checker.js';
 import { MemoryRpc } from './memory-rpc.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 
@@ -53,9 +54,6 @@ export async function runRpcSeed(seed: number, options: RpcSeedOptions = {}): Pr
   return run.run();
 }
 
-/** A deadline may be noticed one timer tick late, just after the previous tick. */
-const lateMaxMs = 25;
-
 /** Items of one stream: several windows of credit. */
 const itemsMax = 64;
 
@@ -69,10 +67,8 @@ class SeedRun {
   readonly #options: Required<RpcSeedOptions>;
   readonly #names: readonly string[];
   readonly #clients = new Map<string, ServiceClient<typeof worker.methods>>();
-  readonly #violations: string[] = [];
+  readonly #checker = new CallChecker(() => this.#simulator.now());
   readonly #outcomes: Record<string, number> = {};
-  /** How often each job ran that must not run twice. */
-  readonly #ran = new Map<number, number>();
   #open = 0;
   #nextJob = 1;
 
@@ -99,7 +95,7 @@ class SeedRun {
     await this.#checkWorks();
     await this.#cluster.stop();
     await this.#simulator.runAsync(100);
-    return toOutcome(this.#simulator, this.#violations, this.#outcomes);
+    return toOutcome(this.#simulator, this.#checker.faults, this.#outcomes);
   }
 
   #plan(count: number, act: () => void): void {
@@ -115,9 +111,7 @@ class SeedRun {
   #serve(rpc: NodeRpc): void {
     rpc.register(worker, {
       once: async (job) => {
-        const times = (this.#ran.get(job.id) ?? 0) + 1;
-        this.#ran.set(job.id, times);
-        if (times > 1) this.#violate(`job ${job.id} ran ${times} times`);
+        this.#checker.ran(job.id);
         return this.#work(job);
       },
       again: (job) => this.#work(job),
@@ -177,7 +171,7 @@ class SeedRun {
     let last = 0;
     const leaveAt = this.#random.below(4) === 0 ? 1 + this.#random.below(30) : Number.POSITIVE_INFINITY;
     for await (const item of items) {
-      if (item !== last + 1) this.#violate(`item ${item} after ${last}`);
+      this.#checker.gotItem(item, last);
       last = item;
       if (item >= leaveAt) return;
     }
@@ -191,13 +185,12 @@ class SeedRun {
       const key = `${kind} ${outcome}`;
       addCount(this.#outcomes, key);
       this.#simulator.mark(key.length);
-      const tookMs = this.#simulator.now() - startedAt;
-      if (tookMs > timeoutMs + lateMaxMs) this.#violate(`${kind} took ${tookMs} ms of ${timeoutMs}`);
+      this.#checker.settled(kind, this.#simulator.now() - startedAt, timeoutMs);
     };
     promise.then(
       () => settle('ok'),
       (error: unknown) => {
-        if (!(error instanceof ClusterError)) this.#violate(`${kind} threw ${String(error)}`);
+        this.#checker.rejected(kind, error);
         settle(error instanceof ClusterError ? error.code : 'other');
       },
     );
@@ -255,16 +248,14 @@ class SeedRun {
   }
 
   #checkQuiet(): void {
-    if (this.#open > 0) this.#violate(`${this.#open} calls never settled`);
-    for (const [name, { rpc }] of this.#cluster.nodes) {
-      const { made, served } = rpc.inFlight;
-      if (made + served > 0) this.#violate(`${name} still has ${made} calls made and ${served} served`);
-    }
-    // Tables keep one channel in each direction on each link, and each channel is counted at both ends.
-    const idle = 2 * this.#names.length * (this.#names.length - 1);
-    const streams = this.#cluster.hub.streamCount();
-    if (streams !== idle) this.#violate(`${streams} streams are open, not ${idle}`);
-    if (this.#cluster.hub.violations > 0) this.#violate('items were sent without credit');
+    const { hub } = this.#cluster;
+    const nodes = Array.from(this.#cluster.nodes, ([name, { rpc }]) => ({ name, ...rpc.inFlight }));
+    this.#checker.judgeRemains({
+      open: this.#open,
+      nodes,
+      streams: hub.streamCount(),
+      itemsWithoutCredit: hub.violations,
+    });
   }
 
   async #checkWorks(): Promise<void> {
@@ -275,13 +266,9 @@ class SeedRun {
         try {
           await this.#simulator.settle(client.once(job, { node }), 10_000);
         } catch (error) {
-          this.#violate(`after all, ${name} cannot call ${node}: ${String(error)}`);
+          this.#checker.fail(`after all, ${name} cannot call ${node}: ${String(error)}`);
         }
       }
     }
-  }
-
-  #violate(what: string): void {
-    this.#violations.push(`at ${this.#simulator.now()} ms: ${what}`);
   }
 }

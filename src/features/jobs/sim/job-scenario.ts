@@ -13,6 +13,7 @@ import { SimHost } from '../../../testing/simulator-host.js';
 import { Simulator } from '../../../testing/simulator.js';
 import { MemoryRegistry } from '../../../state/registry/sim/memory-registry.js';
 import { testClientOptions } from '../../../state/registry/sim/test-client.js';
+import { JobChecker } from './job-checker.js';
 
 /** Three workers on a registry that delays commits and loses their answers. */
 export const jobScenario: SimScenario = {
@@ -33,10 +34,8 @@ class JobStory {
   readonly #simulator: Simulator;
   readonly #random: Random;
   readonly #registry: MemoryRegistry;
-  readonly #faults: string[] = [];
+  readonly #checker = new JobChecker();
   readonly #counts = { attempts: 0, takeovers: 0, scheduled: 0 };
-  /** The newest attempt of each id. */
-  readonly #attempts = new Map<string, JobRun>();
 
   constructor(seed: number) {
     this.#simulator = new Simulator({ seed });
@@ -46,25 +45,24 @@ class JobStory {
 
   async run(): Promise<SimOutcome> {
     const simulator = this.#simulator;
-    await simulator.settle(this.#play(), 3 * patienceMs).catch((error: unknown) => this.#faults.push(String(error)));
-    return toOutcome(simulator, this.#faults, this.#counts);
+    const { faults } = this.#checker;
+    await simulator.settle(this.#play(), 3 * patienceMs).catch((error: unknown) => faults.push(String(error)));
+    return toOutcome(simulator, faults, this.#counts);
   }
 
   async #play(): Promise<void> {
     const { jobs } = this.#startProcess('client');
     const workers = ['a', 'b', 'c'].map((name) => this.#workWithFaults(name));
     const ids = Array.from({ length: 16 }, () => `run-${this.#random.below(12)}`);
-    for (const [index, id] of ids.entries()) {
+    for (const id of ids) {
       const isNew = await repeat(this.#simulator, new AbortController().signal, () => jobs.start('work', { id }));
-      if (isNew && ids.indexOf(id) < index) this.#faults.push(`${id} was started twice`);
+      this.#checker.started(id, isNew);
       await this.#pass(600);
     }
     await Promise.all(workers);
     for (const id of ids) {
       const { result } = await jobs.wait('work', id, { waitMs: patienceMs });
-      if (result === undefined || result !== this.#attempts.get(id)?.token) {
-        this.#faults.push(`${id} lacks the result of its last attempt`);
-      }
+      this.#checker.ended(id, result);
     }
     // The schedule must go on too.
     const { scheduled } = this.#counts;
@@ -99,15 +97,9 @@ class JobStory {
   }
 
   #check(run: JobRun): void {
-    const last = this.#attempts.get(run.id);
-    this.#attempts.set(run.id, run);
     this.#counts.attempts += 1;
     if (!run.id.startsWith('run-')) this.#counts.scheduled += 1;
-    if (last === undefined) return;
-    this.#counts.takeovers += 1;
-    if (last.isHeld) this.#faults.push(`${run.id} has two holders`);
-    if (last.token >= run.token) this.#faults.push(`the token of ${run.id} did not grow`);
-    if (last.attempt >= run.attempt) this.#faults.push(`${run.id} ran again after its end`);
+    if (this.#checker.attempted(run)) this.#counts.takeovers += 1;
   }
 
   #startProcess(nodeName: string): Process {

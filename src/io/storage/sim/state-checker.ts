@@ -1,4 +1,10 @@
-import type { StateChange, StateStore } from '../state-store.js';
+import type { StateChange, StateTable } from '../state-store.js';
+
+/** What the checker reads of a state store. */
+export interface CheckedStore {
+  tables(): Iterable<string>;
+  table(name: string): Pick<StateTable, 'entries'>;
+}
 
 /** What was promised of the changes of one process. */
 interface Promised {
@@ -37,13 +43,13 @@ export class StateChecker {
   }
 
   /** The disk lied or was damaged: anything may be missing. What is there is where the count begins again. */
-  forgive(store: StateStore): void {
+  forgive(store: CheckedStore): void {
     this.#batches = [Array.from(contentOf(store), ([name, value]) => toChange(name, value))];
     this.#promise(1);
   }
 
   /** The store was opened: finds out how many of the batches it holds. */
-  opened(store: StateStore): void {
+  opened(store: CheckedStore): void {
     const seen = contentOf(store);
     const expected = new Map<string, string>();
     for (let count = 0; count <= this.#batches.length; count += 1) {
@@ -67,7 +73,7 @@ export class StateChecker {
   }
 }
 
-function contentOf(store: StateStore): ReadonlyMap<string, string> {
+function contentOf(store: CheckedStore): ReadonlyMap<string, string> {
   const content = new Map<string, string>();
   for (const name of store.tables()) {
     for (const [key, value] of store.table(name).entries()) content.set(`${name}/${key}`, value.join(','));

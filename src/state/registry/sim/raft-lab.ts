@@ -12,6 +12,7 @@ import { type RaftEntry, type Voter, votersToBytes } from '../machine/raft/raft-
 import { RaftMachine } from '../machine/raft/raft-machine.js';
 import type { RaftMessage } from '../machine/raft/raft-message.js';
 import { Simulator } from '../../../testing/simulator.js';
+import { entryToText, RaftChecker } from './raft-checker.js';
 
 /** What a voter has stored. A crash keeps it, and any first part of what was on its way. */
 interface LabDisk {
@@ -45,20 +46,19 @@ export interface LabWeather {
 }
 
 /**
- * Voters without a registry on them: state machines, disks and a network that fail as a test wants. After each event it checks what must always
- * hold: one leader in each term, and never two different entries committed at one index.
+ * Voters without a registry on them: state machines, disks and a network that fail as a test wants. Its checker sees each leader and each
+ * applied entry.
  */
 export class RaftLab {
   readonly simulator: Simulator;
   readonly voters: LabVoter[] = [];
-  readonly faults: string[] = [];
+  readonly #checker = new RaftChecker();
+  readonly faults: string[] = this.#checker.faults;
   readonly weather: LabWeather = { losePercent: 0, repeatPercent: 0, delayMaxMs: 5, diskMaxMs: 3 };
   /** Connections that are cut, as `from>to`. */
   readonly cuts: Set<string> = new Set();
-  readonly committed: Map<number, string> = new Map();
-  /** The term in which each entry was first seen as committed. */
-  readonly #committedIn = new Map<number, number>();
-  readonly leaders: Map<number, string> = new Map();
+  readonly committed: ReadonlyMap<number, string> = this.#checker.committed;
+  readonly leaders: ReadonlyMap<number, string> = this.#checker.leaders;
   /** Ids of the reads that a majority has confirmed. */
   readonly confirmedReads: Set<number> = new Set();
   /** Sees each message. Returns false to drop it. */
@@ -283,26 +283,11 @@ export class RaftLab {
   }
 
   #apply(voter: LabVoter, index: number, entry: RaftEntry): void {
-    const text = `${entry.term} ${entry.kind} ${entry.data.join(',')}`;
-    voter.applied.set(index, text);
-    const known = this.committed.get(index);
-    if (known === undefined) {
-      this.committed.set(index, text);
-      this.#committedIn.set(index, voter.machine?.term ?? 0);
-    } else if (known !== text) this.faults.push(`${voter.id} committed another entry ${index}`);
+    voter.applied.set(index, entryToText(entry));
+    this.#checker.applied(voter.id, voter.machine?.term ?? 0, index, entry);
   }
 
-  #checkLeader(voter: LabVoter): void {
-    const { machine } = voter;
-    if (machine?.role !== 'leader') return;
-    const known = this.leaders.get(machine.term);
-    if (known === undefined) this.leaders.set(machine.term, voter.id);
-    else if (known !== voter.id) this.faults.push(`${known} and ${voter.id} both led in term ${machine.term}`);
-    for (const [index, text] of this.committed) {
-      // A leader that won with late votes of an old term need not know what was committed since; nobody follows it.
-      if ((this.#committedIn.get(index) ?? 0) >= machine.term) continue;
-      const isHere = index <= machine.log.start || text.startsWith(`${machine.log.termAt(index)} `);
-      if (!isHere) this.faults.push(`${voter.id} leads in term ${machine.term} without the committed entry ${index}`);
-    }
+  #checkLeader({ id, machine }: LabVoter): void {
+    if (machine?.role === 'leader') this.#checker.leads(id, machine.term, machine.log);
   }
 }

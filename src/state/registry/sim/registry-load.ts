@@ -5,8 +5,9 @@ import type { Random } from '../../../core/random.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { isOutage } from '../client/waiting.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
-import type { Registry, RegistryEvent, RegistryLock } from '../api.js';
-import { checkLinearizable, type HistoryCall, type RegisterCall, registerModel } from './linearizability.js';
+import type { Registry, RegistryEvent } from '../api.js';
+import type { RegisterCall } from './linearizability.js';
+import { RegistryChecker } from './registry-checker.js';
 
 /** A client with the clock of its process. */
 export interface LoadClient {
@@ -21,15 +22,10 @@ export class RegistryLoad {
   readonly counts = { reads: 0, writes: 0, conflicts: 0, unknown: 0, refused: 0, locks: 0, fenced: 0, snapshots: 0 };
   readonly #random: Random;
   readonly #pauseMsMax: number;
-  readonly #faults: string[] = [];
-  readonly #history: (HistoryCall<RegisterCall> & { readonly path: string })[] = [];
-  /** The revision of each value that a client or a watch has seen. */
-  readonly #revisions = new Map<string, number>();
-  readonly #guarded: { readonly revision: number; readonly token: number }[] = [];
+  readonly #checker = new RegistryChecker();
   readonly #watches: RegistryEvent[][] = [];
   readonly #subscriptions: Subscription[] = [];
   readonly #loops: Promise<void>[] = [];
-  #holder: RegistryLock | undefined;
   #ticks = 0;
   #isRunning = true;
 
@@ -40,7 +36,7 @@ export class RegistryLoad {
 
   /** Says whether each watch has reached the last known write. */
   get isWatched(): boolean {
-    const last = Math.max(0, ...this.#revisions.values());
+    const last = this.#checker.lastRevision;
     return this.#watches.every((events) => (events.at(-1)?.revision ?? -1) >= last);
   }
 
@@ -48,7 +44,7 @@ export class RegistryLoad {
     const events: RegistryEvent[] = [];
     const watching = client.registry.watch('/load/keys').subscribe({
       next: (event) => void events.push(event),
-      error: (error: unknown) => void this.#faults.push(`a watch failed: ${String(error)}`),
+      error: (error: unknown) => void this.#checker.faults.push(`a watch failed: ${String(error)}`),
     });
     this.#watches.push(events);
     this.#subscriptions.push(watching);
@@ -68,26 +64,14 @@ export class RegistryLoad {
   /** What went wrong, one sentence each. */
   judge(): readonly string[] {
     for (const subscription of this.#subscriptions) subscription.unsubscribe();
-    for (const events of this.#watches) this.#judgeWatch(events);
-    for (const path of paths) {
-      const calls = this.#history.filter((call) => call.path === path);
-      // Writes without an answer multiply the work of the search. Usually those that nobody has seen are not needed.
-      const likely = calls.filter(({ call }) => call.type !== 'write' || this.#revisions.has(call.value));
-      if (checkLinearizable(registerModel, likely) === 'legal') continue;
-      const verdict = checkLinearizable(registerModel, calls);
-      if (verdict !== 'legal') this.#faults.push(`the history of ${path} is ${verdict}`);
-    }
-    const tokens = this.#guarded.toSorted((left, right) => left.revision - right.revision).map(({ token }) => token);
-    if (tokens.some((token, index) => token < (tokens[index - 1] ?? 0))) {
-      this.#faults.push('a stale token was accepted');
-    }
-    return this.#faults;
+    this.counts.snapshots = this.#watches.flat().filter(({ type }) => type === 'snapshot').length;
+    return this.#checker.judge(this.#watches);
   }
 
   async #loop({ clock }: LoadClient, step: () => Promise<void>): Promise<void> {
     while (this.#isRunning) {
       await step().catch((error: unknown) => {
-        if (!isOutage(error)) this.#faults.push(`a call failed: ${String(error)}`);
+        if (!isOutage(error)) this.#checker.faults.push(`a call failed: ${String(error)}`);
         this.counts[mayHaveRun(ClusterError.from(error, 'internal')) ? 'unknown' : 'refused'] += 1;
       });
       await sleep(clock, 1 + this.#random.below(this.#pauseMsMax));
@@ -104,15 +88,15 @@ export class RegistryLoad {
     const expected = entry?.value ?? '';
     const call: RegisterCall = kind === 0 ? { type: 'write', value } : { type: 'write', value, expected };
     try {
-      this.#see(value, await registry.put(path, value, kind === 0 ? {} : { ifRevision: entry?.revision ?? 0 }));
-      this.#history.push({ path, start, end: this.#tick(), call });
+      this.#checker.saw(value, await registry.put(path, value, kind === 0 ? {} : { ifRevision: entry?.revision ?? 0 }));
+      this.#checker.called(path, { start, end: this.#tick(), call });
       this.counts.writes += 1;
     } catch (cause) {
       const error = ClusterError.from(cause, 'internal');
-      if (mayHaveRun(error)) this.#history.push({ path, start, end: Infinity, call });
-      else this.#see(value, 0);
+      if (mayHaveRun(error)) this.#checker.called(path, { start, end: Infinity, call });
+      else this.#checker.saw(value, 0);
       if (error.code !== 'conflict') throw error;
-      this.#history.push({ path, start, end: this.#tick(), call: { type: 'refused', expected } });
+      this.#checker.called(path, { start, end: this.#tick(), call: { type: 'refused', expected } });
       this.counts.conflicts += 1;
     }
   }
@@ -120,8 +104,8 @@ export class RegistryLoad {
   async #read(registry: Registry, path: string): Promise<RegistryEntry | undefined> {
     const start = this.#tick();
     const entry = await registry.get(path);
-    if (entry !== undefined) this.#see(entry.value, entry.revision);
-    this.#history.push({ path, start, end: this.#tick(), call: { type: 'read', value: entry?.value ?? '' } });
+    if (entry !== undefined) this.#checker.saw(entry.value, entry.revision);
+    this.#checker.called(path, { start, end: this.#tick(), call: { type: 'read', value: entry?.value ?? '' } });
     this.counts.reads += 1;
     return entry;
   }
@@ -130,46 +114,18 @@ export class RegistryLoad {
   async #useLock({ registry, clock }: LoadClient): Promise<void> {
     const lock = await registry.lock('load', { waitMs: 4000 });
     const { token } = lock;
-    if (lock.isHeld) {
-      if (this.#holder?.isHeld === true) this.#faults.push(`tokens ${this.#holder.token} and ${token} are both held`);
-      if (token <= (this.#holder?.token ?? 0)) this.#faults.push(`token ${token} is not above the one before`);
-      this.#holder = lock;
-    }
+    this.#checker.locked(lock);
     this.counts.locks += 1;
     try {
       await sleep(clock, this.#random.below(2 * this.#pauseMsMax));
-      this.#guarded.push({ token, revision: await registry.put('/load/guarded', String(token), { lock }) });
+      this.#checker.guarded(token, await registry.put('/load/guarded', String(token), { lock }));
     } catch (error) {
       if (ClusterError.from(error, 'internal').code !== 'conflict') throw error;
-      if (lock.isHeld) this.#faults.push(`the registry has ended the lock with token ${token}, but isHeld is true`);
+      this.#checker.fenced(lock);
       this.counts.fenced += 1;
     } finally {
       await lock.release();
     }
-  }
-
-  #judgeWatch(events: readonly RegistryEvent[]): void {
-    const written = [...this.#revisions.values()];
-    let last = 0;
-    for (const event of events) {
-      const { revision } = event;
-      const before = last;
-      last = revision;
-      if (event.type === 'snapshot') this.counts.snapshots += 1;
-      else if (revision <= before || written.some((other) => other > before && other < revision)) {
-        this.#faults.push(`a watch went from revision ${before} to ${revision}`);
-      }
-      for (const entry of event.type === 'snapshot' ? event.entries : event.changes) {
-        if ('value' in entry) this.#see(entry.value, entry.revision);
-      }
-    }
-  }
-
-  /** Revision 0: the write was refused. */
-  #see(value: string, revision: number): void {
-    const known = this.#revisions.get(value) ?? revision;
-    if (known !== revision) this.#faults.push(`${value} has the revisions ${known} and ${revision}`);
-    this.#revisions.set(value, revision);
   }
 
   #tick(): number {

@@ -1,10 +1,52 @@
 import assert from 'node:assert/strict';
 import { BusChecker, type CheckedSubscription } from '../../../../src/cluster/bus/sim/bus-checker.js';
+import { itAccepts, itRefuses } from '../../../testing/checker-cases.js';
 
 const home = 'a@1';
 const receipt = { local: 0, nodes: 1, groups: 0, dropped: 0 };
 
 describe('testing/bus-checker', () => {
+  itAccepts('each event once and in order', () =>
+    judge((subscription) => {
+      for (const number of [1, 2]) take(subscription, number);
+    }),
+  );
+  itRefuses('a lost event', /lacks 1 events/, () =>
+    judge((subscription) => {
+      take(subscription, 1);
+    }),
+  );
+  itRefuses('a repeated event', /came twice/, () =>
+    judge((subscription) => {
+      for (const number of [1, 2, 2]) take(subscription, number);
+    }),
+  );
+  itRefuses('another order', /came after number 2/, () =>
+    judge((subscription) => {
+      for (const number of [2, 1]) take(subscription, number);
+    }),
+  );
+  itRefuses('an event that nobody published', /never published/, () =>
+    judge((subscription) => {
+      take(subscription, 3);
+    }),
+  );
+  itRefuses('an event on another topic', /not wanted/, () =>
+    judge((subscription) => {
+      subscription.update(['/b']);
+      take(subscription, 1);
+    }),
+  );
+  itRefuses('an event after the stop', /after stop/, () =>
+    judge((subscription) => {
+      subscription.end();
+      take(subscription, 1);
+    }),
+  );
+  itRefuses('a confirmation before the delivery', /confirmed as handled/, () =>
+    judge((_subscription, checker) => checker.confirmed({ life: home, number: 1 }, ['b'])),
+  );
+
   it('expects no event from a publisher that had no link when the subscription was announced', () => {
     const checker = new BusChecker();
     const late = subscribe(checker, 'b@1', ['c@1']);
@@ -62,6 +104,16 @@ describe('testing/bus-checker', () => {
     assert.deepEqual(checker.faults, ['a@1#2 is at none of b@1/0 b@1/1 d@1/2, and its receipt told of 1 copies']);
   });
 });
+
+/** Before `play`, two events are published for one subscription. */
+function judge(play: (subscription: CheckedSubscription, checker: BusChecker) => void): readonly string[] {
+  const checker = new BusChecker();
+  const subscription = subscribe(checker, 'b@1', [home]);
+  for (const number of [1, 2]) publish(checker, number);
+  play(subscription, checker);
+  checker.judgeLosses();
+  return checker.faults;
+}
 
 function subscribe(checker: BusChecker, life: string, knownTo: readonly string[]): CheckedSubscription {
   const subscription = checker.add(life, ['/a']);

@@ -1,0 +1,31 @@
+import { EdgeChecker } from '../../../../src/features/edge/sim/edge-checker.js';
+import { itAccepts, itRefuses } from '../../../testing/checker-cases.js';
+
+describe('features/edge/sim/edge-checker', () => {
+  itAccepts('all records', () => judge(0, 1, 2));
+  itAccepts('the loss of a record without a receipt', () => judge(0, 1));
+  itRefuses('the loss of a record with a receipt', /1 was acknowledged/, () => judge(0, 2));
+  itRefuses('a record that is there twice', /1 twice/, () => judge(0, 1, 1));
+  itRefuses('another order', /0 came after 1/, () => judge(1, 0));
+  itRefuses('a record that nobody appended', /never appended/, () => judge(0, 1, 3));
+});
+
+/** The edge appends 0, 1 and 2, and gets receipts for the first two. The hub has `values`. */
+function judge(...values: number[]): readonly string[] {
+  const checker = new EdgeChecker('e');
+  checker.acknowledge(checker.next());
+  checker.acknowledge(checker.next());
+  checker.next();
+  return checker.judge(
+    values.map((value, sequence) => ({
+      topic: '/t',
+      headers: {},
+      source: 'a',
+      captures: {},
+      timeMs: 0,
+      edge: 'e',
+      value,
+      sequence,
+    })),
+  );
+}

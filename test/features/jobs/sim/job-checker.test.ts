@@ -1,0 +1,49 @@
+import { JobChecker } from '../../../../src/features/jobs/sim/job-checker.js';
+import { itAccepts, itRefuses } from '../../../testing/checker-cases.js';
+
+describe('features/jobs/sim/job-checker', () => {
+  const first = { id: 'x', attempt: 1, token: 5, isHeld: false };
+  const second = { id: 'x', attempt: 2, token: 6, isHeld: true };
+  itAccepts('a takeover', () =>
+    judge((checker) => {
+      checker.started('x', true);
+      checker.started('x', false);
+      for (const run of [first, second]) checker.attempted(run);
+      checker.ended('x', 6);
+    }),
+  );
+  itRefuses('an id that is new twice', /started twice/, () =>
+    judge((checker) => {
+      checker.started('x', true);
+      checker.started('x', true);
+    }),
+  );
+  itRefuses('two holders', /two holders/, () =>
+    judge((checker) => {
+      for (const run of [{ ...first, isHeld: true }, second]) checker.attempted(run);
+    }),
+  );
+  itRefuses('a token that stays', /did not grow/, () =>
+    judge((checker) => {
+      for (const run of [first, { ...second, token: 5 }]) checker.attempted(run);
+    }),
+  );
+  itRefuses('a run that begins again', /ran again/, () =>
+    judge((checker) => {
+      for (const run of [first, { ...second, attempt: 1 }]) checker.attempted(run);
+    }),
+  );
+  itRefuses('the result of an earlier attempt', /lacks the result/, () =>
+    judge((checker) => {
+      for (const run of [first, second]) checker.attempted(run);
+      checker.ended('x', 5);
+    }),
+  );
+  itRefuses('a run that never ran', /lacks the result/, () => judge((checker) => checker.ended('x', undefined)));
+});
+
+function judge(play: (checker: JobChecker) => void): readonly string[] {
+  const checker = new JobChecker();
+  play(checker);
+  return checker.faults;
+}

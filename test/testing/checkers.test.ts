@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { posix, sep } from 'node:path';
+import { simScenarios } from '../../src/testing/sim-scenarios.js';
+
+/** A checker that refuses nothing lets every seed pass, so each one must show that it can fail. */
+describe('the checkers of the simulator', () => {
+  const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
+    .map((path) => `src/${path.replaceAll(sep, '/')}`)
+    .filter((path) => /\/(sim|testing)\/[^/]+\.ts$/.test(path));
+  const checkers = files.filter((path) => path.endsWith('-checker.ts'));
+
+  it('are used by every scenario, directly or through a file beside it', () => {
+    const scenarios = files.filter((path) => read(path).includes(': SimScenario = {'));
+    assert.equal(scenarios.length, simScenarios.length);
+    const hasChecker = (path: string): boolean => importsOf(path).some((one) => checkers.includes(one));
+    const partsOf = (path: string): string[] => importsOf(path).filter((one) => one.startsWith(posix.dirname(path)));
+    assert.deepEqual(
+      scenarios.filter((path) => ![path, ...partsOf(path)].some(hasChecker)),
+      [],
+    );
+  });
+
+  for (const checker of checkers) {
+    const test = checker.replace('src/', 'test/').replace(/\.ts$/, '.test.ts');
+    it(`have a test that gives ${posix.basename(checker)} right and wrong histories`, () => {
+      assert.ok(existsSync(test), `${test} is missing`);
+      assert.ok(importsOf(test).includes(checker), `${test} does not import its checker`);
+      for (const call of ['itAccepts(', 'itRefuses(']) assert.ok(read(test).includes(call), `${test} lacks ${call}…)`);
+    });
+  }
+});
+
+function read(path: string): string {
+  return readFileSync(path, 'utf8');
+}
+
+function importsOf(path: string): string[] {
+  return Array.from(read(path).matchAll(/from '(\.[^']+)\.js'/g), ([, name]) =>
+    posix.join(posix.dirname(path), `${name}.ts`),
+  );
+}
