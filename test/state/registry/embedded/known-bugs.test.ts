@@ -48,6 +48,15 @@ describe('registry/embedded: known bugs', function knownBugs() {
     });
   }
 
+  for (const seed of [1, 2, 3]) {
+    it(`elects a leader although each call to the disks takes up to two seconds (seed ${seed})`, async () => {
+      const lab = new RegistryLab(seed, 3);
+      await lab.settle(Promise.all(lab.firstVoters.map((name) => lab.start(name))));
+      for (const name of lab.firstVoters) lab.network.machine(name).disk.faults.delayMaxMs = 2000;
+      await lab.until(() => lab.isSettled, 45_000);
+    });
+  }
+
   it('collects no writes without limit at a leader whose disk hangs, and takes it back later', async () => {
     const { lab, client, leader } = await startLab(3);
     const { machine } = must(lab.leader, 'a leader');

@@ -1,6 +1,7 @@
 import { emptyBytes } from '../../../../core/bytes.js';
 import { after, type MonotonicMs, toMonotonicMs } from '../../../../core/clock.js';
 import type { Random } from '../../../../core/random.js';
+import { ElectionPatience } from './election-patience.js';
 import type { RaftEffects, RaftRules, RaftSnapshot, StoredVote } from './raft-effects.js';
 import type { RaftEntry, Voter } from './raft-entry.js';
 import { type FollowerContext, RaftFollower } from './raft-follower.js';
@@ -45,6 +46,7 @@ export class RaftMachine {
   readonly self: string;
   readonly #deps: RaftDeps;
   readonly #journal: RaftJournal;
+  readonly #patience = new ElectionPatience();
   #term: number;
   #vote: string;
   #role: RaftRole = 'follower';
@@ -300,9 +302,9 @@ export class RaftMachine {
   }
 
   #campaign(now: MonotonicMs, isTransfer: boolean): void {
-    this.#electionAt = this.#drawElection(now, 2);
     this.#votes = new Set();
     this.#setVote(this.#term + 1, this.self);
+    this.#electionAt = this.#drawElection(now, 2);
     this.#change('candidate', undefined);
     this.#requestVotes({ term: this.#term, isPreVote: false, isTransfer });
   }
@@ -405,6 +407,7 @@ export class RaftMachine {
 
   /** Term and vote are stored together, and nothing is sent before they are. */
   #setVote(term: number, vote: string): void {
+    if (term > this.#term) this.#patience.termBegan(this.commit);
     this.#term = term;
     this.#vote = vote;
     this.#unsavedVotes += 1;
@@ -427,7 +430,7 @@ export class RaftMachine {
 
   /** A time of one to two election times, or of a part of them. */
   #drawElection(now: MonotonicMs, divisor = 1): MonotonicMs {
-    const baseMs = this.#deps.rules.electionMs / divisor;
+    const baseMs = (this.#deps.rules.electionMs * this.#patience.factor(this.commit)) / divisor;
     return after(now, baseMs + this.#deps.random.below(Math.max(1, Math.ceil(baseMs))));
   }
 }
