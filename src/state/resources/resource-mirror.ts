@@ -1,4 +1,4 @@
-import { after, type Clock } from '../../core/clock.js';
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
@@ -22,6 +22,7 @@ const tableName = 'resources';
 const firstAnswerMs = 3000;
 const catchUpMs = 10_000;
 const watchAgainMs = 1000;
+const saveAgainMs = 2000;
 
 /** The copy of the resources on one node. It follows the registry. */
 export class ResourceMirror {
@@ -36,6 +37,7 @@ export class ResourceMirror {
   #headRevision = 0;
   #stopWatch: (() => void) | undefined;
   #saving = Promise.resolve();
+  #cancelSave: CancelTimer | undefined;
   #isStopped = false;
 
   constructor(deps: MirrorDeps) {
@@ -93,6 +95,7 @@ export class ResourceMirror {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#stopWatch?.();
+    this.#cancelSave?.();
     this.changes.tell();
     await this.#saving;
   }
@@ -124,12 +127,23 @@ export class ResourceMirror {
     this.#seen = event.revision;
     if (!isSnapshot && this.#fault === undefined && !changes.some(({ path }) => path === headPath)) return;
     this.#read();
-    const { store, logger } = this.#deps;
-    if (store === undefined || this.#fault !== undefined) return;
-    const keys = new Map(this.#keys);
+    if (this.#fault === undefined) this.#save(new Map(this.#keys), true);
+  }
+
+  /** Tries until the disk takes these keys, or there are newer ones. */
+  #save(keys: ReadonlyMap<string, string>, isFirstTry: boolean): void {
+    const { store, clock, logger } = this.#deps;
+    if (store === undefined) return;
     this.#saving = this.#saving
-      .then(() => save(store, keys))
-      .catch((error: unknown) => logger.warn('the copy of the resources on the disk stays old', { error }));
+      .then(() => {
+        this.#cancelSave?.();
+        return save(store, keys);
+      })
+      .catch((error: unknown) => {
+        if (isFirstTry) logger.warn('the copy of the resources stays old until the disk takes it', { error });
+        if (this.#isStopped) return;
+        this.#cancelSave = clock.setTimer(after(clock.now(), saveAgainMs), () => this.#save(keys, false));
+      });
   }
 
   #read(): void {

@@ -116,6 +116,27 @@ describe('resources on their nodes', function () {
     await plant.until(() => calls.at(-1) === 'start x 3');
   });
 
+  it('reach a full disk when it has room again', async () => {
+    const plant = await Plant.of({ a: {}, b: { data: 'data' } });
+    const calls: string[] = [];
+    const { faults } = plant.disk('b');
+    const { totalBytes } = faults;
+    plant.resources.define('k', recordingKind([]));
+    await plant.apply('{ kind: k, name: x, v: 1 }');
+    faults.totalBytes = 1;
+    await plant.pass(6000);
+    await plant.apply('{ kind: k, name: x, v: 2 }');
+    await plant.pass(6000);
+    faults.totalBytes = totalBytes;
+    await plant.pass(10_000);
+    plant.failPower('b');
+    plant.registry.cutOff('b');
+    const node = await plant.add('b', { data: 'data' });
+    node.resources.define('k', recordingKind(calls));
+    await plant.settle(node.startup.whenReady());
+    assert.deepEqual(calls, ['start x 2']);
+  });
+
   it('run from the disk while the only voter is away, and say that it must return', async () => {
     const [voter, client] = [
       { data: 'data', registry: true },
