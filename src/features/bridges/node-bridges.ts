@@ -11,6 +11,7 @@ import type { RuleFunctions } from '../../expression/api.js';
 import type { Secrets } from '../../core/secrets.js';
 import { createTlsDialer } from '../../io/transport/tls-connections.js';
 import { checkDefinition, type NodeStreams } from '../../state/streams/api/engine.js';
+import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 import { checkRunning } from '../../host/running-node.js';
 import { bridgeEnds } from './bridge-ends.js';
@@ -158,6 +159,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     clock,
     random: random.fork('bridges'),
     logger,
+    concerns: concernsOf(node),
     canPublish: watchStartup(node),
     newId: () => `${prefix}${(count += 1)}`,
     sendReceipts: (to, name, receipts) => peers.sendReceipts(to, name, receipts),

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import { Alarm } from '../../core/time/alarm.js';
 import { within } from '../../core/time/waiting.js';
 import { readRouteMark } from './machine/marks.js';
@@ -158,9 +158,16 @@ export class PartRunner {
     if (beganMs >= this.#leaseFromMs) this.#progress = { ...this.#progress, node: self };
     const progress = { ...this.#progress, ...this.#sender.window.progress() };
     this.#isChanged = false;
-    await this.home.saveProgress(progressToBytes(progress));
+    const needed = progress.open[0]?.[0] ?? progress.position;
+    try {
+      await this.home.saveProgress(progressToBytes(progress));
+    } catch (error) {
+      // The queue itself may have filled the disk. Then there is no room for the position until the delivered records are gone.
+      if (readField(error, 'code') === 'disk-full' && this.#isHome()) this.home.log.trim(needed);
+      throw error;
+    }
     if (!this.#isHome()) return;
-    this.home.log.trim(progress.open[0]?.[0] ?? progress.position);
+    this.home.log.trim(needed);
     if (beganMs >= this.#leaseFromMs) this.#leaseUntilMs = beganMs + leaseMs;
     this.#connectOrClose();
     this.#sender.run();

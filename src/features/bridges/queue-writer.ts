@@ -1,4 +1,4 @@
-import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../../core/errors.js';
 import { Pending } from '../../core/pending.js';
 import { sleep } from '../../core/time/waiting.js';
 import type { BridgeParts, QueueRecord, Refusals } from './bridge-parts.js';
@@ -32,6 +32,7 @@ export class QueueWriter {
   readonly #groups: Group[] = [];
   #bytes = 0;
   #writing: Promise<void> | undefined;
+  #clearConcern: (() => void) | undefined;
   #isStopped = false;
 
   constructor(stream: string, parts: BridgeParts) {
@@ -69,6 +70,7 @@ export class QueueWriter {
   /** Gives up what is not stored. */
   stop(): void {
     this.#isStopped = true;
+    this.#clearConcern?.();
   }
 
   async #writeAll(): Promise<void> {
@@ -84,9 +86,22 @@ export class QueueWriter {
       if (error !== undefined) {
         log.warn('the queue of a bridge did not take messages', { bridge, count: refusals.size, error: error.message });
       }
+      this.#showDiskFault(refusals);
       group.done.resolve(refusals);
     }
     this.#writing = undefined;
+  }
+
+  #showDiskFault(refusals: Refusals): void {
+    const { concerns, name } = this.#parts;
+    const fault = [...refusals.values()].find(({ code }) => code === 'disk-full' || code === 'disk-failed');
+    if (fault === undefined || this.#isStopped) return this.#clearConcern?.();
+    this.#clearConcern = concerns.raise({
+      kind: 'stopped',
+      subject: `bridge ${name}, stream ${this.#stream}`,
+      message: `it has refused the last messages: ${withoutCode(fault.message)}`,
+      remedy: 'check the limits of the stream and the disk of its node; the bridge goes on when there is room',
+    });
   }
 
   async #store(records: readonly QueueRecord[]): Promise<Refusals> {

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import type { Unlisten } from '../../core/listeners.js';
@@ -24,6 +24,7 @@ export class RunningBridge {
   readonly #unlisten: Unlisten;
   #file: BridgeFile;
   #following: Promise<unknown> = Promise.resolve();
+  #clearConcern: (() => void) | undefined;
   #isStopped = false;
 
   constructor(file: BridgeFile, deps: BridgeDeps) {
@@ -75,6 +76,7 @@ export class RunningBridge {
     this.#isStopped = true;
     this.#alarm.stop();
     this.#unlisten();
+    this.#clearConcern?.();
     await Promise.all([...this.runners.values()].map((runner) => runner.stop()));
     this.runners.clear();
     this.intake.abandon();
@@ -86,14 +88,20 @@ export class RunningBridge {
   }
 
   async #followAll(): Promise<void> {
-    const { queues, clock, log, name } = this.#parts;
+    const { queues, clock, concerns, log, name } = this.#parts;
     // Queues of a version with more parts are still emptied.
     let length = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;
     while (queues.has(queueName(name, length))) length += 1;
     const made = await Promise.allSettled(Array.from({ length: this.#file.parts }, (_, part) => this.#makeQueue(part)));
     const followed = await Promise.allSettled(Array.from({ length }, (_, part) => this.#followPart(part)));
     const failed = [...made, ...followed].find((result) => result.status === 'rejected');
-    if (failed === undefined || this.#isStopped) return;
+    if (failed === undefined || this.#isStopped) return this.#clearConcern?.();
+    this.#clearConcern = concerns.raise({
+      kind: 'stopped',
+      subject: `bridge ${name}`,
+      message: `it cannot use its queue: ${withoutCode(errorText(failed.reason))}`,
+      remedy: 'check the disks and the nodes with a data folder; the bridge tries again by itself',
+    });
     log.warn('a bridge cannot use its queue, and tries again', { bridge: name, error: failed.reason });
     this.#alarm.set(clock.now() + 2000);
   }

@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import { runRuleText } from '../rules/cluster-rules.js';
+import { BridgeLab } from './bridge-lab.js';
+
+describe('a bridge on a full disk', function () {
+  this.timeout(120_000);
+
+  function concerns(lab: BridgeLab): string[] {
+    return concernsOf(lab.node)
+      .list()
+      .flatMap(({ kind, subject }) => (subject.startsWith('bridge up') ? kind : []));
+  }
+
+  it('says that it refuses messages, and goes on when there is room', async () => {
+    const lab = await new BridgeLab().open();
+    const { faults } = lab.cluster.disk('a');
+    faults.totalBytes = 1;
+    await lab.cluster.pass(6000);
+    lab.publish(1);
+    await lab.cluster.pass(6000);
+    assert.deepEqual(concerns(lab), ['stopped']);
+    faults.totalBytes = soundDisk().totalBytes;
+    await lab.cluster.pass(6000);
+    lab.publish(1);
+    await lab.cluster.until(() => lab.texts.includes('2'));
+    assert.deepEqual(concerns(lab), []);
+  });
+
+  it('says that it has no queue, and makes it when there is room', async () => {
+    const lab = await new BridgeLab().open();
+    const { faults } = lab.cluster.disk('a');
+    faults.totalBytes = 1;
+    await lab.cluster.pass(6000);
+    await lab.apply({}, 'up2');
+    assert.deepEqual(concerns(lab), ['stopped']);
+    faults.totalBytes = soundDisk().totalBytes;
+    await lab.cluster.pass(10_000);
+    assert.deepEqual(concerns(lab), []);
+    lab.publish(1);
+    await lab.cluster.until(() => lab.texts.length === 2);
+  });
+
+  it('frees the space of what it has delivered, although it cannot store its position', async () => {
+    const lab = await new BridgeLab().open({ queue: { bytes: 0x80_0000, when_full: 'refuse' } });
+    const { faults, names } = lab.cluster.disk('a');
+    const { cluster, node, targets } = lab;
+    const servers = targets.map((_, index) => `t${index}`);
+    cluster.network.faults.partition(['a'], servers);
+    for (let count = 0; count < 450; count += 1) {
+      await cluster.settle(node.bridges.send('up', '/plant/1', 'x'.repeat(9000)));
+    }
+    faults.totalBytes = names.usedBytes;
+    await cluster.pass(6000);
+    cluster.network.faults.heal();
+    await cluster.until(() => lab.texts.length >= 450);
+    await cluster.pass(15_000);
+    await cluster.settle(node.bridges.send('up', '/plant/1', 'last'));
+  });
+
+  it('forwards what a rule with state has found meanwhile, when there is room', async () => {
+    const lab = await new BridgeLab().open();
+    const rule = '{ name: pair, from: /in, window: 1s, aggregate: { samples: count }, to: /plant/pair }';
+    await lab.cluster.settle(runRuleText(lab.node, rule));
+    await lab.cluster.pass(2000);
+    const { faults } = lab.cluster.disk('a');
+    faults.totalBytes = 1;
+    lab.node.bus.publish('/in', 1);
+    await lab.cluster.pass(40_000);
+    assert.equal(lab.texts.length, 0);
+    faults.totalBytes = soundDisk().totalBytes;
+    await lab.cluster.until(() => lab.texts.length === 1);
+  });
+});

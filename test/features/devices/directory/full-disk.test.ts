@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict';
+import { soundDisk } from '../../../../src/io/storage/sim/sim-disk.js';
+import { startFleet, watchStates } from './fleet-fixture.js';
+
+describe('the directory of devices on full disks', () => {
+  it('reports what has happened meanwhile when there is room', async () => {
+    const { fleet, cluster, node, devices } = await startFleet({ options: { data: 'data' } });
+    const setDisks = (totalBytes: number): void => {
+      for (const name of cluster.running) cluster.disk(name).faults.totalBytes = totalBytes;
+    };
+    const seen = watchStates(node);
+    const leaving = fleet.connect('n2', 'p/a').subscribe();
+    await cluster.pass(2000);
+    setDisks(1);
+    leaving.close('left');
+    fleet.connect('n3', 'p/b').subscribe();
+    await cluster.pass(40_000);
+    setDisks(soundDisk().totalBytes);
+    await cluster.pass(20_000);
+    assert.deepEqual(seen.toSorted(), ['p/a offline left', 'p/a online', 'p/b online']);
+    assert.equal((await cluster.settle(devices.get('p/b'))).state, 'online');
+  }).timeout(120_000);
+});
