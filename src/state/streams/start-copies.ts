@@ -44,6 +44,7 @@ const copyContract = defineService('scalebus.stream-copies', {
     endRecording: call<RecordingEnd>(),
     read: call<RangeRequest, HeldRecords>(),
     check: call<RangeRequest, CheckedRange>(),
+    tryDisk: call<StreamIdentity>(),
     drop: call<StreamIdentity>(),
   },
 });
@@ -67,6 +68,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
       endRecording: (end) => client.endRecording(end, options),
       read: (request) => client.read(request, options),
       check: (request) => client.check(request, options),
+      tryDisk: (identity) => client.tryDisk(identity, options),
       drop: (identity) => client.drop(identity, options),
     };
   };
@@ -89,6 +91,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
     endRecording: (end) => copies.endRecording(end),
     read: (request) => copies.read(request),
     check: (request) => copies.check(request),
+    tryDisk: (identity) => copies.tryDisk(identity),
     drop: (identity) => copies.drop(identity),
   };
   rpc.register(copyContract, handlers, { id: 'node' });

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
+import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -152,6 +153,16 @@ describe('the holders of a stream with copies', () => {
       assert.deepEqual(await read('b'), [...orders, 'later']);
     });
 
+    it('enter a strict stream again that is running', async () => {
+      await begin({ strict: true });
+      await cluster.settle(cluster.node('a').registry.delete('/streams/jobs'));
+      await cluster.pass(12_000);
+      await start('c');
+      cluster.kill('a', 'reset');
+      await cluster.pass(15_000);
+      assert.equal((await append('b', 'later')).sequence, 6);
+    });
+
     it('go on with one holder after the command that the concern names', async () => {
       await restartWithout(['a']);
       await start('a', 'b');
@@ -227,6 +238,44 @@ describe('the holders of a stream with copies', () => {
     await stop('a');
     await cluster.pass(1000);
     assert.equal((await info('b')).first, 1);
+  });
+
+  for (const fault of [{ totalBytes: 1 }, { delayMaxMs: 3_600_000 }]) {
+    for (const strict of [false, true]) {
+      it(`leave a home whose disk has ${JSON.stringify(fault)}, with strict: ${strict}`, async () => {
+        await begin({ copies: 2, strict });
+        if (strict) await start('c');
+        Object.assign(cluster.disk('a').faults, fault);
+        const appendOnce = () => use('b', (stream) => stream.append('later', { id: 'later' }));
+        // The first try may fail or go on at the new home.
+        await Promise.allSettled([appendOnce()]);
+        await cluster.pass(2000);
+        assert.equal((await appendOnce()).copies, strict ? 2 : 1);
+        assert.deepEqual([(await info('b')).home, await read('b')], ['b', [...orders, 'later']]);
+        cluster.kill('a', 'reset');
+      });
+    }
+  }
+
+  it('use the disk of the old home again when it has room', async () => {
+    await begin({ strict: true });
+    cluster.disk('a').faults.totalBytes = 1;
+    await assert.rejects(append('b', 'refused'), { code: 'disk-full' });
+    await cluster.pass(20_000);
+    Object.assign(cluster.disk('a').faults, soundDisk());
+    await cluster.pass(10_000);
+    assert.deepEqual(await append('b', 'later'), { sequence: 6, repeated: false, copies: 2 });
+    assert.equal((await info('a')).home, 'b');
+  });
+
+  it('stay readable at the home when both disks are full', async () => {
+    await begin({ strict: true });
+    for (const name of ['a', 'b']) cluster.disk(name).faults.totalBytes = 1;
+    await cluster.pass(10_000);
+    await assert.rejects(append('b', 'refused'), { code: 'disk-full' });
+    await cluster.pass(2000);
+    assert.deepEqual([(await info('b')).home, await read('b')], ['a', orders]);
+    for (const name of ['a', 'b']) cluster.kill(name, 'reset');
   });
 
   for (const retention of [{ events: 2 }, { untilAcknowledged: true }]) {

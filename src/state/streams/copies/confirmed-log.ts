@@ -1,128 +1,47 @@
 import { readField } from '../../../core/errors.js';
-import type { RecordChoice } from '../../../io/storage/machine/remove-records.js';
-import type {
-  CleanedRecords,
-  Durability,
-  Log,
-  LogBatch,
-  LogHold,
-  LogLoss,
-  LogReader,
-  LogRecord,
-  NewBatch,
-} from '../../../io/storage/log.js';
+import type { Durability, LogBatch, LogReader } from '../../../io/storage/log.js';
 import type { Confirmations } from './confirmations.js';
+import type { DiskTrouble } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
-import type { Repairs } from './repairs.js';
+import { OwnLog } from './own-log.js';
 
 /** The log of a home with a copy. A record counts as stored, and readers see it, only when it is confirmed. */
-export class ConfirmedLog implements Log {
-  /** The id of the stream, which is the same on every home. */
-  readonly id: string;
+export class ConfirmedLog extends OwnLog {
   /** The log takes no more records until it is opened again. */
   hasFailed = false;
-  readonly #held: HeldStream;
-  readonly #log: Log;
-  readonly #repairs: Repairs;
+  readonly #trouble: DiskTrouble;
   readonly #confirmations: Confirmations;
   #turn: { readonly local: Promise<void>; readonly confirmed: Promise<void> } | undefined;
 
-  constructor(held: HeldStream, confirmations: Confirmations) {
-    this.id = held.row.id;
-    this.#held = held;
-    this.#log = held.log;
-    this.#repairs = held.repairs;
+  constructor(held: HeldStream, confirmations: Confirmations, trouble: DiskTrouble) {
+    super(held, trouble);
+    this.#trouble = trouble;
     this.#confirmations = confirmations;
   }
 
-  get end(): number {
+  override get end(): number {
     return Math.max(this.first, this.#confirmations.next);
   }
 
-  get name(): string {
-    return this.#log.name;
-  }
-
-  get life(): number {
-    return this.#log.life;
-  }
-
-  get first(): number {
-    return this.#log.first;
-  }
-
-  get next(): number {
-    return this.#log.next;
-  }
-
-  get bytes(): number {
-    return this.#log.bytes;
-  }
-
-  get loss(): LogLoss | undefined {
-    return this.#log.loss;
-  }
-
-  stored(durability?: Durability): Promise<void> {
-    const local = this.#log.stored(durability === 'synced' ? durability : undefined);
+  override stored(durability?: Durability): Promise<void> {
+    const local = super.stored(durability === 'synced' ? durability : undefined);
     if (this.#turn?.local !== local) this.#turn = { local, confirmed: this.#confirm(local) };
     return this.#turn.confirmed;
   }
 
-  read(from: number): LogReader {
-    return new ConfirmedReader(this.#repairs.read(from), this.#confirmations);
-  }
-
-  trim(before: number): void {
-    this.#log.trim(Math.min(before, this.end));
-    this.#held.released = Math.max(this.#held.released, Math.min(before, this.first));
-  }
-
-  async clean(from: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {
-    return this.#log.clean?.(from, isNeeded);
-  }
-
-  append(record: LogRecord): number {
-    return this.#log.append(record);
-  }
-
-  appendBatch(batch: NewBatch): number {
-    return this.#log.appendBatch(batch);
-  }
-
-  ready(): Promise<void> {
-    return this.#log.ready();
-  }
-
-  bytesFrom(sequence: number): number {
-    return this.#log.bytesFrom(sequence);
-  }
-
-  findTime(wallMs: number): Promise<number> {
-    return this.#log.findTime(wallMs);
-  }
-
-  hold(from: number): LogHold {
-    return this.#log.hold(from);
-  }
-
-  cutEnd(from: number): Promise<void> {
-    return this.#log.cutEnd(from);
-  }
-
-  close(): Promise<void> {
-    return this.#log.close();
+  override read(from: number): LogReader {
+    return new ConfirmedReader(super.read(from), this.#confirmations);
   }
 
   async #confirm(local: Promise<void>): Promise<void> {
     try {
-      await local;
+      await this.#trouble.watch(local);
     } catch (error) {
       this.hasFailed ||= readField(error, 'code') === 'disk-failed';
       throw error;
     }
     if (this.#turn?.local === local) this.#turn = undefined;
-    await this.#confirmations.wait(this.#log.end, 0);
+    await this.#confirmations.wait(super.end, 0);
   }
 }
 

@@ -1,6 +1,7 @@
 import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.js';
 import type { StreamState } from '../stream-context.js';
 import type { Confirmations } from './confirmations.js';
+import type { DiskTrouble } from './disk-trouble.js';
 
 /** All consumers and positions of a stream. */
 export function readStreamState(store: StateStore, stream: string): readonly StateChange[] {
@@ -15,9 +16,11 @@ export class ConfirmedState implements StreamState {
   revision = 0;
   readonly #store: StateStore;
   readonly #confirmations: Confirmations;
+  readonly #trouble: DiskTrouble;
   readonly #changes = new Map<string, StateChange>();
 
-  constructor(store: StateStore, confirmations: Confirmations) {
+  constructor(store: StateStore, confirmations: Confirmations, trouble: DiskTrouble) {
+    this.#trouble = trouble;
     this.#store = store;
     this.#confirmations = confirmations;
   }
@@ -38,7 +41,7 @@ export class ConfirmedState implements StreamState {
   }
 
   async stored(): Promise<void> {
-    await Promise.all([this.#store.stored(), this.#confirmations.wait(0, this.revision)]);
+    await Promise.all([this.#trouble.watch(this.#store.stored()), this.#confirmations.wait(0, this.revision)]);
   }
 
   /** Returns the newest change of each key since the last call. */
@@ -52,7 +55,12 @@ export class ConfirmedState implements StreamState {
     this.revision += 1;
     // The tables belong to the next home now. `stored` rejects.
     if (this.#confirmations.isEnded) return;
-    this.#store.write([change]);
+    try {
+      this.#store.write([change]);
+    } catch (error) {
+      this.#trouble.note(error);
+      throw error;
+    }
     this.#changes.set(`${change.table} ${change.key}`, change);
   }
 }

@@ -9,18 +9,22 @@ import { ConfirmedState } from './confirmed-state.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type { MergeOffer } from './copy-peer.js';
 import { CopySender } from './copy-sender.js';
+import { DiskTrouble } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
+import { OwnLog } from './own-log.js';
 import { handOverRecording, type Standby } from './recording-handover.js';
 import { StreamMerger } from './stream-merger.js';
 import type { StrictEntry } from './strict-entry.js';
 
 /** How long a merger stays in memory after its last use. */
 const mergerIdleMs = 60_000;
+/** How often the home of a strict stream asks whether the registry still knows it. */
+const entryCheckMs = 10_000;
 
 /** Runs a stream with copies while this node is its home: finds a node for the copy, keeps it complete, and confirms records. */
 export class CopiedHome {
   readonly confirmations: Confirmations;
-  /** The registry names another home. */
+  /** The registry names another home, or it is a new one. */
   isReplaced = false;
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
@@ -28,6 +32,7 @@ export class CopiedHome {
   /** The term with which this node took over. */
   readonly #firstTerm: Term;
   readonly #state: ConfirmedState;
+  readonly #trouble: DiskTrouble;
   /** Nodes that could not keep the copy. They are asked again after all others. */
   readonly #failed = new Set<string>();
   /** Set while the copy is complete. */
@@ -40,6 +45,10 @@ export class CopiedHome {
   #hosted: HostedStream | undefined;
   #merger: StreamMerger | undefined;
   #mergedAt = 0;
+  #entryCheckedAt: number;
+  #isTryingCopy = false;
+  /** This copy could store a change while the disk here was full or hanging. */
+  #betterCopy: CopySender | undefined;
 
   constructor(held: HeldStream, term: Term, strict: StrictEntry | undefined, parts: CopyParts) {
     this.#held = held;
@@ -47,7 +56,9 @@ export class CopiedHome {
     this.#strict = strict;
     this.#parts = parts;
     this.confirmations = new Confirmations(held.row.stream, parts.clock, () => this.#wake());
-    this.#state = new ConfirmedState(parts.store, this.confirmations);
+    this.#trouble = new DiskTrouble(parts.clock);
+    this.#state = new ConfirmedState(parts.store, this.confirmations, this.#trouble);
+    this.#entryCheckedAt = parts.clock.now();
   }
 
   /** The node that has every confirmed record too. */
@@ -55,19 +66,19 @@ export class CopiedHome {
     return this.#sender?.node.name;
   }
 
-  /** The disk here has failed, and the copy can go on. */
+  /** The disk here has failed, is full or hangs, and the copy can go on. */
   get mustHandOver(): boolean {
-    return this.#log?.hasFailed === true && this.#sender !== undefined;
+    return this.#sender !== undefined && (this.#log?.hasFailed === true || this.#sender === this.#betterCopy);
   }
 
   /** Serves the stream at once. Receipts and readers wait for the first confirmation. */
   async start(standby: Standby | undefined): Promise<void> {
-    const { row, log } = this.#held;
+    const { row } = this.#held;
     const { confirmations } = this;
-    this.#log = new ConfirmedLog(this.#held, confirmations);
+    this.#log = new ConfirmedLog(this.#held, confirmations, this.#trouble);
     this.#hosted = await this.#parts.local.host(row.stream, row.definition, {
       log: this.#log,
-      ownLog: log,
+      ownLog: new OwnLog(this.#held, this.#trouble),
       state: this.#state,
       copies: () => confirmations.copies,
       copy: () => this.copy,
@@ -83,6 +94,8 @@ export class CopiedHome {
     this.#isResting = false;
     if (this.#sender !== undefined && !this.#isPresent(this.#sender.node)) this.#loseCopy(undefined);
     if (this.#parts.clock.now() - this.#mergedAt > mergerIdleMs) this.#useMerger(undefined);
+    if (this.#trouble.isBlocked && !this.#isTryingCopy) void this.#tryCopy();
+    if (this.#parts.clock.now() - this.#entryCheckedAt > entryCheckMs) void this.#checkEntry();
     this.#wake();
   }
 
@@ -139,6 +152,33 @@ export class CopiedHome {
     // other node may take these records for unconfirmed.
     if (this.#sender !== undefined) await this.confirmations.wait(log.end, 0);
     else await this.#beginTerm(undefined);
+  }
+
+  /** If the copy has no room either, the stream stays: without a home, nobody could read it. */
+  async #tryCopy(): Promise<void> {
+    const sender = this.#sender;
+    const { stream, id } = this.#held.row;
+    this.#isTryingCopy = true;
+    try {
+      if (sender !== undefined) await this.#parts.peer(sender.node.name).tryDisk({ stream, id });
+      // After a pause of this process, the disk only seemed to hang.
+      if (this.#trouble.isBlocked) this.#betterCopy = sender;
+    } catch (error) {
+      this.#parts.logger.debug('a stream cannot move to its copy', { stream, error });
+    }
+    this.#trouble.forget();
+    this.#isTryingCopy = false;
+  }
+
+  /** A new registry must learn of the stream while both holders are there. After a failure, one alone could not enter it. */
+  async #checkEntry(): Promise<void> {
+    this.#entryCheckedAt = this.#parts.clock.now();
+    if (this.#strict === undefined || this.#sender === undefined) return;
+    try {
+      if (await this.#strict.isReplaced(this.#firstTerm.id)) this.isReplaced = true;
+    } catch (error) {
+      this.#parts.logger.debug('the registry did not answer for a stream', { stream: this.#held.row.stream, error });
+    }
   }
 
   #useMerger(merger: StreamMerger | undefined): void {

@@ -143,6 +143,10 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return this.#find(request.stream, request.id).check(request);
   }
 
+  async tryDisk({ stream, id }: StreamIdentity): Promise<void> {
+    await this.#find(stream, id).tryDisk();
+  }
+
   async drop({ stream, id }: StreamIdentity): Promise<void> {
     const holder = this.#holders.get(stream);
     this.#forget(stream, id);

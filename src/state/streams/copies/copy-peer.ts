@@ -123,6 +123,8 @@ export interface CopyPeer {
   read(request: RangeRequest): Promise<HeldRecords>;
   /** The node reads the beginning of a range, and repairs what it can. */
   check(request: RangeRequest): Promise<CheckedRange>;
+  /** Resolves if the copy can store a change now. Nodes of earlier releases reject it. */
+  tryDisk(identity: StreamIdentity): Promise<void>;
   /** The stream was removed. */
   drop(identity: StreamIdentity): Promise<void>;
 }

@@ -58,6 +58,8 @@ export class StreamHolder {
   #waitsUntilMs: number;
   /** This node gave up being the home, and has stored nothing since. The copy must not wait for it. */
   #hasDiskFailed = false;
+  /** The disk has not closed the log since then, and no step runs before it does. */
+  #isHanging = false;
   #isLooking = false;
   #isEnded = false;
   #lastFault = '';
@@ -138,6 +140,9 @@ export class StreamHolder {
 
   /** See `CopyPeer.open`. */
   follow({ home, session, ...facts }: CopyRequest): Promise<CopyStart> {
+    if (this.#isHanging) {
+      return Promise.reject(new ClusterError('disk-failed', `the disk of node ${this.#parts.self} hangs`));
+    }
     return this.#step(async () => {
       const place = this.#parts.directory.find(facts.stream);
       if (place?.home !== home || this.#isOlderThan(place)) throw this.#refusal();
@@ -170,6 +175,11 @@ export class StreamHolder {
       const isComplete = last?.copy === this.#parts.self && last.first <= this.#held.log.next;
       this.#waitsUntilMs = isComplete ? 0 : this.#parts.clock.now() + partnerWaitMs;
     });
+  }
+
+  /** See `CopyPeer.tryDisk`. */
+  tryDisk(): Promise<void> {
+    return this.#step(() => this.#held.save({}));
   }
 
   /** See `CopyPeer.standBy`. */
@@ -324,12 +334,18 @@ export class StreamHolder {
     if (this.#home === undefined) return;
     this.#hasDiskFailed = this.#home.mustHandOver;
     if (this.#hasDiskFailed) {
-      const text = 'the disk has failed, so a stream moves to its copy: check the disk, and restart this node';
+      const text =
+        'the disk is full, hangs or has failed, so a stream moves to its copy: check the disk, and restart this node if it has failed';
       this.#parts.logger.error(text, { stream: this.row.stream });
     }
     this.#leave(new ClusterError('unavailable', `stream ${this.row.stream} has changed its home`));
     this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
-    await this.#held.reopen();
+    this.#isHanging = this.#hasDiskFailed;
+    try {
+      await this.#held.reopen();
+    } finally {
+      this.#isHanging = false;
+    }
   }
 
   #leave(error: ClusterError): void {

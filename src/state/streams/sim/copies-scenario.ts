@@ -9,7 +9,7 @@ import { ChaosRun } from '../../../testing/chaos-run.js';
 
 /**
  * Three nodes and an edge write to a stream with copies, and faults come while records are on their way. Seeds take turns between three kinds of
- * runs. `single`: one node at a time is lost with its disk. `merging` and `strict`: faults overlap, partitions included.
+ * runs. `single`: one node at a time is lost with its disk, and at last one holder has a wrong bit. `merging` and `strict`: faults overlap, partitions included.
  */
 export const copiesScenario: SimScenario = {
   name: 'copies',
@@ -33,7 +33,11 @@ class CopiesRun {
 
   constructor(seed: number) {
     this.#kind = kinds[seed % kinds.length] ?? 'single';
-    this.#run = new ChaosRun(seed, [...names, 'edge'], ['refused', 'takeOvers', 'merges', 'takenBack', 'lostDisks']);
+    this.#run = new ChaosRun(
+      seed,
+      [...names, 'edge'],
+      ['refused', 'takeOvers', 'merges', 'takenBack', 'lostDisks', 'wrongBits'],
+    );
     this.#registry = new MemoryRegistry(this.#run.cluster.network.machine('registry').clock);
   }
 
@@ -44,6 +48,7 @@ class CopiesRun {
       else for (let step = 0; step < 6; step += 1) await this.#disturb();
       await this.#repair();
       await this.#until(() => this.#judge());
+      if (this.#kind === 'single') await this.#flipBit();
       await this.#run.stopAll();
     } catch (error) {
       this.#run.faults.push(`${this.#kind}: ${String(error)}`);
@@ -103,6 +108,28 @@ class CopiesRun {
     await this.#load();
     await cluster.pass(random.below(3000));
     await this.#repair();
+  }
+
+  /** One holder has a wrong bit, and the other one is away until a third node has a copy. */
+  async #flipBit(): Promise<void> {
+    const { cluster, random } = this.#run;
+    const { home, copy = home } = await cluster.settle(this.#info());
+    const [damaged, intact] = random.below(2) === 0 ? [home, copy] : [copy, home];
+    const disk = cluster.disk(damaged).names;
+    const [path = ''] = disk.filePaths.filter((one) => /jobs.*\.segment$/.test(one)).toSorted();
+    const file = disk.file(path);
+    const [byte, at] = [new Uint8Array(1), random.below(file.size)];
+    file.read(byte, at);
+    file.write(
+      byte.map((bits) => bits ^ 1),
+      at,
+    );
+    file.makeSafe(file.takeDirty());
+    this.#run.count('wrongBits');
+    await cluster.settle(cluster.stop(intact));
+    await cluster.pass(3000);
+    await this.#repair();
+    await this.#until(() => this.#judge());
   }
 
   async #disturb(): Promise<void> {

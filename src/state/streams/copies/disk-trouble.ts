@@ -1,0 +1,46 @@
+import type { Clock } from '../../../core/clock.js';
+import { readField } from '../../../core/errors.js';
+
+/** A disk that has not answered after this time counts as hanging. */
+const hangMs = 6000;
+
+/** Notices when the disk of a home is full or hangs. */
+export class DiskTrouble {
+  readonly #clock: Clock;
+  /** When each running wait for the disk began, the oldest first. */
+  readonly #waits = new Set<{ readonly sinceMs: number }>();
+  #wasFull = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** True if the disk hangs, or if it was full since the last `forget`. */
+  get isBlocked(): boolean {
+    const [oldest] = this.#waits;
+    return this.#wasFull || (oldest !== undefined && this.#clock.now() - oldest.sinceMs >= hangMs);
+  }
+
+  forget(): void {
+    this.#wasFull = false;
+  }
+
+  /** Takes note of an error of a write. */
+  note(error: unknown): void {
+    this.#wasFull ||= readField(error, 'code') === 'disk-full';
+  }
+
+  /** Settles like the work of the disk that it is given. */
+  async watch<T>(work: Promise<T>): Promise<T> {
+    const wait = { sinceMs: this.#clock.now() };
+    this.#waits.add(wait);
+    try {
+      return await work;
+    } catch (error) {
+      this.note(error);
+      throw error;
+    } finally {
+      this.#waits.delete(wait);
+    }
+  }
+}

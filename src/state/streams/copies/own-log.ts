@@ -1,0 +1,128 @@
+import type { RecordChoice } from '../../../io/storage/machine/remove-records.js';
+import type {
+  CleanedRecords,
+  Durability,
+  Log,
+  LogHold,
+  LogLoss,
+  LogReader,
+  LogRecord,
+  NewBatch,
+} from '../../../io/storage/log.js';
+import type { DiskTrouble } from './disk-trouble.js';
+import type { HeldStream } from './held-stream.js';
+import type { Repairs } from './repairs.js';
+
+/** The log of a home as this node alone has it. Its readers get repairs in place of damage, and the trouble of its disk is noticed. */
+export class OwnLog implements Log {
+  /** The id of the stream, which is the same on every home. */
+  readonly id: string;
+  readonly #held: HeldStream;
+  readonly #log: Log;
+  readonly #repairs: Repairs;
+  readonly #trouble: DiskTrouble;
+
+  constructor(held: HeldStream, trouble: DiskTrouble) {
+    this.id = held.row.id;
+    this.#held = held;
+    this.#log = held.log;
+    this.#repairs = held.repairs;
+    this.#trouble = trouble;
+  }
+
+  get end(): number {
+    return this.#log.end;
+  }
+
+  get name(): string {
+    return this.#log.name;
+  }
+
+  get life(): number {
+    return this.#log.life;
+  }
+
+  get first(): number {
+    return this.#log.first;
+  }
+
+  get next(): number {
+    return this.#log.next;
+  }
+
+  get bytes(): number {
+    return this.#log.bytes;
+  }
+
+  get loss(): LogLoss | undefined {
+    return this.#log.loss;
+  }
+
+  stored(durability?: Durability): Promise<void> {
+    return this.#log.stored(durability);
+  }
+
+  read(from: number): LogReader {
+    const reader = this.#repairs.read(from);
+    return {
+      get position(): number {
+        return reader.position;
+      },
+      // At the end, a reader waits for records and not for the disk.
+      next: (maxBytes) =>
+        reader.position < this.#log.end ? this.#trouble.watch(reader.next(maxBytes)) : reader.next(maxBytes),
+      close: () => reader.close(),
+    };
+  }
+
+  trim(before: number): void {
+    this.#log.trim(Math.min(before, this.end));
+    this.#held.released = Math.max(this.#held.released, Math.min(before, this.first));
+  }
+
+  async clean(from: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {
+    return this.#log.clean?.(from, isNeeded);
+  }
+
+  append(record: LogRecord): number {
+    try {
+      return this.#log.append(record);
+    } catch (error) {
+      this.#trouble.note(error);
+      throw error;
+    }
+  }
+
+  appendBatch(batch: NewBatch): number {
+    try {
+      return this.#log.appendBatch(batch);
+    } catch (error) {
+      this.#trouble.note(error);
+      throw error;
+    }
+  }
+
+  ready(): Promise<void> {
+    return this.#log.ready();
+  }
+
+  bytesFrom(sequence: number): number {
+    return this.#log.bytesFrom(sequence);
+  }
+
+  findTime(wallMs: number): Promise<number> {
+    return this.#log.findTime(wallMs);
+  }
+
+  hold(from: number): LogHold {
+    return this.#log.hold(from);
+  }
+
+  cutEnd(from: number): Promise<void> {
+    return this.#log.cutEnd(from);
+  }
+
+  close(): Promise<void> {
+    return this.#log.close();
+  }
+}
