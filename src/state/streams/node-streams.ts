@@ -3,7 +3,7 @@ import { ClusterError, readField } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import { waitFor } from '../../core/time/waiting.js';
+import { endsInTime, waitFor } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { EventStream, LaterOptions, StreamDefinition, StreamSettings, StreamInfo, Streams } from './api.js';
 import { checkAppendOptions } from './append-options.js';
@@ -25,6 +25,8 @@ export interface NodeStreamsParts extends Pick<NodeStreamParts, 'bus' | 'concern
   readonly local: LocalStreams | undefined;
   /** The streams of another node; `undefined` while it has no link. */
   readonly findHost: (node: string) => StreamHost | undefined;
+  /** The nodes that serve streams, also those that are still opening theirs. */
+  readonly servers?: () => readonly string[];
   /** Rejects when a stream would collect its own records. */
   readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
   readonly codec: Codec;
@@ -42,6 +44,8 @@ export interface Collector {
 
 /** How long a new home waits until every peer knows of it. A peer that is slower learns it later. */
 const claimWaitMs = 2000;
+/** How long `open` waits for nodes that may have a stream that this node does not know. */
+const answerWaitMs = 2000;
 
 /** The streams of the cluster, as a program on this node uses them. */
 export class NodeStreams implements Streams {
@@ -144,7 +148,12 @@ export class NodeStreams implements Streams {
   async open(name: string): Promise<EventStream> {
     checkStreamName('the name of a stream', name);
     await this.#forgetRemoved(name);
-    if (this.#parts.directory.find(name) !== undefined) return this.#use(name);
+    const { directory } = this.#parts;
+    const holder = directory.find(name) === undefined ? await this.#findUnlistedHolder(name) : undefined;
+    if (directory.find(name) !== undefined) return this.#use(name);
+    if (holder !== undefined) {
+      throw new ClusterError('unavailable', `node ${holder} may have stream ${name}, but does not serve it now`);
+    }
     throw new ClusterError('not-found', `no node defined a stream ${name}; streams are listed by list()`);
   }
 
@@ -238,6 +247,18 @@ export class NodeStreams implements Streams {
     const others = place.term === undefined ? [] : directory.dataNodes();
     const answers = await Promise.all(others.map((node) => this.#askFor(name, node.name)));
     if (!answers.includes('may-have-it')) directory.forgetHome(name);
+  }
+
+  /** A node that is starting, or a copy without a home, has a stream that no row names. A silent node counts as away. */
+  async #findUnlistedHolder(name: string): Promise<string | undefined> {
+    const { self, servers, findHost, clock } = this.#parts;
+    const nodes = (servers?.() ?? []).filter((node) => node !== self && findHost(node) !== undefined);
+    const holders: string[] = [];
+    const asking = nodes.map(async (node) => {
+      if ((await this.#askFor(name, node)) === 'may-have-it') holders.push(node);
+    });
+    await endsInTime(clock, answerWaitMs, Promise.all(asking));
+    return holders[0];
   }
 
   /** `remembers`: the node has no records of the stream, and may have missed its removal too. */

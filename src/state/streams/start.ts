@@ -108,6 +108,7 @@ function createStreams(
   };
   const checkSources: StreamsExtension['checkSources'] = (...input) => extension.checkSources(...input);
   const decoder = new LayoutDecoder(codec, options.codeGeneration && canGenerate());
-  const streams = new NodeStreams({ ...shared, decoder, local, findHost, checkSources });
+  const servers = (): readonly string[] => rpc.instances(streamContract.name).map(({ node }) => node);
+  const streams = new NodeStreams({ ...shared, decoder, local, findHost, servers, checkSources });
   return streams;
 }

@@ -70,6 +70,26 @@ describe('streams with faults that pass', () => {
     await cluster.until(() => handled.length === 1);
   });
 
+  it('does not tell a new node that there is no stream while its home opens its files', async () => {
+    await begin(['b', 'a']);
+    await cluster.settle(cluster.stop('b'));
+    await cluster.settle(cluster.stop('a'));
+    await cluster.settle(cluster.start('b'));
+    cluster.disk('a').faults.delayMaxMs = 1000;
+    const starting = cluster.start('a', data);
+    const { rpc, streams } = cluster.node('b');
+    await cluster.until(() => rpc.instances('scalebus.streams').length > 0);
+    const answer = streams.open('orders').then(
+      () => 'found',
+      (error: ClusterError) => error.code,
+    );
+    assert.match(await cluster.settle(answer), /^(found|unavailable)$/);
+    await cluster.settle(starting);
+    cluster.disk('a').faults.delayMaxMs = 2;
+    await cluster.pass(1000);
+    assert.equal((await failureOf(streams.open('other'))).code, 'not-found');
+  });
+
   it('forgets a stream that was removed while this node was away', async () => {
     await begin(['a', 'b', 'c', 'd']);
     await cluster.settle(cluster.node('a').streams.define('copied', { copies: 2 }));
