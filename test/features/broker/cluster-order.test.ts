@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
-import { connect, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
+import { connect, cutOff, heal, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
 
 function slowDown({ cluster }: SimBrokers, from: string, to: string, delayMs: number): void {
   cluster.network.faults.setEdge(from, to, { delayMinMs: delayMs, delayMaxMs: delayMs });
@@ -99,6 +99,34 @@ describe('a will in a cluster', function wills() {
       assert.deepEqual([lastValues(watcher), await readRetained(brokers, 'c')], [online, online]);
     });
   }
+
+  it('is not overtaken at QoS 0 while it waits in the queue of a clean session', async () => {
+    const brokers = await startBrokers();
+    const properties = { receiveMaximum: 1 };
+    const watcher = await connect(brokers, 'c', { clientId: 'watcher', clean: true, filters: ['state/#'], properties });
+    await connect(brokers, 'a', deviceOf('plug', 'state/plug'));
+    const busy = await connect(brokers, 'c', { clientId: 'busy', clean: true });
+    slowDown(brokers, 'c', 'clients', 50);
+    for (const number of numbers(10)) busy.publish('state/other', number, 1);
+    const device = await connect(brokers, 'b', { clientId: 'plug', clean: true });
+    device.publish('state/plug', 'online', 0, { retain: true });
+    await brokers.cluster.pass(2000);
+    const got = watcher.messages.filter(({ topic }) => topic === 'state/plug').map(({ payload }) => payload.toString());
+    assert.deepEqual(got, ['offline', 'online']);
+  });
+
+  it('of an earlier connection in the other half of a partition makes the device announce itself again', async () => {
+    const brokers = await startBrokers({ slots: 32 });
+    const options = deviceOf(keyOf(brokers, 'a', 'plug', 'b'), 'state/plug');
+    await comeOnline(brokers, 'a', options);
+    await brokers.cluster.pass(100);
+    await cutOff(brokers, 'a');
+    const device = await comeOnline(brokers, 'a', options);
+    await heal(brokers);
+    assert.equal(device.state, 'away');
+    await comeOnline(brokers, 'a', options);
+    assert.deepEqual(await readRetained(brokers, 'c'), ['online']);
+  });
 
   it('follows the end of the old connection, so offline is published before online', async () => {
     const brokers = await startBrokers({ slots: 32 });

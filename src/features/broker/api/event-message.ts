@@ -72,13 +72,14 @@ function isWithinLimits(headers: Readonly<Record<string, string>>): boolean {
 export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs): Message {
   const { headers, value } = event;
   const qos = textToQos(headers['mqtt-qos']);
+  const retain = headers['mqtt-retain'] === '1';
   const expiry = Number(headers['mqtt-expiry-ms'] ?? Number.NaN);
   return new Message({
     topic,
-    // Nobody keeps a message at QoS 0, so its bytes need no copy.
-    payload: qos === 0 && value instanceof Uint8Array ? value : valueToPayload(value),
+    // Nobody keeps a message at QoS 0 without the retain flag, so its bytes need no copy.
+    payload: qos === 0 && !retain && value instanceof Uint8Array ? value : valueToPayload(value),
     qos,
-    retain: headers['mqtt-retain'] === '1',
+    retain,
     properties: hasProperties(headers) ? headersToProperties(headers) : undefined,
     expiresAt: expiry >= 0 ? after(now, Math.min(expiry, expiryMaxMs)) : undefined,
     publisher: headers['mqtt-publisher'] ?? '',

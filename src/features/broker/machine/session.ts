@@ -1,5 +1,6 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 import type { Delivery } from './delivery.js';
+import { HeldChanges } from './held-changes.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
 
 /** A subscription of a session. */
@@ -107,6 +108,7 @@ export class Session {
   #again: Delivery[] = [];
   /** QoS 2 messages of the client between PUBLISH and PUBREL. */
   #incoming: Set<number> | undefined;
+  #held: HeldChanges | undefined;
   #lastId = 0;
   #unacknowledged = 0;
   #link: SessionLink | undefined;
@@ -156,6 +158,7 @@ export class Session {
   deliver(delivery: Delivery, now: MonotonicMs): void {
     const link = this.#link;
     if (delivery.qos === 0) {
+      if (delivery.message.retain && this.#held?.hold(delivery) === true) return;
       if (link === undefined) this.#keeper.onDropped(this, delivery, 'not-connected');
       else if (link.isFull) this.#keeper.onDropped(this, delivery, 'not-reading');
       else if (!link.publish(delivery, false)) this.#keeper.onDropped(this, delivery, 'too-large');
@@ -174,7 +177,10 @@ export class Session {
       const next = this.#shift();
       if (next === undefined) return;
       if (next.message.isExpired(now)) this.#drop(next, 'expired');
-      else this.#send(next, link);
+      else {
+        this.#send(next, link);
+        this.#sendHeld(next);
+      }
     }
   }
 
@@ -374,6 +380,11 @@ export class Session {
     }
     this.#queue.push(delivery);
     this.#queueBytes += size;
+    // Messages at QoS 0 do not pass a stored session, and a shared message may go to another member.
+    if (delivery.message.retain && delivery.stored === undefined && delivery.shared === undefined) {
+      this.#held ??= new HeldChanges((replaced) => this.#keeper.onDropped(this, replaced, 'not-reading'));
+      this.#held.onQueued(delivery);
+    }
     this.#keeper.onDelivery(this, delivery);
   }
 
@@ -396,6 +407,14 @@ export class Session {
   #drop(delivery: Delivery, why: DropReason): void {
     this.#keeper.onEnded(this, delivery);
     this.#keeper.onDropped(this, delivery, why);
+    this.#sendHeld(delivery);
+  }
+
+  /** Also on a full connection: it adds one message to each one that was queued. */
+  #sendHeld(queued: Delivery): void {
+    const held = this.#held?.release(queued);
+    if (held === undefined || this.#link?.publish(held, false) === true) return;
+    this.#keeper.onDropped(this, held, this.#link === undefined ? 'not-connected' : 'too-large');
   }
 }
 

@@ -2,6 +2,7 @@ import { after } from '../../../core/clock.js';
 import { findRandom, type Random } from '../../../core/random.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
+import { OrderClients } from './order-clients.js';
 import { findDeliveryFaults, type SentMessage } from './sessions-checker.js';
 import { SimBrokers } from './sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
@@ -10,7 +11,7 @@ import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
 export const sessionsScenario: SimScenario = {
   name: 'sessions',
   summary:
-    'MQTT clients roam while brokers are killed, restarted and cut off: nothing acknowledged is lost, QoS 2 arrives once',
+    'MQTT clients roam while brokers are killed, restarted and cut off: nothing acknowledged is lost, QoS 2 arrives once, wills and retained values keep their order',
   run: (seed) => new SessionsRun(seed).run(),
 };
 
@@ -39,6 +40,7 @@ class SessionsRun {
   readonly #twins: readonly SimMqttClient[];
   /** One client with a will on each node. They never connect again. */
   readonly #devices: readonly SimMqttClient[];
+  readonly #order: OrderClients;
   readonly #published: Published[] = [];
   /** Messages that were not acknowledged before a partition, and were published before its end. */
   readonly #uncertain = new Set<Published>();
@@ -50,6 +52,7 @@ class SessionsRun {
     this.#brokers = new SimBrokers(seed, names, { slots: 4 }, hasData ? { data: '/data' } : {});
     this.#cluster = this.#brokers.cluster;
     this.#random = this.#cluster.simulator.random.fork('sessions');
+    this.#order = new OrderClients(this.#cluster, seed);
     // Other ids fall into other slots.
     const create = (name: string, options: Partial<SimClientOptions> = {}): SimMqttClient =>
       new SimMqttClient(this.#cluster, {
@@ -73,6 +76,7 @@ class SessionsRun {
     const cluster = this.#cluster;
     await this.#brokers.startAll();
     for (const [at, device] of this.#devices.entries()) device.connect(names[at] ?? '');
+    await this.#order.connect();
     await this.#finish();
     await this.#fail();
     await this.#brokers.calm();
@@ -84,7 +88,7 @@ class SessionsRun {
     await cluster.pass(400);
     // What is only slow gets more time.
     if (this.#findFaults(late).length > 0) await cluster.pass(20_000);
-    const faults = this.#findFaults(late);
+    const faults = [...this.#findFaults(late), ...(await this.#order.findFaults(this.#failure !== 'partition'))];
     const counts = {
       [this.#failure]: 1,
       published: this.#published.length,
@@ -164,6 +168,7 @@ class SessionsRun {
 
   #act(): void {
     const random = this.#random;
+    this.#order.act();
     const by = findRandom(random, this.#publishers);
     if (by?.state === 'away') by.connect(this.#anyNode());
     if (by?.state === 'connected' && random.below(10) < 7) {
@@ -188,7 +193,8 @@ class SessionsRun {
 
   /** Stands for their keep-alive. */
   #dropClientsOf(name: string): void {
-    for (const client of [...this.#roamers, ...this.#twins, ...this.#devices]) if (client.node === name) client.drop();
+    const clients = [...this.#roamers, ...this.#twins, ...this.#devices, ...this.#order.clients];
+    for (const client of clients) if (client.node === name) client.drop();
   }
 
   /** Connects all persistent clients, and lets them finish their messages. */

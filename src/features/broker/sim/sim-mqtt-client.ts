@@ -16,6 +16,8 @@ export interface SimClientOptions extends Partial<IConnectPacket> {
   readonly clientId: string;
   /** It subscribes to these at QoS 2 whenever it has no session. */
   readonly filters?: readonly string[];
+  /** Called after each CONNACK that admits it. */
+  readonly onAdmitted?: (client: SimMqttClient) => void;
 }
 
 /** An MQTT 5 client that keeps its side of the session, as the standard demands. Another library reads and writes its packets. */
@@ -146,6 +148,7 @@ export class SimMqttClient {
     for (const packet of this.#outgoing.values()) {
       this.#send(packet.cmd === 'publish' ? { ...packet, dup: true } : packet);
     }
+    this.#options.onAdmitted?.(this);
     if (this.#isSubscribed || filters.length === 0) this.state = 'connected';
     else {
       this.#send({ cmd: 'subscribe', messageId: 65_000, subscriptions: filters.map((topic) => ({ topic, qos: 2 })) });

@@ -5,6 +5,7 @@ import type { Subscription } from '../session.js';
 import {
   bytes,
   decode,
+  encode,
   type FieldLayouts,
   fields,
   flag,
@@ -202,7 +203,21 @@ export const recordLayouts: FieldLayouts<{
 
 /** Both sides of a partition changed a record. Queues need no rule: each message has a record of its own, under its id. */
 export function mergeRecords(key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
-  return sides.toSorted((left, right) => rank(key, right.value) - rank(key, left.value))[0]?.value;
+  const values = sides.map(({ value }) => value).toSorted((left, right) => rank(key, right) - rank(key, left));
+  return (key.startsWith(keyMarks.client) ? findLostClient(values) : undefined) ?? values[0];
+}
+
+/**
+ * One side has published the will of an earlier connection and has seen nothing of the later one. So the later one counts as lost too, and its client
+ * connects and announces itself again. `values` begins with the record that stays.
+ */
+function findLostClient(values: readonly Uint8Array[]): Uint8Array | undefined {
+  const [kept, ...others] = values.map((value) => decode(recordLayouts.client, value));
+  if (kept?.state !== 'connected' || kept.will === undefined) return undefined;
+  const lost = others.find((other) => other?.state === 'lost' && other.will === undefined);
+  // A stored session must not expire by this. It lasts as long as the one on the other side, which is still there.
+  if (lost === undefined || (kept.isStored && (!lost.isStored || kept.expiryMs < lost.expiryMs))) return undefined;
+  return encode(recordLayouts.client, { ...kept, state: 'lost', leftAt: Math.max(lost.leftAt, kept.connection.at) });
 }
 
 function rank(key: string, value: Uint8Array): number {
