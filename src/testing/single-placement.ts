@@ -74,6 +74,7 @@ export class SinglePlacement implements Placement {
 }
 
 class SingleRole implements PlacedRole {
+  readonly missingNodes: readonly string[] = [];
   readonly name: string;
   readonly slots: number;
   readonly format: number;

@@ -4,6 +4,7 @@ import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { within } from '../../core/time/waiting.js';
+import type { Concerns } from '../../host/concerns.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { PacketConnection, PacketHandlers, PacketOwner } from '../../io/mqtt/packet-owner.js';
@@ -32,6 +33,7 @@ export interface BrokerDeps {
   /** Largest packet that clients may send. */
   readonly packetBytesMax: number;
   readonly counters: BrokerCounters;
+  readonly concerns: Concerns;
   readonly gate: ClientGate;
   /** The device gateway on the same listeners, if there is one. */
   readonly devices?: BrokerDevices | undefined;

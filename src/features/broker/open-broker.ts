@@ -7,6 +7,7 @@ import type { BrokerCounters } from './broker-counters.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { NetworkComponent } from '../devices/api/device.js';
+import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { type NodeGatewayOptions, openGateway } from '../devices/api/gateway.js';
@@ -73,6 +74,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     limits: settings.options,
     packetBytesMax,
     counters,
+    concerns: concernsOf(node),
     gate,
     devices: await openDevices(plan),
     isAlone: () => isAlone,

@@ -62,6 +62,10 @@ export const brokerLimits = fields({
   sysPeriodMs: duration({ usual: '10s', least: 0 }),
   /** Nodes that keep each session and each retained message. The same on every node. */
   sessionCopies: choice([1, 2], { usual: 2 }),
+  /** Messages that are kept for the sessions of nodes that are away, on all topics together. */
+  missingQueueMax: count({ usual: 1000 }),
+  /** After a restart of all nodes without some of them: how long no client is told that it has no session, and no message is acknowledged that cannot be kept. */
+  restoreWaitMs: duration({ usual: '5m', least: 0, most: '1d' }),
   /** Parts into which sessions and retained messages are divided: a power of two, the same on every node and for ever. */
   slots: converted(count({ usual: 256, most: 16_384 }), (slots) => {
     if ((slots & (slots - 1)) === 0) return slots;

@@ -75,6 +75,7 @@ export class SessionEntry implements OfConnection {
   /** Publishes a message of the client. */
   publish(message: Message, packetId: number): Outcome {
     const { cluster, busRoutes, publish } = this.#deps;
+    if (message.qos > 0 && cluster.missing.isCrowded) return codes.busy;
     if (message.qos < 2 || !this.isStored) return publish(message);
     const refusal = cluster.outbox.isFull ? codes.busy : busRoutes.findRefusal(message);
     if (refusal !== undefined) return refusal;

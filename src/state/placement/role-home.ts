@@ -132,6 +132,10 @@ export class RoleHome implements PlacedRole {
     return this.#owned(slot).ownership?.term.counter ?? 0;
   }
 
+  get missingNodes(): readonly string[] {
+    return this.#phases.missingNodes;
+  }
+
   isPartial(slot: number): boolean {
     return this.#state(slot).ownership?.isPartial === true;
   }

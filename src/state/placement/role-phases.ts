@@ -8,6 +8,8 @@ import type { RoleView } from './role-view.js';
 
 /** Decides when a node that joined a role is given slots, and which nodes it must wait for after a restart. */
 export class RolePhases {
+  /** See `PlacedRole.missingNodes`. */
+  missingNodes: readonly string[] = [];
   readonly #context: RoleContext;
   readonly #view: RoleView;
   readonly #logger: Logger;
@@ -34,6 +36,7 @@ export class RolePhases {
     const { ledger, limits } = this.#context;
     if (this.#context.isRestoring) this.#checkRestored(now);
     if (ledger !== undefined) this.#context.absent = this.#findAbsent();
+    this.missingNodes = this.missingNodes.filter((node) => !this.#view.nodes.has(node));
     if (phase === 'leaving') return phase;
     if (phase === 'settled') this.#isFirst = false;
     if (ledger !== undefined && ledger.session === undefined) {
@@ -101,6 +104,8 @@ export class RolePhases {
       const text = 'nodes that had records before the restart are missing: start them, and their records are merged';
       this.#logger.warn(text, { role: this.#view.name, missing });
     }
+    // A cluster that has kept running has owners. Others may be settled only because they have stopped waiting first.
+    if (context.slots.every(({ index }) => context.directory.ownerOf(index) === undefined)) this.missingNodes = missing;
     context.isRestoring = false;
   }
 }

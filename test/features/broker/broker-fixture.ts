@@ -8,6 +8,7 @@ import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { MqttServer } from '../../../src/features/broker/gateway/mqtt-server.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
+import { Concerns } from '../../../src/host/concerns.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { SinglePlacement } from '../../../src/testing/single-placement.js';
 import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
@@ -45,6 +46,7 @@ export class BrokerFixture {
       limits: read(brokerLimits, { sysPeriodMs: 0, slots: 4, ...limits }),
       packetBytesMax,
       counters,
+      concerns: new Concerns(simulator),
       gate: new ClientGate({
         ...shared,
         ...withoutUndefined(limits),

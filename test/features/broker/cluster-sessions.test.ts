@@ -149,7 +149,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['both', 'left', 'right']);
   });
 
-  it('get no messages of a half that has neither of their copies', async () => {
+  it('get the messages of a half that has neither of their copies, when the halves meet', async () => {
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', me);
     client.drop();
@@ -159,7 +159,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     await publish(brokers, third, 't', ['unknown there']);
     await heal(brokers);
     await publish(brokers, third, 't', ['after']);
-    assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['after']);
+    assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['unknown there', 'after']);
   });
 
   for (const node of nodes) {

@@ -3,6 +3,7 @@ import type { LimitedLog } from '../../../core/limited-log.js';
 import { Pending } from '../../../core/pending.js';
 import type { Random } from '../../../core/random.js';
 import { every } from '../../../core/time/every.js';
+import type { Concerns } from '../../../host/concerns.js';
 import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
@@ -25,6 +26,7 @@ import type { Placement } from '../../../state/placement/api.js';
 import { type BrokerCounters, countDropped } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import { type BrokerLinks, BrokerPeers } from './broker-peers.js';
+import { MissingNodes } from './missing-nodes.js';
 import { NodeNotices } from './node-notices.js';
 import { OwnedSlots } from './owned-slots.js';
 import { RetainedWrites } from './retained-writes.js';
@@ -40,6 +42,7 @@ export interface BrokerClusterDeps {
   readonly counters: BrokerCounters;
   readonly placement: Placement;
   readonly links: BrokerLinks;
+  readonly concerns: Concerns;
 }
 
 /** A notice about one connection. */
@@ -63,6 +66,7 @@ export class BrokerCluster {
   readonly peers: BrokerPeers;
   readonly outbox: SlotOutbox;
   readonly notices: NodeNotices;
+  readonly missing: MissingNodes;
   readonly wills: WillWaits;
   readonly retainedWrites: RetainedWrites;
   readonly allSlots: readonly number[];
@@ -89,10 +93,17 @@ export class BrokerCluster {
     this.allSlots = Array.from({ length: limits.slots }, (_, slot) => slot);
     const peers = new BrokerPeers(links, clock, (request, node) => this.#serve(request, node));
     this.peers = peers;
+    this.missing = new MissingNodes({ ...deps, peers });
     const onDropped = (): void => countDropped(counters, 'queue-full');
     this.notices = new NodeNotices({ clock, peers, source, onDropped, onNotice: (notice) => this.#onNotice(notice) });
     const runJob = (job: JobRecord): Promise<void> => this.ready.then(() => handlers.runJob(job));
-    this.#slots = new OwnedSlots({ ...deps, host: this.#createHost(), notices: this.notices, runJob });
+    this.#slots = new OwnedSlots({
+      ...deps,
+      host: this.#createHost(),
+      notices: this.notices,
+      missing: this.missing,
+      runJob,
+    });
     peers.start();
     // Placement names the owner of a key, so each slot needs one.
     const keys = new Map<number, string>();
@@ -124,6 +135,7 @@ export class BrokerCluster {
     const isSame = added.length === 0 && others.size === this.peers.others.size;
     this.peers.others = others;
     if (isSame) return;
+    this.missing.onBrokers();
     for (const node of added) {
       for (const slot of this.#slots.role.owned()) this.notices.send(node, { kind: 'moved', slot });
     }
@@ -180,6 +192,7 @@ export class BrokerCluster {
   /** After `leave`. */
   stop(): void {
     this.#cancelTick?.();
+    this.missing.report([]);
     this.peers.stop();
     this.outbox.stop();
     this.notices.tick();
@@ -194,6 +207,8 @@ export class BrokerCluster {
       writtenBytes: 0,
       nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#count += 1) }),
       isBroker: (node) => this.peers.isBroker(node),
+      findPresentMs: (node) => this.missing.findPresentMs(node),
+      findGroups: (topic) => this.routes.findGroups(topic).map(({ text }) => text),
       hasConnectedMember: (shared, except) =>
         this.routes.findGroup(shared)?.connected.some(({ clientId }) => clientId !== except) === true,
       chooseMember: this.#handlers.chooseMember,

@@ -7,12 +7,14 @@ import { BrokerSlot } from '../machine/slot/broker-slot.js';
 import type { CommandsRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
 import { slotFormat } from '../machine/slot/layout.js';
 import { type Job, type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.js';
+import type { SlotGaps } from '../machine/slot/slot-gaps.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
 import { changesToWrites, type SlotEffects } from '../machine/slot/slot-journal.js';
 import { bytesToMessage } from '../machine/slot/stored-message.js';
 import type { PlacedRole, Placement } from '../../../state/placement/api.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../options.js';
+import type { MissingNodes } from './missing-nodes.js';
 import type { NodeNotices } from './node-notices.js';
 import { willMsMax } from './will-waits.js';
 
@@ -25,6 +27,7 @@ export interface OwnedSlotsDeps {
   readonly placement: Placement;
   readonly host: SlotHost;
   readonly notices: NodeNotices;
+  readonly missing: MissingNodes;
   /** Resolves when the job is done. Jobs MUST begin in the order of the calls. */
   readonly runJob: (job: JobRecord) => Promise<void>;
 }
@@ -89,6 +92,7 @@ export class OwnedSlots {
       this.#deps.host,
     );
     for (const owned of served) this.#commit(owned);
+    if (served.some(({ slot }) => slot.gaps.isCrowded)) this.#deps.missing.isCrowded = true;
     for (const [at, { command, slot }] of request.commands.entries()) {
       const owned = command.kind === 'subscribe' ? this.#owned.get(slot) : undefined;
       const answer = answers[at];
@@ -122,21 +126,26 @@ export class OwnedSlots {
     };
     for (const index of this.#arrived) this.#find(index);
     this.#sweepAt = (this.#sweepAt + 1) % this.role.slots;
+    const gaps: SlotGaps[] = [];
     for (const owned of this.#owned.values()) {
+      if (owned.slot.gaps.state !== 'closed') gaps.push(owned.slot.gaps);
       if (!this.role.isServing(owned.index)) continue;
       owned.slot.setTime(wallMs);
       owned.slot.clients.tick(isGone);
+      owned.slot.gaps.tick();
       if (owned.index === this.#sweepAt) owned.slot.sweep();
       this.#commit(owned);
     }
     this.#missingSince = missingSince;
+    this.#deps.missing.report(gaps);
   }
 
   #find(index: number): Owned | undefined {
-    const { host, clock } = this.#deps;
+    const { host, clock, missing } = this.#deps;
     if (index >= this.role.slots || !this.role.isServing(index)) return undefined;
     if (!this.#arrived.delete(index)) return this.#owned.get(index);
-    const slot = new BrokerSlot(index, host, this.role.records(index), clock.wallMs());
+    const start = { records: this.role.records(index), absence: missing.findAbsence(this.role, index) };
+    const slot = new BrokerSlot(index, host, start, clock.wallMs());
     const owned = {
       index,
       slot,

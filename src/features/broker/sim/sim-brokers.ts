@@ -5,6 +5,7 @@ import { type BrokerLimits, brokerLimits } from '../options.js';
 import { assert } from '../../../core/assert.js';
 import { MqttServer } from '../gateway/mqtt-server.js';
 import { serveBroker } from '../broker-service.js';
+import { concernsOf } from '../../../host/concerns.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { Placement, RoleInfo } from '../../../state/placement/api.js';
 import { SimCluster } from '../../../testing/sim-cluster.js';
@@ -54,10 +55,14 @@ export class SimBrokers {
 
   /** Starts the nodes that do not run, and waits for calm. */
   async startAll(): Promise<this> {
-    const names = this.#names.filter((name) => !this.cluster.running.includes(name));
+    await this.start(this.#names.filter((name) => !this.cluster.running.includes(name)));
+    return this;
+  }
+
+  /** Starts some nodes, and waits for calm. */
+  async start(names: readonly string[]): Promise<void> {
     await this.cluster.settle(Promise.all(names.map((name) => this.#start(name))));
     await this.calm();
-    return this;
   }
 
   /** Lets time pass until `isCalm`. */
@@ -88,6 +93,7 @@ export class SimBrokers {
       limits,
       packetBytesMax,
       counters,
+      concerns: concernsOf(node),
       gate,
       isAlone,
     });

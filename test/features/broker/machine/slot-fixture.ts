@@ -24,11 +24,13 @@ export function createSlot(
     writtenBytes: 0,
     nameJob: () => ({ source: 'job', number: (jobs += 1) }),
     isBroker: () => true,
+    findPresentMs: () => 0,
+    findGroups: () => [],
     hasConnectedMember: () => false,
     chooseMember: () => undefined,
     onDropped: () => undefined,
   };
-  return new BrokerSlot(0, host, records, startMs);
+  return new BrokerSlot(0, host, { records }, startMs);
 }
 
 export function toRequest(source: string, commands: readonly Command[]): CommandsRequest {

@@ -1,11 +1,9 @@
-import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
-import { lesserQos } from '../router.js';
 import type { Session } from '../session.js';
-import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerSlot } from './broker-slot.js';
 import { type Answer, type CarriedMessage, type CommandsRequest, done, type NumberedCommand } from './commands.js';
-import type { DeliveryTerms, Serial } from './records.js';
+import { findTerms } from './find-terms.js';
+import type { Serial } from './records.js';
 import type { SlotHost, StoredSubscriber } from './slot-host.js';
 import { serialToText } from './slot-journal.js';
 import { filterToPrefix } from './slot-retained.js';
@@ -57,33 +55,21 @@ function publish(
   });
   const stored = { id: serialToText(job ?? serial), bytes };
   const changed = new Set<BrokerSlot>();
+  const isNew = ({ journal }: BrokerSlot): boolean =>
+    !journal.hasSeen(serial) && (job === undefined || !journal.hasSeen(job));
   for (const [session, subscribers] of found) {
     const slot = slots.get(subscribers[0].slot);
-    if (slot === undefined || slot.journal.hasSeen(serial) || (job !== undefined && slot.journal.hasSeen(job))) {
-      continue;
-    }
-    slot.clients.queues.deliver(session, message, stored, findTerms(session, subscribers, message));
+    if (slot === undefined || !isNew(slot)) continue;
+    const subscriptions = subscribers.map(({ subscription }) => subscription);
+    slot.clients.queues.deliver(session, message, stored, findTerms(session, subscriptions, message));
     if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
+    changed.add(slot);
+  }
+  for (const slot of slots.values()) {
+    if (!slot.gaps.isKeeping || !isNew(slot)) continue;
+    slot.gaps.keep(message, stored);
     changed.add(slot);
   }
   if (job !== undefined) for (const { journal } of changed) journal.see(job);
   return found.size > 0 ? codes.success : codes.noSubscribers;
-}
-
-/** A session gets a message once, at the best quality of service and with the identifiers of all matching subscriptions (MQTT 5, 3.3.4). */
-function findTerms(session: Session, subscribers: readonly StoredSubscriber[], message: Message): DeliveryTerms {
-  const matching = subscribers.map(({ subscription }) => subscription);
-  // Subscriptions at QoS 0 are not in the tree.
-  for (const one of session.subscriptions.values()) {
-    if (one.qos === 0 && one.id !== undefined && one.group === undefined && matchesFilter(one.filter, message.topic)) {
-      matching.push(one);
-    }
-  }
-  const ids = matching.map(({ id }) => id).filter((id) => id !== undefined);
-  return {
-    qos: lesserQos(matching.some(({ qos }) => qos === 2) ? 2 : 1, message.qos),
-    retain: message.retain && matching.some(({ retainAsPublished }) => retainAsPublished),
-    subscriptionIds: ids.length === 0 ? undefined : ids.toSorted((left, right) => left - right),
-    shared: undefined,
-  };
 }

@@ -8,33 +8,46 @@ import {
   type ClientSummary,
   done,
   type GiveCommand,
+  type OpenCommand,
   type SlotCommand,
 } from './commands.js';
 import { NewSubscribers } from './new-subscribers.js';
 import { keyMarks, type Serial } from './records.js';
 import { hasSession, SlotClients } from './slot-clients.js';
+import { type Absence, SlotGaps } from './slot-gaps.js';
 import type { SlotHost } from './slot-host.js';
 import { serialToText, SlotJournal } from './slot-journal.js';
 import type { SlotClient } from './slot-queues.js';
 import { SlotRetained } from './slot-retained.js';
 import { bytesToMessage } from './stored-message.js';
 
+/** What a slot begins with. */
+export interface SlotStart {
+  readonly records: Iterable<readonly [string, Uint8Array]>;
+  /** Set if nodes that are away may have more records. */
+  readonly absence?: Absence | undefined;
+}
+
 /** The state machine of one slot on its owner: sessions and retained messages. Its effects collect in `journal`. */
 export class BrokerSlot {
   readonly journal: SlotJournal;
   readonly clients: SlotClients;
   readonly retained: SlotRetained;
+  readonly gaps: SlotGaps;
   readonly newSubscribers: NewSubscribers = new NewSubscribers();
 
-  constructor(index: number, host: SlotHost, records: Iterable<readonly [string, Uint8Array]>, wallMs: number) {
+  constructor(index: number, host: SlotHost, { records, absence }: SlotStart, wallMs: number) {
     this.journal = new SlotJournal(index, host);
     this.clients = new SlotClients(this.journal);
     this.retained = new SlotRetained(this.journal);
+    this.gaps = new SlotGaps(this.journal, this.clients);
     this.setTime(wallMs);
     const all = [...records];
     const others = new Map(all.filter(([key]) => !key.startsWith(keyMarks.retained)));
     this.journal.load(others);
+    this.gaps.load(others);
     this.clients.load(others);
+    this.gaps.start(others, absence);
     this.retained.load(all.filter(([key]) => key.startsWith(keyMarks.retained)));
   }
 
@@ -53,6 +66,7 @@ export class BrokerSlot {
   sweep(): void {
     this.journal.sweep();
     this.retained.sweep();
+    this.gaps.sweep();
     this.newSubscribers.sweep(this.journal.now);
     for (const { session } of this.clients.all.values()) {
       if (session !== undefined) this.clients.queues.dropOld(session);
@@ -65,7 +79,7 @@ export class BrokerSlot {
     const job = 'job' in command ? command.job : undefined;
     const isRepeated = journal.hasSeen(serial) || (job !== undefined && journal.hasSeen(job));
     if (job !== undefined) journal.see(job);
-    if (command.kind === 'open') return clients.open(command, isRepeated);
+    if (command.kind === 'open') return this.#mustWait(command) ? done(codes.busy) : clients.open(command, isRepeated);
     if ('connection' in command) return done(this.#applyOfClient(command, isRepeated));
     if (command.kind === 'give') return done(isRepeated ? codes.success : this.#give(command, job ?? serial));
     if (command.kind === 'retain') return done(retained.set(command.message, isRepeated));
@@ -74,6 +88,13 @@ export class BrokerSlot {
     if (command.kind === 'kick') return this.#kick(command, isRepeated);
     const unknown = clients.check(node, command.connections, isRepeated);
     return { kind: 'checked', route: clients.subscriptions.route, isInformed: journal.host.isBroker(node), unknown };
+  }
+
+  /** The session that the client asks for may be on a node that is not back yet. */
+  #mustWait({ clientId, start, connection }: OpenCommand): boolean {
+    if (this.gaps.state !== 'waiting' || start !== 'resume') return false;
+    const record = this.clients.all.get(clientId)?.record;
+    return record?.isStored !== true && record?.connection.id !== connection.id;
   }
 
   #applyOfClient(command: ClientCommand, isRepeated: boolean): number {
@@ -95,6 +116,7 @@ export class BrokerSlot {
     }
     if (command.kind === 'subscribe') {
       clients.subscriptions.add(client, session, command.subscription);
+      this.gaps.onSubscribed(client.clientId, command.subscription.text);
       if (client.record.isStored) this.newSubscribers.onSubscribe(client.clientId, journal.now);
     } else if (command.kind === 'unsubscribe') clients.subscriptions.delete(client, command.text);
     else acknowledge(session, command, journal);
@@ -132,7 +154,10 @@ export class BrokerSlot {
       }
       terms = memberTerms(subscription, message);
     } else if (given.retain && this.newSubscribers.isReplaced(clientId, message.topic)) return codes.success;
-    if (client === undefined) return codes.noSubscribers;
+    if (client === undefined) {
+      if (terms.qos > 0) this.gaps.keep(message, { id: serialToText(serial), bytes }, clientId);
+      return codes.noSubscribers;
+    }
     const { isStored, state, connection } = client.record;
     if (isStored && terms.qos > 0) {
       clients.queues.deliver(clients.sessionOf(client), message, { id: serialToText(serial), bytes }, terms);

@@ -31,6 +31,9 @@ export const keyMarks = {
   job: 'j',
   progress: 'p',
   stamp: 't',
+  gap: 'g',
+  kept: 'k',
+  known: 'n',
 } as const;
 
 /** One connection of a client. */
@@ -117,6 +120,25 @@ export interface ProgressRecord {
   readonly at: number;
 }
 
+/** The slot began while nodes with its records were away. */
+export interface GapRecord {
+  readonly nodes: readonly string[];
+  readonly since: number;
+  /** Until then no client is told that it has no session. */
+  readonly waitsUntil: number;
+  /** A message was not kept. */
+  readonly isFull: boolean;
+}
+
+/** A message that waits for the sessions of a gap. */
+export interface KeptRecord {
+  readonly place: number;
+  /** The client id, if it is a message for one client. */
+  readonly recipient: string | undefined;
+  /** The shared subscriptions that have got it. */
+  readonly groups: readonly string[];
+}
+
 /** See `ConnectionRecord`. */
 export const connectionLayout: Layout<ConnectionRecord> = fields<ConnectionRecord>({
   id: text,
@@ -165,6 +187,9 @@ export const recordLayouts: FieldLayouts<{
   job: JobRecord;
   progress: ProgressRecord;
   stamp: number;
+  gap: GapRecord;
+  kept: KeptRecord;
+  known: boolean;
 }> = {
   client: fields<ClientRecord>({
     connection: connectionLayout,
@@ -199,6 +224,9 @@ export const recordLayouts: FieldLayouts<{
   }),
   progress: fields<ProgressRecord>({ number: whole, at: whole }),
   stamp: whole,
+  gap: fields<GapRecord>({ nodes: list(text), since: whole, waitsUntil: whole, isFull: flag }),
+  kept: fields<KeptRecord>({ place: whole, recipient: optional(text), groups: list(text) }),
+  known: flag,
 };
 
 /** Both sides of a partition changed a record. Queues need no rule: each message has a record of its own, under its id. */

@@ -15,6 +15,7 @@ export interface StoredSubscriber {
 export interface SlotLimits extends SessionLimits {
   readonly sessionsMax: number;
   readonly queueAgeMaxMs: number;
+  readonly missingQueueMax: number;
   readonly retainedMax: number;
   readonly retainedBytesMax: number;
 }
@@ -42,6 +43,10 @@ export interface SlotHost {
   nameJob(slot: number): Serial;
   /** Whether the node is known to run a broker. */
   isBroker(node: string): boolean;
+  /** How long a broker has been in the cluster without a break; 0 if it is away. */
+  findPresentMs(node: string): number;
+  /** The known shared subscriptions for a topic. */
+  findGroups(topic: string): readonly string[];
   hasConnectedMember(shared: string, except: string): boolean;
   chooseMember(shared: string, message: Message, except: string): SharedMember | undefined;
   onDropped(why: DropReason): void;

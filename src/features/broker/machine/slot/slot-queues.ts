@@ -80,6 +80,20 @@ export class SlotQueues implements SessionKeeper {
     session.deliver(delivery, this.#journal.now);
   }
 
+  /** Stores a message that no session waits for yet, until `release`. */
+  hold({ id, bytes }: StoredMessage): void {
+    if (this.#countWaiting(id, 1) === 1) this.#journal.write(keyMarks.message + id, bytes);
+  }
+
+  /** Like `hold`, in memory only. */
+  restoreHold(id: string): void {
+    this.#countWaiting(id, 1);
+  }
+
+  release(id: string): void {
+    if (this.#countWaiting(id, -1) === 0) this.#journal.write(keyMarks.message + id, undefined);
+  }
+
   /** Sends the messages of a stored session to its connection, beginning with those in flight. */
   attach({ session, record }: SlotClient): void {
     if (session === undefined || !record.isStored) return;
@@ -132,9 +146,7 @@ export class SlotQueues implements SessionKeeper {
   onDelivery(session: Session, delivery: Delivery): void {
     const { stored, place, isReleased } = delivery;
     if (stored === undefined) return;
-    if (place === 0 && this.#countWaiting(stored.id, 1) === 1) {
-      this.#journal.write(keyMarks.message + stored.id, stored.bytes);
-    }
+    if (place === 0) this.hold(stored);
     if (!isReleased) delivery.place = this.#journal.nextStamp();
     this.#write(session, delivery);
   }
@@ -142,7 +154,7 @@ export class SlotQueues implements SessionKeeper {
   onEnded({ clientId }: Session, { stored }: Delivery): void {
     if (stored === undefined) return;
     this.#journal.write(deliveryKey(stored.id, clientId), undefined);
-    if (this.#countWaiting(stored.id, -1) === 0) this.#journal.write(keyMarks.message + stored.id, undefined);
+    this.release(stored.id);
   }
 
   onIncoming(session: Session): void {

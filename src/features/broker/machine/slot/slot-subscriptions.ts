@@ -16,6 +16,7 @@ export class SlotSubscriptions {
   #filters: readonly string[] = [];
   /** Subscriptions that have ended since the filters were made. */
   #removedCount = 0;
+  #wantsAll = false;
   #route: SlotRoute | undefined;
 
   constructor(journal: SlotJournal) {
@@ -34,9 +35,15 @@ export class SlotSubscriptions {
     return (this.#route ??= {
       slot: this.#journal.slot,
       stamp: this.#journal.nextStamp(),
-      filters: this.#filters,
+      filters: this.#wantsAll ? ['#'] : this.#filters,
       members: Array.from(this.members, ([subscription, client]) => toMember(client, subscription)),
     });
+  }
+
+  /** A slot that lacks subscriptions needs every message. */
+  wantAll(wantsAll: boolean): void {
+    if (wantsAll !== this.#wantsAll) this.renewRoute();
+    this.#wantsAll = wantsAll;
   }
 
   renewRoute(): void {

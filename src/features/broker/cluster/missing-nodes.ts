@@ -1,0 +1,108 @@
+import type { Clock } from '../../../core/clock.js';
+import type { LimitedLog } from '../../../core/limited-log.js';
+import type { Concern, Concerns } from '../../../host/concerns.js';
+import type { PlacedRole } from '../../../state/placement/api.js';
+import { type Absence, gapMsMax, mergedMs, type SlotGaps } from '../machine/slot/slot-gaps.js';
+import type { ResolvedBrokerLimits } from '../options.js';
+import type { BrokerPeers } from './broker-peers.js';
+
+/** What the watch over missing nodes needs. */
+export interface MissingNodesDeps {
+  readonly clock: Clock;
+  readonly log: LimitedLog;
+  readonly limits: ResolvedBrokerLimits;
+  readonly concerns: Concerns;
+  readonly peers: BrokerPeers;
+}
+
+/** Knows which brokers have gone and come back, and tells the operator while slots of this node lack their records. */
+export class MissingNodes {
+  /** A slot of this node can keep no more messages, and still waits. Messages of clients at QoS 1 and 2 MUST get no acknowledgement. */
+  isCrowded = false;
+  readonly #deps: MissingNodesDeps;
+  readonly #startedAt: number;
+  readonly #cameAt = new Map<string, number>();
+  readonly #wentAt = new Map<string, number>();
+  #raised: { readonly message: string; readonly clear: () => void } | undefined;
+  #hasLost = false;
+
+  constructor(deps: MissingNodesDeps) {
+    this.#deps = deps;
+    this.#startedAt = deps.clock.now();
+  }
+
+  /** Call it after each change of the other brokers. */
+  onBrokers(): void {
+    const { clock, peers } = this.#deps;
+    const now = clock.now();
+    for (const [node, at] of this.#wentAt) if (now - at > takeoverMs) this.#wentAt.delete(node);
+    for (const node of peers.others.keys()) if (!this.#cameAt.has(node)) this.#cameAt.set(node, now);
+    for (const node of this.#cameAt.keys()) {
+      if (peers.others.has(node)) continue;
+      this.#cameAt.delete(node);
+      this.#wentAt.set(node, now);
+    }
+  }
+
+  /** How long a broker has been in the cluster without a break; 0 if it is away. */
+  findPresentMs(node: string): number {
+    const now = this.#deps.clock.now();
+    return now - (node === this.#deps.peers.self ? this.#startedAt : (this.#cameAt.get(node) ?? now));
+  }
+
+  /** The nodes that may have more records of a slot that this node has just taken; `undefined` if there are none. */
+  findAbsence(role: PlacedRole, slot: number): Absence | undefined {
+    const { clock, limits } = this.#deps;
+    const runMs = clock.now() - this.#startedAt;
+    const notBack = runMs < gapMsMax ? role.missingNodes : [];
+    this.onBrokers();
+    // Placement may know of a lost node before the list of brokers does.
+    const recent = role.isPartial(slot) ? [...this.#wentAt.keys(), ...this.#cameAt.keys()] : [];
+    const nodes = [...new Set([...notBack, ...recent])];
+    if (nodes.length === 0) return undefined;
+    const waitMs = notBack.length === 0 ? 0 : limits.restoreWaitMs - runMs;
+    return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
+  }
+
+  /** Takes the slots of this node whose gaps are not closed. */
+  report(slots: readonly SlotGaps[]): void {
+    this.isCrowded = slots.some(({ isCrowded }) => isCrowded);
+    const awaited = new Set(slots.flatMap((slot) => slot.nodes));
+    const nodes = [...awaited].filter((node) => this.findPresentMs(node) < mergedMs);
+    const cause = `sessions may be on ${nodes.toSorted().join(', ')} only`;
+    const concern = nodes.length === 0 ? undefined : this.#findConcern(slots, cause);
+    if (concern?.message !== this.#raised?.message) {
+      this.#raised?.clear();
+      this.#raised = concern && { message: concern.message, clear: this.#raise(concern) };
+    }
+    const hasLost = nodes.length > 0 && slots.some(({ hasOverflowed }) => hasOverflowed);
+    // A loss is never cleared: it stays true when the nodes are back.
+    if (hasLost && !this.#hasLost) {
+      const message = `${cause}; if so, they lack the acknowledged messages beyond missingQueueMax`;
+      this.#raise({ subject, kind: 'lost', message, remedy: 'bring these nodes back; raise missingQueueMax' });
+    }
+    this.#hasLost = hasLost;
+  }
+
+  #raise(concern: Concern): () => void {
+    const { concerns, log } = this.#deps;
+    log.warn('stored MQTT sessions may be missing', { state: concern.message, remedy: concern.remedy });
+    return concerns.raise(concern);
+  }
+
+  #findConcern(slots: readonly SlotGaps[], cause: string): Concern | undefined {
+    if (slots.some(({ state }) => state === 'waiting')) {
+      const publishers = this.isCrowded ? ', and so do publishers at QoS 1 and 2' : '';
+      const message = `${cause}; clients that ask for an unknown session wait${publishers}`;
+      const remedy = 'start these nodes; without them the broker goes on after restoreWait, and gives new sessions';
+      return { subject, kind: 'stopped', message, remedy };
+    }
+    if (!slots.some(({ state }) => state === 'keeping')) return undefined;
+    const message = `${cause}; messages are kept for them up to missingQueueMax, and their clients get new sessions`;
+    return { subject, kind: 'at-risk', message, remedy: 'bring these nodes back' };
+  }
+}
+
+const subject = 'MQTT sessions';
+/** The slots of a node that has gone have a new owner within this time. */
+const takeoverMs = 30_000;

@@ -1,0 +1,147 @@
+import assert from 'node:assert/strict';
+import type { BrokerLimits } from '../../../src/features/broker/options.js';
+import type { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.js';
+
+/** Absent clients with sessions in all slots. Then the power fails, and only some nodes come back. */
+async function afterPowerCut(
+  first: readonly string[],
+  limits: BrokerLimits = {},
+): Promise<{ brokers: SimBrokers; clients: SimMqttClient[] }> {
+  const brokers = await startBrokers(limits, { data: '/data' });
+  const clients = numbers(16).map((id) => new SimMqttClient(brokers.cluster, { clientId: id, filters: ['t'] }));
+  await connectAll(brokers, 'b', clients);
+  for (const client of clients) client.drop();
+  await brokers.cluster.pass(500);
+  brokers.cluster.failPower(...nodes);
+  await brokers.start(first);
+  return { brokers, clients };
+}
+
+async function connectAll({ cluster }: SimBrokers, node: string, clients: readonly SimMqttClient[]): Promise<void> {
+  for (const client of clients) client.connect(node);
+  await cluster.until(() => clients.every(({ state }) => state !== 'connecting'));
+  await cluster.pass(500);
+}
+
+async function startRest(brokers: SimBrokers): Promise<void> {
+  await brokers.startAll();
+  await brokers.cluster.pass(12_000);
+}
+
+function concernKinds({ cluster }: SimBrokers): string[] {
+  const concerns = cluster.running.flatMap((node) => concernsOf(cluster.node(node)).list());
+  return concerns.filter(({ subject }) => subject === 'MQTT sessions').map(({ kind }) => kind);
+}
+
+describe('a broker that lacks stored sessions', function missing() {
+  this.timeout(120_000);
+
+  it('keeps their messages, also through another power cut, and delivers each once', async () => {
+    const { brokers, clients } = await afterPowerCut(['a']);
+    await publish(brokers, 'a', 't', ['1', '2']);
+    await publish(brokers, 'a', 'other', ['unwanted']);
+    assert.deepEqual(concernKinds(brokers), ['stopped']);
+    brokers.cluster.failPower(...nodes);
+    await brokers.start(['a']);
+    await publish(brokers, 'a', 't', ['3']);
+    await brokers.start(['b']);
+    await publish(brokers, 'b', 't', ['4']);
+    await startRest(brokers);
+    await publish(brokers, 'c', 't', ['5']);
+    await connectAll(brokers, 'c', clients);
+    for (const { payloads, newSessionCount } of clients) {
+      assert.deepEqual([payloads, newSessionCount], [['1', '2', '3', '4', '5'], 1]);
+    }
+    assert.deepEqual(concernKinds(brokers), []);
+  });
+
+  it('keeps messages from client to client, and for shared subscriptions', async () => {
+    const { brokers, clients } = await afterPowerCut(['a'], { sessionCopies: 1 });
+    for (const { clientId } of clients) await publish(brokers, 'a', `$p2p/${clientId}/note`, [clientId]);
+    await startRest(brokers);
+    await connectAll(brokers, 'c', clients);
+    for (const { payloads, clientId } of clients) assert.deepEqual(payloads, [clientId]);
+
+    const member = await connect(brokers, 'a', { clientId: 'member', filters: ['$share/g/work'] });
+    member.drop();
+    const other = otherNode(brokers.placeOf('member').owner);
+    await cutOff(brokers, other);
+    await publish(brokers, other, 'work', ['item']);
+    await heal(brokers);
+    assert.deepEqual((await connect(brokers, 'a', member)).payloads, ['item']);
+  });
+
+  it('does not give the kept messages to a later subscription', async () => {
+    const { brokers } = await afterPowerCut(['a'], { restoreWaitMs: 0 });
+    await publish(brokers, 'a', 't', ['early']);
+    const late = numbers(8).map((id) => new SimMqttClient(brokers.cluster, { clientId: `new ${id}`, filters: ['t'] }));
+    await connectAll(brokers, 'a', late);
+    await publish(brokers, 'a', 't', ['late']);
+    await startRest(brokers);
+    for (const { payloads } of late) assert.deepEqual(payloads, ['late']);
+  });
+
+  for (const first of [['a'], ['a', 'b']]) {
+    it(`tells no client that it has no session while only ${first.join(' and ')} is back`, async () => {
+      const { brokers, clients } = await afterPowerCut(first, { sessionCopies: 1 });
+      await connectAll(brokers, 'a', clients);
+      const waiting = clients.filter(({ state }) => state === 'away');
+      assert.notEqual(waiting.length, 0);
+      await publish(brokers, 'a', 't', ['kept']);
+      await startRest(brokers);
+      await connectAll(brokers, 'a', waiting);
+      for (const { payloads, newSessionCount } of clients) assert.deepEqual([payloads, newSessionCount], [['kept'], 1]);
+    });
+  }
+
+  it('withholds the acknowledgement when it can keep no more', async () => {
+    const { brokers, clients } = await afterPowerCut(['a'], { missingQueueMax: 3 });
+    await publish(brokers, 'a', 't', numbers(3));
+    const publisher = await connect(brokers, 'a', { clientId: 'p', clean: true });
+    publisher.publish('t', 'one more', 1);
+    await brokers.cluster.until(() => publisher.state === 'away');
+    assert.equal(publisher.acknowledged.size, 0);
+    await startRest(brokers);
+    await publish(brokers, 'a', 't', ['3']);
+    await connectAll(brokers, 'c', clients);
+    for (const { payloads } of clients) assert.deepEqual(payloads, numbers(4));
+    assert.deepEqual(concernKinds(brokers), []);
+  });
+
+  it('goes on after restoreWait if the nodes are gone for good, and says what it gives up', async () => {
+    const { brokers, clients } = await afterPowerCut(['a'], { missingQueueMax: 3, restoreWaitMs: 30_000 });
+    await brokers.cluster.pass(30_000);
+    assert.deepEqual(concernKinds(brokers), ['at-risk']);
+    await connectAll(brokers, 'a', clients);
+    await publish(brokers, 'a', 't', numbers(5));
+    await brokers.cluster.pass(500);
+    for (const { payloads } of clients) assert.deepEqual(payloads, numbers(5));
+    assert.deepEqual(concernKinds(brokers), ['lost']);
+  });
+
+  it('admits clients at once in a partition, and ends its extra work after it', async () => {
+    const brokers = await startBrokers();
+    const client = await connect(brokers, 'a', { clientId: 'me', filters: ['t'] });
+    client.drop();
+    const { owner, copy } = brokers.placeOf('me');
+    const third = otherNode(owner, copy);
+    await cutOff(brokers, third);
+    await publish(brokers, third, 't', ['kept']);
+    assert.equal((await connect(brokers, third, client)).newSessionCount, 2);
+    await heal(brokers);
+    const before = await countRecords(brokers);
+    await brokers.cluster.pass(65_000);
+    const after = await countRecords(brokers);
+    assert.ok(after < before);
+    await publish(brokers, third, 'unwanted', numbers(50));
+    assert.ok((await countRecords(brokers)) < after + 10);
+  });
+});
+
+async function countRecords({ cluster }: SimBrokers): Promise<number> {
+  const placements = await Promise.all(nodes.map((node) => cluster.node(node).parts.placement()));
+  return placements.flatMap((placement) => placement.info()).reduce((sum, { records }) => sum + records, 0);
+}
