@@ -1,4 +1,4 @@
-import { ClusterError, withoutCode } from '../../../core/errors.js';
+import { ClusterError, readField, withoutCode } from '../../../core/errors.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import { RaftLog } from '../machine/raft/raft-log.js';
 import { KeyStore } from '../machine/key-store.js';
@@ -47,7 +47,7 @@ async function reopen(deps: VoterDeps, storage: NodeStorage, { generation, end }
     const found = await replay(log, 'refuse');
     if (found === undefined && end > 0) throw new ClusterError('damaged', `log ${log.name}: its beginning is missing`);
     const data = found === undefined ? newVoter(deps) : withOwnAddress(deps, found);
-    return await begin(data, new LogDisk(log, storage.state, generation));
+    return await begin(data, new LogDisk(log, storage.state, generation), end > 0);
   } catch (error) {
     await Promise.allSettled([log.close()]);
     throw error;
@@ -55,9 +55,12 @@ async function reopen(deps: VoterDeps, storage: NodeStorage, { generation, end }
 }
 
 /** What a killed process has written may not be on the disk yet. So each start stores everything again before the voter says anything. */
-async function begin(data: VoterData, disk: VoterDisk): Promise<OpenedVoter> {
+async function begin(data: VoterData, disk: VoterDisk, hasMark = false): Promise<OpenedVoter> {
   await disk.checkpoint(data);
-  await disk.mark(logOf(data).voters.length);
+  await disk.mark(logOf(data).voters.length).catch((error: unknown) => {
+    // The log may use the last free space and the mark may not. The old one is still true.
+    if (!hasMark || readField(error, 'code') !== 'disk-full') throw error;
+  });
   return { data, disk };
 }
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
 import { TokenFence } from '../../../../src/index.js';
+import { SimFile } from '../../../../src/io/storage/sim/sim-file.js';
 import { RegistryLab } from '../../../../src/state/registry/sim/registry-lab.js';
 
 async function startLab(voters: number, seed = 1, snapshotBytes?: number) {
@@ -47,6 +48,18 @@ describe('registry/embedded: known bugs', function knownBugs() {
       assert.deepEqual(lab.concerns.list(), []);
     });
   }
+
+  it('starts a voter whose disk is nearly full', async () => {
+    const { lab } = await startLab(1);
+    lab.kill('v0', 'process');
+    const { faults, names } = lab.network.machine('v0').disk;
+    const filler = new SimFile();
+    filler.write(new Uint8Array(2_000_000), 0);
+    names.set('filler', filler);
+    faults.totalBytes = names.usedBytes + 20_000;
+    await lab.settle(lab.start('v0'));
+    await lab.until(() => lab.isSettled);
+  });
 
   for (const seed of [1, 2, 3]) {
     it(`elects a leader although each call to the disks takes up to two seconds (seed ${seed})`, async () => {
