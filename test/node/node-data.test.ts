@@ -25,6 +25,27 @@ describe('a node with a data folder', () => {
     }
   });
 
+  it('deletes state on a disk that is nearly full, and stores nothing new', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    const { state } = storageOf(await cluster.settle(cluster.start('a', { data: 'd' })));
+    for (const key of ['k', 'l']) state.table('t').put(key, new Uint8Array(500_000));
+    await cluster.settle(state.stored());
+    const { faults, names } = cluster.disk('a');
+    faults.totalBytes = names.usedBytes + 10_000;
+    await cluster.pass(6000);
+    assert.throws(() => state.table('t').put('m', new Uint8Array(1)), { code: 'disk-full' });
+    const mixed = [
+      { table: 't', key: 'k' },
+      { table: 't', key: 'm', value: new Uint8Array(1) },
+    ];
+    assert.throws(() => state.write(mixed), { code: 'disk-full' });
+    state.table('t').delete('k');
+    state.write([{ table: 't', key: 'l' }]);
+    await cluster.settle(state.stored());
+    cluster.failPower('a');
+    assert.equal(storageOf(await cluster.settle(cluster.start('a', { data: 'd' }))).state.table('t').size, 0);
+  });
+
   it('has no storage without the option', async () => {
     const cluster = new SimCluster(1, ['a']);
     const node = await cluster.settle(cluster.start('a'), 60_000);

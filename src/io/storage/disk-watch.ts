@@ -8,7 +8,7 @@ import type { StorageMetrics } from './storage-metrics.js';
  *
  * - `low`: a log line.
  * - `short`: logs that may drop their oldest records do, one file at each look.
- * - `full`: logs take no records, except those of high priority; reading and deleting go on.
+ * - `full`: logs take no records, except those of high priority and deletions of state; reading and deleting go on.
  */
 export type DiskLevel = 'free' | 'low' | 'short' | 'full';
 

@@ -1,6 +1,6 @@
 import { after, type CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Log, LogLoss, LogOptions, Logs } from './log.js';
+import type { LogLoss, LogOptions, Logs } from './log.js';
 import { logFolderName, logNameOf } from './log-names.js';
 import { resolveLogOptions, type ResolvedLogOptions } from './log-options.js';
 import { type OpenedLog, openLog } from './open-log.js';
@@ -21,7 +21,7 @@ export class LogStore implements Logs {
     this.#lookLater();
   }
 
-  async open(name: string, given: LogOptions = {}): Promise<Log> {
+  async open(name: string, given: LogOptions = {}): Promise<SegmentLog> {
     const options = resolveLogOptions(given);
     const folder = `logs/${logFolderName(name)}`;
     this.#claim(name);

@@ -107,6 +107,12 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#writer.append(record, this.#beginTurn(), this.#disk);
   }
 
+  /** Like `append`, but also on a disk that is nearly full: for records that lead to more room, or that were accepted before. */
+  appendToReserve(record: LogRecord): number {
+    if (this.#closing !== undefined) throw stoppedError(this.name);
+    return this.#writer.append(record, this.#beginTurn(), this.#disk);
+  }
+
   appendBatch(batch: NewBatch): number {
     this.#checkOpen();
     if (batch.body.length > bodyBytesMax - originBytes) {

@@ -4,7 +4,8 @@ import type { Logger } from '../../../core/logger.js';
 import { RecordCursor } from '../machine/record-cursor.js';
 import type { SequenceRange } from '../machine/recovery.js';
 import { readChanges, writeChange } from '../machine/state-change.js';
-import type { Log, LogBatch } from '../log.js';
+import type { LogBatch } from '../log.js';
+import type { SegmentLog } from '../segment-log.js';
 import type { StateChange, StateStore, StateTable } from '../state-store.js';
 import { type DamageNote, encodeDamageNote, isNoted, noteKey, noteTable, readDamageNote } from './damage-note.js';
 import { MemoryTable, type TableOwner } from './memory-table.js';
@@ -18,7 +19,7 @@ import { ValueMemory } from './value-memory.js';
  * again at its new end, and the old end is deleted. So the log stays short, opening it takes a bounded time, and no change waits for a snapshot.
  */
 export class LogStateStore implements StateStore, TableOwner {
-  readonly #log: Log;
+  readonly #log: SegmentLog;
   readonly #logger: Logger;
   readonly #tables = new Map<string, MemoryTable>();
   readonly #memory = new ValueMemory();
@@ -31,13 +32,13 @@ export class LogStateStore implements StateStore, TableOwner {
   #loss: string | undefined;
   #isClosed = false;
 
-  private constructor(log: Log, logger: Logger) {
+  private constructor(log: SegmentLog, logger: Logger) {
     this.#log = log;
     this.#logger = logger;
   }
 
   /** Reads the log into memory. The store owns the log from now on. `reached`: a sequence that the log is known to have reached. */
-  static async open(log: Log, logger: Logger, reached = 0): Promise<LogStateStore> {
+  static async open(log: SegmentLog, logger: Logger, reached = 0): Promise<LogStateStore> {
     const store = new LogStateStore(log, logger);
     const reader = log.read(log.first);
     const gaps: SequenceRange[] = [];
@@ -79,7 +80,7 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#prepare();
     for (const { table, key, value } of changes) this.#encode(table, key, value);
     if (changes.length === 0) return;
-    const sequence = this.#append();
+    const sequence = this.#append(changes.some(({ value }) => value !== undefined) ? 'free' : 'reserve');
     for (const { table, key, value } of changes) this.#apply(table, key, value, sequence);
     this.#clean();
   }
@@ -88,7 +89,7 @@ export class LogStateStore implements StateStore, TableOwner {
   change(table: string, key: string, value: Uint8Array | undefined): void {
     this.#prepare();
     this.#encode(table, key, value);
-    this.#apply(table, key, value, this.#append());
+    this.#apply(table, key, value, this.#append(value === undefined ? 'reserve' : 'free'));
     this.#clean();
   }
 
@@ -116,7 +117,7 @@ export class LogStateStore implements StateStore, TableOwner {
     // The newest value of each key: all of them in one record, as a crash must not separate what was written together.
     for (const { table, key } of lost) writeChange(this.#writer, table, key, this.#tables.get(table)?.get(key));
     try {
-      const sequence = this.#append();
+      const sequence = this.#append('reserve');
       for (const { table, key } of lost) this.#move(table, key, sequence);
     } catch (error) {
       this.#unstored.putBack(lost);
@@ -133,9 +134,11 @@ export class LogStateStore implements StateStore, TableOwner {
     writeChange(this.#writer, table, key, value);
   }
 
-  #append(): number {
+  /** Only new values need free space. Otherwise nothing could be deleted from a disk that is nearly full. */
+  #append(space: 'free' | 'reserve'): number {
     this.#writtenBytes += this.#writer.length;
-    return this.#log.append({ topic: '', value: this.#writer.view() });
+    const record = { topic: '', value: this.#writer.view() };
+    return space === 'free' ? this.#log.append(record) : this.#log.appendToReserve(record);
   }
 
   #apply(name: string, key: string, value: Uint8Array | undefined, sequence: number): void {
@@ -225,7 +228,7 @@ export class LogStateStore implements StateStore, TableOwner {
         if (this.#tables.get(table)?.values.get(key)?.sequence !== sequence) return;
         this.#writer.reset();
         writeChange(this.#writer, table, key, this.#tables.get(table)?.get(key));
-        this.#move(table, key, this.#append());
+        this.#move(table, key, this.#append('reserve'));
       });
     });
     await this.#log.stored();
