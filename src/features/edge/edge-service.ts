@@ -1,9 +1,9 @@
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
+import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { deflate } from '../../io/nodejs/deflate.js';
 import type { OfferedStream, WantedStream } from './hub-connection.js';
-import type { Logger } from '../../core/logger.js';
 import type { Access } from '../../cluster/access/api.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import {
@@ -19,6 +19,7 @@ import type { EdgeMethods, FoundLog } from './edge-contract.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 import { serveLive } from './live-channel.js';
 import type { SourcePaths } from './source-paths.js';
+import { Stoppage, type StoppageParts } from './stoppage.js';
 import { storeParts } from './store-parts.js';
 import { createGroupFinder } from './topic-groups.js';
 
@@ -26,10 +27,9 @@ import { createGroupFinder } from './topic-groups.js';
 const offeredMax = 10_000;
 
 /** What a hub plans the transfers of an edge with. */
-interface HubParts {
+interface HubParts extends StoppageParts {
   readonly streams: NodeStreams;
   readonly paths: SourcePaths;
-  readonly logger: Logger;
   readonly compressor: Compressor;
 }
 
@@ -42,6 +42,7 @@ export function edgeHandlers(
   const { access } = host.options;
   const { bus, rpc } = host.clusterParts;
   const { clock, logger, metrics, compressor = deflate } = host.environment;
+  const concerns = concernsOf(host);
   const groupsOf = createGroupFinder(bus, clock);
   const checkFollow = (stream: string, { caller }: CallContext): void => {
     if (access.allows(caller, 'follow', stream)) return;
@@ -55,7 +56,7 @@ export function edgeHandlers(
   };
   const running = new Map<string, () => void>();
   return {
-    plan: ({ offered }, context) => planFor({ streams, paths, logger, compressor }, offered, context),
+    plan: ({ offered }, context) => planFor({ streams, paths, logger, concerns, compressor }, offered, context),
     live: (messages, { caller: edge }) => serveLive(messages, { bus, logger, metrics, groupsOf, edge }, access),
     calls: (messages, { caller: edge }) => {
       const isOffered = (service: string): boolean => access.allows(edge, 'call', service);
@@ -108,7 +109,7 @@ export async function findLog(streams: NodeStreams, stream: string): Promise<Fou
 
 /** Yields what the cluster collects from an edge, and again whenever that has changed. */
 async function* planFor(
-  { streams, paths, logger, compressor }: HubParts,
+  { streams, paths, logger, concerns, compressor }: HubParts,
   offered: readonly OfferedStream[],
   { caller, signal }: CallContext,
 ): AsyncGenerator<readonly WantedStream[], undefined> {
@@ -122,12 +123,15 @@ async function* planFor(
   paths.offers.add(offer);
   // Only what the edge has from here can go in a circle.
   const isFollowing = offered.some(({ from = [] }) => from.length > 0);
+  let stoppages: Stoppage[] = [];
   const isSound = async ({ target }: WantedStream): Promise<boolean> => {
     try {
       if (isFollowing) await paths.check(target, streams.definitionOf(target));
       return true;
     } catch (error) {
-      logger.error('a stream does not collect from an edge', { stream: target, edge: caller, error });
+      const stoppage = new Stoppage(`transfer from edge ${caller} to stream ${target}`, { logger, concerns });
+      if (stoppage.report(error)) stoppages.push(stoppage);
+      else logger.error('a stream does not collect from an edge', { stream: target, edge: caller, error });
       return false;
     }
   };
@@ -136,7 +140,10 @@ async function* planFor(
     let last = '';
     for (;;) {
       const all = streams.collectorsOf(caller, names);
+      const earlier = stoppages;
+      stoppages = [];
       const sound = await Promise.all(all.map(isSound));
+      for (const stoppage of earlier) stoppage.end();
       const wanted: WantedStream[] = [];
       for (const [index, one] of all.entries()) if (sound[index] === true) wanted.push({ ...one, accepts });
       const text = JSON.stringify(wanted);
@@ -147,6 +154,7 @@ async function* planFor(
       changes.clear();
     }
   } finally {
+    for (const stoppage of stoppages) stoppage.end();
     paths.offers.delete(offer);
     unlisten();
     signal.removeEventListener('abort', end);

@@ -58,10 +58,10 @@ export async function* readTransfers(
   return undefined;
 }
 
-/** The error for a stream that has more of its source than the source itself. No later try can tell which records are new. */
+/** The error for a stream that has records of its source that the source does not know. No later try can tell which records are new. */
 export function aheadError(source: string, next: number, position: number): ClusterError {
-  const fact = `${source} ends at ${next}, and was collected up to ${position}`;
-  return new ClusterError('damaged', `${fact}: it has lost records, and gives their sequences to others`);
+  const fact = `${source} was collected up to ${position}, and should be at ${next} at most`;
+  return new ClusterError('damaged', `${fact}: it was set back or cloned, and gives sequences twice`);
 }
 
 function cutChunk({ batches }: Chunk, from: number, next: number): Chunk {

@@ -9,6 +9,7 @@ export interface StoppageParts {
 }
 
 const changeDefinition = 'Change the definition that the message names. The transfer then goes on by itself.';
+const leaveOut = 'A record cannot be stored. Change the topics of the source so that they leave it out.';
 const update = 'Update the nodes of both sides to one release. The transfer then goes on by itself.';
 
 /** The errors that do not pass by themselves, with what a person can do. */
@@ -16,6 +17,8 @@ const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   unauthorized: 'Correct the key of the edge, or its account at the hub. The transfer then goes on by itself.',
   'invalid-options': changeDefinition,
   'invalid-topic': changeDefinition,
+  'invalid-value': leaveOut,
+  'too-large': leaveOut,
   incompatible: update,
   protocol: update,
   damaged: 'Save the records of the source that were not collected. Then remove the source and define it again.',

@@ -2,6 +2,7 @@ import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Random } from '../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
+import { every } from '../../core/time/every.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
 import type { Chunk } from '../../state/streams/api/engine.js';
@@ -24,6 +25,8 @@ export interface UpstreamParts extends StoppageParts {
 }
 
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
+/** How often an edge that has nothing to send asks whether the hub still has everything. */
+const idleCheckMs = 60_000;
 
 /**
  * Sends one stream to the hub: asks where the hub is, then sends chunk after chunk, several at once. A chunk counts as sent when the hub has stored it.
@@ -37,8 +40,10 @@ export class Upstream {
   #unknownSinceMs: number | undefined;
   #hub: HubConnection | undefined;
   readonly #stoppage: Stoppage;
-  /** Set for good when the hub has more of this opening of the log than the edge: the log would grow past that, and records would be left out. */
+  /** Set for good when the hub has records of this life that this process has not sent: its own with those sequences would be left out. */
   #ahead: ClusterError | undefined;
+  /** This process has sent nothing from this sequence on. */
+  #sentBefore: number;
   #round = 0;
   #close: () => void = () => undefined;
   #cancelTimer: CancelTimer = () => undefined;
@@ -49,6 +54,7 @@ export class Upstream {
     this.#parts = parts;
     // A log that has lost its end gives sequences before the stored position to new records.
     this.#position = Math.min(parts.position, stream.lives().at(-1)?.first ?? 1);
+    this.#sentBefore = stream.next;
     this.#stoppage = new Stoppage(`transfer of stream ${wanted.stream} to ${wanted.target} of the hub`, parts);
     this.#unknownSinceMs = parts.clock.wallMs();
     stream.keepFrom(this.#position);
@@ -152,6 +158,7 @@ export class Upstream {
       return new LifeSender(life, { line: hub.open(this.#wanted, life), packer, onStored, onFailure: close });
     };
     this.#close = close;
+    const cancelChecks = this.#checkWhileIdle(hub, round);
     try {
       for await (const transfer of readTransfers(reader, lives, this.#position)) {
         // Two lines have no order, so the hub gets a life when it has stored the one before.
@@ -160,12 +167,31 @@ export class Upstream {
         if (sender?.life !== transfer.log) sender = open(transfer.log);
         const lost = countLost(transfer);
         if (lost > 0) this.#reportLost(lost);
+        this.#sentBefore = Math.max(this.#sentBefore, transfer.next);
         await sender.send(transfer);
       }
       throw sender?.failure ?? new ClusterError('unavailable', `stream ${this.#wanted.stream} was closed`);
     } finally {
+      cancelChecks();
       close();
     }
+  }
+
+  /** The stream of the hub may be restored on another node than that of the connection. Only the next record would show that. */
+  #checkWhileIdle(hub: HubConnection, round: number): CancelTimer {
+    const { clock, logger } = this.#parts;
+    const { stream, target } = this.#wanted;
+    let last = this.#position;
+    const check = async (known: number): Promise<void> => {
+      const position = await findPosition(this.#stream.lives(), (life) => hub.position(target, life));
+      if (position < known && round === this.#round) this.connect(hub, this.#wanted);
+    };
+    return every(clock, idleCheckMs, () => {
+      if (last === this.#position) {
+        check(last).catch((error: unknown) => logger.debug('the hub does not say how far it is', { stream, error }));
+      }
+      last = this.#position;
+    });
   }
 
   #reportLost(records: number): void {
@@ -180,8 +206,8 @@ export class Upstream {
     if (!Number.isSafeInteger(position) || position < 1) {
       throw new ClusterError('protocol', `the hub says that it has stream ${stream} up to ${position}`);
     }
-    if (position > this.#stream.next) {
-      this.#ahead = aheadError(`stream ${stream}`, this.#stream.next, position);
+    if (position > this.#sentBefore) {
+      this.#ahead = aheadError(`stream ${stream}`, this.#sentBefore, position);
       throw this.#ahead;
     }
     this.#position = position;

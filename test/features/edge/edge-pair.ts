@@ -18,6 +18,8 @@ export interface PairOptions {
   readonly edge?: Partial<EdgeOptions>;
   readonly hubNode?: NodeOptions;
   readonly edgeNode?: NodeOptions;
+  /** Names of further machines. */
+  readonly others?: readonly string[];
 }
 
 /** A simulated hub and an edge, `edge1`, with what tests do with them. */
@@ -26,7 +28,7 @@ export class EdgePair {
   readonly #options: PairOptions;
 
   constructor(seed: number, options: PairOptions = {}) {
-    this.cluster = new SimCluster(seed, ['hub', 'edge']);
+    this.cluster = new SimCluster(seed, ['hub', 'edge', ...(options.others ?? [])]);
     this.#options = options;
   }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { StreamDefinition } from '../../../src/state/streams/api.js';
 import type { DiskBackup } from '../../../src/io/storage/sim/sim-disk.js';
+import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { EdgePair } from './edge-pair.js';
 
 /** One way in which a stream `copy` collects a stream `readings`. */
@@ -61,6 +62,12 @@ class Transfer {
   }
 }
 
+/** A disk on which only the files of `readings` are those of an earlier time. */
+function withLogOf(earlier: DiskBackup, now: DiskBackup): DiskBackup {
+  const log = [...earlier].filter(([path]) => path.includes('readings'));
+  return new Map([...[...now].filter(([path]) => !path.includes('readings')), ...log]);
+}
+
 for (const way of ways) {
   const { source, target } = way;
 
@@ -107,14 +114,11 @@ for (const way of ways) {
       await transfer.begin();
       await transfer.append([1]);
       const disk = transfer.pair.cluster.disk(source);
-      const short = [...disk.backUp()].filter(([path]) => path.includes('readings'));
+      const short = disk.backUp();
       await transfer.append([2]);
       await transfer.restart(source);
       await transfer.append([3]);
-      await transfer.restart(
-        source,
-        new Map([...[...disk.backUp()].filter(([path]) => !path.includes('readings')), ...short]),
-      );
+      await transfer.restart(source, withLogOf(short, disk.backUp()));
       await transfer.append([4, 5, 6]);
       await transfer.finish([1, 2, 3, 4, 5, 6]);
     });
@@ -134,6 +138,25 @@ for (const way of ways) {
     });
   });
 }
+
+describe('an edge whose file has lost its end', () => {
+  it('keeps its new records for the hub, although they have sequences that were sent', async () => {
+    const transfer = new Transfer(88, { text: '', source: 'edge', target: 'hub', edge: '*' });
+    await transfer.begin({ retention: { untilAcknowledged: true } });
+    await transfer.append([1]);
+    const disk = transfer.pair.cluster.disk('edge');
+    const short = disk.backUp();
+    await transfer.append([2, 3]);
+    transfer.pair.cluster.kill('hub', 'reset');
+    await transfer.restart('edge', withLogOf(short, disk.backUp()));
+    await transfer.append([4]);
+    await transfer.restart('edge');
+    await transfer.append([5]);
+    await transfer.start('hub');
+    await transfer.append([6]);
+    await transfer.finish([1, 2, 3, 4, 5, 6]);
+  });
+});
 
 describe('two edges from one disk image', () => {
   it('deliver all their records, and those of the image once', async () => {
@@ -155,6 +178,62 @@ describe('two edges from one disk image', () => {
       await pair.settle(pair.cluster.stop('edge'));
     }
     assert.deepEqual(await pair.values('hub', 'all'), ['test', 'north', 'south']);
+    await pair.stop();
+  });
+});
+
+describe('a hub of two nodes', () => {
+  const accounts = { edge1: 'the key of the first edge' };
+
+  it('gets from a quiet edge what a restore of its other node has taken', async () => {
+    const pair = new EdgePair(86, { others: ['home'] });
+    const startHome = (): Promise<unknown> =>
+      pair.settle(pair.cluster.start('home', { data: 'data', accounts }), 60_000);
+    await pair.start();
+    await startHome();
+    await pair.define('home', 'all', { sources: [{ edge: '*', stream: 'readings' }] });
+    const backup = pair.cluster.disk('home').backUp();
+    await pair.define('edge', 'readings');
+    await pair.append('edge', 'readings', [1, 2]);
+    await pair.cluster.pass(10_000);
+    assert.deepEqual(await pair.values('home', 'all'), [1, 2]);
+    pair.cluster.kill('home', 'reset');
+    pair.cluster.disk('home').restore(backup);
+    await startHome();
+    await pair.cluster.pass(130_000);
+    assert.deepEqual(await pair.values('home', 'all'), [1, 2]);
+    await pair.stop();
+  });
+
+  it('delivers each record of a strict stream once, after a takeover and after a restore of both nodes', async () => {
+    const pair = new EdgePair(87, { others: ['other', 'registry'], edge: { hub: ['hub:7700', 'other:7700'] } });
+    const { cluster } = pair;
+    const registry = new MemoryRegistry(cluster.network.machine('registry').clock);
+    const hubs = ['hub', 'other'];
+    const options = { data: 'data', registry, accounts: { edge1: { key: accounts.edge1, follow: ['orders'] } } };
+    const start = (name: string): Promise<unknown> => pair.settle(cluster.start(name, options), 60_000);
+    const append = async (values: readonly number[]): Promise<void> => {
+      await cluster.pass(30_000);
+      await pair.append('other', 'orders', values);
+      await cluster.pass(30_000);
+    };
+    for (const name of hubs) await start(name);
+    await pair.startEdge();
+    await pair.define('hub', 'orders', { strict: true });
+    await pair.define('edge', 'orders', { sources: [{ edge: 'hub', stream: 'orders' }] });
+    await append([1]);
+    await pair.settle(cluster.stop('hub'), 60_000);
+    await start('hub');
+    await append([2]);
+    const backups = new Map(hubs.map((name) => [name, cluster.disk(name).backUp()]));
+    await append([3]);
+    for (const [name, backup] of backups) {
+      cluster.kill(name, 'reset');
+      cluster.disk(name).restore(backup);
+    }
+    for (const name of hubs) await start(name);
+    await append([4, 5]);
+    assert.deepEqual(await pair.values('edge', 'orders'), [1, 2, 3, 4, 5]);
     await pair.stop();
   });
 });
