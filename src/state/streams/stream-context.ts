@@ -7,14 +7,13 @@ import type { Log, Logs } from '../../io/storage/log.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import type { StreamDefinition } from './api.js';
-import type { LivesParts } from './lives/log-lives.js';
 import type { ValueDecoder } from './reading/event-reader.js';
 import type { EarlyFeed } from './recorder-feed.js';
 import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
 /** What streams on this node are built on. */
-export interface LocalStreamsParts extends LivesParts {
+export interface LocalStreamsParts {
   /** The name of this node. */
   readonly self: string;
   readonly logs: Logs;
@@ -32,6 +31,8 @@ export interface LocalStreamsParts extends LivesParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  /** Returns 32 random hexadecimal digits. */
+  readonly newId: () => string;
   readonly concerns: Concerns;
   /** True until the node has looked at all streams in its data folder. */
   readonly isStarting?: () => boolean;

@@ -1,6 +1,6 @@
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { Log } from '../../../io/storage/log.js';
-import type { StreamState } from '../stream-context.js';
+import type { LocalStreamsParts, StreamState } from '../stream-context.js';
 
 /** The records that one opening of a log has appended. They end where the next life begins. */
 export interface Life {
@@ -13,12 +13,6 @@ export interface Life {
 interface StoredLives {
   readonly log: string;
   readonly lives: readonly Life[];
-}
-
-/** What the lives of all streams of a node need. */
-export interface LivesParts {
-  /** Returns 32 random hexadecimal digits. */
-  readonly newId: () => string;
 }
 
 /** No consumer has this name. */
@@ -34,14 +28,14 @@ export class LogLives {
   readonly #stream: string;
   readonly #log: Log;
   readonly #state: StreamState;
-  readonly #parts: LivesParts;
+  readonly #parts: Pick<LocalStreamsParts, 'newId'>;
   /** The first sequence of this opening. */
   readonly first: number;
   #id: string | undefined;
   #stage: 'new' | 'written' | 'stored' = 'new';
 
   /** Make it before anything is appended to the log. */
-  constructor(stream: string, log: Log, state: StreamState, parts: LivesParts) {
+  constructor(stream: string, log: Log, state: StreamState, parts: Pick<LocalStreamsParts, 'newId'>) {
     this.#stream = stream;
     this.#log = log;
     this.#state = state;

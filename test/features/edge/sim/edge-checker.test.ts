@@ -1,4 +1,5 @@
 import { EdgeChecker } from '../../../../src/features/edge/sim/edge-checker.js';
+import type { StreamEvent } from '../../../../src/state/streams/api.js';
 import { itAccepts, itRefuses } from '../../../testing/checker-cases.js';
 
 describe('features/edge/sim/edge-checker', () => {
@@ -8,6 +9,11 @@ describe('features/edge/sim/edge-checker', () => {
   itRefuses('a record that is there twice', /1 twice/, () => judge(0, 1, 1));
   itRefuses('another order', /0 came after 1/, () => judge(1, 0));
   itRefuses('a record that nobody appended', /never appended/, () => judge(0, 1, 3));
+  itAccepts('the loss of a record that a restore has taken', () => judgeRestored(0, 2));
+  itAccepts('a late arrival of such a record', () => judgeRestored(0, 2, 1));
+  itRefuses('such a record twice', /1 twice/, () => judgeRestored(0, 1, 1, 2));
+  itRefuses('the loss of a record of the backup', /0 was acknowledged/, () => judgeRestored(1, 2));
+  itRefuses('the loss of a record after the restore', /2 was acknowledged/, () => judgeRestored(0, 1));
 });
 
 /** The edge appends 0, 1 and 2, and gets receipts for the first two. The hub has `values`. */
@@ -28,4 +34,15 @@ function judge(...values: number[]): readonly string[] {
       sequence,
     })),
   );
+}
+
+/** Record 0 is in the backup, 1 is taken by the restore, and 2 comes after it. */
+function judgeRestored(...values: number[]): readonly string[] {
+  const checker = new EdgeChecker('e');
+  checker.acknowledge(checker.next());
+  const restore = checker.backUp();
+  checker.acknowledge(checker.next());
+  restore();
+  checker.acknowledge(checker.next());
+  return checker.judge(values.map((value) => ({ edge: 'e', value }) as StreamEvent));
 }
