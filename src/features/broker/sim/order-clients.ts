@@ -46,11 +46,23 @@ export class OrderClients {
     await this.connect();
     const [device, watcher] = this.clients;
     const topic = `order/${this.#seed}/door`;
-    const newcomers = [true, false].map(
-      (clean) => new SimMqttClient(this.#cluster, { clientId: `new-${clean}`, clean, filters: ['order/#'] }),
+    const newcomers = [true, false, true, false].map(
+      (clean, at) =>
+        new SimMqttClient(this.#cluster, {
+          clientId: `new-${at}`,
+          clean,
+          filters: at < 2 ? ['order/#'] : [topic, `order/${this.#seed}/state`],
+        }),
     );
+    // A slow link lets a subscriber overtake the changes on their way to their slot.
+    const slowNode =
+      findRandom(
+        this.#random,
+        this.#cluster.running.filter((node) => node !== device.node),
+      ) ?? '';
+    this.#cluster.network.faults.setEdge(slowNode, device.node, { delayMinMs: 20, delayMaxMs: 20 });
     for (const client of newcomers) client.connect(this.#anyNode());
-    const last = 2 + this.#random.below(15);
+    const last = 2 + this.#random.below(8);
     for (let value = 0; value <= last; value += 1) {
       device.publish(topic, String(value), 1, { retain: true });
       await this.#cluster.pass(1);
