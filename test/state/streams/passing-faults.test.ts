@@ -139,13 +139,23 @@ describe('streams with faults that pass', () => {
       assert.deepEqual(concerns('a'), ['stopped: consumer billing of stream orders']);
       assert.equal(mayHaveRun(await failureOf(orders.consumer('billing').acknowledge(1))), true);
       assert.equal((await failureOf(orders.consumer('billing').reset('start'))).code, 'disk-full');
-      assert.equal((await failureOf(orders.consumer('billing').remove())).code, 'disk-full');
-      assert.equal((await failureOf(cluster.node('a').streams.remove('orders'))).code, 'disk-full');
       await free();
       assert.deepEqual(handled, [1, 2, 3]);
       assert.deepEqual(concerns('a'), []);
     });
   }
+
+  it('removes a stream to make room on a disk that refuses records', async () => {
+    const orders = await begin(['a'], { whenFull: 'refuse' });
+    await cluster.settle(orders.append(new Uint8Array(200_000)));
+    await cluster.settle(orders.consumer('billing').acknowledge(0));
+    const other = await cluster.settle(cluster.node('a').streams.define('other'));
+    await fill('a', 0.01);
+    assert.equal((await failureOf(other.append(1))).code, 'disk-full');
+    await cluster.settle(cluster.node('a').streams.remove('orders'));
+    await cluster.pass(6000);
+    assert.equal((await cluster.settle(other.append(1))).sequence, 1);
+  });
 
   it('tells the program and the operator of a consumer that has ended for good', async () => {
     const orders = await begin(['a', 'b']);
