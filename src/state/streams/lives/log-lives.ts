@@ -1,6 +1,6 @@
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { Log } from '../../../io/storage/log.js';
-import type { LocalStreamsParts, StreamState } from '../stream-context.js';
+import type { StateStore } from '../../../io/storage/state-store.js';
 
 /** The records that one opening of a log has appended. They end where the next life begins. */
 export interface Life {
@@ -15,6 +15,13 @@ interface StoredLives {
   readonly lives: readonly Life[];
 }
 
+type LivesState = Pick<StateStore, 'table' | 'stored'>;
+
+/** Makes ids of 32 random hexadecimal digits. */
+interface IdSource {
+  readonly newId: () => string;
+}
+
 /** No consumer has this name. */
 const livesKey = '$lives';
 /** The oldest life that is kept takes the records of those before it. A stream that is further behind gets some of them twice. */
@@ -27,15 +34,15 @@ const livesMax = 1000;
 export class LogLives {
   readonly #stream: string;
   readonly #log: Log;
-  readonly #state: StreamState;
-  readonly #parts: Pick<LocalStreamsParts, 'newId'>;
+  readonly #state: LivesState;
+  readonly #parts: IdSource;
   /** The first sequence of this opening. */
   readonly first: number;
   #id: string | undefined;
   #stage: 'new' | 'written' | 'stored' = 'new';
 
   /** Make it before anything is appended to the log. */
-  constructor(stream: string, log: Log, state: StreamState, parts: Pick<LocalStreamsParts, 'newId'>) {
+  constructor(stream: string, log: Log, state: LivesState, parts: IdSource) {
     this.#stream = stream;
     this.#log = log;
     this.#state = state;
