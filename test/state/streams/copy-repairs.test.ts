@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import type { SimFile } from '../../../src/io/storage/sim/sim-file.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -57,12 +58,16 @@ function files(node: string): readonly string[] {
   return cluster.disk(node).names.filePaths.filter((path) => /jobs.*\.segment$/.test(path));
 }
 
+function find(file: SimFile, text: string): number {
+  const bytes = Buffer.alloc(file.size);
+  file.read(bytes, 0);
+  return bytes.indexOf(text);
+}
+
 function damage(node: string, text: string): void {
   for (const path of files(node)) {
     const file = cluster.disk(node).names.file(path);
-    const bytes = Buffer.alloc(file.size);
-    file.read(bytes, 0);
-    const at = bytes.indexOf(text);
+    const at = find(file, text);
     if (at === -1) continue;
     file.write(Uint8Array.of(0), at);
     file.makeSafe(file.takeDirty());
@@ -123,6 +128,44 @@ describe('the holders of a stream with copies', () => {
       });
     }
   });
+
+  for (const strict of [false, true]) {
+    for (const [damaged, intact] of [
+      ['a', 'b'],
+      ['b', 'a'],
+    ] as const) {
+      async function startDamaged(): Promise<void> {
+        await begin({ copies: 2, strict });
+        cluster.failPower('a', 'b');
+        const { names } = cluster.disk(damaged);
+        for (const path of names.filePaths.filter((one) => one.endsWith('.segment'))) {
+          const file = names.file(path);
+          const isState = !path.includes('jobs');
+          if (isState && damaged === 'b') continue;
+          // The home forgets that it had a copy, but not the stream.
+          const at = find(file, isState ? '"copy":"b"' : 'order 3');
+          if (at !== -1) file.write(new Uint8Array(file.size - at), at);
+          file.makeSafe(file.takeDirty());
+        }
+        await start(damaged, 'c');
+      }
+
+      it(`wait for ${intact} when the files of ${damaged} have lost their ends, with strict: ${strict}`, async () => {
+        await startDamaged();
+        await start(intact);
+        await cluster.pass(15_000);
+        assert.deepEqual(await read('c'), orders);
+      });
+
+      it(`add what only ${intact} has when ${damaged} went on without it, with strict: ${strict}`, async () => {
+        await startDamaged();
+        await cluster.pass(15_000);
+        await start(intact);
+        await cluster.pass(15_000);
+        assert.deepEqual(new Set(await read('c')), new Set(orders));
+      });
+    }
+  }
 
   describe('with a new registry', () => {
     async function restartWithout(lost: readonly string[]): Promise<void> {

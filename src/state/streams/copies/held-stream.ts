@@ -39,6 +39,8 @@ function isHeldRow(row: unknown): row is HeldRow {
 export class HeldStream {
   /** See `CopyUpdate.released`. */
   released = 0;
+  /** An opening since the start of this node found the end of the log incomplete. */
+  hasLostEnd = false;
   readonly #parts: CopyParts;
   #row: HeldRow;
   #log: Log | undefined;
@@ -75,6 +77,7 @@ export class HeldStream {
     if (this.#log !== undefined) return;
     const { stream, definition } = this.#row;
     this.#log = await this.#parts.logs.open(logName(stream), toLogOptions(definition));
+    this.hasLostEnd ||= this.#log.loss !== undefined;
     this.#use(this.#log);
   }
 

@@ -20,6 +20,8 @@ export class OtherHolders {
   readonly nodes: readonly string[];
   readonly isRemoved: boolean;
   readonly hasHome: boolean;
+  /** The ids of those that have the stream; `undefined` for a node of an earlier release. */
+  readonly ids: readonly (string | undefined)[];
   /** Those that should take over rather than this node. */
   readonly better: readonly (Candidate & WaitingStatus)[];
   /** The ids of the better holders with records that this node lacks. */
@@ -34,6 +36,7 @@ export class OtherHolders {
     this.nodes = answers.map(({ node }) => node);
     this.isRemoved = answers.some(({ status }) => status.kind === 'removed');
     this.hasHome = answers.some(({ status }) => status.kind === 'home' && isSameStream(row, status));
+    this.ids = holders.map(({ holder }) => holder);
     this.better = holders.filter((holder) => isBetterHome(holder, own));
     this.ahead = this.better.filter((one) => findFork(own, one) < one.next).map(({ holder }) => holder);
     const lastWithCopy = row.terms.findLastIndex(({ copy }) => copy !== undefined);

@@ -1,5 +1,13 @@
 import { ClusterError } from '../../../core/errors.js';
-import { addTerm, findFork, hasHomeLostTail, isTailUnconfirmed, reachedTerms } from '../machine/term-history.js';
+import {
+  addTerm,
+  findFork,
+  hasHomeLostTail,
+  isTailUnconfirmed,
+  reachedTerms,
+  recallTerms,
+  type Candidate,
+} from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
 import { textOf } from '../definition.js';
 import { isBefore, type StreamPlace } from '../stream-directory.js';
@@ -267,9 +275,8 @@ export class StreamHolder {
     const isOlder = place?.present === true && this.#isOlderThan(place);
     if (place?.present !== true || place.term === undefined || isOlder) {
       const others = await this.#askOthers();
-      const succession = { others, isOlder, isComplete: this.#waitsUntilMs === 0 };
       if (others.isRemoved) await this.#delete(true);
-      else if (this.#isNextHome(others)) await this.#takeOver(succession);
+      else if (await this.#isNextHome(others)) await this.#takeOver({ others, isOlder });
       return;
     }
     const status = await this.#align(place.home);
@@ -285,29 +292,41 @@ export class StreamHolder {
     return isBefore({ home: this.#parts.self, definition, createdMs, term }, place);
   }
 
+  get #candidate(): Candidate {
+    return { node: this.#parts.self, isDamaged: this.#isDamaged, ...this.#held.history };
+  }
+
   get #isDamaged(): boolean {
     return this.#parts.store.isDamaged === true;
   }
 
   /** Asks every node with a data folder. Rejects while one of them does not answer: it may have more. */
   async #askOthers(): Promise<OtherHolders> {
-    const { self, dataNodes } = this.#parts;
+    const { dataNodes } = this.#parts;
     const answers = await Promise.all(
       dataNodes().map(async ({ name }) => ({ node: name, status: await this.#ask(name) })),
     );
-    return new OtherHolders(this.row, { node: self, isDamaged: this.#isDamaged, ...this.#held.history }, answers);
+    return new OtherHolders(this.row, this.#candidate, answers);
   }
 
-  #isNextHome(others: OtherHolders): boolean {
-    const { self, clock, logger } = this.#parts;
-    const mayWait = clock.now() < this.#waitsUntilMs;
+  async #isNextHome(others: OtherHolders): Promise<boolean> {
+    const mayWait = this.#parts.clock.now() < this.#waitsUntilMs;
     if (others.hasHome || (this.#hasDiskFailed && mayWait)) return false;
+    const isComplete = this.#waitsUntilMs === 0;
+    if (!isComplete && (await this.#strict?.mustWait(this.row, others, mayWait)) === true) return false;
+    // The terms that name the partner may be lost.
+    if (mayWait && this.#isDamaged && others.ids.length === 0) return false;
     // A better node goes first. If the registry does not list that node, this wait must end.
     if (this.#strict !== undefined && !mayWait) return true;
-    if (others.better.length > 0) return false;
+    return others.better.length === 0 && (isComplete || this.#mayGoOn(others, mayWait));
+  }
+
+  /** False while this node waits for the other node of its last term. */
+  #mayGoOn(others: OtherHolders, mayWait: boolean): boolean {
+    const { self, logger } = this.#parts;
     const last = this.row.terms.at(-1);
     const partner = last?.home === self ? last.copy : last?.home;
-    if (partner === undefined || others.nodes.includes(partner) || this.#waitsUntilMs === 0) return true;
+    if (partner === undefined || others.nodes.includes(partner)) return true;
     if (mayWait) return false;
     const text = 'a stream goes on without a node that may have more records; they are added when it is back';
     logger.warn(text, { stream: this.row.stream, node: partner });
@@ -322,12 +341,19 @@ export class StreamHolder {
     const entered = await this.#strict?.takeOver(this.row, id, succession);
     const number = entered ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
     await held.reopen();
-    const term = { id, number, first: held.log.next, home: self };
+    const doubt =
+      succession !== undefined && this.#mayLackRecords(succession.others) ? { isDoubtful: true } : undefined;
+    const term = { id, number, first: held.log.next, home: self, ...doubt };
     await held.save({ terms: addTerm(this.row.terms, term, held.log.first) });
     this.#hasDiskFailed = false;
     this.#home = new CopiedHome(held, term, this.#strict, this.#parts);
     await this.#home.start(this.#standby);
     logger.info('this node is the home of a stream now', { stream: this.row.stream, term: number });
+  }
+
+  #mayLackRecords({ ids, missing }: OtherHolders): boolean {
+    const isAlone = ids.length === 0 || missing.length > 0;
+    return isAlone && this.#waitsUntilMs !== 0 && (this.#isDamaged || this.#held.hasLostEnd);
   }
 
   async #stepDown(): Promise<void> {
@@ -365,7 +391,7 @@ export class StreamHolder {
     await this.#strict?.checkHome(home, status.terms);
     this.#strict?.clearConcern();
     const { history } = this.#held;
-    const fork = findFork(history, status);
+    const fork = findFork(recallTerms(this.#candidate, status), status);
     if (fork >= history.next) return status;
     this.#session = undefined;
     const tail = this.#judgeTail(status);
@@ -385,7 +411,7 @@ export class StreamHolder {
 
   /** Says why the home lacks the last records of this node. */
   #judgeTail(home: HomeStatus): keyof typeof tailTexts {
-    const own = { node: this.#parts.self, ...this.#held.history };
+    const own = this.#candidate;
     if (!isSameStream(this.row, home)) return 'forked';
     if (hasHomeLostTail(own, home)) return 'lost';
     const isSynced = (this.row.definition.sync ?? 'always') === 'always';

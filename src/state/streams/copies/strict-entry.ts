@@ -20,8 +20,6 @@ interface Entry {
 /** What a node knows when it takes over from another home. */
 export interface Succession {
   readonly others: OtherHolders;
-  /** This node was a complete copy until now, so it has every confirmed record. */
-  readonly isComplete: boolean;
   /** The present home has a younger stream of the same name. */
   readonly isOlder: boolean;
 }
@@ -48,14 +46,28 @@ export class StrictEntry {
     const { entry: found, revision } = await this.#read();
     const entry = found?.id !== id && succession?.isOlder === true ? undefined : found;
     const last = terms.at(-1)?.number ?? 0;
-    if (entry !== undefined) this.#checkListed(holder, entry, succession);
-    else if (terms.length > 0) this.#checkAgreement(row, succession?.others);
+    if (entry === undefined) {
+      if (terms.length > 0) this.#checkAgreement(row, succession?.others);
+    } else if (!entry.holders.includes(holder)) {
+      throw this.#refusal(`start node ${entry.home} or its copy`, { home: entry.home });
+    }
     const holders = entry?.holders ?? [holder];
     const base = entry === undefined ? last : (entry.base ?? 0);
     const home = this.#parts.self;
     const written = await this.#write({ format: 1, id, home, term, holders, base }, revision);
     this.clearConcern();
     return Math.max(base + written, last + 1);
+  }
+
+  /**
+   * True if another listed holder has more records, or has not answered while there is time to wait. The list counts and not the terms of this
+   * node, because damage or a restore may have taken the newest of them.
+   */
+  async mustWait({ id, holder }: HeldRow, { ahead, ids }: OtherHolders, mayWait: boolean): Promise<boolean> {
+    const { entry } = await this.#read();
+    const listed = entry?.id === id ? entry.holders.filter((one) => one !== holder) : [];
+    const waitsForAnswers = mayWait && !ids.includes(undefined);
+    return listed.some((one) => ahead.includes(one) || (waitsForAnswers && !ids.includes(one)));
   }
 
   /** The stream has a home again, or it has ended on this node. */
@@ -92,14 +104,6 @@ export class StrictEntry {
   async delete(id: string): Promise<void> {
     const { entry, revision } = await this.#read();
     if (entry?.id === id) await this.#parts.registry.delete(this.#path, { ifRevision: revision });
-  }
-
-  #checkListed(holder: string, { holders, home }: Entry, succession: Succession | undefined): void {
-    if (!holders.includes(holder)) throw this.#refusal(`start node ${home} or its copy`, { home });
-    // Damage may have shortened this log.
-    if (succession?.isComplete === false && holders.some((one) => succession.others.ahead.includes(one))) {
-      throw this.#refusal('another node has more');
-    }
   }
 
   /** Throws unless every node that may have confirmed records has shown that this one has them too. */

@@ -8,6 +8,8 @@ export interface Term {
   readonly home: string;
   /** The node that had each record of this term before its receipt. */
   readonly copy?: string;
+  /** Its home had damage and took over without the other holder, so it may lack confirmed records. */
+  readonly isDoubtful?: boolean;
 }
 
 /** What one node has of a stream. */
@@ -29,6 +31,18 @@ export function findFork(left: TermHistory, right: TermHistory): number {
   return left.terms.reduce((fork, { id }, index) => Math.max(fork, Math.min(ends.get(id) ?? 1, endOf(left, index))), 1);
 }
 
+/**
+ * The history of a damaged node with the next terms of the home in which it took part itself. It stored them before their records, so if it has
+ * such records, it has only lost the terms.
+ */
+export function recallTerms(own: Candidate, home: TermHistory): TermHistory {
+  const index = home.terms.findIndex(({ id }) => id === own.terms.at(-1)?.id);
+  if (own.isDamaged !== true || index === -1) return own;
+  const later = home.terms.slice(index + 1);
+  const end = later.findIndex((term) => term.home !== own.node && term.copy !== own.node);
+  return { terms: [...own.terms, ...(end === -1 ? later : later.slice(0, end))], next: own.next };
+}
+
 function endOf({ terms, next }: TermHistory, index: number): number {
   return Math.min(next, terms[index + 1]?.first ?? next);
 }
@@ -44,10 +58,16 @@ export function isTailUnconfirmed(own: TermHistory, home: TermHistory): boolean 
   return successor?.home === last.copy || successor?.home === last.home;
 }
 
-/** True if the disk of a home has lost records: it went on without records of its own term, which its copy got only after the home had stored them. */
+/**
+ * True if the disk of a home has lost records, or may have. It is sure when the home went on without a term or records of its own, which its copy
+ * got only after the home had stored them.
+ */
 export function hasHomeLostTail(own: Candidate, home: TermHistory): boolean {
   const last = reachedTerms(own).at(-1);
+  const isNew = ({ id }: Term): boolean => !own.terms.some((term) => term.id === id);
+  if (home.terms.some((term) => term.isDoubtful === true && term.first < own.next && isNew(term))) return true;
   if (last?.copy !== own.node) return false;
+  if (!home.terms.some(({ id }) => id === last.id)) return true;
   const successor = findSuccessor(home, last);
   return successor?.home === last.home && successor.first < own.next;
 }
