@@ -11,6 +11,8 @@ export interface StateStore {
    * restarts until `markRepaired`.
    */
   readonly isDamaged?: boolean;
+  /** Optional. What this opening has found to be missing for certain. An incomplete end alone proves nothing. */
+  readonly loss?: string | undefined;
   /** Optional. Ends `isDamaged`. It is a change like any other: it throws like `write`, and is never stored without the changes before it. */
   markRepaired?(): void;
   /** The table of this name, the same object each time. Names are 1 to 200 bytes of UTF-8; a table without keys costs nothing. */

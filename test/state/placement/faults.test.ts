@@ -126,6 +126,26 @@ for (const strict of [false, true]) {
   });
 }
 
+describe('strict keys of a node that knows of a loss', () => {
+  it('wait for the other holder, although what is left looks whole', async () => {
+    const { owner, copy, third } = await begin(true);
+    await nodes.call('a', 'k', 'confirmed');
+    const other = ['x', 'y', 'z', 'w'].find((key) => nodes.role('a').slotOf(key) !== nodes.role('a').slotOf('k'));
+    assert.ok(other);
+    await nodes.call('a', other, 'later');
+    await nodes.cluster.pass(31_000);
+    kill(...names);
+    flipBit(owner, 'confirmed');
+    await start(owner, third);
+    await assert.rejects(nodes.call(third, 'k', '', { timeoutMs: 20_000 }), {
+      code: /^(unavailable|deadline-exceeded)$/,
+    });
+    assert.equal(concerns('stopped').length > 0, true);
+    await start(copy);
+    assert.equal(await nodes.call(third, 'k', '', patient), 'one confirmed');
+  });
+});
+
 describe('keys that began empty', function empty() {
   this.timeout(60_000);
 
@@ -171,6 +191,23 @@ describe('strict keys after a new registry', function newRegistry() {
     kill(...names);
     useNewRegistry();
     await start(...names);
+    assert.equal(await nodes.call('a', 'k', 'two', patient), 'one two');
+    assert.ok(nodes.role(nodes.placesOf('k').owner).tokenOf(slot) > token);
+  });
+
+  it('go on without a restart of their nodes when the only voter has lost its disk', async () => {
+    nodes = new PlacedNodes(1, [...names, 'v'], { strict: true, slots: 4 });
+    options = { data: 'data', registry: { voters: ['v:7700'], sessionMs: 5000 } };
+    await nodes.start('v', { ...options, joins: false });
+    await start(...names);
+    await nodes.cluster.pass(7000);
+    await nodes.call('a', 'k', 'one', patient);
+    const slot = nodes.role('a').slotOf('k');
+    const token = nodes.role(nodes.placesOf('k').owner).tokenOf(slot);
+    kill('v');
+    nodes.cluster.disk('v').erase();
+    await nodes.start('v', { ...options, joins: false });
+    await nodes.cluster.pass(10_000);
     assert.equal(await nodes.call('a', 'k', 'two', patient), 'one two');
     assert.ok(nodes.role(nodes.placesOf('k').owner).tokenOf(slot) > token);
   });

@@ -1,11 +1,11 @@
-import { damagedHistory, noHistory } from '../machine/history.js';
+import { damagedHistory } from '../machine/history.js';
 import type { PackedRecord, RecordMemory } from '../machine/record-memory.js';
 import type { RoleContext } from '../machine/role-context.js';
 import { SlotContents } from '../machine/slot-contents.js';
 import type { SlotState } from '../machine/slot-state.js';
 import { laterTerm, type Term } from '../machine/term.js';
 import type { StateChange, StateStore } from '../../../io/storage/state-store.js';
-import type { StoredFormat } from './stored-format.js';
+import type { StoredFormat, StoredHead } from './stored-format.js';
 
 /** What is to be written of a slot. */
 export interface UnstoredSlot {
@@ -83,7 +83,12 @@ export class SlotTables {
   }
 
   /** Returns false if the records do not match their history. The slot then keeps them with a history that promises nothing. */
-  #loadSlot(slot: SlotState, { memory, view }: RoleContext, filled: ReadonlySet<string>, plan: WritePlan): boolean {
+  #loadSlot(
+    slot: SlotState,
+    { memory, view, ledger }: RoleContext,
+    filled: ReadonlySet<string>,
+    plan: WritePlan,
+  ): boolean {
     const { index } = slot;
     const heads = this.#state.table(this.#format.headTable);
     const bytes = heads.get(`h${index}`);
@@ -95,7 +100,7 @@ export class SlotTables {
     let side = head?.side ?? 0;
     slot.contents = new SlotContents(read(side), head?.history);
     slot.promised = head?.history.newest?.term;
-    const isWhole = this.#isWhole(slot.contents, head?.checksum, heads.has(`n${index}`));
+    const isWhole = this.#isWhole(slot, head, ledger !== undefined);
     if (!isWhole) {
       let { records } = slot.contents;
       // The lost write may be the one that changed the side.
@@ -116,10 +121,12 @@ export class SlotTables {
   }
 
   /** The checksum decides, because the state store also reports the harmless end that a power failure leaves. */
-  #isWhole(contents: SlotContents, checksum: number | undefined, hasNumber: boolean): boolean {
-    if (checksum !== undefined) return checksum === contents.checksum;
-    if (!contents.isEmpty) return this.#state.isDamaged !== true;
-    return contents.records.size === 0 && !(hasNumber && contents.history === noHistory);
+  #isWhole({ index, contents }: SlotState, head: StoredHead | undefined, isStrict: boolean): boolean {
+    if (head === undefined && this.#state.table(this.#format.headTable).has(`n${index}`)) return false;
+    if (contents.isEmpty) return contents.records.size === 0;
+    // A slot that has lost its last write looks whole. A strict one must not go on from there while its other holder is away.
+    if (isStrict && this.#state.loss !== undefined) return false;
+    return head?.checksum === undefined ? this.#state.isDamaged !== true : head.checksum === contents.checksum;
   }
 
   #read(table: string, memory: RecordMemory, plan: WritePlan): Map<string, PackedRecord> {
