@@ -2,6 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import type { SharedGroup } from '../machine/shared-group.js';
 import type { JobRecord, Serial } from '../machine/slot/records.js';
 import { serialToText } from '../machine/slot/slot-journal.js';
 import { withUserProperty } from '../machine/slot/stored-message.js';
@@ -96,11 +97,24 @@ export class MessageRoutes {
     const { cluster, shared, clock } = this.#deps;
     const slots = message.qos === 0 ? none : cluster.findSlots(message.topic, clock.now());
     let outcome = slots.length > 0 || message.retain ? this.#store(message, slots, job) : codes.noSubscribers;
-    for (const group of cluster.routes.findGroups(message.topic)) {
+    const groups = cluster.routes.findGroups(message.topic);
+    if (slots.length > 0 && typeof outcome !== 'number') outcome = this.#toLateGroups(message, groups, outcome);
+    for (const group of groups) {
       outcome = joinOutcomes(
         outcome,
         job === undefined ? shared.route(group.text, message, none) : shared.routeJob(group, message, job),
       );
+    }
+    return outcome;
+  }
+
+  /** A slot keeps messages for its missing sessions only until they are back. Their shared subscriptions are known here when it confirms. */
+  async #toLateGroups(message: Message, served: readonly SharedGroup[], stored: Promise<number>): Promise<number> {
+    const { cluster, shared } = this.#deps;
+    let outcome: Outcome = await stored;
+    for (const { text } of cluster.routes.findGroups(message.topic)) {
+      if (served.some((group) => group.text === text)) continue;
+      outcome = joinOutcomes(outcome, shared.route(text, message, none));
     }
     return outcome;
   }

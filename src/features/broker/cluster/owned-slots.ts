@@ -43,6 +43,8 @@ interface Owned {
   /** The last route that was written, and the last one that every broker knows. */
   route: SlotRoute | undefined;
   knownRoute: SlotRoute | undefined;
+  /** Resolves when every broker knows the members that a merge has brought. */
+  membersKnown: Promise<void> | undefined;
 }
 
 /** Runs the slots that this node owns: stores their changes through placement, and carries out their effects after the confirmation. */
@@ -100,12 +102,7 @@ export class OwnedSlots {
         answers[at] = { ...answer, route: owned?.route };
       }
     }
-    const writes = served.map(({ writing }) => writing);
-    const confirmed: number[] = [];
-    for (const [at, { index }] of served.entries()) {
-      if (writes[at] === undefined || (await writes[at])) confirmed.push(index);
-    }
-    return { confirmed, answers };
+    return { confirmed: await whenConfirmed(served), answers };
   }
 
   /** True if this node owns the client id, its earlier connections are closed, and their wills are published. */
@@ -154,6 +151,7 @@ export class OwnedSlots {
       writing: undefined,
       route: undefined,
       knownRoute: undefined,
+      membersKnown: undefined,
     };
     this.#owned.set(index, owned);
     this.#commit(owned);
@@ -182,6 +180,9 @@ export class OwnedSlots {
         if (owned.writing === writing) owned.writing = undefined;
         if (changes.size > 0 && copies < this.#deps.limits.sessionCopies) this.#deps.counters.storedOnOneNode += 1;
         if (route !== earlier) void this.#announce(owned, route, earlier === undefined);
+        if (earlier === undefined && owned.slot.gaps.hasReturnedMembers) {
+          owned.membersKnown = this.#deps.notices.sendToAll({ kind: 'route', route });
+        }
         owned.endings ??= new Map();
         if (effects !== undefined) this.#carryOut(owned, effects);
         return true;
@@ -243,6 +244,17 @@ export class OwnedSlots {
     else endings?.delete(clientId);
     return isInTime;
   }
+}
+
+/** The slots whose changes so far are confirmed. */
+async function whenConfirmed(served: readonly Owned[]): Promise<number[]> {
+  const writes = served.map(({ writing }) => writing);
+  const confirmed: number[] = [];
+  for (const [at, { index }] of served.entries()) {
+    if (writes[at] === undefined || (await writes[at])) confirmed.push(index);
+  }
+  for (const { membersKnown } of served) if (membersKnown !== undefined) await membersKnown;
+  return confirmed;
 }
 
 /** The client id, if the job tells of the end of a connection. */

@@ -32,6 +32,8 @@ interface Gap {
  */
 export class SlotGaps {
   state: GapState = 'closed';
+  /** A merge has brought members of shared subscriptions. Publishers choose the member, so they must learn of them before their next confirmation. */
+  hasReturnedMembers = false;
   readonly #journal: SlotJournal;
   readonly #clients: SlotClients;
   readonly #gaps = new Map<string, Gap>();
@@ -192,6 +194,7 @@ export class SlotGaps {
         { session, missed, served: all.filter((one) => one.group === undefined && !missed.includes(one)), queued },
       ];
     });
+    this.hasReturnedMembers ||= returned.some(({ missed }) => missed.some(({ group }) => group !== undefined));
     for (const [id, record] of gap.kept) {
       if (record.recipient === undefined && returned.length === 0) continue;
       const bytes = records.get(keyMarks.message + id);
