@@ -173,6 +173,9 @@ class RulesRun {
     const cluster = this.#cluster;
     const links = names.flatMap((name) => cluster.node(name).parts.links().links());
     const forMs = 200 + this.#random.below(7000);
+    // A node that is cut off takes over only after half a minute. Then both halves change keys, and a merge follows. Events that it passes
+    // on would not wait so long, so this is for a node that takes none.
+    const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findTaker();
     if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));
     if (this.#failure === 'power') {
       this.#sending = [];
@@ -184,6 +187,7 @@ class RulesRun {
       else cluster.network.faults.isolate(victim);
       // A cut may end before anybody notices. A partition lasts until the others have taken over.
       if (this.#failure === 'partition') await cluster.until(() => cluster.node('c').members().length < names.length);
+      if (isLong) await cluster.until(() => cluster.node(victim).members().length === 1);
       await cluster.pass(this.#failure === 'partition' ? 1500 + forMs / 4 : forMs);
       cluster.network.faults.heal();
     }
