@@ -6,15 +6,13 @@
  */
 export interface StateStore {
   /**
-   * Optional. True when an opening found that stored changes may be missing: any key may be absent, have an older value, or be back after its
-   * deletion. An incomplete end counts too, although a power failure leaves one without losing anything that was synced. It stays true over
-   * restarts until `markRepaired`.
+   * Optional. A positive number, once an opening has found that stored changes may be missing: any key may be absent, have an older value, or be
+   * back after its deletion. An incomplete end counts too, although a power failure leaves one without losing anything that was synced.
+   * It stays over restarts, and each new finding changes it. So a reader that has checked its keys can store it to know that this is done.
    */
-  readonly isDamaged?: boolean;
+  readonly damageId?: number | undefined;
   /** Optional. What this opening has found to be missing for certain. An incomplete end alone proves nothing. */
   readonly loss?: string | undefined;
-  /** Optional. Ends `isDamaged`. It is a change like any other: it throws like `write`, and is never stored without the changes before it. */
-  markRepaired?(): void;
   /** The table of this name, the same object each time. Names are 1 to 200 bytes of UTF-8; a table without keys costs nothing. */
   table(name: string): StateTable;
   /** Names of the tables that have keys. */

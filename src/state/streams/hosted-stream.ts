@@ -64,7 +64,7 @@ export class HostedStream {
     }
     const origins = this.#state.table(`origins/${home.name}`);
     const originCount = origins.size;
-    if (originCount > 0) this.#usedOrigins = new Origins(home, origins, parts.store.isDamaged);
+    if (originCount > 0) this.#usedOrigins = new Origins(home, origins, parts.store.damageId);
     const { topics } = home.definition;
     this.recorder =
       topics === undefined ? undefined : new StreamRecorder(home, topics, { ...parts, counts: this.#counts }, early);
@@ -86,7 +86,11 @@ export class HostedStream {
   }
 
   get #origins(): Origins {
-    this.#usedOrigins ??= new Origins(this.home, this.#state.table(`origins/${this.home.name}`));
+    this.#usedOrigins ??= new Origins(
+      this.home,
+      this.#state.table(`origins/${this.home.name}`),
+      this.#parts.store.damageId,
+    );
     return this.#usedOrigins;
   }
 

@@ -36,19 +36,23 @@ export class Origins {
   readonly #unlisted = new Map<string, number>();
   /** See `listedKey`. Each start of an edge brings a new origin, and the whole log must not be read for it. */
   #listedBefore: number | undefined;
+  /** What that row has as `next` if no damage has come since it was written. */
+  readonly #listedMark: number;
   #surveying: Promise<void> | undefined;
   #isSurveyed = false;
 
-  /** With `isDamaged`, any row of the table may be missing. */
-  constructor(home: StreamHome, table: StateTable, isDamaged = false) {
+  /** `damageId`: that of the state store. Any row that was written before that damage may be missing. */
+  constructor(home: StreamHome, table: StateTable, damageId: number | undefined) {
     this.#home = home;
     this.#log = home.log;
     this.#table = table;
+    this.#listedMark = 1 + (damageId ?? 0);
     // The log lost its end: what it still has of each origin must be read from the records.
     const ahead = Array.from(table.entries()).filter(([, bytes]) => read(bytes).seenAt > home.log.next);
     if (ahead.length > 0) table.delete(listedKey);
     for (const [origin] of ahead) table.delete(origin);
-    if (table.has(listedKey) && !isDamaged) this.#listedBefore = read(table.get(listedKey)).seenAt;
+    const listed = table.has(listedKey) ? read(table.get(listedKey)) : undefined;
+    if (listed?.next === this.#listedMark) this.#listedBefore = listed.seenAt;
   }
 
   /** The stream is removed. */
@@ -118,7 +122,7 @@ export class Origins {
     if (!this.#isSurveyed || seenAt < (this.#listedBefore ?? 1) + listedStep) return;
     for (const [other, from] of this.#unlisted) this.#table.put(other, write({ next: 1, seenAt: from }));
     this.#unlisted.clear();
-    this.#table.put(listedKey, write({ next: 1, seenAt }));
+    this.#table.put(listedKey, write({ next: this.#listedMark, seenAt }));
     this.#listedBefore = seenAt;
   }
 

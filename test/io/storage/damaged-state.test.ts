@@ -30,7 +30,7 @@ describe('a state store with a damaged log', () => {
     }
   }
 
-  const isDamaged = (): Promise<boolean> => use(({ state }) => state.isDamaged);
+  const readId = (): Promise<number | undefined> => use(({ state }) => state.damageId);
 
   function spoil(key: string, change: (bytes: Buffer, at: number) => Buffer): void {
     const folder = join(path, 'logs', '%24state');
@@ -41,32 +41,40 @@ describe('a state store with a damaged log', () => {
   }
 
   it('is not damaged while the log is whole', async () => {
-    assert.equal(await isDamaged(), false);
+    assert.equal(await readId(), undefined);
   });
 
   for (const [fault, change] of [
     ['a wrong byte', overwrite],
     ['a lost end', (bytes: Buffer, at: number) => bytes.subarray(0, at)],
   ] as const) {
-    it(`is damaged after ${fault}, over restarts, until it is repaired`, async () => {
+    it(`is damaged after ${fault}, with one id over restarts`, async () => {
       spoil('second', change);
-      assert.deepEqual([await isDamaged(), await isDamaged()], [true, true]);
-      await use(({ state }) => state.markRepaired());
-      assert.deepEqual(await use(({ state }) => [state.isDamaged, ...state.tables()]), [false, 'a']);
+      const id = await readId();
+      assert.notEqual(id, undefined);
+      assert.deepEqual(await use(({ state }) => [state.damageId, ...state.tables()]), [id, 'a']);
     });
   }
 
   it('is damaged when its last file is gone, and says so once', async () => {
     rmSync(join(path, 'logs', '%24state'), { recursive: true });
     assert.equal(await use(({ loss }) => loss), 'records 1 to 3 of the state log cannot be read');
-    assert.deepEqual(await use(({ loss, state }) => [loss, state.isDamaged]), [undefined, true]);
+    assert.deepEqual(await use(({ loss, state }) => [loss, state.damageId !== undefined]), [undefined, true]);
   });
 
-  it('notices new damage in front of repaired damage', async () => {
+  it('notices new damage in front of known damage', async () => {
     spoil('second', overwrite);
-    await use(({ state }) => state.markRepaired());
+    const known = await readId();
     spoil('first', overwrite);
-    assert.equal(await isDamaged(), true);
+    assert.ok(![known, undefined].includes(await readId()));
+  });
+
+  it('gives new damage a new id, also when it has hit the note of the old one', async () => {
+    spoil('second', overwrite);
+    const known = await readId();
+    await use(({ state }) => state.table('a').put('later', textToBytes('value')));
+    spoil('$store', overwrite);
+    assert.ok(![known, undefined].includes(await readId()));
   });
 
   it('stays damaged when cleaning has deleted the damaged file', async () => {
@@ -78,7 +86,7 @@ describe('a state store with a damaged log', () => {
         await state.stored();
       }
     });
-    assert.equal(await isDamaged(), true);
+    assert.notEqual(await readId(), undefined);
   });
 });
 

@@ -17,9 +17,9 @@ describe('the origins of a stream', () => {
   /** Where each reading of the log began. */
   let readFrom: number[];
 
-  function open(isDamaged = false): void {
+  function open(damageId?: number): void {
     readFrom = [];
-    origins = new Origins(new StreamHome('all', {}, log, silentLogger), folder.state.table('origins'), isDamaged);
+    origins = new Origins(new StreamHome('all', {}, log, silentLogger), folder.state.table('origins'), damageId);
   }
 
   /** Without `isSaved`, it is as if the process had ended before it stored the position. */
@@ -67,7 +67,18 @@ describe('the origins of a stream', () => {
   it('find an origin whose row a damaged store has lost', async () => {
     await transfer(north, 2000, true);
     folder.state.table('origins').delete(north);
-    open(true);
+    open(1);
     assert.equal(await origins.next(north), 2001);
+  });
+
+  it('read the old records once for each damage of the store, not at every start', async () => {
+    open(7);
+    await transfer(north, 2000, true);
+    open(7);
+    await origins.next(unknown);
+    assert.equal(Math.min(...readFrom), 2001);
+    open(8);
+    await origins.next(unknown);
+    assert.equal(Math.min(...readFrom), 1);
   });
 });

@@ -3,7 +3,8 @@ import type { SequenceRange } from '../machine/recovery.js';
 
 /** What a state store remembers of its damage, because the evidence goes when the log is cut or cleaned. */
 export interface DamageNote {
-  readonly isRepaired: boolean;
+  /** See `StateStore.damageId`. */
+  readonly id: number;
   /** Records that are known to be unreadable. They stay in the log until it is cleaned, and must not count as new damage. */
   readonly gaps: readonly SequenceRange[];
 }
@@ -15,9 +16,9 @@ export const noteTable = '$store';
 export const noteKey = 'damage';
 
 /** Returns the stored form of a note. */
-export function encodeDamageNote({ isRepaired, gaps }: DamageNote): Uint8Array {
+export function encodeDamageNote({ id, gaps }: DamageNote): Uint8Array {
   const writer = new ByteWriter(32);
-  writer.varint(isRepaired ? 1 : 0);
+  writer.varint(id);
   writer.varint(gaps.length);
   for (const { first, next } of gaps) {
     writer.varint(first);
@@ -26,16 +27,16 @@ export function encodeDamageNote({ isRepaired, gaps }: DamageNote): Uint8Array {
   return writer.view();
 }
 
-/** Reads a note. A store without one has nothing to repair. */
-export function readDamageNote(bytes: Uint8Array | undefined): DamageNote {
-  if (bytes === undefined) return { isRepaired: true, gaps: [] };
+/** Reads a note. A store that was never damaged has none. */
+export function readDamageNote(bytes: Uint8Array | undefined): DamageNote | undefined {
+  if (bytes === undefined) return undefined;
   const reader = new ByteReader(bytes);
-  const isRepaired = reader.varint() === 1;
+  const id = reader.varint();
   const gaps = Array.from({ length: reader.varint() }, () => ({ first: reader.varint(), next: reader.varint() }));
-  return { isRepaired, gaps };
+  return { id, gaps };
 }
 
 /** Whether the note knows that these records are missing. */
-export function isNoted({ gaps }: DamageNote, gap: SequenceRange): boolean {
-  return gaps.some(({ first, next }) => first <= gap.first && gap.next <= next);
+export function isNoted(note: DamageNote | undefined, gap: SequenceRange): boolean {
+  return note?.gaps.some(({ first, next }) => first <= gap.first && gap.next <= next) === true;
 }

@@ -1,5 +1,6 @@
 import { ByteWriter } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
+import { hashText } from '../../../core/hash.js';
 import type { Logger } from '../../../core/logger.js';
 import { RecordCursor } from '../machine/record-cursor.js';
 import type { SequenceRange } from '../machine/recovery.js';
@@ -56,16 +57,12 @@ export class LogStateStore implements StateStore, TableOwner {
     return this.#loss;
   }
 
-  get isDamaged(): boolean {
-    return !this.#note.isRepaired;
+  get damageId(): number | undefined {
+    return this.#note?.id;
   }
 
-  get #note(): DamageNote {
+  get #note(): DamageNote | undefined {
     return readDamageNote(this.#tables.get(noteTable)?.get(noteKey));
-  }
-
-  markRepaired(): void {
-    if (this.isDamaged) this.change(noteTable, noteKey, encodeDamageNote({ ...this.#note, isRepaired: true }));
   }
 
   table(name: string): StateTable {
@@ -184,7 +181,9 @@ export class LogStateStore implements StateStore, TableOwner {
 
   /** The note counts as a change that the log gave up, so no later change reaches the disk without it. */
   async #noteDamage(gaps: readonly SequenceRange[]): Promise<void> {
-    this.#apply(noteTable, noteKey, encodeDamageNote({ isRepaired: false, gaps }), this.#log.next);
+    // No counter, because the damage may have hit the last note, and other nodes send rows with their own ids.
+    const id = 1 + hashText(`${this.#log.id} ${this.#log.life}`);
+    this.#apply(noteTable, noteKey, encodeDamageNote({ id, gaps }), this.#log.next);
     try {
       await this.stored();
     } catch (cause) {

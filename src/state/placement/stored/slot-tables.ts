@@ -126,7 +126,7 @@ export class SlotTables {
     if (contents.isEmpty) return contents.records.size === 0;
     // A slot that has lost its last write looks whole. A strict one must not go on from there while its other holder is away.
     if (isStrict && this.#state.loss !== undefined) return false;
-    return head?.checksum === undefined ? this.#state.isDamaged !== true : head.checksum === contents.checksum;
+    return head?.checksum === undefined ? this.#state.damageId === undefined : head.checksum === contents.checksum;
   }
 
   #read(table: string, memory: RecordMemory, plan: WritePlan): Map<string, PackedRecord> {

@@ -297,7 +297,7 @@ export class StreamHolder {
   }
 
   get #isDamaged(): boolean {
-    return this.#parts.store.isDamaged === true;
+    return this.#parts.store.damageId !== undefined;
   }
 
   /** Asks every node with a data folder. Rejects while one of them does not answer: it may have more. */
