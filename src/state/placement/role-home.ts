@@ -302,7 +302,7 @@ export class RoleHome implements PlacedRole {
     const isFailing = this.#store.isFailing(now);
     this.#rows.setFailing(isFailing);
     this.#concerns.setDiskFailing(isFailing);
-    const phase = this.#phases.nextByDisk(this.#rows.phase, isFailing);
+    const phase = this.#phases.nextByDisk(this.#rows.phase, isFailing, now);
     if (phase === this.#rows.phase) return;
     this.#rows.setPhase(phase);
     if (phase === 'leaving') this.#machine.standBy(now);

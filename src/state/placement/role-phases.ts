@@ -19,6 +19,9 @@ export class RolePhases {
   readonly #members: Set<string>;
   /** Since when this node could own slots. */
   #servingSince: MonotonicMs | undefined;
+  /** When this node last stood by with a failing disk, and how long it stays away after that. */
+  #failedAt = Number.NEGATIVE_INFINITY;
+  #pauseMs = 0;
 
   /** `members` are the nodes that the data folder names. */
   constructor(context: RoleContext, view: RoleView, members: readonly string[], logger: Logger) {
@@ -49,13 +52,19 @@ export class RolePhases {
   }
 
   /** The phase of a node whose disk fails or works again. It stands by only while enough other nodes can store the records. */
-  nextByDisk(phase: RolePhase, isFailing: boolean): RolePhase {
+  nextByDisk(phase: RolePhase, isFailing: boolean, now: MonotonicMs): RolePhase {
+    if (!isFailing && phase !== 'leaving') return phase;
     const able = [...this.#view.nodes.values()].filter((row) => row.phase !== 'leaving' && row.isFailing !== true);
-    if (isFailing && able.length >= (this.#context.settings.confirmAlone ? 1 : 2)) {
-      this.#servingSince = undefined;
-      return 'leaving';
+    if (able.length < (this.#context.settings.confirmAlone ? 1 : 2)) return phase === 'leaving' ? 'new' : phase;
+    if (!isFailing) return now - this.#failedAt < this.#pauseMs ? 'leaving' : 'new';
+    if (phase !== 'leaving') {
+      // A disk that is nearly full fails again when the slots return, and each round fails the changes that wait.
+      const isAgain = now - this.#failedAt < 2 * pauseMsMax;
+      this.#pauseMs = isAgain ? Math.min(Math.max(2 * this.#pauseMs, pauseMsMin), pauseMsMax) : 0;
     }
-    return phase === 'leaving' ? 'new' : phase;
+    this.#failedAt = now;
+    this.#servingSince = undefined;
+    return 'leaving';
   }
 
   /** The nodes to wait for after a restart. A node that is gone stays among them until the others have replaced it. */
@@ -100,7 +109,6 @@ export class RolePhases {
     if (missing.length > 0 && !this.#areOthersSettled) {
       if (now - this.#joinedAt < context.limits.restoreMs) return;
       context.missesMembers = true;
-      context.missesMost = missing.length > this.#view.nodes.size;
       const text = 'nodes that had records before the restart are missing: start them, and their records are merged';
       this.#logger.warn(text, { role: this.#view.name, missing });
     }
@@ -109,3 +117,6 @@ export class RolePhases {
     context.isRestoring = false;
   }
 }
+
+const pauseMsMin = 30_000;
+const pauseMsMax = 600_000;

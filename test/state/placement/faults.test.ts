@@ -126,6 +126,40 @@ for (const strict of [false, true]) {
   });
 }
 
+describe('keys on a disk that fills up again and again', () => {
+  it('stay away for longer, but return at once if no other node is left', async () => {
+    const { owner, copy, third } = await begin(false);
+    const { faults } = nodes.cluster.disk(owner);
+    const { totalBytes } = faults;
+    for (let round = 0; round < 2; round += 1) {
+      await nodes.cluster.until(() => nodes.role(owner).owns('k'), 15_000);
+      faults.totalBytes = 0;
+      const write = nodes.role(owner).write('k', new Uint8Array(2_000_000));
+      await assert.rejects(nodes.cluster.settle(write), { code: 'link-lost' });
+      faults.totalBytes = totalBytes;
+    }
+    await nodes.cluster.pass(20_000);
+    assert.equal(nodes.info(owner).owned, 0);
+    kill(copy, third);
+    await nodes.cluster.until(() => nodes.info(owner).owned === 4, 9000);
+  }).timeout(60_000);
+});
+
+describe('keys whose copy starts alone after a power failure', () => {
+  it('keep their confirmed changes when the owner returns with an unconfirmed one', async () => {
+    const { owner, copy, third } = await begin(false);
+    for (const name of [copy, third]) nodes.kill(name, 'silent');
+    void Promise.allSettled([nodes.role(owner).write('k', textToBytes('unconfirmed'))]);
+    await nodes.cluster.pass(200);
+    kill(owner);
+    await start(copy);
+    assert.equal(await nodes.call(copy, 'k', 'two', patient), 'one two');
+    await start(owner, third);
+    await nodes.cluster.pass(8000);
+    assert.equal(await nodes.call(third, 'k', ''), 'one two');
+  }).timeout(60_000);
+});
+
 describe('strict keys of a node that knows of a loss', () => {
   it('wait for the other holder, although what is left looks whole', async () => {
     const { owner, copy, third } = await begin(true);

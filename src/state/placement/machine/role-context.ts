@@ -69,8 +69,6 @@ export class RoleContext {
   isRestoring = false;
   /** Some of them have not come. */
   missesMembers = false;
-  /** At least half of the nodes have not come. */
-  missesMost = false;
   /** In a strict role with records: the nodes that may have some too, and are away. */
   absent: readonly string[] = [];
   /** This node leaves its slots to the others until its disk works again. */

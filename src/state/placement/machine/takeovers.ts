@@ -297,11 +297,11 @@ export class Takeovers {
 
   /** True if the changes of the new term must give way to those of a node that returns with the records. */
   #yields(slot: SlotState, histories: readonly History[]): boolean {
-    const { directory, missesMembers, missesMost } = this.#context;
+    const { directory, missesMembers } = this.#context;
     if (staysPartial(histories)) return true;
-    // Most nodes are back with records. What a late node has beyond them is probably a change that was never confirmed.
+    // A holder is back after a restart of all nodes. What a late node has beyond them is probably a change that was never confirmed.
     const hasRecords = histories.some(({ newest, isDamaged }) => newest !== undefined && !isDamaged);
-    if (missesMembers && !missesMost && hasRecords && directory.highestOf(slot.index) === 0) return false;
+    if (missesMembers && hasRecords && directory.highestOf(slot.index) === 0) return false;
     return this.#isPartial(slot, histories);
   }
 }
