@@ -280,7 +280,8 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#settle();
-      this.#reject(error);
+      // A refusal speaks only for the last attempt.
+      this.#reject(notExecuted ? (past?.mayHaveRun ?? error) : error);
       return;
     }
     shared.counters.retries.add();
@@ -288,7 +289,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
     this.#past = {
       count: attempt,
       targets: target === undefined ? before : [...before, target],
-      mayHaveRun: !notExecuted || past?.mayHaveRun === true,
+      mayHaveRun: notExecuted ? past?.mayHaveRun : error,
       retriedAt: undefined,
     };
     shared.clock.setTimer(retryAt, () => {
@@ -309,7 +310,8 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
 
   #mayHaveRun(): boolean {
     const current = this.#current;
-    if (current === undefined) return this.#past?.mayHaveRun === true;
+    if (this.#past?.mayHaveRun !== undefined) return true;
+    if (current === undefined) return false;
     // A stream to another node does not say it.
     return 'isEntered' in current ? current.isEntered : true;
   }
@@ -338,8 +340,8 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
 interface PastAttempts {
   readonly count: number;
   readonly targets: readonly Target[];
-  /** One of them may have entered a handler. */
-  readonly mayHaveRun: boolean;
+  /** The error of the last one that may have entered a handler. */
+  readonly mayHaveRun: ClusterError | undefined;
   /** The start of the next attempt. */
   retriedAt: MonotonicMs | undefined;
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { call, defineService, type ServiceContract, stream } from '../../../../src/cluster/rpc/contract.js';
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
-import { ClusterError } from '../../../../src/core/errors.js';
+import { ClusterError, mayHaveRun } from '../../../../src/core/errors.js';
 import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
@@ -39,6 +39,21 @@ describe('calls at their limits', () => {
     assert.equal(await settle(client.ask('now')), 'b');
     assert.deepEqual(await settle(Promise.all(hanging), 20_000), ['deadline-exceeded', 'deadline-exceeded']);
     assert.deepEqual(ran, ['hang a', 'hang a', 'now b']);
+  });
+
+  it('say that a call may have run when its repetition finds no node', async () => {
+    serve((await cluster.add('a')).rpc, 'a');
+    const { rpc } = await cluster.add('caller');
+    await simulator.runAsync(50);
+    const failure = rpc
+      .client(counterService)
+      .again('hang')
+      .catch((error: unknown) => error);
+    await simulator.runAsync(10);
+    await cluster.crash('a');
+    const error = await settle(failure);
+    assert.ok(error instanceof ClusterError);
+    assert.deepEqual([ran, error.code, mayHaveRun(error)], [['hang a'], 'link-lost', true]);
   });
 
   it('go to another node when one serves its maximum of calls, whatever the method', async () => {
