@@ -29,7 +29,7 @@ export interface Streams {
    * with `not-found`, and with `incompatible` if `copies` or `strict` would change.
    */
   update(name: string, definition: StreamSettings): Promise<EventStream>;
-  /** Uses a stream that another node defined. Rejects with `not-found`, or with `unavailable` while a node that may have it is starting. */
+  /** Uses a stream that another node defined. Rejects with `not-found`, or with `unavailable` if a node that may have it does not serve it within 5 seconds. */
   open(name: string): Promise<EventStream>;
   /** All streams that the cluster has, and where they live. */
   list(): Promise<readonly StreamInfo[]>;

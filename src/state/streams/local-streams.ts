@@ -6,6 +6,7 @@ import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from '
 import { checkSameDefinition, logName, textOf, toLogOptions } from './definition.js';
 import type { CopiedStorage, LocalStreamsParts, StreamsWithCopies } from './stream-context.js';
 import { type BuryIn, HostedStream } from './hosted-stream.js';
+import { LostDefinitions } from './lost-definitions.js';
 import { LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
 import type {
@@ -51,10 +52,12 @@ export class LocalStreams implements StreamHost {
   /** Streams that another node keeps now, until it has their records. */
   readonly #retired = new Map<string, HostedStream>();
   readonly #removing = new Map<string, Promise<void>>();
+  readonly #lost: LostDefinitions;
 
   constructor(parts: LocalStreamsParts) {
     this.#parts = parts;
     this.#rows = parts.store.table('streams');
+    this.#lost = new LostDefinitions(parts);
     this.scheduler = new Scheduler(parts);
     this.#metrics = new StreamMetrics(parts.metrics, parts.clock, () => this.#streams.values());
   }
@@ -65,8 +68,14 @@ export class LocalStreams implements StreamHost {
     this.#metrics.start();
   }
 
+  /** Comes when the streams with copies are known too. */
+  findLostDefinitions(): Promise<void> {
+    return this.#lost.find((name) => this.usesLog(name) || this.holdsCopy(name));
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#lost.stop();
     this.scheduler.stop();
     this.#metrics.stop();
     this.#metrics.update();
@@ -311,9 +320,8 @@ export class LocalStreams implements StreamHost {
     if (stream !== undefined) return stream;
     const { directory, self, isStarting } = this.#parts;
     const text = `stream ${name} is not open on node ${self} now`;
-    if (this.#isStopped || isStarting?.() === true || this.#rows.has(name) || this.holdsCopy(name)) {
-      throw new ClusterError('unavailable', text);
-    }
+    const hasRecords = this.#rows.has(name) || this.holdsCopy(name) || this.#lost.has(name);
+    if (this.#isStopped || isStarting?.() === true || hasRecords) throw new ClusterError('unavailable', text);
     if (directory.find(name)?.term !== undefined) {
       throw new ClusterError('unavailable', text, { details: { hasRecords: false } });
     }

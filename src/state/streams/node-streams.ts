@@ -3,7 +3,7 @@ import { ClusterError, readField } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import { endsInTime, waitFor } from '../../core/time/waiting.js';
+import { endsInTime, sleep, waitFor } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { EventStream, LaterOptions, StreamDefinition, StreamSettings, StreamInfo, Streams } from './api.js';
 import { checkAppendOptions } from './append-options.js';
@@ -46,6 +46,9 @@ export interface Collector {
 const claimWaitMs = 2000;
 /** How long `open` waits for nodes that may have a stream that this node does not know. */
 const answerWaitMs = 2000;
+/** How long `open` asks again while such a node starts or stops. Programs that start together rely on `not-found`. */
+const holderWaitMs = 5000;
+const askAgainMs = 100;
 
 /** The streams of the cluster, as a program on this node uses them. */
 export class NodeStreams implements Streams {
@@ -149,7 +152,7 @@ export class NodeStreams implements Streams {
     checkStreamName('the name of a stream', name);
     await this.#forgetRemoved(name);
     const { directory } = this.#parts;
-    const holder = directory.find(name) === undefined ? await this.#findUnlistedHolder(name) : undefined;
+    const holder = await this.#waitForHolders(name);
     if (directory.find(name) !== undefined) return this.#use(name);
     if (holder !== undefined) {
       throw new ClusterError('unavailable', `node ${holder} may have stream ${name}, but does not serve it now`);
@@ -247,6 +250,18 @@ export class NodeStreams implements Streams {
     const others = place.term === undefined ? [] : directory.dataNodes();
     const answers = await Promise.all(others.map((node) => this.#askFor(name, node.name)));
     if (!answers.includes('may-have-it')) directory.forgetHome(name);
+  }
+
+  /** Waits until a stream is known, or no node may have it. Returns the node that still may. */
+  async #waitForHolders(name: string): Promise<string | undefined> {
+    const { clock, directory } = this.#parts;
+    const untilMs = clock.now() + holderWaitMs;
+    while (directory.find(name) === undefined) {
+      const holder = await this.#findUnlistedHolder(name);
+      if (holder === undefined || this.#isStopped || clock.now() >= untilMs) return holder;
+      await sleep(clock, askAgainMs);
+    }
+    return undefined;
   }
 
   /** A node that is starting, or a copy without a home, has a stream that no row names. A silent node counts as away. */

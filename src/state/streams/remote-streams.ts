@@ -67,7 +67,7 @@ export class RemoteStreams implements StreamHost {
   }
 
   sourceInfo(stream: string): Promise<SourceInfo> {
-    return this.#client.info({ stream, withLives: true }, { node: this.#node });
+    return this.#ask(this.#client.info({ stream, withLives: true }, { node: this.#node }));
   }
 
   acknowledge(request: ConsumerRequest, upTo: number): Promise<void> {

@@ -52,6 +52,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
     local === undefined || storage === undefined || logs === undefined
       ? undefined
       : await startCopies({ ...shared, concerns: concernsOf(host), local, logs, store: storage.state });
+  await local?.findLostDefinitions();
   isStarting = false;
   extension.start(codec);
   const stop = async (): Promise<void> => {

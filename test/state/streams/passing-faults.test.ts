@@ -90,6 +90,37 @@ describe('streams with faults that pass', () => {
     assert.equal((await failureOf(streams.open('other'))).code, 'not-found');
   });
 
+  it('says not-found for a stream that nobody has, once a node that was starting has opened its files', async () => {
+    await begin(['b', 'a']);
+    await cluster.settle(cluster.stop('a'));
+    cluster.disk('a').faults.delayMaxMs = 400;
+    const starting = cluster.start('a', data);
+    const { rpc, streams } = cluster.node('b');
+    await cluster.until(() => rpc.instances('scalebus.streams').length > 1);
+    assert.equal((await failureOf(streams.open('other'))).code, 'not-found');
+    await cluster.settle(starting);
+  });
+
+  it('keeps a stream whose home has its records and has lost its definition', async () => {
+    await startNodes(['a', 'b']);
+    const disk = cluster.disk('a');
+    const before = disk.backUp();
+    await cluster.settle(cluster.node('a').streams.define('orders'));
+    const orders = await open('b');
+    await cluster.settle(orders.append(1));
+    await cluster.settle(cluster.stop('a'));
+    const intact = [...disk.backUp()].filter(([path]) => /orders|state-end/.test(path));
+    disk.restore(new Map([...before, ...intact]));
+    await cluster.settle(cluster.start('a', data));
+    await cluster.pass(2000);
+    await cluster.settle(cluster.node('b').streams.define('orders'));
+    assert.equal((await failureOf(orders.append(2))).code, 'unavailable');
+    assert.ok(concerns('a').includes('stopped: stream orders'));
+    await cluster.settle(cluster.node('a').streams.define('orders'));
+    assert.equal((await cluster.settle(orders.append(2))).sequence, 2);
+    assert.ok(!concerns('a').includes('stopped: stream orders'));
+  });
+
   it('forgets a stream that was removed while this node was away', async () => {
     await begin(['a', 'b', 'c', 'd']);
     await cluster.settle(cluster.node('a').streams.define('copied', { copies: 2 }));
@@ -174,6 +205,7 @@ describe('streams with faults that pass', () => {
     const removed = await open('b');
     await cluster.settle(cluster.node('a').streams.remove('orders'));
     assert.equal((await failureOf(removed.consumer('late')[Symbol.asyncIterator]().next())).code, 'not-found');
+    assert.deepEqual(concerns('b'), []);
   });
 
   it('says that a record may be stored if one of its tries got no answer', async () => {

@@ -28,6 +28,20 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'invalid-value',
 ]);
 
+/** Codes of a home that is away or moves, which is no news. */
+const usual: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'unavailable',
+  'link-lost',
+  'not-executed',
+  'no-responders',
+  'not-found',
+  'overloaded',
+  'deadline-exceeded',
+  'stopped',
+]);
+/** Pause between two warnings of one member. */
+const warnAgainMs = 60_000;
+
 /**
  * The membership of one program in a consumer. It joins again after every error that is not final; events that were with the program are then
  * delivered again.
@@ -48,6 +62,7 @@ export class MemberSession {
   /** Since when each join has failed with `not-found`. */
   #missingSinceMs: number | undefined;
   #clearConcern: (() => void) | undefined;
+  #warnsAtMs = 0;
 
   constructor(request: ConsumerRequest, parts: NodeStreamParts, user: SessionUser) {
     this.#request = request;
@@ -135,7 +150,9 @@ export class MemberSession {
       this.#user.ended(error);
       return;
     }
-    logger.debug('a program joins its consumer again', { stream, consumer, error });
+    const isNews = !usual.has(error.code) && clock.now() >= this.#warnsAtMs;
+    if (isNews) this.#warnsAtMs = clock.now() + warnAgainMs;
+    logger[isNews ? 'warn' : 'debug']('a program joins its consumer again', { stream, consumer, error });
     this.#cancelTimer = clock.setTimer(after(clock.now(), rejoinMs), () => void this.#join());
   }
 

@@ -73,6 +73,8 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined> {
       event: (event, attempt) => this.#add(new ConsumedEvent(event, attempt, this.#session)),
       ended: (error) => {
         this.#error = error;
+        // A loop that throws does not call `return`, so nothing else would end the concern.
+        this.#session.stop();
         this.#waiting?.reject(error);
         this.#waiting = undefined;
       },
