@@ -105,12 +105,12 @@ export class IncomingMessages {
 
   /** The message of a device goes to the gateway, and also to the subscribers of its topic. */
   #publishDecoded(message: Message, packetId: number, decoded: MessageOutcome | Promise<MessageOutcome>): Outcome {
-    const { entry } = this.#deps;
+    const { entry, terms } = this.#deps;
     if (decoded === 'not-authorized') return codes.notAuthorized;
     if (this.#mustTakeTurns) return this.#publishInTurn(message, packetId, decoded);
     const published = entry.publish(message, packetId);
-    if (typeof decoded === 'string' && typeof published === 'number') return joinOutcomes(decoded, published);
-    return Promise.all([decoded, published]).then(([outcome, code]) => joinOutcomes(outcome, code));
+    if (typeof decoded === 'string' && typeof published === 'number') return joinOutcomes(decoded, published, terms);
+    return Promise.all([decoded, published]).then(([outcome, code]) => joinOutcomes(outcome, code, terms));
   }
 
   /** Subscribers get the message after the gateway has decided, and after the client's earlier messages. */
@@ -119,7 +119,7 @@ export class IncomingMessages {
     packetId: number,
     decoded: MessageOutcome | Promise<MessageOutcome>,
   ): Promise<number> {
-    const { entry } = this.#deps;
+    const { entry, terms } = this.#deps;
     const turn = Promise.all([decoded, this.#lastTurn]).then(([outcome]) => {
       const isRefused = outcome === 'not-authorized' || outcome === 'retry' || outcome === 'overloaded';
       // In an object, so that the next message does not wait until this one is stored.
@@ -128,7 +128,7 @@ export class IncomingMessages {
     this.#lastTurn = turn;
     const { outcome, published } = await turn;
     if (this.#lastTurn === turn) this.#lastTurn = undefined;
-    return joinOutcomes(outcome, await published);
+    return joinOutcomes(outcome, await published, terms);
   }
 
   onPubrel(packetId: number): void {
@@ -289,9 +289,10 @@ function writeRefusal(terms: ClientTerms, kind: 'puback' | 'pubrec', packetId: n
 }
 
 /** One reason code for what the gateway and the broker did with a message. */
-function joinOutcomes(outcome: MessageOutcome, code: number): number {
+function joinOutcomes(outcome: MessageOutcome, code: number, { level }: ClientTerms): number {
   if (outcome === 'not-authorized') return codes.notAuthorized;
-  if (outcome === 'retry' || outcome === 'overloaded') return codes.busy;
+  if (outcome === 'retry') return codes.busy;
+  if (outcome === 'overloaded') return level === 5 ? codes.quota : codes.busy;
   if (code !== codes.noSubscribers) return code;
   if (outcome === 'payload-invalid') return codes.payloadInvalid;
   return outcome === 'taken' ? codes.success : code;

@@ -127,7 +127,7 @@ export class MqttIncoming {
     const { counters, channel, version } = this.#deps;
     if (outcome !== 'taken' && outcome !== 'no-subscribers') counters.messagesRefused += 1;
     if (qos === 0 || channel.closed) return 'more';
-    if (outcome === 'retry' || outcome === 'overloaded') {
+    if (outcome === 'retry' || (outcome === 'overloaded' && version === 4)) {
       this.#deps.postpone();
       return 'stop';
     }
@@ -140,9 +140,11 @@ export class MqttIncoming {
 }
 
 /** The reason codes of PUBACK and PUBREC (MQTT 5, 3.4.2.1). */
-const outcomeCodes: Readonly<Record<Exclude<MessageOutcome, 'retry' | 'overloaded'>, number>> = {
+const outcomeCodes: Readonly<Record<MessageOutcome, number>> = {
   taken: 0,
   'no-subscribers': codes.noSubscribers,
+  overloaded: reasonCodes.quota,
+  retry: reasonCodes.quota,
   'not-authorized': reasonCodes['not-authorized'],
   'topic-invalid': reasonCodes['topic-invalid'],
   'payload-invalid': reasonCodes['payload-invalid'],

@@ -358,6 +358,7 @@ describe('an MQTT listener', () => {
         ['not-authorized', '0x87'],
         ['topic-invalid', '0x90'],
         ['payload-invalid', '0x99'],
+        ['overloaded', '0x97'],
       ];
       const client = await fixture.connect({ clientId: 'c1' });
       client.take();
@@ -366,8 +367,6 @@ describe('an MQTT listener', () => {
         assert.deepEqual(await client.say(publish({})), [`puback 5 ${code}`]);
       }
       assert.equal(client.closed, false);
-      fixture.owner.outcome = () => 'overloaded';
-      assert.deepEqual([await client.say(publish({})), client.closed], [['disconnect 0x89'], true]);
     });
 
     it('that 3.1.1 cannot refuse are acknowledged, or sent again over a new connection', async () => {
