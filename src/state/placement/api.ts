@@ -97,7 +97,7 @@ export interface PlacedRole {
   tokenOf(slot: number): number;
   /** True if an owned slot began without the records of its last owner, because that node and its copy were both gone. */
   isPartial(slot: number): boolean;
-  /** After a restart of all nodes: those that the data folder names, and that have not come back since. They may have later records of any slot. */
+  /** After a restart of all nodes: those that the data folder names, and that have not come back since; none if as many others came under new names. They may have later records of any slot. */
   readonly missingNodes: readonly string[];
   /**
    * The record of a key that this node owns; its bytes MUST NOT be changed. It may be unconfirmed: an answer of `handle` waits by itself until what

@@ -17,6 +17,7 @@ export class RolePhases {
   /** No node served the role when this one joined. */
   #isFirst: boolean;
   readonly #members: Set<string>;
+  readonly #storedCount: number;
   /** Since when this node could own slots. */
   #servingSince: MonotonicMs | undefined;
   /** When this node last stood by with a failing disk, and how long it stays away after that. */
@@ -30,6 +31,7 @@ export class RolePhases {
     this.#logger = logger;
     this.#joinedAt = context.now;
     this.#members = new Set(members);
+    this.#storedCount = members.length;
     this.#isFirst = !this.#areOthersSettled;
     context.isRestoring = members.length > 0;
   }
@@ -113,7 +115,9 @@ export class RolePhases {
       this.#logger.warn(text, { role: this.#view.name, missing });
     }
     // A cluster that has kept running has owners. Others may be settled only because they have stopped waiting first.
-    if (context.slots.every(({ index }) => context.directory.ownerOf(index) === undefined)) this.missingNodes = missing;
+    const isRestart = context.slots.every(({ index }) => context.directory.ownerOf(index) === undefined);
+    // Nodes may come back with new names, so their number says whether all are there.
+    if (isRestart && this.#view.nodes.size < this.#storedCount) this.missingNodes = missing;
     context.isRestoring = false;
   }
 }

@@ -122,6 +122,44 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual(concernKinds(brokers), ['lost']);
   });
 
+  for (const stopped of [nodes, ['a']]) {
+    it(`does not wait for the earlier names of ${stopped.join(', ')}`, async () => {
+      const brokers = await startBrokers({ missingQueueMax: 3 }, { data: '/data' });
+      const known = await connect(brokers, 'a', { clientId: 'known', filters: ['t'] });
+      known.drop();
+      await brokers.cluster.pass(500);
+      brokers.cluster.failPower(...stopped);
+      await brokers.start(stopped, '-renamed');
+      await brokers.cluster.pass(12_000);
+      assert.deepEqual(concernKinds(brokers), []);
+      await publish(brokers, 'a', 't', numbers(5));
+      await connect(brokers, 'a', { clientId: 'new' });
+      assert.deepEqual((await connect(brokers, 'a', known)).payloads, numbers(5));
+    });
+  }
+
+  it('waits under a new name too, if fewer nodes are back than its folder names', async () => {
+    const brokers = await startBrokers({}, { data: '/data' });
+    brokers.cluster.failPower(...nodes);
+    await brokers.start(['a'], '-renamed');
+    await brokers.cluster.pass(1000);
+    assert.deepEqual(concernKinds(brokers), ['stopped']);
+  });
+
+  it('does not wait for a node that has left the running cluster', async () => {
+    const brokers = await startBrokers({}, { data: '/data' });
+    await brokers.cluster.settle(brokers.cluster.stop('a'));
+    await brokers.cluster.settle(brokers.cluster.stop('c'));
+    await brokers.start(['a']);
+    await brokers.cluster.pass(6000);
+    assert.deepEqual(concernKinds(brokers), []);
+    await brokers.cluster.pass(30_000);
+    brokers.cluster.failPower('a', 'b');
+    await brokers.start(['a', 'b']);
+    await brokers.cluster.pass(1000);
+    assert.deepEqual(concernKinds(brokers), []);
+  });
+
   it('admits clients at once in a partition, and ends its extra work after it', async () => {
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', { clientId: 'me', filters: ['t'] });

@@ -59,9 +59,9 @@ export class SimBrokers {
     return this;
   }
 
-  /** Starts some nodes, and waits for calm. */
-  async start(names: readonly string[]): Promise<void> {
-    await this.cluster.settle(Promise.all(names.map((name) => this.#start(name))));
+  /** Starts some nodes, and waits for calm. With a suffix they get other names than their machines. */
+  async start(names: readonly string[], suffix = ''): Promise<void> {
+    await this.cluster.settle(Promise.all(names.map((name) => this.#start(name, suffix))));
     await this.calm();
   }
 
@@ -74,8 +74,8 @@ export class SimBrokers {
   }
 
   /** The steps of `createMqttBroker`, which loads its modules in real time and so cannot run in a simulation. */
-  async #start(name: string): Promise<void> {
-    const node = await this.cluster.start(name, this.#options);
+  async #start(name: string, suffix: string): Promise<void> {
+    const node = await this.cluster.start(name, { ...this.#options, name: name + suffix });
     const { parts, bus } = node;
     const { clock, logger, deviceConnections: connections } = parts;
     const shared = { clock, logger, random: parts.random.fork('broker') };
