@@ -23,8 +23,8 @@ export interface BrokerContext {
   readonly devices?: BrokerDevices | undefined;
   /** A client id for a client without one. */
   readonly drawClientId: () => string;
-  /** Gives a client its session, now or later. */
-  readonly openSession: (client: SessionClient, wish: SessionWish, onOpened: OnOpened) => void;
+  /** Gives a client its session, now or later. Returns what MUST be called if the connection closes before that. */
+  readonly openSession: (client: SessionClient, wish: SessionWish, onOpened: OnOpened) => (() => void) | undefined;
   readonly leaveSession: (entry: SessionEntry, reason: string, keepsWill: boolean) => void;
   /** The retained messages for a new subscription, in pages. */
   readonly readRetained: (filter: string) => AsyncIterable<Iterable<Message>>;

@@ -27,6 +27,8 @@ interface Connection {
   readonly client: SessionClient;
   /** Until the session is open, the notices of its slot wait here. */
   entry: SessionEntry | ConnectionNotice[];
+  /** It has closed before its CONNACK. */
+  isAbandoned: boolean;
 }
 
 /** The connections of this node. Each is recorded in the slot of its client id, which allows one connection in the cluster. */
@@ -43,8 +45,11 @@ export class BrokerSessions {
     this.#bySlot = deps.cluster.allSlots.map(() => new Set());
   }
 
-  /** Asks the slot for the session. `account` is the verified user: another one cannot take the session over. */
-  open(client: SessionClient, wish: SessionWish, account: string | undefined, onOpened: OnOpened): void {
+  /**
+   * Asks the slot for the session. `account` is the verified user: another one cannot take the session over. Returns the function for a connection that closes
+   * meanwhile. If that one stayed recorded, the next attempt of its client would publish its will and wait for it, and so would each further one.
+   */
+  open(client: SessionClient, wish: SessionWish, account: string | undefined, onOpened: OnOpened): () => void {
     const { cluster, clock } = this.#deps;
     const { clientId, user, remote, level, receiveMax, expiryMs } = wish;
     const id = cluster.nextId();
@@ -57,11 +62,15 @@ export class BrokerSessions {
       expiryMs,
       will: wish.will && toWillRecord(wish.will, clientId),
     };
-    const connection: Connection = { opening, client, entry: [] };
+    const connection: Connection = { opening, client, entry: [], isAbandoned: false };
     const slot = cluster.slotOf(clientId);
     this.#byId.set(id, connection);
     this.#bySlot[slot]?.add(opening);
     cluster.outbox.post([slot], opening, (answer) => this.#awaitWill(connection, answer, onOpened));
+    return () => {
+      connection.isAbandoned = true;
+      this.#endWait(id);
+    };
   }
 
   /** The broker stops, so sessions no longer wait for other nodes. */
@@ -160,7 +169,7 @@ export class BrokerSessions {
       this.#waits.delete(id);
       this.#onAnswer(connection, answer, onOpened);
     };
-    if (answer.kind !== 'opened' || !this.#mayWait) return proceed();
+    if (answer.kind !== 'opened' || !this.#mayWait || connection.isAbandoned) return proceed();
     const endWait = this.#deps.cluster.wills.wait(clientId, proceed);
     if (endWait !== undefined) this.#waits.set(id, endWait);
   }
@@ -168,7 +177,8 @@ export class BrokerSessions {
   /** A resumed session gets no SUBACK. So its CONNACK and its event `online` wait until QoS 0 messages can reach it. */
   #onAnswer(connection: Connection, answer: Answer, onOpened: OnOpened): void {
     const { id } = connection.opening.connection;
-    const subscriptions = answer.kind === 'opened' && this.#mayWait ? answer.subscriptions : [];
+    const subscriptions =
+      answer.kind === 'opened' && this.#mayWait && !connection.isAbandoned ? answer.subscriptions : [];
     const filters = subscriptions.flatMap(({ group, filter }) => (group === undefined ? [filter] : []));
     const endWait = this.#deps.busRoutes.prepare(filters, () => {
       this.#waits.delete(id);

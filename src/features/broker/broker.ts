@@ -121,12 +121,13 @@ export class Broker implements PacketOwner {
     };
   }
 
-  #openSession(...[client, wish, onOpened]: Parameters<BrokerContext['openSession']>): void {
+  #openSession(...[client, wish, onOpened]: Parameters<BrokerContext['openSession']>): (() => void) | undefined {
     const { cluster, sessions } = this.#parts;
     const account = this.#deps.gate.verifiesUsers ? (wish.user ?? '') : undefined;
     if (this.#stopping !== undefined || !cluster.isReady) onOpened(codes.unavailable);
     else if (cluster.outbox.isFull) onOpened(codes.busy);
-    else sessions.open(client, wish, account, onOpened);
+    else return sessions.open(client, wish, account, onOpened);
+    return undefined;
   }
 
   #onClient(kind: 'connected' | 'disconnected', client: ConnectedClient): void {

@@ -20,6 +20,7 @@ export class ClientHandshake implements PacketHandlers {
   #clientId = '';
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
+  #abandon: (() => void) | undefined;
 
   constructor(context: BrokerContext, connection: PacketConnection) {
     this.#context = context;
@@ -55,7 +56,8 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   onClosed(): void {
-    this.#client?.onClosed();
+    if (this.#client === undefined) this.#abandon?.();
+    else this.#client.onClosed();
   }
 
   #judge(connect: ConnectPacket): void {
@@ -148,7 +150,7 @@ export class ClientHandshake implements PacketHandlers {
     const { user, will, cleanStart: isClean } = connect;
     const { expiryMs, receiveMax } = terms;
     const wish = { clientId, isClean, user, will, level, expiryMs, receiveMax, remote: connection.remote };
-    context.openSession(client, wish, (opened) => {
+    this.#abandon = context.openSession(client, wish, (opened) => {
       if (connection.closed) return false;
       if (typeof opened === 'number') {
         this.#refuse(connect, opened, 'its session cannot be opened');

@@ -184,3 +184,21 @@ describe('a retained value in a cluster that changes while a client subscribes',
     }
   }
 });
+
+describe('a will whose program hangs', function hangs() {
+  this.timeout(120_000);
+
+  it('does not keep its client out for ever', async () => {
+    const brokers = await startBrokers({ confirm: 'handled' });
+    const { cluster } = brokers;
+    const device = await connect(brokers, 'a', deviceOf('plug', 'state/plug'));
+    cluster.node('b').bus.subscribe('/mqtt/state/plug', () => new Promise(() => undefined));
+    await cluster.pass(500);
+    device.drop();
+    for (let seconds = 0; seconds < 45 && device.state !== 'connected'; seconds += 1) {
+      if (device.state === 'away') device.connect('a');
+      await cluster.pass(1000);
+    }
+    assert.equal(device.state, 'connected');
+  });
+});
