@@ -167,6 +167,32 @@ describe('the holders of a stream with copies', () => {
     }
   }
 
+  for (const strict of [false, true]) {
+    for (const end of ['stop', 'power failure']) {
+      it(`keep what a restored copy lacks that took over after a ${end} of the home, with strict: ${strict}`, async () => {
+        await begin({ copies: 2, strict }, orders.slice(0, 3));
+        const backup = cluster.disk('b').backUp();
+        for (const order of orders.slice(3)) await append('a', order);
+        if (end === 'stop') {
+          cluster.kill('b', 'reset');
+          await stop('a');
+        } else {
+          await cluster.pass(6000);
+          cluster.failPower('a', 'b');
+        }
+        cluster.disk('b').restore(backup);
+        await start('b', 'c');
+        await cluster.pass(15_000);
+        await append('b', 'meanwhile');
+        await start('a');
+        await cluster.pass(15_000);
+        assert.deepEqual(new Set(await read('c')), new Set([...orders, 'meanwhile']));
+        const reported = concerns('a').filter(({ message }) => message.includes('lacked records 4 to 5'));
+        assert.equal(reported.length, strict ? 1 : 0);
+      });
+    }
+  }
+
   describe('with a new registry', () => {
     async function restartWithout(lost: readonly string[]): Promise<void> {
       await begin({ strict: true });

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { NodeId } from '../../../core/ids.js';
 import { findRendezvous } from '../../../core/rendezvous.js';
-import { addTerm, type Term } from '../machine/term-history.js';
+import { addTerm, findTerm, type Term } from '../machine/term-history.js';
 import type { HostedStream } from '../hosted-stream.js';
 import { Confirmations } from './confirmations.js';
 import { ConfirmedLog } from './confirmed-log.js';
@@ -20,6 +20,8 @@ import type { StrictEntry } from './strict-entry.js';
 const mergerIdleMs = 60_000;
 /** How often the home of a strict stream asks whether the registry still knows it. */
 const entryCheckMs = 10_000;
+/** How often a home that gets records notes how far they are confirmed. */
+const markMs = 5000;
 
 /** Runs a stream with copies while this node is its home: finds a node for the copy, keeps it complete, and confirms records. */
 export class CopiedHome {
@@ -46,6 +48,7 @@ export class CopiedHome {
   #merger: StreamMerger | undefined;
   #mergedAt = 0;
   #entryCheckedAt: number;
+  #markedAt: number;
   #isTryingCopy = false;
   /** This copy could store a change while the disk here was full or hanging. */
   #betterCopy: CopySender | undefined;
@@ -59,6 +62,7 @@ export class CopiedHome {
     this.#trouble = new DiskTrouble(parts.clock);
     this.#state = new ConfirmedState(parts.store, this.confirmations, this.#trouble);
     this.#entryCheckedAt = parts.clock.now();
+    this.#markedAt = parts.clock.now();
   }
 
   /** The node that has every confirmed record too. */
@@ -96,6 +100,7 @@ export class CopiedHome {
     if (this.#parts.clock.now() - this.#mergedAt > mergerIdleMs) this.#useMerger(undefined);
     if (this.#trouble.isBlocked && !this.#isTryingCopy) void this.#tryCopy();
     if (this.#parts.clock.now() - this.#entryCheckedAt > entryCheckMs) void this.#checkEntry();
+    if (this.#parts.clock.now() - this.#markedAt > markMs) void this.#markConfirmed();
     this.#wake();
   }
 
@@ -120,6 +125,7 @@ export class CopiedHome {
   }
 
   stop(error: ClusterError): void {
+    void this.#markConfirmed();
     this.confirmations.end();
     this.#parts.local.unhost(this.#held.row.stream, error);
     this.#sender?.close();
@@ -178,6 +184,20 @@ export class CopiedHome {
       if (await this.#strict.isReplaced(this.#firstTerm.id)) this.isReplaced = true;
     } catch (error) {
       this.#parts.logger.debug('the registry did not answer for a stream', { stream: this.#held.row.stream, error });
+    }
+  }
+
+  /** See `HeldRow.confirmed`. Never rejects. */
+  async #markConfirmed(): Promise<void> {
+    this.#markedAt = this.#parts.clock.now();
+    const { next, isEnded } = this.confirmations;
+    const { stream, terms, confirmed } = this.#held.row;
+    const term = findTerm(terms, next - 1)?.id;
+    if (isEnded || term === undefined || (term === confirmed?.term && next === confirmed.next)) return;
+    try {
+      await this.#held.save({ confirmed: { term, next } });
+    } catch (error) {
+      this.#parts.logger.debug('a home could not note how far its stream is confirmed', { stream, error });
     }
   }
 

@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
-import type { Term, TermHistory } from '../machine/term-history.js';
+import type { ConfirmedMark, Term, TermHistory } from '../machine/term-history.js';
 import type { Log, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import { logName, toLogOptions } from '../definition.js';
@@ -22,6 +22,8 @@ export interface HeldRow extends StreamFacts {
   readonly terms: readonly Term[];
   /** Set from the first repair on. */
   readonly repairs?: readonly Repair[];
+  /** A home notes it from time to time. A successor that lacks such records has lost them, for example through a restore. */
+  readonly confirmed?: ConfirmedMark;
 }
 
 /** Throws `incompatible` for the row of a newer release. */

@@ -1,6 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import {
   addTerm,
+  findConfirmedEnd,
   findFork,
   hasHomeLostTail,
   isTailUnconfirmed,
@@ -394,7 +395,7 @@ export class StreamHolder {
     const fork = findFork(recallTerms(this.#candidate, status), status);
     if (fork >= history.next) return status;
     this.#session = undefined;
-    const tail = this.#judgeTail(status);
+    const tail = this.#judgeTail(status, fork);
     if (tail !== 'unconfirmed') await this.#handIn(home, status, fork);
     // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
     if (tail === 'unconfirmed' && this.row.definition.retention?.eventsPerTopic !== undefined) {
@@ -406,16 +407,18 @@ export class StreamHolder {
     await this.#held.cut(fork);
     const fields = { stream: this.row.stream, home, from: fork, records: history.next - fork };
     this.#parts.logger[tail === 'unconfirmed' ? 'info' : 'warn'](tailTexts[tail], fields);
+    if (tail !== 'unconfirmed') this.#strict?.reportMoved(home, { first: fork, next: history.next });
     return status;
   }
 
   /** Says why the home lacks the last records of this node. */
-  #judgeTail(home: HomeStatus): keyof typeof tailTexts {
+  #judgeTail(home: HomeStatus, fork: number): keyof typeof tailTexts {
     const own = this.#candidate;
     if (!isSameStream(this.row, home)) return 'forked';
     if (hasHomeLostTail(own, home)) return 'lost';
     const isSynced = (this.row.definition.sync ?? 'always') === 'always';
-    return this.#strict !== undefined || (isSynced && isTailUnconfirmed(own, home)) ? 'unconfirmed' : 'forked';
+    if (this.#strict === undefined && !(isSynced && isTailUnconfirmed(own, home))) return 'forked';
+    return fork < findConfirmedEnd(own, this.row.confirmed) ? 'lost' : 'unconfirmed';
   }
 
   async #handIn(home: string, status: HomeStatus, fork: number): Promise<void> {

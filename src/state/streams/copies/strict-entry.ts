@@ -1,6 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { Term } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
+import type { SequenceRange } from './damage.js';
 import type { HeldRow } from './held-stream.js';
 import type { OtherHolders } from './other-holders.js';
 
@@ -73,6 +74,17 @@ export class StrictEntry {
   /** The stream has a home again, or it has ended on this node. */
   clearConcern(): void {
     this.#clearConcern?.();
+  }
+
+  /** Tells the operator that records of this node have got new sequences, which a strict stream otherwise rules out. */
+  reportMoved(home: string, { first, next }: SequenceRange): void {
+    const { concerns, self } = this.#parts;
+    concerns.raise({
+      kind: 'lost',
+      subject: `sequences of stream ${this.#stream}`,
+      message: `Node ${home} went on as the home although it lacked records ${first} to ${next - 1} of node ${self}. They were added with new sequences.`,
+      remedy: `Check the programs that store sequences of this stream or use expect. A restart of node ${self} clears this notice.`,
+    });
   }
 
   /** True if the registry has no entry for the stream with this id. */

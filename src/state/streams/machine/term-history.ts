@@ -72,6 +72,18 @@ export function hasHomeLostTail(own: Candidate, home: TermHistory): boolean {
   return successor?.home === last.home && successor.first < own.next;
 }
 
+/** Says that the records before `next` were confirmed, and in which term the last of them was written. */
+export interface ConfirmedMark {
+  readonly term: string;
+  readonly next: number;
+}
+
+/** The sequence before which the records of a node are known to be confirmed. A mark does not count for records that have replaced its own. */
+export function findConfirmedEnd(history: TermHistory, mark: ConfirmedMark | undefined): number {
+  const index = history.terms.findIndex(({ id }) => id === mark?.term);
+  return mark === undefined || index === -1 ? 0 : Math.min(mark.next, endOf(history, index));
+}
+
 function findSuccessor({ terms }: TermHistory, term: Term): Term | undefined {
   const index = terms.findIndex(({ id }) => id === term.id);
   return index === -1 ? undefined : terms[index + 1];
