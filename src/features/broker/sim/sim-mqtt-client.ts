@@ -40,6 +40,7 @@ export class SimMqttClient {
   readonly #outgoing = new Map<number, Packet>();
   readonly #incoming = new Set<number>();
   #connection: Connection | undefined;
+  #isAdmitted = false;
   #isSubscribed = false;
   #attempt = 0;
   #lastId = 0;
@@ -95,8 +96,10 @@ export class SimMqttClient {
       messageId: this.#lastId,
       ...more,
     } as const;
+    // Open messages are sent again after the CONNACK, and a new one must not overtake them (MQTT 5, 4.6).
+    const mustWait = qos > 0 && !this.#isAdmitted && this.#outgoing.size > 0;
     if (qos > 0) this.#outgoing.set(this.#lastId, packet);
-    this.#send(packet);
+    if (!mustWait) this.#send(packet);
   }
 
   #greet(connection: Connection): void {
@@ -110,6 +113,7 @@ export class SimMqttClient {
       onClosed: () => this.#connection === connection && this.drop(),
     });
     this.#connection = connection;
+    this.#isAdmitted = false;
     this.#send({
       cmd: 'connect',
       protocolVersion: 5,
@@ -139,6 +143,7 @@ export class SimMqttClient {
   #onConnack({ reasonCode, sessionPresent }: IConnackPacket): void {
     const { filters = [] } = this.#options;
     if (reasonCode !== 0) return;
+    this.#isAdmitted = true;
     if (!sessionPresent) {
       this.newSessionCount += 1;
       this.#isSubscribed = filters.length === 0;
