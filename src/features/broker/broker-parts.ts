@@ -56,7 +56,9 @@ export function startBrokerParts(
       onIncoming: () => undefined,
       onDropped: (_session, _delivery, why) => countDropped(counters, why),
     },
-    publish: (message) => resends.judge(message, routes.publish(message)),
+    // MQTT 5 can tell the client that a handler has failed. Sending again would hold it up if the failure is final, as that of a dead letter is.
+    publish: (message, level) =>
+      level === 5 ? routes.publish(message) : resends.judge(message, routes.publish(message)),
     share: (text, message, tried) => void shared.route(text, message, tried),
   });
   const onDropped = (): void => countDropped(counters, 'not-connected');

@@ -75,7 +75,7 @@ export const brokerLimits = fields({
   sharedStrategy: choice(['round-robin', ...groupStrategies], { usual: 'round-robin' }),
   /** What the acknowledgement of a message waits for. `handled`: also for programs, streams and bridges that take it. */
   confirm: choice(['delivered', 'handled'], { usual: 'delivered' }),
-  /** With `confirm: handled`: how long a message gets no acknowledgement while a handler fails for it, or it cannot be retained. Then it is given up and logged. */
+  /** With `confirm: handled`: how long a message of MQTT 3.1.1 gets no acknowledgement while a handler fails for it, or it cannot be retained. Then it is given up and logged. */
   resendMaxMs: duration({ usual: '10m', least: 0 }),
   /** Time over which a node that stops disconnects its clients. */
   moveClientsMs: duration({ usual: '2s', most: '10s' }),

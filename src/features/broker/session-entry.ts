@@ -32,7 +32,8 @@ export interface SessionDeps {
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
   readonly events: ClientEvents;
-  readonly publish: (message: Message) => Outcome;
+  /** `level` is that of the client's protocol. */
+  readonly publish: (message: Message, level: number) => Outcome;
   /** Gives a message of a shared subscription to another member. */
   readonly share: (shared: string, message: Message, tried: readonly string[]) => void;
 }
@@ -76,7 +77,7 @@ export class SessionEntry implements OfConnection {
   publish(message: Message, packetId: number): Outcome {
     const { cluster, busRoutes, publish } = this.#deps;
     if (message.qos > 0 && cluster.missing.isCrowded) return codes.busy;
-    if (message.qos < 2 || !this.isStored) return publish(message);
+    if (message.qos < 2 || !this.isStored) return publish(message, this.#opening.connection.level);
     const refusal = cluster.outbox.isFull ? codes.busy : busRoutes.findRefusal(message);
     if (refusal !== undefined) return refusal;
     const { clientId, connection } = this;

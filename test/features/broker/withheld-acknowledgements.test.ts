@@ -24,27 +24,33 @@ async function tryOnce(fixture: BrokerFixture, version: 4 | 5, packet = message(
 describe('an MQTT message that must be handled', function handled() {
   this.timeout(120_000);
 
-  for (const version of [4, 5] as const) {
-    for (const qos of [1, 2] as const) {
-      it(`is acknowledged in version ${version} at QoS ${qos} only when its program works again`, async () => {
-        const { fixture, state } = await withProgram();
-        assert.deepEqual(await tryOnce(fixture, version, message('t', 'x', qos)), []);
-        state.isDown = false;
-        const answers = await tryOnce(fixture, version, message('t', 'x', qos));
-        assert.deepEqual([answers, state.handled], [[`${qos === 1 ? 'puback' : 'pubrec'} 1 0x0`], 1]);
-      });
-    }
+  for (const [qos, answer] of [
+    [1, 'puback'],
+    [2, 'pubrec'],
+  ] as const) {
+    it(`is acknowledged in version 4 at QoS ${qos} only when its program works again`, async () => {
+      const { fixture, state } = await withProgram();
+      assert.deepEqual(await tryOnce(fixture, 4, message('t', 'x', qos)), []);
+      state.isDown = false;
+      const answers = await tryOnce(fixture, 4, message('t', 'x', qos));
+      assert.deepEqual([answers, state.handled], [[`${answer} 1 0x0`], 1]);
+    });
 
-    it(`is given up in version ${version} if its program fails for resendMax`, async () => {
+    it(`is refused at once in version 5 at QoS ${qos} if its program fails`, async () => {
       const { fixture } = await withProgram();
-      for (let count = 0; count < 2; count += 1) {
-        assert.deepEqual(await tryOnce(fixture, version), []);
-        await (await fixture.dial()).turn(11_000);
-      }
-      assert.deepEqual(await tryOnce(fixture, version), [version === 4 ? 'puback 1 0x0' : 'puback 1 0x80']);
-      assert.deepEqual(await tryOnce(fixture, version, message('t', 'another', 1)), []);
+      assert.deepEqual(await tryOnce(fixture, 5, message('t', 'x', qos)), [`${answer} 1 0x80`]);
     });
   }
+
+  it('is given up in version 4 if its program fails for resendMax', async () => {
+    const { fixture } = await withProgram();
+    for (let count = 0; count < 2; count += 1) {
+      assert.deepEqual(await tryOnce(fixture, 4), []);
+      await (await fixture.dial()).turn(11_000);
+    }
+    assert.deepEqual(await tryOnce(fixture, 4), ['puback 1 0x0']);
+    assert.deepEqual(await tryOnce(fixture, 4, message('t', 'another', 1)), []);
+  });
 
   it('is not acknowledged while there is no room to retain it', async () => {
     const fixture = await new BrokerFixture({ confirm: 'handled', retainedMax: 1 }).start();
