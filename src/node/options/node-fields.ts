@@ -219,6 +219,17 @@ export const nodeFields = fields({
    * `stop()`. @defaultValue files in the folder `data`
    */
   storage: code<NodeStorage>('an object with logs and state', (value) => hasAll(value, ['logs', 'state'])),
+  /**
+   * Keeps everything on this many nodes, unless it is defined with its own value: streams, queues of bridges, objects, shared data, MQTT sessions,
+   * retained messages, devices and the state of rules. What cannot merge without loss is then strict, and a report is acknowledged only when it
+   * is stored. Needs `data` and a registry, and the same value on all nodes that have a folder. @defaultValue the default of each feature
+   */
+  copies: choice([2, 3], {
+    expected: '2 or 3',
+    flag: '--copies <N>',
+    variable: 'SCALEBUS_COPIES',
+    about: 'keep all data on 2 or 3 nodes, and acknowledge only what is stored; needs --data and a registry',
+  }),
   ...accessFields.shape,
   /** Makes this node an edge: it dials a hub, and keeps what the hub has not stored yet. Needs `data`. @defaultValue no hub */
   edge: edgeFields,

@@ -93,6 +93,9 @@ function checkTogether(given: ReadOptions): void {
   if (data !== undefined && storage !== undefined) {
     throw new ClusterError('invalid-options', 'data and storage are two places for the same: give one of them');
   }
+  if (given.copies !== undefined && data === undefined && storage === undefined) {
+    throw new ClusterError('invalid-options', 'option copies needs the option data: copies are kept on disk');
+  }
   if (nodes !== undefined && (seeds !== undefined || joinRequired)) {
     throw new ClusterError('invalid-options', 'seeds and joinRequired are for gossip: give nodes or these, not both');
   }
