@@ -35,8 +35,11 @@ export interface PlacementRole {
   readonly format?: number;
   /** A power of two up to 16,384, the same on every node and for ever. @defaultValue 4096 */
   readonly slots?: number;
-  /** Copies of each record in all: 1 keeps records on their owner alone. @defaultValue 2 */
-  readonly copies?: 1 | 2;
+  /**
+   * Nodes that hold each record, the owner included. With 3, a change waits for all holders that answer, and for two at least. Each owner
+   * follows its own value, so nodes may differ. @defaultValue the option `copies` of the node, else 2
+   */
+  readonly copies?: 1 | 2 | 3;
   /**
    * `true`: only a node that another one confirmed as the owner within the last half second answers, so that nobody sees old state. `false`: the
    * owner answers at once, and after a pause perhaps with old state; for values that are soon replaced. @defaultValue true

@@ -15,7 +15,7 @@ export function checkRole(role: PlacementRole): void {
   }
   checkInteger('format', format, 1, formatMax);
   if (!areSlots(slots)) throw optionError('slots', `give a power of two up to ${slotsMax}`, slots);
-  checkInteger('copies', copies, 1, 2);
+  checkInteger('copies', copies, 1, 3);
   if (role.strict === true && (copies === 1 || role.lease === false)) {
     throw optionError('strict', 'it needs two copies and a lease: remove `copies: 1` and `lease: false`', role.strict);
   }

@@ -143,7 +143,7 @@ export class RoleContext {
 /** What the role's module chose. */
 export interface RoleSettings {
   readonly slots: number;
-  readonly copies: 1 | 2;
+  readonly copies: 1 | 2 | 3;
   /** False also in a strict role, where the session of the registry does the work of the lease. */
   readonly lease: boolean;
   readonly confirmAlone: boolean;
