@@ -29,6 +29,7 @@ class EdgeRun {
   readonly #retention: StreamRetention;
   /** By machine: puts its last backup on its disk. */
   readonly #restorers = new Map<string, () => void>();
+  #isStopping = false;
 
   constructor(seed: number) {
     this.#retention = retentions[seed % retentions.length] ?? {};
@@ -45,6 +46,7 @@ class EdgeRun {
     for (const name of [...hubs, ...edges]) this.#makeRoom(name);
     await this.#run.heal((name) => this.#start(name));
     this.#run.faults.push(...(await this.#run.untilRight(2000, calmMaxMs, () => this.#judge())));
+    this.#isStopping = true;
     await this.#run.stopAll();
     const acknowledged = [...this.#checkers.values()].reduce((sum, checker) => sum + checker.acknowledged, 0);
     return this.#run.outcome({ acknowledged });
@@ -59,7 +61,16 @@ class EdgeRun {
 
   async #defineAll(): Promise<void> {
     const sources = [{ edge: '*', stream: 'readings' }];
-    await this.#run.cluster.node('h1').streams.define('all', { sources, whenFull: 'refuse' });
+    const stream = await this.#run.cluster.node('h1').streams.define('all', { sources, whenFull: 'refuse' });
+    this.#follow(stream).catch((error: unknown) => {
+      if (!this.#isStopping) this.#run.faults.push(`following the hub: ${String(error)}`);
+    });
+  }
+
+  async #follow(stream: EventStream): Promise<void> {
+    for await (const event of stream.read({ onGap: () => undefined })) {
+      for (const checker of this.#checkers.values()) checker.sawAtHub(event);
+    }
   }
 
   async #disturb(): Promise<void> {
@@ -81,10 +92,12 @@ class EdgeRun {
     const disk = this.#run.cluster.disk(name);
     const backup = disk.backUp();
     const abandon = this.#checkers.get(name)?.backUp();
+    const forgets = name === 'h1' ? Array.from(this.#checkers.values(), (checker) => checker.backUpHub()) : [];
     this.#run.count('backups');
     this.#restorers.set(name, () => {
       disk.restore(backup);
       abandon?.();
+      for (const forget of forgets) forget();
     });
   }
 
