@@ -73,7 +73,8 @@ class EventRun {
       handled: () => this.#cluster.simulator.mark(1),
       count: (what, by) => addCount(this.#counts, what, by),
     };
-    for (const strategy of groupStrategies) this.#groups.set(strategy, new GroupChecker(strategy));
+    const nowMs = (): number => this.#cluster.simulator.now();
+    for (const strategy of groupStrategies) this.#groups.set(strategy, new GroupChecker(strategy, nowMs));
   }
 
   async run(): Promise<SimOutcome> {

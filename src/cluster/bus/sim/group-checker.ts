@@ -17,18 +17,21 @@ export type ToldLosses = (from: string, to: string) => number;
 /**
  * Watches one group from outside. Each event reaches at most one member. If it reached none, a report about the
  * chosen node must explain it (a drop, a gap, an unknown or refused delivery), or a killed process held it. Each report and each held event
- * explains one loss.
+ * explains one loss. A process can hold only an event that is young, and that no later one has passed.
  */
 export class GroupChecker {
   readonly faults: string[] = [];
   readonly name: string;
   readonly #events = new Map<string, GroupEvent>();
   readonly #members = new Set<CheckedMember>();
-  readonly #queuedAtDeath = new Map<CheckedMember, number>();
+  /** By the life of the member. */
+  readonly #queuedAtDeath = new Map<string, number>();
+  readonly #nowMs: () => number;
   delivered = 0;
 
-  constructor(name: string) {
+  constructor(name: string, nowMs: () => number) {
     this.name = name;
+    this.#nowMs = nowMs;
   }
 
   add(member: CheckedMember): void {
@@ -37,21 +40,28 @@ export class GroupChecker {
 
   /** Notes that a member's process was killed with this many events in its queue. A member that stops in order reports everything. */
   died(member: CheckedMember, queued: number): void {
-    this.#queuedAtDeath.set(member, queued);
+    this.#queuedAtDeath.set(member.life, queued);
+    for (const from of new Set(Array.from(this.#events.values(), ({ life }) => life))) {
+      for (const event of this.#listWaiting(from, member.life)) event.mayBeQueued = true;
+    }
   }
 
   /** Notes that a publisher was killed while another life had not acknowledged this many of its events. */
   publisherDied(life: string, to: string, inFlight: number): void {
-    const open = [...this.#events.values()].filter(
-      (event) => event.life === life && event.promisedTo === to && event.gotBy.length === 0,
-    );
     // A lane keeps the order, so the events in flight are the last ones.
-    for (const event of open.toReversed().slice(0, inFlight)) event.diedWithPublisher = true;
+    for (const event of this.#listWaiting(life, to).toReversed().slice(0, inFlight)) event.diedWithPublisher = true;
   }
 
   /** Notes that an event for the group is about to be published. */
   willPublish(value: MarkedValue): void {
-    this.#events.set(markOf(value), { life: value.life, gotBy: [], promisedTo: undefined, diedWithPublisher: false });
+    this.#events.set(markOf(value), {
+      life: value.life,
+      atMs: this.#nowMs(),
+      gotBy: [],
+      promisedTo: undefined,
+      diedWithPublisher: false,
+      mayBeQueued: false,
+    });
   }
 
   /** Notes that a member in the life `to` was chosen, and that by the receipt nothing was dropped. */
@@ -81,28 +91,46 @@ export class GroupChecker {
     }
   }
 
+  /** The events that may still be on the way from one life to another, or in its queue. */
+  #listWaiting(from: string, to: string): readonly GroupEvent[] {
+    const events = [...this.#events.values()].filter(({ life, promisedTo }) => life === from && promisedTo === to);
+    const lastGot = events.findLastIndex(({ gotBy }) => gotBy.includes(to));
+    return events
+      .slice(lastGot + 1)
+      .filter(({ gotBy, atMs }) => gotBy.length === 0 && this.#nowMs() - atMs <= waitMaxMs);
+  }
+
   #judgeReceiver(to: string, missing: readonly GroupEvent[], told: ToldLosses): void {
     const members = [...this.#members].filter(({ life }) => life === to);
     const sum = (read: (member: CheckedMember) => number): number =>
       members.reduce((total, member) => total + read(member), 0);
     // A queue does not say whose events it lost.
-    let lostInQueues = sum((member) => member.dropped() + (this.#queuedAtDeath.get(member) ?? 0));
+    let dropped = sum((member) => member.dropped());
+    let queued = this.#queuedAtDeath.get(to) ?? 0;
     for (const from of new Set(missing.map(({ life }) => life))) {
-      const { length } = missing.filter(({ life }) => life === from);
+      const events = missing.filter(({ life }) => life === from);
       const reported = told(from, to) + sum((member) => member.gapOf(from));
-      const untold = Math.max(0, length - reported);
-      if (untold > lostInQueues) {
-        const known = `${reported} reported, ${lostInQueues} lost in queues`;
-        this.faults.push(`group ${this.name} lacks ${length} events of ${from} at ${to}: ${known}`);
+      const untold = Math.max(0, events.length - reported);
+      const held = Math.min(untold, queued, events.filter(({ mayBeQueued }) => mayBeQueued).length);
+      if (untold > held + dropped) {
+        const known = `${reported} reported, ${held + dropped} lost in queues`;
+        this.faults.push(`group ${this.name} lacks ${events.length} events of ${from} at ${to}: ${known}`);
       }
-      lostInQueues = Math.max(0, lostInQueues - untold);
+      queued -= held;
+      dropped = Math.max(0, dropped - (untold - held));
     }
   }
 }
 
 interface GroupEvent {
   readonly life: string;
+  readonly atMs: number;
   readonly gotBy: string[];
   promisedTo: string | undefined;
   diedWithPublisher: boolean;
+  /** It may have been in the queue of its member when that was killed. */
+  mayBeQueued: boolean;
 }
+
+/** Longer than any event waits for a link or in a queue in these runs. */
+const waitMaxMs = 30_000;

@@ -41,16 +41,45 @@ describe('cluster/bus/sim/group-checker', () => {
   itRefuses('a loss before the death of another publisher', /lacks 1/, () =>
     judge(['a@1'], (group) => group.publisherDied('c@1', 'b@1', 1)),
   );
+  for (const [whose, die] of [
+    ['member', (group: GroupChecker) => kill(group, 'b@1', 1)],
+    ['publisher', (group: GroupChecker) => group.publisherDied('a@1', 'b@1', 1)],
+  ] as const) {
+    itRefuses(`a loss long before the death of its ${whose}`, /lacks 1/, () =>
+      judge(['a@1'], (group, clock) => {
+        clock.nowMs = 31_000;
+        die(group);
+      }),
+    );
+    itRefuses(`a loss that a later event has passed before the death of its ${whose}`, /lacks 1/, () =>
+      judge(['a@1', 'a@1'], (group) => {
+        group.got(member(), event('a@1', 1));
+        die(group);
+      }),
+    );
+  }
+  itRefuses('a loss after the death of its member', /lacks 1/, () =>
+    judge([], (group) => {
+      kill(group, 'b@1', 1);
+      group.willPublish({ life: 'a@1', number: 0 });
+      group.promised({ life: 'a@1', number: 0 }, 'b@1');
+    }),
+  );
 });
 
 /** Each of the publishers sends one event to `b@1`. Each reports one loss on the way to `toldAbout`. */
-function judge(publishers: readonly string[], play: (group: GroupChecker) => void, toldAbout?: string): string[] {
-  const group = new GroupChecker('g');
+function judge(
+  publishers: readonly string[],
+  play: (group: GroupChecker, clock: { nowMs: number }) => void,
+  toldAbout?: string,
+): string[] {
+  const clock = { nowMs: 0 };
+  const group = new GroupChecker('g', () => clock.nowMs);
   for (const [number, life] of publishers.entries()) {
     group.willPublish({ life, number });
     group.promised({ life, number }, 'b@1');
   }
-  play(group);
+  play(group, clock);
   group.judge((_from, to) => (to === toldAbout ? 1 : 0));
   return group.faults;
 }
@@ -65,6 +94,6 @@ function kill(group: GroupChecker, life: string, queued: number): void {
   group.died(killed, queued);
 }
 
-function event(life: string): BusEvent {
-  return { topic: '/g', value: { life, number: 0 }, headers: {}, source: 'a', captures: {} };
+function event(life: string, number = 0): BusEvent {
+  return { topic: '/g', value: { life, number }, headers: {}, source: 'a', captures: {} };
 }
