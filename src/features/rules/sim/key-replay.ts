@@ -6,12 +6,14 @@ import type { RulePlan } from '../machine/rule-plan.js';
 import {
   type ActionRun,
   copiedMs,
+  hasWaited,
   isLostWith,
   latestMs,
   type Outage,
   type RuleHistory,
   slackMs,
   type TakenEvent,
+  tieMs,
 } from './rule-history.js';
 
 /** The key as one half of the cluster knows it. */
@@ -37,9 +39,6 @@ interface Replay {
 }
 
 type Side = 'main' | 'apart';
-
-/** The order of a timer and an event is open if they are this close: nodes know each other's clocks no better. */
-const tieMs = 30;
 
 /**
  * Gives the events of one key to a perfect node, and searches for a way in which it has exactly the outputs of the cluster. It has only the
@@ -156,11 +155,8 @@ export class KeyReplay {
   }
 
   /** Timers up to this time may end before an event. */
-  #timersUntilMs({ arrivedMs, takenMs }: TakenEvent, { usedMs }: KeyState): number {
-    const hasWaited = this.#history.outages.some(
-      ({ delaysEvents, fromMs, untilMs }) => delaysEvents && takenMs >= fromMs && arrivedMs <= untilMs,
-    );
-    return Math.max(hasWaited ? takenMs : arrivedMs, usedMs) + tieMs;
+  #timersUntilMs(taken: TakenEvent, { usedMs }: KeyState): number {
+    return Math.max(hasWaited(this.#history.outages, taken) ? taken.takenMs : taken.arrivedMs, usedMs) + tieMs;
   }
 
   /** The node that is cut off goes on with what it had of the key: the state from just before the cut, or nothing. */
@@ -171,6 +167,8 @@ export class KeyReplay {
     const [beforeMs, afterMs] = [taken[replay.next - 1]?.takenMs ?? 0, taken[replay.next]?.takenMs ?? Infinity];
     if (beforeMs > fromMs + tieMs || afterMs < fromMs - copiedMs) return [];
     if (this.#machine.dueMs(replay.main.state) < fromMs - copiedMs) return [];
+    // Each half keeps a schedule. A blank state has none, and would end it if it stayed after the merge.
+    if (this.#machine.plan.nextAt !== undefined) return [{ ...replay, apart: replay.main }];
     const blank = { state: new KeyState(this.#key), lastRun: -1, counted: [] };
     return [blank, replay.main].map((apart) => Object.assign({}, replay, { apart }));
   }
@@ -178,15 +176,18 @@ export class KeyReplay {
   #merge(replay: Replay): Replay[] {
     const { main, apart } = replay;
     if (apart === undefined) return [];
-    const counted = [...new Set([...main.counted, ...apart.counted])];
+    const { sent, outages } = this.#history;
+    // If all events went to the main half, nothing excuses a state that lacks one of them.
+    const hasBothSent = sent.some(({ to, sentMs }) => isLostWith(outages, to, sentMs));
     const mergedMs = this.#partition?.fromMs;
-    const merge = (newest: KeyState, other: KeyState): Replay[] => {
-      if (newest.usedMs < other.usedMs - tieMs) return [];
-      const state = copyState(newest);
-      mergeAlarms(state, other);
+    const merge = (newest: Half, other: Half): Replay[] => {
+      if (newest.state.usedMs < other.state.usedMs - tieMs) return [];
+      const state = copyState(newest.state);
+      mergeAlarms(state, other.state);
+      const counted = hasBothSent ? [...new Set([...main.counted, ...apart.counted])] : newest.counted;
       return [{ ...replay, main: { ...main, state, counted }, apart: undefined, mergedMs }];
     };
-    return [...merge(main.state, apart.state), ...merge(apart.state, main.state)];
+    return [...merge(main, apart), ...merge(apart, main)];
   }
 
   #isMergeDue({ apart }: Replay, atMs: number): boolean {

@@ -30,8 +30,8 @@ export interface Outage {
   readonly untilMs: number;
   /** Nodes that died, or counted as dead. */
   readonly dead: readonly string[];
-  /** A node stalled or was cut off, so an event that waited may come after a timer. */
-  readonly delaysEvents: boolean;
+  /** Nodes at which events wait, as in a stall. An event that was sent to one of them may come after a timer. */
+  readonly slow: readonly string[];
   /** The node that went on alone, as one half of a partition. */
   readonly apart: string | undefined;
 }
@@ -49,6 +49,9 @@ export interface RuleHistory {
 /** The accuracy of timers, their rest after a move, and the confirmation. */
 export const slackMs = 300;
 
+/** The order of a timer and an event is open if they are this close: nodes know each other's clocks no better. */
+export const tieMs = 30;
+
 /** The copy gets each change within this time. */
 export const copiedMs = 200;
 
@@ -56,6 +59,13 @@ export const copiedMs = 200;
 export function isLostWith(outages: readonly Outage[], node: string | undefined, atMs: number): boolean {
   return outages.some(
     ({ fromMs, untilMs, dead }) => dead.includes(node ?? '') && atMs >= fromMs - copiedMs && atMs <= untilMs,
+  );
+}
+
+/** True if the event was on its way while the node that it was sent to was slow. */
+export function hasWaited(outages: readonly Outage[], { event, takenMs }: TakenEvent): boolean {
+  return outages.some(
+    ({ slow, fromMs, untilMs }) => slow.includes(event.to ?? '') && takenMs >= fromMs && event.sentMs <= untilMs,
   );
 }
 

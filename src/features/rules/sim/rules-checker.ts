@@ -1,7 +1,15 @@
 import { readField } from '../../../core/errors.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import { KeyReplay } from './key-replay.js';
-import { type ActionRun, latestMs, type RuleHistory, type TakenEvent } from './rule-history.js';
+import {
+  type ActionRun,
+  hasWaited,
+  isLostWith,
+  latestMs,
+  type RuleHistory,
+  type TakenEvent,
+  tieMs,
+} from './rule-history.js';
 
 /** Compares the actions of a cluster with those of one perfect node that gets the same events, for every key. */
 export function findRuleFaults(plan: RulePlan, history: RuleHistory): string[] {
@@ -52,6 +60,14 @@ function findLateEvent({ taken, outages, startMs }: RuleHistory): string | undef
   const describe = ({ event }: TakenEvent): string => `the event of ${Math.round(event.sentMs - startMs)} ms`;
   const late = taken.find(({ event, takenMs }) => takenMs > latestMs(outages, event.sentMs));
   if (late !== undefined) return `${describe(late)} came too late`;
+  // Timers and windows count from the arrival, so a late one would move all that the replay expects.
+  const held = taken.find(
+    (one) =>
+      one.arrivedMs > one.event.sentMs + tieMs &&
+      !hasWaited(outages, one) &&
+      !isLostWith(outages, one.event.to, one.event.sentMs),
+  );
+  if (held !== undefined) return `${describe(held)} arrived too late`;
   const firsts = taken.filter(({ event }, index) => taken.findIndex((one) => one.event === event) === index);
   const overtaken = firsts.find(({ event }, index) =>
     firsts.slice(0, index).some((one) => one.event.to === event.to && one.event.sentMs > event.sentMs),

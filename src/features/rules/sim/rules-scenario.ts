@@ -232,9 +232,11 @@ class RulesRun {
     const failure = this.#failure;
     const isCut = failure === 'cut' || failure === 'partition';
     const dead = failure.includes('kill') || wasRemoved ? [victim] : [];
+    const slowAlone = isCut || failure === 'stall' ? [victim] : [];
     return {
       dead: failure === 'power' ? names : dead,
-      delaysEvents: isCut || failure === 'stall',
+      // In a short cut nobody takes over, so events wait at the healthy nodes too.
+      slow: failure === 'cut' ? names : slowAlone,
       apart: isCut && wasRemoved ? victim : undefined,
     };
   }

@@ -38,6 +38,13 @@ describe('features/rules/sim/rules-checker', () => {
   itRefuses('an event that waits without an outage', /too late/, () =>
     judge(pairs, { sent: [one], taken: [take(one, 900)], runs: [first] }),
   );
+  itRefuses('an event that reaches a healthy node late, and so delays a timer', /arrived too late/, () =>
+    judge(silence, {
+      sent: [one],
+      taken: [{ ...take(one, 750), arrivedMs: 750 }],
+      runs: [run(alarm('raised', 1), 2500)],
+    }),
+  );
   itRefuses('a time of `at` that does not fire', /^all: expected/, () => judge("at: '*/2 * * * * *'", {}));
 
   describe('when a node dies', () => {
@@ -62,8 +69,11 @@ describe('features/rules/sim/rules-checker', () => {
   describe('when events wait', () => {
     const runs = [run(alarm('raised', 1), 2000), run(alarm('cleared', 2), 3000)];
     const waited = { sent: [one, two], taken: [take(one), take(two, 3000)], runs, endMs: 3100 };
-    const outages = [outage(1000, 3000, { delaysEvents: true })];
+    const outages = [outage(1000, 3000, { slow: ['a'] })];
     itAccepts('a timer before an event that waited for a stalled node', () => judge(silence, { ...waited, outages }));
+    itRefuses('a timer before an event that a healthy node has held for a stalled owner', /too much|expected/, () =>
+      judge(silence, { ...waited, outages: [outage(1000, 3000, { slow: ['b'] })] }),
+    );
     itRefuses('a timer before an event that waited for a new owner', /too much|expected/, () =>
       judge(silence, { ...waited, outages: [outage(1000, 3000, { dead: ['b'] })] }),
     );
@@ -73,7 +83,7 @@ describe('features/rules/sim/rules-checker', () => {
   });
 
   describe('in a partition', () => {
-    const outages = [outage(1000, 3000, { dead: ['b'], delaysEvents: true, apart: 'b' })];
+    const outages = [outage(1000, 3000, { dead: ['b'], slow: ['b'], apart: 'b' })];
     const [raised, cleared] = [run(alarm('raised', 1), 2000), run(alarm('cleared', 1), 2900)];
     const split = (...runs: ActionRun[]): string[] => judge(silence, { ...all, outages, runs, endMs: 3500 });
     itAccepts('an alarm of the half that hears nothing, which the merge clears', () => split(raised, cleared));
@@ -81,6 +91,15 @@ describe('features/rules/sim/rules-checker', () => {
     itRefuses('an output that neither half can have', /too much/, () =>
       split(raised, cleared, run(alarm('raised', 2), 2950)),
     );
+    itRefuses('an event of the main half that only the other half counts', /is lost|expected/, () =>
+      judge(pairs, {
+        ...all,
+        taken: [take(one), take(two), { ...take(three), owner: 'b' }],
+        outages,
+        runs: [first, second, run([3, 0], 2505)],
+      }),
+    );
+    itRefuses('a schedule that ends with the merge', /^all: expected/, () => judge("at: '*/2 * * * * *'", { outages }));
     itRefuses('the older state after the merge', /expected \[3,2\]/, () =>
       judge(pairs, { ...all, outages, runs: [first, second, run([3, 1], 2505)] }),
     );
@@ -115,7 +134,7 @@ function run(output: unknown, atMs: number): ActionRun {
 }
 
 function outage(fromMs: number, untilMs: number, harm: Partial<Outage>): Outage {
-  return { fromMs, untilMs, dead: [], delaysEvents: false, apart: undefined, ...harm };
+  return { fromMs, untilMs, dead: [], slow: [], apart: undefined, ...harm };
 }
 
 function alarm(change: 'raised' | 'cleared', value: number): unknown {
